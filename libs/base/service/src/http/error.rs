@@ -265,7 +265,7 @@ impl IntoResponse for ApiError {
                 "answered with an error"
             );
         }
-        let mut response = (self.status, self.parts.headers.clone(), super::Json(self.body())).into_response();
+        let mut response = (self.status, self.parts.headers.clone(), axum::Json(self.body())).into_response();
         // The error is attached so that services with another error format can rewrite the response.
         response.extensions_mut().insert(self);
         response
