@@ -90,12 +90,10 @@ impl Decision {
     #[must_use]
     pub fn apply(&self, drone: &Drone) -> Option<Drone> {
         let next = self.redirected(drone);
-        let is_recorded = match self.trouble {
-            Some(_) => drone.trouble() == self.trouble,
-            // An unreadable trouble must end too, or the order that it names would withhold the drone for ever.
-            None => !drone.condition().is_interrupted(),
-        };
-        if next.is_none() && is_recorded {
+        // An unreadable trouble may be a newer program's hold, so it stays. But after its order it would withhold the drone for ever.
+        let names_former_order = self.trouble.is_none()
+            && (drone.condition().delivery_id()).is_some_and(|id| self.delivery_id.as_deref() != Some(id));
+        if next.is_none() && drone.trouble() == self.trouble && !names_former_order {
             return None;
         }
         let mut next = next.as_ref().unwrap_or(drone).with_trouble(self.trouble());

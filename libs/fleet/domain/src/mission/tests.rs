@@ -357,11 +357,18 @@ fn a_landed_drone_does_not_leave_an_announced_zone_through_one_that_applies() {
 
 #[test]
 fn an_unreadable_trouble_ends_with_its_order() {
-    let zones = ZonesConfig::rome(1, 1).unwrap();
-    let mut drone = Drone::new(1, &zones);
-    let trouble = serde_json::json!({"action": "glide", "delivery_id": "ended"});
+    let Flight {
+        mut drone,
+        order,
+        zones,
+    } = Flight::loaded(100.0, 3.0, &[0.0]);
+    let trouble = serde_json::json!({"action": "glide", "delivery_id": order.id});
     drone.extra.insert("trouble".to_owned(), trouble);
-    drone.take("a").unwrap_err();
-    let next = RULE.decide(&drone, None, &zones, NOW).apply(&drone).unwrap();
-    next.take("a").unwrap();
+    assert_eq!(RULE.decide(&drone, Some(&order), &zones, NOW).apply(&drone), None);
+
+    let mut idle = Drone::new(1, &zones);
+    idle.extra = drone.extra;
+    assert_eq!(idle.order_id(), Some("a"));
+    let next = RULE.decide(&idle, None, &zones, NOW).apply(&idle).unwrap();
+    assert_eq!(next.order_id(), None);
 }
