@@ -255,7 +255,6 @@ fn an_error_has_the_path_that_serde_path_to_error_finds() {
         r#"{"named":{"a":{"Line":[[1,2],{}]}}}"#,
         r#"{"named":{"a":{"Circle":{"radius":1}},"b":{"Circle":{"radius":-1}}}}"#,
         r#"{"numbered":{"7":{"x":null}}}"#,
-        r#"{"counts":{"Empty":"1"}}"#,
     ] {
         let mut reader = serde_json::Deserializer::from_str(json);
         let expected = serde_path_to_error::deserialize::<_, Drawing>(&mut reader)
@@ -269,4 +268,7 @@ fn an_error_has_the_path_that_serde_path_to_error_finds() {
         );
         assert_eq!(found.error.to_string(), expected.inner().to_string());
     }
+    // That crate writes `?` for a key that is an enum.
+    let found = Warnings::default().parse::<Drawing>("", br#"{"counts":{"Empty":"1"}}"#);
+    assert_eq!(found.err().unwrap().path, "counts.Empty");
 }
