@@ -53,7 +53,10 @@ impl Report {
     /// 400 for what is no JSON, 422 naming the field for everything else.
     pub(super) fn parse(body: &[u8], warnings: &Warnings) -> Result<Self, ApiError> {
         let (value, _) = read_json(body)?;
-        warnings.fields("", &value, &[&FIELDS[..], &DESCRIPTIONS].concat());
+        let names = value.as_object().into_iter().flat_map(Map::keys).map(String::as_str);
+        for name in names.filter(|name| !FIELDS.contains(name) && !DESCRIPTIONS.contains(name)) {
+            warnings.unknown("", name, &FIELDS);
+        }
         warnings.fields("pos", &value["pos"], &["lat", "lon"]);
         warnings.check_json(body)?;
         for name in DESCRIPTIONS.into_iter().filter(|name| value.get(name).is_some()) {

@@ -67,10 +67,17 @@ async fn the_first_report_registers_and_later_ones_keep_what_others_wrote() {
         (drone["status"], drone["wind"]) = (json!("charging"), json!(3));
         store.set(KEY, &drone);
     });
-    let response = report(&world, "a", BETWEEN, json!({"batery": 1, "condition": "good"})).await;
+    let response = report(
+        &world,
+        "a",
+        BETWEEN,
+        json!({"batery": 1, "condition": "good", "weather": 1}),
+    )
+    .await;
     assert_eq!(response["goal"]["action"], "charge");
     assert!(response["warnings"][0].as_str().unwrap().contains("batery"));
-    assert!(response["warnings"][1].as_str().unwrap().contains("condition"));
+    assert!(response["warnings"][1].as_str().unwrap().ends_with("loaded, unloaded"));
+    assert!(response["warnings"][2].as_str().unwrap().contains("condition"));
     let (_, drone) = world.get("/drones/a").await;
     assert_eq!(
         json!([drone["type"], drone["wind"], drone["at_charge"], drone["pos"]]),
