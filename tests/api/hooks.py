@@ -65,6 +65,7 @@ def before_call(context, case, kwargs):
     if case.path == "/api/v1/data-types":
         DATA_TYPES.add(str(body.get("name")))
     drop_rejected_fields(case.path, body)
+    rename_conditions(body)
     prepare(body)
     name_receivers(body)
     replace_endpoint(body.get("configuration"))
@@ -92,12 +93,22 @@ def before_call(context, case, kwargs):
 
 
 def drop_rejected_fields(path: str, body: dict[str, object]) -> None:
-    """The schemas allow further fields, but some routes reject all of them, and every change rejects a condition."""
+    """The schemas allow further fields, but some routes reject all of them."""
     known = next((fields for end, fields in BULK_FIELDS.items() if path.endswith(end)), body.keys())
     for name in list(body):
         has_wrong_type = name == "after" and not isinstance(body[name], str)
-        if (name not in known and not has_wrong_type) or re.match(r"(?i)[\W_]*i[\W_]*f", name):
+        if name not in known and not has_wrong_type:
             del body[name]
+
+
+def rename_conditions(value: object) -> None:
+    """Every change rejects an unknown field such as `if`, at any depth. Its value stays, and so does its validity."""
+    if isinstance(value, dict):
+        for name in [name for name in value if re.match(r"(?i)[\W_]*i[\W_]*f", name)]:
+            value[re.sub("(?i)i", "x", name)] = value.pop(name)
+        value = list(value.values())
+    for item in value if isinstance(value, list) else ():
+        rename_conditions(item)
 
 
 def arrange_times(order: dict) -> None:
