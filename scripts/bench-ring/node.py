@@ -18,6 +18,8 @@ WRITERS = 4
 READS = 2_000
 VALUE = "x" * 254
 MIB = 1 << 20
+# A kvstore listens at once, but responds only after it has rebuilt its index.
+OPEN_SEC = 1_800
 
 
 def key_name(number: int) -> str:
@@ -68,7 +70,7 @@ async def measure(folder: Path, programs: Path, steps: list[int]) -> None:
             node.kill()
             began = time.monotonic()
             await node.start()
-            await node.client.expect("GET", f"/kv/{key_name(0)}")
+            await node.client.expect("GET", f"/kv/{key_name(0)}", timeout_sec=OPEN_SEC)
             open_sec = time.monotonic() - began
             get_ms = await median_get_ms(node.client, keys)
             disk_mib = sum(file.stat().st_size for file in folder.rglob("*") if file.is_file()) / MIB

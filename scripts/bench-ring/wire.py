@@ -53,9 +53,9 @@ class Client:
         self.idle.append((connection, time.monotonic()))
         return response
 
-    async def expect(self, method: str, path: str, body: object = None) -> Any:
+    async def expect(self, method: str, path: str, body: object = None, timeout_sec: float = 30) -> Any:
         """The body of a successful response."""
-        response = await self.call(method, path, body, timeout_sec=30)
+        response = await self.call(method, path, body, timeout_sec)
         if not 200 <= response.status < 300:
             raise RuntimeError(f"{method} {path}: {response.status} {response.body}")
         return response.body
