@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 
 use crate::process::{KillOnDrop, program, wait_until};
-use crate::system::send;
+use crate::system::{client_builder, send};
 
 /// The longest wait for anything. It only ends a test that has failed.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(150);
@@ -61,7 +61,7 @@ impl Installation {
                 .map(|&(name, value)| (name.into(), value.into()))
                 .collect(),
             banner: Vec::new(),
-            http: Client::builder().no_proxy().timeout(TIMEOUT).build().expect("a client"),
+            http: client_builder().timeout(TIMEOUT).build().expect("a client"),
         };
         while let Ok(line) = lines.recv_timeout(TIMEOUT) {
             if line.contains("Ctrl-C stops it") {

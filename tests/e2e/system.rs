@@ -57,10 +57,15 @@ pub(crate) fn etcd() -> Etcd {
     etcd
 }
 
+/// The base of every test client.
+pub(crate) fn client_builder() -> reqwest::ClientBuilder {
+    // The servers close an idle connection after 75 s, and a request that crosses the close fails. reqwest would keep it for 90 s.
+    Client::builder().no_proxy().pool_idle_timeout(Duration::from_secs(20))
+}
+
 /// A client that gives up only on a program that hangs.
 pub(crate) fn client() -> Client {
-    Client::builder()
-        .no_proxy()
+    client_builder()
         .timeout(HUNG_AFTER)
         .build()
         .expect("no TLS, nothing to fail")

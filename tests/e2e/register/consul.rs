@@ -16,7 +16,7 @@ use tokio::task::{JoinSet, block_in_place};
 use super::cluster::{Cluster, STORES};
 use super::rings::{Change, Ring};
 use crate::process::{Process, wait_until};
-use crate::system::{busy_turn, etcd_members};
+use crate::system::{busy_turn, client_builder, etcd_members};
 
 const SETTINGS: [(&str, &str); 2] = [("CONSUL_LISTEN", "127.0.0.1:0"), ("CONSUL_SESSION_TTL_MIN_SEC", "1")];
 /// Shorter than a blocking query's default wait, so a missed change fails the test.
@@ -232,7 +232,7 @@ struct Users {
 impl Users {
     fn start(urls: [String; 2]) -> Self {
         let shared = Arc::new(Shared {
-            http: Client::builder().no_proxy().build().expect("a client"),
+            http: client_builder().build().expect("a client"),
             urls: Mutex::new(urls),
             started: Instant::now(),
             history: Mutex::default(),

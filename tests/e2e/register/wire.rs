@@ -7,6 +7,8 @@ use std::time::Duration;
 use reqwest::{Client, Method, RequestBuilder};
 use serde_json::Value;
 
+use crate::system::client_builder;
+
 /// After this time a client considers the outcome unknown. It is longer than kvfront's own deadline (2 s and a margin of 1 s).
 const CALL_TIMEOUT: Duration = Duration::from_secs(4);
 /// A kvfront that accepts no connection within this time counts as down.
@@ -32,8 +34,7 @@ pub(crate) fn client() -> Client {
 
 /// Like [`client`], for calls that may take longer than an operation's deadline.
 pub(crate) fn patient_client(call_timeout: Duration) -> Client {
-    Client::builder()
-        .no_proxy()
+    client_builder()
         .timeout(call_timeout)
         .connect_timeout(CONNECT_TIMEOUT)
         // An automatic retry would send calls that are missing in the history.
