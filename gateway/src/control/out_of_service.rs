@@ -3,9 +3,9 @@
 //! A drone's mark is written without parsing the rest of its record, because a drone that reports nonsense must be stopped too.
 
 use axum::extract::{Request, State};
+use domain::condition::clear_on_resume;
 use domain::control::requests::{FleetService, Note, OutOfServiceRequest};
 use domain::control::{OutOfService, Recall};
-use domain::faults::FAULTS_FIELD;
 use domain::keys::FLEET_OUT_OF_SERVICE;
 use kv_client::KvError;
 use serde::Deserialize;
@@ -47,10 +47,9 @@ pub(super) async fn put_drone_back(
 ) -> Result<Record<ZonedDrone>, ApiError> {
     detached(async move {
         let stop = fleet_stop(&app).await?;
-        // The operator vouches for the drone. A fault that persists is found again.
         let change = |stored: &Stored| {
             let mut next = with_mark(stored, stop.as_ref())?;
-            next.remove(FAULTS_FIELD);
+            clear_on_resume(&mut next);
             Ok(next)
         };
         let drone = records::update_stored(&app, &id, &change).await?;

@@ -164,6 +164,20 @@ impl<'a> Condition<'a> {
     }
 }
 
+/// Removes what an operator overrules by resuming a drone: its faults, and an unreadable trouble, which the dispatcher would keep.
+///
+/// A fault that persists is found again. The trouble's `delivery_id` stays, because it may be the only link to a parcel on board.
+pub fn clear_on_resume(record: &mut Map<String, Value>) {
+    record.remove(FAULTS_FIELD);
+    let condition = Condition::of(record);
+    if condition.trouble().is_none() {
+        match condition.delivery_id().map(|id| json!({ "delivery_id": id })) {
+            Some(link) => record.insert(TROUBLE_FIELD.to_owned(), link),
+            None => record.remove(TROUBLE_FIELD),
+        };
+    }
+}
+
 impl Drone {
     /// Its `trouble`, `faults` and `landed`.
     #[must_use]
@@ -314,6 +328,24 @@ mod tests {
         let drone = drone("faults", json!({"old_parcel": 7}));
         drone.take("d").unwrap_err();
         drone.with_old_parcel(None).take("d").unwrap();
+    }
+
+    #[test]
+    fn resuming_ends_only_an_unreadable_trouble_and_keeps_its_parcel() {
+        let readable = json!({"action": "hold", "reason": "no_route", "wind": 3});
+        for (trouble, expected) in [
+            (json!("hold"), None),
+            (json!({"action": "hold", "reason": "icing"}), None),
+            (
+                json!({"action": "hold", "delivery_id": "d"}),
+                Some(json!({"delivery_id": "d"})),
+            ),
+            (readable.clone(), Some(readable)),
+        ] {
+            let mut record = drone("trouble", trouble).with_old_parcel(Some("e")).extra;
+            clear_on_resume(&mut record);
+            assert_eq!((record.get("trouble"), record.get("faults")), (expected.as_ref(), None));
+        }
     }
 
     #[test]
