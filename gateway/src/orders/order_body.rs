@@ -13,6 +13,8 @@ use kv_api::RawValue;
 use serde_json::Value;
 use service::http::{ApiError, Warnings, not_json};
 
+use crate::api::duplicates::warn_of_duplicates;
+
 /// Reads and validates an order, and warns of what it leaves out.
 ///
 /// # Errors
@@ -24,6 +26,7 @@ pub(crate) fn parse_order(body: &[u8], warnings: &Warnings) -> Result<NewOrder, 
         ));
     }
     let (mut value, json) = read_json(body)?;
+    warn_of_duplicates(&json, &NewOrder::FIELDS, warnings);
     warnings.fields("", &value, &NewOrder::FIELDS);
     for end in ["origin", "destination"] {
         warnings.fields(end, &value[end], &["lat", "lon"]);
@@ -160,6 +163,18 @@ mod tests {
             assert_eq!(error.body()["field"], "weight");
             assert!(error.detail.contains(weight), "{}", error.detail);
         }
+    }
+
+    #[test]
+    fn the_last_of_two_weights_is_used_with_a_warning() {
+        let body =
+            br#"{"weight":NaN,"origin":{"lat":41.9,"lon":12.5},"destination":{"lat":41.8,"lon":12.5},"weight":2}"#;
+        let warnings = Warnings::default();
+        assert_eq!(super::parse_order(body, &warnings).unwrap().weight.to_string(), "2");
+        assert_eq!(
+            warnings.texts(),
+            [r#"duplicate field "weight"; only its last value is used"#]
+        );
     }
 
     #[test]

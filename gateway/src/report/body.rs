@@ -9,6 +9,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use service::http::{ApiError, Warnings};
 
+use crate::api::duplicates::warn_of_duplicates;
 use crate::orders::order_body::read_json;
 
 const FIELDS: [&str; 7] = ["pos", "battery", "landed", "type", "confirms", "loaded", "unloaded"];
@@ -52,7 +53,8 @@ impl Report {
     /// # Errors
     /// 400 for what is no JSON, 422 naming the field for everything else.
     pub(super) fn parse(body: &[u8], warnings: &Warnings) -> Result<Self, ApiError> {
-        let (value, _) = read_json(body)?;
+        let (value, json) = read_json(body)?;
+        warn_of_duplicates(&json, &FIELDS, warnings);
         let names = value.as_object().into_iter().flat_map(Map::keys).map(String::as_str);
         for name in names.filter(|name| !FIELDS.contains(name) && !DESCRIPTIONS.contains(name)) {
             warnings.unknown("", name, &FIELDS);
