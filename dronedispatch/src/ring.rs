@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
 use futures_util::future::join_all;
+use http::StatusCode;
 use http_client::{Client, Method};
 use kv_api::{NodeEntry, RingBody, RingStatus};
 use serde::Deserialize;
@@ -20,8 +21,23 @@ pub struct RingClient {
 
 /// The part of kvfront's error body that is passed on.
 #[derive(Deserialize)]
-struct Rejection {
+struct ErrorBody {
     detail: String,
+}
+
+/// An error response of kvfront.
+#[derive(Debug, thiserror::Error)]
+#[error("{detail}")]
+struct Rejection {
+    status: StatusCode,
+    detail: String,
+}
+
+/// Whether kvfront has rejected the request itself, so that a retry would not help.
+pub(crate) fn is_final(error: &anyhow::Error) -> bool {
+    let rejection = error.downcast_ref::<Rejection>();
+    rejection
+        .is_some_and(|Rejection { status, .. }| status.is_client_error() && *status != StatusCode::TOO_MANY_REQUESTS)
 }
 
 /// The ring's status, and the kvfront that reported it.
@@ -90,8 +106,9 @@ async fn read(request: http_client::Request<'_>) -> anyhow::Result<RingStatus> {
     if status.is_success() {
         return Ok(response.json().await?);
     }
-    Err(match response.json().await {
-        Ok(Rejection { detail }) => anyhow!(detail),
-        Err(_) => anyhow!("kvfront responded with {status}"),
-    })
+    let detail = match response.json().await {
+        Ok(ErrorBody { detail }) => detail,
+        Err(_) => format!("kvfront responded with {status}"),
+    };
+    Err(Rejection { status, detail }.into())
 }

@@ -12,13 +12,13 @@ use kv_api::{NodeEntry, NodeRole, RingPhase, RingStatus};
 use kv_client::Kv;
 use service::Shutdown;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::fourth::Fourth;
 use super::practice;
 use super::switch::Switch;
 use crate::ports::FOURTH_KVSTORE;
-use crate::ring::RingClient;
+use crate::ring::{RingClient, is_final};
 
 /// Requests that may wait for the task.
 const QUEUE: usize = 8;
@@ -26,6 +26,10 @@ const QUEUE: usize = 8;
 const POLL: Duration = Duration::from_millis(250);
 /// How long the node waits for the change that removes it. A node that somebody has stopped may hold that up.
 const LEAVE_WITHIN: Duration = Duration::from_secs(30 * 60);
+/// How long a request for a change is retried while the KV is unavailable.
+const RETRY_WITHIN: Duration = Duration::from_secs(30);
+/// Pause between those attempts.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Where the fourth kvstore is to go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -258,39 +262,60 @@ impl Steps {
     }
 
     async fn reach(&self, goal: Goal, url: String) -> anyhow::Result<()> {
+        let first = self.ring.status().await?.status;
+        if goal == Goal::Join && role_in(&first).is_none() {
+            let report = |keys| self.report(|task| task.practice_keys = keys);
+            practice::write(&self.kv, self.practice_keys, report).await?;
+        }
+        let status = self.steer(goal, &url, &first).await?;
         match goal {
-            Goal::Join => self.join(&url).await,
+            Goal::Join => Ok(()),
             Goal::Leave => {
-                let left = timeout(LEAVE_WITHIN, self.leave()).await;
+                let left = timeout(LEAVE_WITHIN, self.until_left(status)).await;
                 left.with_context(|| format!("the change has not ended within {LEAVE_WITHIN:?}; repeat `leave`"))?
             }
         }
     }
 
-    async fn join(&self, url: &str) -> anyhow::Result<()> {
-        let ring = self.ring.status().await?;
-        match role_in(&ring.status) {
-            Some(NodeRole::Member | NodeRole::Joining) => Ok(()),
-            Some(NodeRole::Leaving) => self.ask(self.ring.abandon(&ring)).await.map(drop),
-            None => {
-                let report = |keys| self.report(|task| task.practice_keys = keys);
-                practice::write(&self.kv, self.practice_keys, report).await?;
-                let ring = self.ring.status().await?;
-                let mut nodes = others(&ring.status);
-                nodes.push(NodeEntry::Text(format!("{FOURTH_KVSTORE}={url}")));
-                self.ask(self.ring.change(&ring, nodes)).await.map(drop)
+    /// Starts or abandons a change, so that the ring moves towards `goal`. `first` is the status before any attempt.
+    async fn steer(&self, goal: Goal, url: &str, first: &RingStatus) -> anyhow::Result<RingStatus> {
+        let deadline = Instant::now() + RETRY_WITHIN;
+        loop {
+            match self.try_steer(goal, url, first).await {
+                Err(error) if !is_final(&error) && Instant::now() < deadline => {
+                    tracing::warn!(service = FOURTH_KVSTORE, action = goal.name(), "retrying: {error:#}");
+                    sleep(RETRY_AFTER).await;
+                }
+                result => return result,
             }
         }
     }
 
-    /// Returns once the ring is without the node.
-    async fn leave(&self) -> anyhow::Result<()> {
+    async fn try_steer(&self, goal: Goal, url: &str, first: &RingStatus) -> anyhow::Result<RingStatus> {
+        // A failed attempt may have taken effect.
         let ring = self.ring.status().await?;
-        let mut status = match role_in(&ring.status) {
-            None | Some(NodeRole::Leaving) => ring.status,
-            Some(NodeRole::Joining) => self.ask(self.ring.abandon(&ring)).await?,
-            Some(NodeRole::Member) => self.ask(self.ring.change(&ring, others(&ring.status))).await?,
-        };
+        // A restarted kvfront may not know the node yet, and `leave` would then delete a member's files.
+        ensure!(
+            ring.status.number >= first.number,
+            "no kvfront reports the current ring"
+        );
+        let mut nodes = others(&ring.status);
+        match (goal, role_in(&ring.status)) {
+            (Goal::Join, Some(NodeRole::Member | NodeRole::Joining))
+            | (Goal::Leave, None | Some(NodeRole::Leaving)) => Ok(ring.status),
+            (Goal::Join, Some(NodeRole::Leaving)) | (Goal::Leave, Some(NodeRole::Joining)) => {
+                self.ask(self.ring.abandon(&ring)).await
+            }
+            (Goal::Join, None) => {
+                nodes.push(NodeEntry::Text(format!("{FOURTH_KVSTORE}={url}")));
+                self.ask(self.ring.change(&ring, nodes)).await
+            }
+            (Goal::Leave, Some(NodeRole::Member)) => self.ask(self.ring.change(&ring, nodes)).await,
+        }
+    }
+
+    /// Returns once the ring is without the node.
+    async fn until_left(&self, mut status: RingStatus) -> anyhow::Result<()> {
         loop {
             match role_in(&status) {
                 None => return Ok(()),
@@ -306,3 +331,6 @@ impl Steps {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
