@@ -45,6 +45,9 @@ def is_at(pos: Point, place: Point) -> bool:
 
 def goal(drone: dict[str, Any], pos: Point, chargers: list[Point]) -> Point | None:
     """Where the dispatcher wants the drone to be; None: where it is."""
+    trouble = drone.get("trouble")
+    if isinstance(trouble, dict) and trouble.get("action") == "hold":
+        return None
     if drone["status"] == "busy":
         found = get("delivery:" + drone["current_delivery"])
         order = found["value"] if found else {}
