@@ -31,6 +31,20 @@ pub(super) enum FetchError {
     InvalidQueues(serde_json::Error),
 }
 
+impl FetchError {
+    /// The error response for a change, which may have taken effect once its request was sent.
+    pub(super) fn of_change(self) -> ApiError {
+        match self {
+            Self::Transport {
+                cause: Error::Timeout | Error::Broken(_),
+                ..
+            }
+            | Self::TooLarge { .. } => ApiError::outcome_unknown(self.to_string()),
+            _ => self.into(),
+        }
+    }
+}
+
 impl From<FetchError> for ApiError {
     fn from(error: FetchError) -> Self {
         Self::unavailable(error.to_string())
@@ -143,7 +157,23 @@ fn host_of(url: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::host_of;
+    use super::*;
+
+    #[test]
+    fn a_change_that_was_sent_has_an_unknown_outcome() {
+        for (cause, outcome) in [
+            (Error::Timeout, Some("unknown")),
+            (Error::Broken("reset".to_owned()), Some("unknown")),
+            (Error::Connect("refused".to_owned()), None),
+        ] {
+            let host = "control:1".to_owned();
+            let error = FetchError::Transport { host, cause }.of_change();
+            assert_eq!(
+                (error.status.as_u16(), error.body()["outcome"].as_str()),
+                (503, outcome)
+            );
+        }
+    }
 
     #[test]
     fn errors_name_no_password() {
