@@ -12,7 +12,6 @@ use service::auth::{Principal, Right};
 use service::http::ApiError;
 use service::http::route::{Input, Route, get, post};
 
-use super::fetch::FetchError;
 use super::{ClusterView, Shared, json_response};
 
 /// Requests that inject a failure must have this header, so that nobody sends one by accident. `service::origin_check` keeps
@@ -148,8 +147,7 @@ async fn act(
             "names of services and actions consist of letters, digits, `_` and `-`",
         ));
     }
-    let response = view.foreign.post(&format!("{url}/chaos/{service}/{action}")).await;
-    let response = response.map_err(FetchError::of_change)?;
+    let response = view.foreign.post(&format!("{url}/chaos/{service}/{action}")).await?;
     Ok(json_response(response.status, response.body))
 }
 

@@ -13,7 +13,6 @@ use service::auth::Right;
 use service::http::route::{Input, Route, post};
 use service::http::{ApiError, Json};
 
-use super::fetch::FetchError;
 use super::{KvResponse, Shared, chaos, json_response};
 
 /// What the names of these keys and locks begin with.
@@ -115,15 +114,6 @@ async fn run(
         }
     };
     let kvfront = view.live_kvfront().await?;
-    let to_error = if method.is_safe() {
-        ApiError::from
-    } else {
-        FetchError::of_change
-    };
-    let response = view
-        .kvfronts
-        .request(method, &format!("{kvfront}{path}"), body)
-        .await
-        .map_err(to_error)?;
+    let response = view.kvfronts.request(method, &format!("{kvfront}{path}"), body).await?;
     Ok(json_response(response.status, response.body))
 }

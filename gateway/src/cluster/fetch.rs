@@ -33,7 +33,7 @@ pub(super) enum FetchError {
 
 impl FetchError {
     /// The error response for a change, which may have taken effect once its request was sent.
-    pub(super) fn of_change(self) -> ApiError {
+    fn of_change(self) -> ApiError {
         match self {
             Self::Transport {
                 cause: Error::Timeout | Error::Broken(_),
@@ -109,23 +109,28 @@ impl Fetcher {
         self.send(url, self.0.get(url)).await
     }
 
-    /// Like [`Self::get`], but an empty POST.
-    pub(super) async fn post(&self, url: &str) -> Result<Fetched, FetchError> {
-        self.send(url, self.0.post(url)).await
+    /// Like [`Self::request`], with an empty POST.
+    pub(super) async fn post(&self, url: &str) -> Result<Fetched, ApiError> {
+        self.request(Method::POST, url, None).await
     }
 
-    /// Like [`Self::get`], with any method and an optional body.
+    /// Like [`Self::get`], with any method and an optional body. The error says whether a change may have taken effect.
     pub(super) async fn request(
         &self,
         method: Method,
         url: &str,
         body: Option<serde_json::Value>,
-    ) -> Result<Fetched, FetchError> {
+    ) -> Result<Fetched, ApiError> {
+        let to_error = if method.is_safe() {
+            ApiError::from
+        } else {
+            FetchError::of_change
+        };
         let mut request = self.0.request(method, url);
         if let Some(body) = body {
             request = request.json(&body);
         }
-        self.send(url, request).await
+        self.send(url, request).await.map_err(to_error)
     }
 
     async fn send(&self, url: &str, request: Request<'_>) -> Result<Fetched, FetchError> {
