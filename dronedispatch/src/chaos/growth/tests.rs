@@ -7,6 +7,7 @@ use axum::{Json, Router};
 use http::{Method, StatusCode};
 use http_client::{Client, Credentials, Options};
 use serde_json::{Value, json};
+use test_support::idle_clock;
 use tokio::net::TcpListener;
 
 use super::*;
@@ -42,12 +43,6 @@ async fn run(goal: Goal, script: Vec<Exchange>) -> (Result<(), String>, usize) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(axum::serve(listener, router).into_future());
-    // Without these ticks, the paused clock would jump to a timeout while a response is in the socket.
-    tokio::spawn(async {
-        loop {
-            sleep(Duration::from_millis(1)).await;
-        }
-    });
     let client = Client::new(&Credentials::default(), Options::new(RETRY_WITHIN, RETRY_WITHIN));
     let steps = Steps {
         ring: RingClient::new(client, &url),
@@ -60,8 +55,9 @@ async fn run(goal: Goal, script: Vec<Exchange>) -> (Result<(), String>, usize) {
     (result, remaining.lock().unwrap().len())
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_timeout_is_retried_and_a_conflict_is_not() {
+    idle_clock::start();
     for (status, expected) in [
         (504, (Ok(()), 0)),
         (429, (Ok(()), 0)),
@@ -74,8 +70,9 @@ async fn a_timeout_is_retried_and_a_conflict_is_not() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_failed_request_that_took_effect_is_not_repeated() {
+    idle_clock::start();
     let joining = || ring(Method::GET, 2, Some("joining"));
     let script = vec![
         joining(),
@@ -86,8 +83,9 @@ async fn a_failed_request_that_took_effect_is_not_repeated() {
     assert_eq!(run(Goal::Leave, script).await, (Ok(()), 0));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn an_outdated_ring_does_not_prove_that_the_node_has_left() {
+    idle_clock::start();
     let member = || ring(Method::GET, 4, Some("member"));
     let mut script = vec![
         member(),
@@ -103,8 +101,9 @@ async fn an_outdated_ring_does_not_prove_that_the_node_has_left() {
     assert_eq!(run(Goal::Leave, script).await, (Ok(()), 0));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn retries_end_with_the_last_error() {
+    idle_clock::start();
     let member = || ring(Method::GET, 4, Some("member"));
     let mut script = vec![member()];
     script.extend((0..100).flat_map(|_| [member(), failure(Method::PUT, 503)]));
