@@ -15,6 +15,8 @@ const STOPPED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/format-
 const KILLED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/identity-1.tar.gz");
 /// The same in format 7, also after `kill -9`.
 const WITH_CHECKSUMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/format-7.tar.gz");
+/// The same with workflow database 10.
+const RELEASE_0_1_1: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/0.1.1.tar.gz");
 
 fn start(dir: &Path, manifest: &Value, data: &str, flags: &[&str]) -> Installation {
     let (clock, made_at) = (dir.join("clock"), manifest["made_at"].as_f64().expect("a time"));
@@ -53,6 +55,12 @@ async fn its_data_folder_with_checksums_opens_and_grows() {
     opens_and_grows(WITH_CHECKSUMS).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: a change of the ring"]
+async fn the_data_folder_of_0_1_1_opens_and_grows() {
+    opens_and_grows(RELEASE_0_1_1).await;
+}
+
 async fn opens_and_grows(archive: &str) {
     let _turn = turn().await;
     let (dir, manifest) = unpack(archive);
@@ -77,7 +85,7 @@ async fn opens_and_grows(archive: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn its_backups_restore() {
-    for archive in [STOPPED, KILLED] {
+    for archive in [STOPPED, KILLED, RELEASE_0_1_1] {
         backups_restore(archive).await;
     }
 }
