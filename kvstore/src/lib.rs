@@ -20,6 +20,8 @@ pub mod clock_watch;
 mod compat;
 pub mod config;
 pub mod http;
+#[doc(hidden)]
+pub mod internal;
 mod node;
 mod serve;
 pub mod storage;

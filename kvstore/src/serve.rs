@@ -11,6 +11,7 @@ use tokio::net::TcpListener;
 
 use crate::config::Config;
 use crate::http;
+use crate::internal::run_blocking;
 use crate::node::Node;
 use crate::storage::{SALVAGED, Trouble};
 
@@ -123,7 +124,7 @@ pub fn run(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running
 pub fn run_with_clock(config: Config, listener: TcpListener, shutdown: Shutdown, wall: WallClock) -> Running {
     Box::pin(async move {
         service::auth::keep_closed(&config.door.security, &config.db_file)?;
-        let node = tokio::task::spawn_blocking(move || Node::open(&config, wall)).await;
+        let node = run_blocking(move || Node::open(&config, wall)).await;
         let node = node.context("the task that opens the database failed")??;
         node.serve(listener, shutdown).await;
         Ok(())

@@ -3,7 +3,6 @@
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use kv_api::DiskStatus;
@@ -36,9 +35,10 @@ use super::read::view::{Progress, View};
 use super::space::Space;
 use super::write::job::{Job, Origin};
 use super::write::shared::{Shared, SharedIdentity};
-use super::write::thread;
+use super::write::thread::WriterThread;
 use super::write::writer::Writer;
 use crate::clock::NodeClock;
+use crate::internal::simulate_write_time;
 
 /// Jobs that may wait for the writer. Further jobs wait at their senders.
 const QUEUE_JOBS: usize = 1_024;
@@ -94,7 +94,7 @@ pub struct Store {
     disk: watch::Receiver<Option<DiskStatus>>,
     pub(super) kept_folders: watch::Receiver<Vec<String>>,
     pub(super) has_stale: Arc<Notify>,
-    writer: Arc<Mutex<Option<JoinHandle<()>>>>,
+    writer: Arc<Mutex<Option<WriterThread>>>,
 }
 
 impl Store {
@@ -186,10 +186,7 @@ impl Store {
         shared.announce(&node, &placement);
         let writer = Writer::new(shared, opened.writer, checkpoints, found.heap, node, peers);
         let (jobs, queue) = mpsc::channel(QUEUE_JOBS);
-        let thread = std::thread::Builder::new()
-            .name("kv-writer".to_owned())
-            .spawn(move || thread::run(writer, queue));
-        let thread = thread.map_err(|source| OpenError::Thread { source })?;
+        let thread = WriterThread::start(writer, queue).map_err(|source| OpenError::Thread { source })?;
         let writer = Arc::new(Mutex::new(Some(thread)));
         Ok(Self {
             jobs,
@@ -372,8 +369,7 @@ impl Store {
         self.readers.close().await;
         let thread = self.writer.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(thread) = thread {
-            // Joining blocks; a panic in the thread was logged by the panic hook.
-            let _ = tokio::task::spawn_blocking(move || thread.join()).await;
+            thread.join().await;
         }
     }
 
@@ -404,7 +400,10 @@ impl Store {
             }
         }
         match timeout(RESPONSE_TIMEOUT, receiver).await {
-            Ok(Ok(result)) => result,
+            Ok(Ok(result)) => {
+                simulate_write_time().await;
+                result
+            }
             Ok(Err(_)) => Err(StoreError::Unknown {
                 reason: "the storage writer dropped the request".to_owned(),
             }),

@@ -21,6 +21,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use rusqlite::Connection;
 
 use super::open::{self, OpenError};
+use crate::internal::is_simulated;
 use crate::storage::error::is_sqlite_out_of_space;
 use crate::storage::health::Health;
 use crate::storage::space::Space;
@@ -121,7 +122,7 @@ impl Checkpoints {
                 }
             })
             .map_err(|source| OpenError::Thread { source })?;
-        Ok(Self {
+        let mut checkpoints = Self {
             frames,
             due_at: DUE_FRAMES,
             began: Instant::now(),
@@ -130,7 +131,12 @@ impl Checkpoints {
             usual_file_bytes: None,
             thread: Some(Thread { trigger, busy, handle }),
             checkpointer,
-        })
+        };
+        if is_simulated() {
+            // The writer then makes all checkpoints itself.
+            checkpoints.end();
+        }
+        Ok(checkpoints)
     }
 
     /// Whether a sync failed. The database then has to be reopened.

@@ -21,6 +21,7 @@ use tokio::sync::Semaphore;
 
 use super::pages::{self, Page, RecordSnapshot, ScanPage, Walk};
 use super::view::View;
+use crate::internal::{run_blocking, simulate_read_time};
 use crate::storage::database::rows::Stored;
 use crate::storage::error::StoreError;
 use crate::storage::heap::{HeapError, ReadBuffer, RecordLocation};
@@ -107,7 +108,7 @@ impl Readers {
     ) -> Result<T, StoreError> {
         let permit = Arc::clone(&self.permits).acquire_owned().await;
         let permit = permit.map_err(|_| StoreError::Closed)?;
-        let task = tokio::task::spawn_blocking(move || {
+        let task = run_blocking(move || {
             let done = work();
             drop(permit);
             done
@@ -122,6 +123,7 @@ impl Readers {
         let mut read = ReadBatch::default();
         if wanted.len() <= MAX_INLINE_KEYS && self.inline_reads.are_allowed() {
             self.inline_reads.read(&mut read, wanted);
+            simulate_read_time().await;
         }
         if read.records.len() < wanted.len() {
             let wanted = Arc::clone(wanted);

@@ -22,6 +22,7 @@ use kv_api::{DiskState, DiskStatus};
 use rustix::process::{Resource, getrlimit};
 use tokio::sync::watch;
 
+use crate::internal::SIMULATED_DISK;
 use crate::storage::heap::folder_of;
 use crate::storage::metrics::StoreMetrics;
 pub(crate) use budget::Budget;
@@ -108,12 +109,20 @@ impl Space {
         }
     }
 
-    fn measure(&mut self) -> Option<Usage> {
+    /// The total and the free bytes of the file system.
+    fn volume(&self) -> Option<(u64, u64)> {
+        if let Some(disk) = SIMULATED_DISK.get() {
+            return Some(disk.volume());
+        }
         let volume = rustix::fs::statvfs(folder_of(&self.database))
             .ok()
             .filter(|volume| volume.f_blocks > 0)?;
         let total = volume.f_blocks.saturating_mul(volume.f_frsize);
-        let free = volume.f_bavail.saturating_mul(volume.f_frsize);
+        Some((total, volume.f_bavail.saturating_mul(volume.f_frsize)))
+    }
+
+    fn measure(&mut self) -> Option<Usage> {
+        let (total, free) = self.volume()?;
         let mut target = self.max_reserve_bytes.min(total / VOLUME_PARTS);
         let held = self.reserve.bytes();
         // A deleted database needs no reserve, and a new file would only waste space.

@@ -25,6 +25,7 @@ use super::files::finish_replacement;
 use super::node_row::{self, NodeRow};
 use super::rows;
 use super::schema::{self, APPLICATION_ID, OLDEST_VERSION, SCHEMA_VERSION};
+use crate::internal::is_simulated;
 use crate::storage::cluster::placement::Placement;
 use crate::storage::commit_log::replay;
 use crate::storage::error::damaged;
@@ -422,7 +423,7 @@ fn check_integrity(
     let (done, waiting) = channel::<()>();
     let interrupt = connection.get_interrupt_handle();
     let timer = std::thread::spawn(move || {
-        if matches!(waiting.recv_timeout(CHECK_TIMEOUT), Err(RecvTimeoutError::Timeout)) {
+        if !is_simulated() && matches!(waiting.recv_timeout(CHECK_TIMEOUT), Err(RecvTimeoutError::Timeout)) {
             interrupt.interrupt();
         }
     });

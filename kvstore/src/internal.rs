@@ -1,0 +1,53 @@
+//! The hooks for the simulation in `tests/servers`, which runs whole clusters on one thread. They are not offered to other programs.
+//!
+//! The simulation replaces clocks, sockets and random numbers in the C library. Only threads and the disk's size need these hooks.
+
+use std::sync::OnceLock;
+use std::time::Instant;
+
+use tokio::task::JoinError;
+use tokio::time::sleep_until;
+
+/// The simulated disk of the calling node. File operations return at once, and their caller then waits for their virtual time.
+pub trait SimulatedDisk: Sync {
+    /// When the reads that the caller has just made end.
+    fn reads_end(&self) -> Instant;
+    /// When all of the writer's operations so far end.
+    fn writes_end(&self) -> Instant;
+    /// The total and the free bytes.
+    fn volume(&self) -> (u64, u64);
+}
+
+/// Once it is set, the nodes of this process do the work of their threads in tasks.
+pub static SIMULATED_DISK: OnceLock<&dyn SimulatedDisk> = OnceLock::new();
+
+pub(crate) fn is_simulated() -> bool {
+    SIMULATED_DISK.get().is_some()
+}
+
+pub(crate) async fn simulate_read_time() {
+    wait_until(|disk| disk.reads_end()).await;
+}
+
+pub(crate) async fn simulate_write_time() {
+    wait_until(|disk| disk.writes_end()).await;
+}
+
+async fn wait_until(end: fn(&dyn SimulatedDisk) -> Instant) {
+    if let Some(end) = SIMULATED_DISK.get().map(|disk| end(*disk))
+        && end > Instant::now()
+    {
+        // Boxed, so that the timer does not enlarge the futures of real requests.
+        Box::pin(sleep_until(end.into())).await;
+    }
+}
+
+/// Runs `work` on a blocking thread, or in place if the node is simulated.
+pub(crate) async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
+    if !is_simulated() {
+        return tokio::task::spawn_blocking(work).await;
+    }
+    let result = work();
+    simulate_read_time().await;
+    Ok(result)
+}

@@ -1,0 +1,109 @@
+//! Gives each run a real process and a folder of its own. tokio seeds itself from a process-wide counter, so runs cannot share one.
+//!
+//! The child is this test program again, with only the calling test selected.
+
+use std::hash::Hasher;
+use std::process::{Command, exit};
+use std::time::Duration;
+use std::{env, fmt, thread};
+
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::prelude::*;
+
+use super::kernel::{Kernel, kernel, note, stamp};
+use super::scheduler;
+
+const SEED_VARIABLE: &str = "SIMULATED_SEED";
+/// The real time after which a run counts as stuck.
+const RUN_TIMEOUT: Duration = Duration::from_secs(900);
+const STACK_BYTES: usize = 64 << 20;
+
+/// Runs the calling test in a simulation. `LOG=debug` adds the servers' logs to its output, and `SIMULATE_SEED` picks other delays.
+pub fn simulate(test: impl AsyncFnOnce() + Send + 'static) {
+    let seed = env::var("SIMULATE_SEED").map_or(1, |seed| seed.parse().expect("SIMULATE_SEED is a number"));
+    match Runner::new(async |_| test().await).run(seed, env::var("LOG").ok().as_deref()) {
+        Ok(output) => println!("{output}"),
+        Err(output) => panic!("{output}"),
+    }
+}
+
+/// Runs one test with any seeds.
+pub struct Runner {
+    test_name: String,
+}
+
+impl Runner {
+    /// In the child, this runs `test` and does not return. So it comes first in its test function.
+    pub fn new(test: impl AsyncFnOnce(u64) + Send + 'static) -> Self {
+        if let Ok(seed) = env::var(SEED_VARIABLE) {
+            run_here(seed.parse().unwrap(), test);
+        }
+        let test_name = thread::current()
+            .name()
+            .expect("a test's thread has its name")
+            .to_owned();
+        Self { test_name }
+    }
+
+    /// Returns the run's output. After a success, its last line has the totals and the hash of all traffic.
+    pub fn run(&self, seed: u64, log: Option<&str>) -> Result<String, String> {
+        let folder = tempfile::tempdir().unwrap();
+        let child = Command::new("/proc/self/exe")
+            .args([&self.test_name, "--exact", "--nocapture", "--include-ignored"])
+            .current_dir(&folder)
+            // The servers would take their settings from it.
+            .env_clear()
+            .env(SEED_VARIABLE, seed.to_string())
+            // The memory of the real process must not influence the run.
+            .env("SERVICE_MEMORY", "64g")
+            .envs(log.map(|filter| ("LOG", filter)))
+            .output()
+            .unwrap();
+        let output = String::from_utf8_lossy(&child.stderr).into_owned();
+        match child.status.code() {
+            Some(0) if !output.is_empty() => Ok(output),
+            Some(1) => Err(output),
+            _ => Err(format!("{output}FAILED: the run ended with {}\n", child.status)),
+        }
+    }
+}
+
+fn run_here(seed: u64, test: impl AsyncFnOnce(u64) + Send + 'static) -> ! {
+    // Any panic fails the run, even one that a server would survive.
+    std::panic::set_hook(Box::new(|panic| {
+        let place = panic.location().map(ToString::to_string).unwrap_or_default();
+        note(format_args!(
+            "FAILED at {place}: {}",
+            panic.payload_as_str().unwrap_or_default()
+        ));
+        exit(1);
+    }));
+    if let Ok(filter) = env::var("LOG") {
+        let timer: fn(&mut Writer<'_>) -> fmt::Result = |line| line.write_str(&stamp());
+        let lines = tracing_subscriber::fmt::layer()
+            .with_ansi(false)
+            .with_timer(timer)
+            .with_writer(std::io::stderr);
+        let filter: Targets = filter.parse().expect("LOG is a filter such as kvfront=debug");
+        tracing_subscriber::registry().with(lines).with(filter).init();
+    }
+    // Only a new thread has not drawn the keys of its hash maps yet.
+    let simulation = thread::Builder::new().stack_size(STACK_BYTES).spawn(move || {
+        let pid = Kernel::install(seed);
+        scheduler::spawn(pid, async move { test(seed).await });
+        scheduler::run_until_end_of(pid);
+        note(kernel(|kernel| totals(kernel)));
+        exit(0);
+    });
+    simulation.unwrap();
+    thread::sleep(RUN_TIMEOUT);
+    panic!("the run did not end within {RUN_TIMEOUT:?} of real time");
+}
+
+fn totals(kernel: &Kernel) -> String {
+    let read: u64 = kernel.machines.iter().map(|machine| machine.read_bytes).sum();
+    let written: u64 = kernel.machines.iter().map(|machine| machine.written_bytes).sum();
+    let (sent, hash) = (kernel.network.sent_bytes(), kernel.network.traffic.finish());
+    format!("passed; bytes: {sent} sent, {read} read, {written} written; traffic hash {hash:016x}")
+}

@@ -1,0 +1,204 @@
+//! The state behind the system calls: machines with their clocks and disks, processes, and their open sockets.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::os::fd::RawFd;
+use std::task::Waker;
+use std::time::{Duration, Instant};
+
+use kvstore::internal::SimulatedDisk;
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
+
+use super::network::{Machine, Network, SocketId};
+
+/// The Unix time at which every run begins.
+const START: Duration = Duration::from_secs(1_800_000_000);
+/// The monotonic clocks begin here, because programs subtract from them.
+const UPTIME: Duration = Duration::from_secs(1_000_000);
+const DISK_BYTES: u64 = 1 << 40;
+/// A process that polls this often without blocking would stop the virtual time for ever.
+const MAX_POLLS: u32 = 1_000_000;
+
+thread_local! {
+    /// Set only on the simulation's thread. All other threads get the real system calls.
+    static KERNEL: Cell<Option<&'static RefCell<Kernel>>> = const { Cell::new(None) };
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Pid(pub usize);
+
+#[derive(Default)]
+pub struct Hardware {
+    pub clock_offset_ms: i64,
+    /// The time that it was suspended, which its monotonic clock does not count.
+    pub slept: Duration,
+    pub is_asleep: bool,
+    pub read_time: Duration,
+    pub sync_time: Duration,
+    pub read_bytes: u64,
+    pub written_bytes: u64,
+}
+
+pub struct Process {
+    pub name: String,
+    pub machine: Machine,
+    pub is_paused: bool,
+    /// When it has to run next.
+    pub due: Option<Duration>,
+    /// The epoll tokens of its changed sockets.
+    pub events: BTreeMap<SocketId, u64>,
+    writes_end: Duration,
+}
+
+/// The state of the running process, until it blocks.
+#[derive(Default)]
+pub struct Turn {
+    pub is_over: bool,
+    pub waker: Option<Waker>,
+    /// The time of file operations that no task has waited for yet.
+    pub disk_time: Duration,
+    polls: u32,
+}
+
+pub struct Kernel {
+    pub network: Network,
+    pub machines: Vec<Hardware>,
+    pub processes: Vec<Process>,
+    pub running: BTreeSet<Pid>,
+    pub current: Pid,
+    pub turn: Turn,
+    /// Each simulated socket has the descriptor of a real one, which is never bound or connected.
+    pub sockets: BTreeMap<RawFd, SocketId>,
+    /// The process that waits for a socket, and its epoll token.
+    pub interests: BTreeMap<SocketId, (Pid, u64)>,
+    pub random: SmallRng,
+}
+
+impl Kernel {
+    /// Simulates the calling thread from here on, as the first process of the first machine.
+    pub fn install(seed: u64) -> Pid {
+        let mut random = SmallRng::seed_from_u64(seed);
+        let mut kernel = Self {
+            network: Network::new(random.random()),
+            machines: vec![Hardware::default()],
+            processes: Vec::new(),
+            running: BTreeSet::new(),
+            current: Pid(0),
+            turn: Turn::default(),
+            sockets: BTreeMap::new(),
+            interests: BTreeMap::new(),
+            random,
+        };
+        let test = kernel.add_process("test", Machine(0));
+        KERNEL.set(Some(Box::leak(Box::new(RefCell::new(kernel)))));
+        kvstore::internal::SIMULATED_DISK.get_or_init(|| &Disk);
+        test
+    }
+
+    pub fn add_process(&mut self, name: &str, machine: Machine) -> Pid {
+        self.processes.push(Process {
+            name: name.to_owned(),
+            machine,
+            is_paused: false,
+            due: None,
+            events: BTreeMap::new(),
+            writes_end: Duration::ZERO,
+        });
+        Pid(self.processes.len() - 1)
+    }
+
+    pub fn process(&mut self) -> &mut Process {
+        &mut self.processes[self.current.0]
+    }
+
+    pub fn hardware(&mut self) -> &mut Hardware {
+        let machine = self.process().machine;
+        &mut self.machines[usize::from(machine.0)]
+    }
+
+    pub fn wall_time(&mut self) -> Duration {
+        let offset_ms = self.hardware().clock_offset_ms;
+        Duration::from_millis((START.as_millis() as u64).saturating_add_signed(offset_ms)) + self.network.now
+    }
+
+    pub fn monotonic_time(&mut self) -> Duration {
+        UPTIME + self.network.now - self.hardware().slept
+    }
+
+    /// Wakes the processes whose sockets have changed.
+    pub fn notify(&mut self) {
+        while let Some(id) = self.network.changed.pop() {
+            let socket = self.network.socket(id);
+            if let Some(&(pid, token)) = self.interests.get(&id)
+                && (socket.is_connected || socket.error.is_some())
+            {
+                self.processes[pid.0].events.insert(id, token);
+                self.processes[pid.0].due = Some(self.network.now);
+            }
+        }
+    }
+
+    /// `epoll_wait`: returns the tokens of changed sockets. Instead of blocking, it ends the turn.
+    pub fn poll(&mut self, max_events: usize, timeout: Option<Duration>) -> Vec<u64> {
+        self.notify();
+        self.turn.polls += 1;
+        assert!(self.turn.polls < MAX_POLLS, "{} is in a busy loop", self.process().name);
+        let events = std::iter::from_fn(|| self.process().events.pop_first());
+        let tokens: Vec<u64> = events.take(max_events).map(|(_, token)| token).collect();
+        if tokens.is_empty() && timeout != Some(Duration::ZERO) {
+            self.process().due = timeout.map(|timeout| self.network.now + timeout);
+            self.turn.is_over = true;
+            self.turn.waker.take().into_iter().for_each(Waker::wake);
+        }
+        tokens
+    }
+}
+
+/// `None` outside the simulation, and while the kernel itself makes a system call.
+pub fn try_kernel<T>(action: impl FnOnce(&mut Kernel) -> T) -> Option<T> {
+    Some(action(&mut *KERNEL.get()?.try_borrow_mut().ok()?))
+}
+
+pub fn kernel<T>(action: impl FnOnce(&mut Kernel) -> T) -> T {
+    try_kernel(action).expect("the caller is a simulated process")
+}
+
+/// The virtual time since the start of the run.
+pub fn now() -> Duration {
+    kernel(|kernel| kernel.network.now)
+}
+
+/// The virtual time and the running process, for the start of a line.
+pub fn stamp() -> String {
+    try_kernel(|kernel| format!("{:8.3} {:4}", kernel.network.now.as_secs_f64(), kernel.process().name))
+        .unwrap_or_default()
+}
+
+/// Adds a line to the output that a failed run shows.
+pub fn note(text: impl Display) {
+    eprintln!("{} {text}", stamp());
+}
+
+struct Disk;
+
+impl SimulatedDisk for Disk {
+    fn reads_end(&self) -> Instant {
+        Instant::now() + kernel(|kernel| std::mem::take(&mut kernel.turn.disk_time))
+    }
+
+    fn writes_end(&self) -> Instant {
+        let left = kernel(|kernel| {
+            let (now, added) = (kernel.network.now, std::mem::take(&mut kernel.turn.disk_time));
+            let end = &mut kernel.process().writes_end;
+            *end = now.max(*end) + added;
+            *end - now
+        });
+        Instant::now() + left
+    }
+
+    fn volume(&self) -> (u64, u64) {
+        (DISK_BYTES, DISK_BYTES)
+    }
+}

@@ -1,0 +1,3 @@
+//! Scripted histories. Unlike a seed, each keeps its meaning when the servers change.
+
+mod hardware;
