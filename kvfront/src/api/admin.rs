@@ -107,7 +107,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                 error: coordinator
                     .transport
                     .why_not_refillable(node)
-                    .filter(|_| !status.suspected)
+                    .filter(|_| !status.suspected || coordinator.transport.is_refill_postponed(node))
                     .or(status.error),
                 last_answer_ms_ago: status.last_answer_ms_ago,
                 read_ms: timing.typical_ms(Access::Read),

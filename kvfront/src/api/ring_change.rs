@@ -137,7 +137,7 @@ pub(super) fn status(coordinator: &Coordinator, progress: Progress) -> RingStatu
             up: !health.suspected,
             error: health
                 .error
-                .filter(|_| health.suspected)
+                .filter(|_| health.suspected && !coordinator.transport.is_refill_postponed(node))
                 .or_else(|| coordinator.transport.why_not_refillable(node)),
             standing: health.standing.map(Into::into),
             records: coordinator

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, hide_empty_nodes, plan};
-use register::rollback::plan_refills;
-use register::{Ballot, HlcTime, Standing};
+use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, hide_empty_nodes};
+use register::rollback::internal::{Amendment, Plan, counted_refill, plan};
+use register::{Ballot, HlcTime};
 use service::Heartbeat;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -80,20 +80,15 @@ impl Membership {
         for _ in 0..PLANS_MAX {
             self.report(&seen);
             if hide_empty_nodes(&mut seen, coordinator.transport.knows_cluster()) {
+                (0..seen.len()).for_each(|node| coordinator.transport.update_refill(node, false, None));
                 return self.beat.failed(NO_DATA);
             }
             if !may_plan(&coordinator, &seen) {
                 return;
             }
-            let above = above_all(&coordinator);
-            let mut planned = plan(&seen, coordinator.ring.may_be_missing(), above);
-            plan_refills(&mut planned, &seen, above, |node| {
-                coordinator.transport.rolled_back(node)
-            });
-            if coordinator.ring.list_len() == 1 {
-                admit_only_copies(&mut planned, &seen);
-            }
-            let admitted: Vec<_> = planned.iter().filter_map(admission).collect();
+            let Plan { requests, amendments } = self.plan(&seen);
+            let to_non_voters = requests.iter().filter(|(node, _)| !votes(seen[*node].status.as_ref()));
+            let admitted: Vec<_> = to_non_voters.filter_map(admission).collect();
             if admitted.iter().any(|(node, shown)| compared.get(node) != Some(shown)) {
                 // The other nodes' responses may predate the end of this node's last run, so poll them once more.
                 compared.extend(admitted);
@@ -101,13 +96,19 @@ impl Membership {
                 continue;
             }
             let every = |node| Duration::from_millis(coordinator.transport.timing(node).progress_every_ms());
-            let due = self.progress.due(planned, &seen, Instant::now(), every);
+            let due = self.progress.due(requests, &seen, Instant::now(), every);
             if due.is_empty() {
                 return;
             }
-            let sent = due
-                .into_iter()
-                .map(|(node, requests)| send_in_order(&coordinator, node, votes(seen[node].status.as_ref()), requests));
+            let sent = due.into_iter().map(|(node, requests)| {
+                send_in_order(
+                    &coordinator,
+                    node,
+                    votes(seen[node].status.as_ref()),
+                    requests,
+                    amendments[node],
+                )
+            });
             let mut any_changed = false;
             for (node, statuses) in join_all(sent).await {
                 for status in statuses {
@@ -120,6 +121,21 @@ impl Membership {
             }
         }
         self.report(&seen);
+    }
+
+    /// Plans the next requests, and tells the transport about the refills.
+    fn plan(&mut self, seen: &[ObservedNode]) -> Plan {
+        let (transport, ring) = (&self.coordinator.transport, &self.coordinator.ring.document().ring);
+        let plan = plan(seen, &transport.known_commits(), ring, above_all(&self.coordinator));
+        for (node, ObservedNode { name, status }) in seen.iter().enumerate() {
+            // A voter may only look old, because its response is older than the others'.
+            let is_postponed = plan.amendments[node] == Some(Amendment::Suspend) && !votes(status.as_ref());
+            transport.update_refill(node, is_postponed, counted_refill(seen, node, ring));
+            if is_postponed {
+                self.progress.make_due(name);
+            }
+        }
+        plan
     }
 
     /// Publishes the nodes' statuses. It runs after each step, because a round with unresponsive nodes may take many seconds while others come
@@ -193,13 +209,24 @@ async fn send_in_order(
     node: usize,
     is_voting: bool,
     requests: Vec<NodeRequest>,
+    amendment: Option<Amendment>,
 ) -> (usize, Vec<NodeStatus>) {
     let backend = &coordinator.ring.backends()[node];
     let mut statuses = Vec::new();
     for request in requests {
-        match coordinator.transport.call_node(node, request.clone()).await {
+        match coordinator
+            .transport
+            .call_amended(node, request.clone(), amendment)
+            .await
+        {
             Ok(response) => {
                 match &request {
+                    NodeRequest::Admit { incarnation, .. } if response.done && amendment.is_some() => {
+                        // A voter of an older release ignores the amendment, and gets it in every round.
+                        if !is_voting || response.status.incarnation != *incarnation {
+                            tracing::warn!(node = %backend, "the node's disk is an old copy, and no other node has its keys: later writes are lost");
+                        }
+                    }
                     NodeRequest::Admit { .. } if response.done => {
                         tracing::info!(node = %backend, "node admitted: it votes")
                     }
@@ -222,29 +249,6 @@ async fn send_in_order(
         }
     }
     (node, statuses)
-}
-
-/// With only one copy of each key, an old copy of a disk cannot be refilled from anywhere, and a refill would end by dropping what it still
-/// holds. So such a node is admitted as it is, and its missing changes stay lost.
-fn admit_only_copies(planned: &mut Vec<(usize, NodeRequest)>, seen: &[ObservedNode]) {
-    planned.retain_mut(|(node, request)| {
-        let (NodeRequest::Refill { incarnation, .. }, Some(status)) = (&*request, &seen[*node].status) else {
-            return true;
-        };
-        match status.standing {
-            Standing::Returned => {
-                tracing::warn!(node = %seen[*node].name, "the node's disk is an old copy, and no other node has its keys: later writes are lost");
-                *request = NodeRequest::Admit {
-                    incarnation: *incarnation,
-                    commit: status.commit,
-                };
-                true
-            }
-            Standing::Voting => false,
-            // No quorum has relied on the data of such a node, so the refill goes ahead.
-            Standing::Blank | Standing::Filling { .. } => true,
-        }
-    });
 }
 
 /// The time at which each node was last sent another one's progress.
@@ -284,6 +288,11 @@ impl LastProgress {
         requests.filter(|(_, requests)| !requests.is_empty()).collect()
     }
 
+    /// Lets the next entries for this node pass at once, because they prove that its files are old.
+    fn make_due(&mut self, name: &str) {
+        self.0.retain(|(_, peer), _| **peer != *name);
+    }
+
     fn is_due(&mut self, node: usize, peer: &Peer, known: &[Peer], now: Instant, every: Duration) -> bool {
         let is_progress = known.iter().any(|old| {
             old.name == peer.name && old.generation == peer.generation && old.incarnation == peer.incarnation
@@ -300,6 +309,9 @@ impl LastProgress {
 
 #[cfg(test)]
 mod tests {
+    use register::Standing;
+    use register::rollback::plan_refills;
+
     use super::*;
 
     const PROGRESS_EVERY: Duration = Duration::from_secs(2);

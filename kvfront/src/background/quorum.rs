@@ -99,13 +99,9 @@ fn missing(coordinator: &Coordinator) -> Option<String> {
         return None;
     }
     let names = coordinator.describe_nodes(is_unavailable);
-    let is_filling = |node: usize| matches!(statuses[node].standing, Some(Standing::Filling { .. }));
-    let lost = (0..statuses.len())
-        .filter(|&node| coordinator.ring.is_in_settled(node) && is_filling(node))
-        .count();
-    if coordinator.transport.has_lost_too_many(lost) {
+    if let Some(lost) = coordinator.transport.too_many_lost() {
         return Some(format!(
-            "{lost} disks are lost, too many for a refill; start those nodes on their newest files, or else save the surviving nodes with `dronedispatch backup --from-nodes`; unavailable: {names}"
+            "{lost} disks are lost or old, too many for a refill; start those nodes on their newest files, or else save the surviving nodes with `dronedispatch backup --from-nodes`; unavailable: {names}"
         ));
     }
     let clock_error = match coordinator.clocks.ahead_of_wall_ms() {

@@ -130,9 +130,8 @@ fn advice(coordinator: &Coordinator) -> Option<&'static str> {
     if joining.clone().any(|node| transport.has_rejected(node)) {
         return Some("this new node cannot join, so abandon the change");
     }
-    let is_filling = |node| matches!(transport.status(node).0.standing, Some(Standing::Filling { .. }));
     let is_down = |node| ring.is_in_settled(node) && transport.is_suspected(node);
-    (joining.any(is_filling) && (0..transport.len()).any(is_down))
+    (joining.any(|node| transport.needs_refill(node)) && (0..transport.len()).any(is_down))
         .then_some("a refill needs all old nodes: start the one that is down, or abandon the change and begin it again")
 }
 

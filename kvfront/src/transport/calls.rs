@@ -11,6 +11,7 @@ use register::membership::{NodeRequest, NodeStatus};
 use register::message::{
     HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest, RingReply,
 };
+use register::rollback::internal::Amendment;
 use register::timing::{Access, Window};
 use register::{Epoch, HlcTime, Key};
 use serde::Serialize;
@@ -179,7 +180,19 @@ impl Transport {
     /// # Errors
     /// There was no usable response in time; the node may have applied the request.
     pub async fn call_node(&self, node: usize, request: NodeRequest) -> Result<NodeEnvelopeReply, CallError> {
-        Ok(self.call_node_at("/internal/node", node, request).await?.0)
+        self.call_amended(node, request, None).await
+    }
+
+    /// Like [`Self::call_node`], with an amendment to the request.
+    pub(crate) async fn call_amended(
+        &self,
+        node: usize,
+        request: NodeRequest,
+        amendment: Option<Amendment>,
+    ) -> Result<NodeEnvelopeReply, CallError> {
+        let query = amendment.map(|amendment| format!("?{}", amendment.to_query()));
+        let path = format!("/internal/node{}", query.unwrap_or_default());
+        Ok(self.call_node_at(&path, node, request).await?.0)
     }
 
     /// A node's status, and whether it is all clear under this document. If so, its disk status and its ring report are renewed too.
@@ -362,7 +375,7 @@ impl Node {
             self.observe(reply.clock())?;
             match reply.status() {
                 // Never discarded, because the refill begins with it.
-                Some(status) => self.compare_status(&at_send, status),
+                Some(status) => self.compare_status(&at_send, status, &head.headers),
                 None => self.check_commit(&at_send, &head.headers)?,
             }
             Ok(Timed { reply, bytes, took })

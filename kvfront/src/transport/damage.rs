@@ -1,8 +1,8 @@
 //! `POST /internal/damage`: lists the records that a node cannot read.
 
 use kv_api::NodeDamage;
+use register::Key;
 use register::damage::{Abstain, DamageReply, DamageRequest};
-use register::{Key, Standing};
 
 use super::Transport;
 use super::connection::{PostError, REQUEST_TIMEOUT, encode, unreadable};
@@ -46,19 +46,30 @@ impl Transport {
         if self.has_only_copies(node) && lock(&self.nodes[node].damage).salvaged {
             return Some(NodeError::SalvagedOnlyCopies.to_string());
         }
-        let is_filling = |node: &usize| matches!(self.status(*node).0.standing, Some(Standing::Filling { .. }));
-        let mut settled = (0..self.len()).filter(|node| self.ring.is_in_settled(*node));
-        if !is_filling(&node) {
+        if !self.needs_refill(node) {
             return None;
         }
-        if self.has_lost_too_many(settled.clone().filter(is_filling).count()) {
+        if self.too_many_lost().is_some() {
             return Some(TOO_MANY_LOST.to_owned());
         }
-        let silent = settled.find(|other| *other != node && self.is_suspected(*other))?;
+        let is_silent = |other| self.is_suspected(other) && !self.is_refill_postponed(other);
+        let silent =
+            (0..self.len()).find(|&other| other != node && self.ring.is_in_settled(other) && is_silent(other))?;
+        let loss = if self.is_refill_postponed(node) {
+            "its files are old"
+        } else {
+            "its disk was lost"
+        };
         Some(format!(
-            "its disk was lost, and its refill waits for {}: start that node, on an empty disk if its own is lost too",
+            "{loss}, and its refill waits for {}: start that node, on an empty disk if its own is lost too",
             self.nodes[silent].backend
         ))
+    }
+
+    /// How many nodes of the ring need a refill, if the others are no quorum.
+    pub(crate) fn too_many_lost(&self) -> Option<usize> {
+        let lost = (0..self.len()).filter(|&node| self.ring.is_in_settled(node) && self.needs_refill(node));
+        Some(lost.count()).filter(|lost| self.ring.list_len() > 1 && *lost > self.ring.may_be_missing())
     }
 
     /// Whether so many nodes cannot be refilled together. With one copy of each key, nodes share no keys, so any number can.

@@ -15,7 +15,7 @@ use super::health::SelfReport;
 use super::identity::state::IdentityState;
 use super::node::{BULK_BYTES, MessageKind, Node, Timeouts};
 use super::rejection::is_ring_rejection;
-use super::rollback::ROLLED_BACK;
+use super::rollback::{REFILL_NOT_RECORDED, ROLLED_BACK};
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Ticket};
 
 /// The probe interval for a suspected node.
@@ -40,6 +40,14 @@ impl Node {
         let (requests, tickets): (Vec<_>, Vec<_>) = batch.into_iter().map(|p| ((p.key, p.request), p.ticket)).unzip();
         let (sent, batch_max) = (requests.len(), &self.batch_max[kind as usize]);
         match self.send_envelope(slot, kind, epoch, requests, bytes).await {
+            Ok(reply) if self.is_from_unrecorded_refill(&reply) => {
+                for (ticket, reply) in tickets.into_iter().zip(reply.replies) {
+                    match reply {
+                        Reply::Failed { .. } => Ticket::reply_all(std::iter::once((ticket, reply))),
+                        _ => ticket.fail(true, REFILL_NOT_RECORDED.to_owned()),
+                    }
+                }
+            }
             Ok(reply) => {
                 grow_batches(batch_max);
                 Ticket::reply_all(tickets.into_iter().zip(reply.replies));
@@ -89,7 +97,7 @@ impl Node {
                 .await?
                 .into_parts();
             let reply = self.read_reply(&response)?;
-            self.compare_commit(&at_send, reply.incarnation, reply.commit);
+            self.compare_reply(&at_send, &reply);
             self.check_commit(&at_send, &head.headers)?;
             let count = reply.replies.len();
             if count != expected {

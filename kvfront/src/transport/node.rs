@@ -118,6 +118,15 @@ pub(super) struct KnownDisk {
     pub(super) is_full: AtomicBool,
 }
 
+/// What the membership worker has found out about a node's refill.
+#[derive(Debug, Default)]
+pub(super) struct KnownRefill {
+    /// Its files are old, and its refill could not finish yet.
+    pub(super) is_postponed: bool,
+    /// The incarnation whose replies [count](register::rollback::internal::counted_refill) while it is filling.
+    pub(super) counted: Option<u64>,
+}
+
 /// One node as this process knows it, under all ring documents that give it this name and URL.
 #[derive(Debug)]
 pub(super) struct Node {
@@ -145,6 +154,7 @@ pub(super) struct Node {
     voted_under: Mutex<Option<Epoch>>,
     /// The generation and incarnation with which it was last seen voting.
     pub(super) voted_as: Mutex<Option<(u64, u64)>>,
+    pub(super) refill: Mutex<KnownRefill>,
     pub(super) rollback_found_at: Mutex<Option<Instant>>,
     pub(super) updates: watch::Sender<()>,
     /// Requests per envelope, by kind: halved when a reply was too large to read, grown again by good replies.
@@ -191,6 +201,7 @@ impl Node {
             confirmed: Mutex::default(),
             voted_under: Mutex::default(),
             voted_as: Mutex::default(),
+            refill: Mutex::default(),
             rollback_found_at: Mutex::default(),
             updates,
             batch_max: MessageKind::ALL.map(|_| AtomicUsize::new(ENVELOPE_MAX_REQUESTS)),

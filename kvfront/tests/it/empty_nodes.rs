@@ -136,7 +136,8 @@ async fn disks_that_this_kvfront_saw_replaced_do_not_confirm_each_other() {
     }
     for store in 0..2 {
         until("it counts as old", async || {
-            cluster.report_of(store).await["standing"] == "filling"
+            let report = cluster.report_of(store).await;
+            report["standing"] == "returned" && report["error"].to_string().contains("newest files")
         })
         .await;
     }

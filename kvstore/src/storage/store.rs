@@ -11,6 +11,7 @@ use register::identity::{Assignment, Identity};
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Reply, Request};
 use register::reconfiguration::Adoption;
+use register::rollback::internal::Amendment;
 use register::{Epoch, Key, RequestId};
 use service::clock::WallClock;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -218,6 +219,11 @@ impl Store {
         self.view.progress()
     }
 
+    /// The commit number that the node found at its last restart.
+    pub(crate) fn start_commit(&self) -> u64 {
+        self.view.start_commit()
+    }
+
     /// The node's place in the ring as of the last commit.
     #[must_use]
     pub fn placement(&self) -> Arc<Placement> {
@@ -303,8 +309,19 @@ impl Store {
     /// [`StoreError::Ring`] for a sender of another ring. [`StoreError::Unknown`] if the request may have taken effect. After any other
     /// error nothing was changed.
     pub async fn node(&self, request: NodeRequest, epoch: Epoch) -> Result<(bool, NodeStatus), StoreError> {
+        self.amended_node(request, None, epoch).await
+    }
+
+    /// Like [`Self::node`], with an amendment to the request.
+    pub(crate) async fn amended_node(
+        &self,
+        request: NodeRequest,
+        amendment: Option<Amendment>,
+        epoch: Epoch,
+    ) -> Result<(bool, NodeStatus), StoreError> {
         self.submit(|responder| Job::Node {
             request,
+            amendment,
             epoch,
             responder,
         })

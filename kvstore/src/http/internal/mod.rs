@@ -22,7 +22,7 @@ mod wire;
 use std::time::Duration;
 
 use axum::extract::RawQuery;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use kv_api::AllClear;
 use register::HlcTime;
 use register::damage::LIST_DAMAGED;
@@ -33,6 +33,7 @@ use register::message::{
 use register::partition::PARTITIONS;
 use register::repair::merkle::LEAVES;
 use register::revalidation::{Condition, VALIDATE, VALIDATION_TAG};
+use register::rollback::internal::{Amendment, START_COMMIT_HEADER};
 use register::scan::{ScanHead, ScanRequest};
 use service::http::ApiError;
 
@@ -141,7 +142,7 @@ pub(super) async fn node(
     }
     let (done, status) = node
         .store()
-        .node(request, epoch)
+        .amended_node(request, query.as_deref().and_then(Amendment::from_query), epoch)
         .await
         .map_err(|error| rejection(&node, &error))?;
     let reply = NodeEnvelopeReply {
@@ -149,16 +150,18 @@ pub(super) async fn node(
         done,
         status,
     };
-    if query.as_deref() == Some(AllClear::QUERY)
+    let response = if query.as_deref() == Some(AllClear::QUERY)
         && let Some(all_clear) = node.store().all_clear()
         && node.store().compare_ring(epoch).is_ok()
     {
-        return encode_before(
+        encode_before(
             &reply,
             &serde_json::to_vec(&all_clear).expect("it has only numbers and names"),
-        );
-    }
-    encode(&reply)
+        )
+    } else {
+        encode(&reply)
+    };
+    Ok(([(START_COMMIT_HEADER, node.store().start_commit())], response?).into_response())
 }
 
 /// `POST /internal/hashes`

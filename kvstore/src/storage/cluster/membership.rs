@@ -3,8 +3,9 @@
 //!
 //! They take no commit number: peers store each other's commit numbers, so storing one must not produce a new one.
 
-use register::membership::{self, DropRecords, NodeRequest, NodeStatus};
+use register::membership::{DropRecords, NodeRequest, NodeStatus};
 use register::repair::merkle::MerkleTree;
+use register::rollback::internal::{Amendment, decide};
 use register::{Ballot, Epoch, Key, Standing};
 
 use crate::storage::database::checksums::{KeySum, sum_keys};
@@ -36,6 +37,7 @@ impl Writer {
     pub(crate) fn decide_node(
         &mut self,
         request: &NodeRequest,
+        amendment: Option<Amendment>,
         epoch: Epoch,
     ) -> Result<(bool, NodeStatus), StoreError> {
         let before = self.node.status(&self.peers);
@@ -44,7 +46,7 @@ impl Writer {
         if self.node.is_salvaged && matches!(request, NodeRequest::Admit { .. }) {
             return Ok((false, before));
         }
-        let decision = membership::decide(&before, request, rand::random(), epoch);
+        let decision = decide(&before, request, amendment, rand::random(), epoch);
         let mut after = decision.status.unwrap_or_else(|| before.clone());
         if after.epoch.is_none() && counts_in_quorums(after.standing) {
             // The node was started with `adopt_ring`, so it joins the sender's ring.

@@ -25,7 +25,7 @@ pub(crate) struct NodeRow {
     pub(crate) floor: Ballot,
     /// Number of the last change.
     pub(crate) commit: u64,
-    /// The commit number found at the restart; used while the standing is [`Standing::Returned`].
+    /// The commit number found at the restart. It is reported instead of `commit` while the standing is [`Standing::Returned`].
     pub(crate) returned_commit: u64,
     /// High-water mark of the node's clock: no ballot that is stored or was drawn for a stored change is above it.
     pub(crate) clock: HlcTime,

@@ -8,6 +8,7 @@ use register::identity::Assignment;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Reply, Request};
 use register::reconfiguration::Adoption;
+use register::rollback::internal::Amendment;
 use register::{Epoch, Key, RequestId};
 use tokio::sync::oneshot;
 
@@ -46,6 +47,7 @@ pub(crate) enum Job {
     /// Decide a request about the node itself, from a coordinator of this ring.
     Node {
         request: NodeRequest,
+        amendment: Option<Amendment>,
         epoch: Epoch,
         responder: oneshot::Sender<Result<(bool, NodeStatus), StoreError>>,
     },

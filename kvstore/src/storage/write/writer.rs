@@ -160,11 +160,12 @@ impl Writer {
             match job {
                 Job::Node {
                     request,
+                    amendment,
                     epoch,
                     responder,
                 } => {
                     self.process_keys(&mut of_keys, request_count);
-                    drop(responder.send(self.decide_node(&request, epoch)));
+                    drop(responder.send(self.decide_node(&request, amendment, epoch)));
                 }
                 Job::Ring { adoption, responder } => {
                     self.process_keys(&mut of_keys, request_count);

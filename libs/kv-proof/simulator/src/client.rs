@@ -16,6 +16,7 @@ use crate::coordinator::state::Owner;
 use crate::event::SimEvent;
 use crate::generator::NextCall;
 use crate::ids::small;
+use crate::liveness::state::Ending;
 use crate::slab::Id;
 use crate::time::{CLOCKS_APART_US, US_PER_MS};
 use crate::world::{World, WorldError};
@@ -216,10 +217,12 @@ impl World<'_> {
         let (client, key) = (usize::from(call.client), usize::from(call.key));
         let now = self.now_us;
         let index = call.entry as usize;
-        let (called_us, is_served) = (
-            self.history()[index].called,
-            matches!(outcome, Outcome::Answered { .. }),
-        );
+        let called_us = self.history()[index].called;
+        let ending = match (&outcome, &call.command) {
+            (Outcome::Answered { .. }, _) => Ending::Served,
+            (Outcome::Unknown { .. }, Command::Put { .. }) => Ending::UnknownPut,
+            _ => Ending::Failed,
+        };
         match outcome {
             // The entry stays pending: an earlier attempt may have acquired a lock that has ended since. The response only describes the
             // current state, as an inspection does.
@@ -263,7 +266,7 @@ impl World<'_> {
             }
         }
         if self.liveness.is_some() {
-            return self.request_ended(id, called_us, is_served, call.then);
+            return self.request_ended(id, called_us, ending, call.then);
         }
         if call.then > 0 {
             return self.call(client, key, call.then - 1);

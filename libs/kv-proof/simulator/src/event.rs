@@ -4,6 +4,7 @@
 use register::duplicates::MessageId;
 use register::membership::{NodeRequest, NodeStatus};
 use register::rollback::KnownCommits;
+use register::rollback::internal::Amendment;
 use register::timing::Access;
 use register::{Ballot, HlcTime, Reply, Request};
 
@@ -120,7 +121,7 @@ pub(crate) enum SimEvent {
         pass: u32,
         node: u8,
         clock: HlcTime,
-        request: Box<Under<NodeRequest>>,
+        request: Box<Under<(NodeRequest, Option<Amendment>)>>,
     },
     /// The response to a membership request reaches the coordinator.
     NodeTold {

@@ -2,10 +2,11 @@
 
 use std::rc::Rc;
 
-use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, decide, hide_empty_nodes, plan};
+use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, hide_empty_nodes};
 use register::reconfiguration::Stage;
 use register::repair::refill::Refill;
-use register::rollback::{KnownCommits, plan_refills};
+use register::rollback::KnownCommits;
+use register::rollback::internal::{Amendment, Files, decide, plan};
 use register::{Ballot, HlcTime, Standing};
 
 use crate::coordinator::state::Filling;
@@ -112,6 +113,10 @@ impl World<'_> {
     }
 
     fn send_node_request(&mut self, front: usize, node: usize, request: NodeRequest) {
+        self.send_amended(front, node, request, None);
+    }
+
+    fn send_amended(&mut self, front: usize, node: usize, request: NodeRequest, amendment: Option<Amendment>) {
         let wall_ms = self.wall_ms(self.fronts[front].offset_ms);
         let what = SimEvent::NodeAsk {
             front: small(front),
@@ -121,7 +126,7 @@ impl World<'_> {
             clock: self.fronts[front].clock().tick(wall_ms),
             request: Box::new(Under {
                 document: self.fronts[front].following.document,
-                what: request,
+                what: (request, amendment),
             }),
         };
         if !self.chance(self.plan.loss_per_mille) {
@@ -136,9 +141,9 @@ impl World<'_> {
         (start, pass): (u32, u32),
         node: u8,
         clock: HlcTime,
-        request: &Under<NodeRequest>,
+        request: &Under<(NodeRequest, Option<Amendment>)>,
     ) {
-        let (document, request) = (request.document, &request.what);
+        let (document, (request, amendment)) = (request.document, &request.what);
         let (index, from) = (usize::from(node), usize::from(front));
         if !self.nodes[index].up || self.fronts[from].requests_cut >> index & 1 == 1 {
             return;
@@ -153,7 +158,7 @@ impl World<'_> {
         }
         let (fresh, epoch) = (self.new_incarnation(), self.view(document).document.epoch);
         let shell = &mut self.nodes[index];
-        let decision = decide(&shell.disk.status, request, fresh, epoch);
+        let decision = decide(&shell.disk.status, request, *amendment, fresh, epoch);
         if shell.full && decision.status.is_some() {
             return;
         }
@@ -165,8 +170,8 @@ impl World<'_> {
             NodeRequest::Raise { floor } if decision.done => Some(*floor),
             _ => None,
         };
-        if let (Some(_), Some(liveness)) = (raised, &mut self.liveness) {
-            liveness.floor_raised_at_us = self.now_us;
+        if let (Some(floor), Some(liveness)) = (raised, &mut self.liveness) {
+            liveness.first_raises_us.entry((index, floor)).or_insert(self.now_us);
         }
         let what = SimEvent::NodeTold {
             front,
@@ -221,7 +226,7 @@ impl World<'_> {
         {
             shell.has_seen_voter |= status.standing == Standing::Voting;
             if let Some(at_send) = shell.commits_at_pass.get(usize::from(node)) {
-                shell.commits[usize::from(node)].compare(at_send, status.incarnation, status.commit);
+                Files::of(&status, None).compare(&mut shell.commits[usize::from(node)], at_send);
             }
             *seen = Some(status);
         }
@@ -255,17 +260,16 @@ impl World<'_> {
         };
         let shell = &self.fronts[index];
         hide_empty_nodes(&mut seen, shell.has_seen_voter || view.document.number > 1);
-        let mut requests = plan(&seen, view.document.ring.may_be_missing(), above);
-        plan_refills(&mut requests, &seen, above, |position| {
-            shell.commits.get(members[position])?.rolled_back()
-        });
+        let known = |node: &usize| shell.commits.get(*node).copied().unwrap_or_default();
+        let known: Vec<_> = members.iter().map(known).collect();
+        let plan = plan(&seen, &known, &view.document.ring, above);
         let all_vote = seen.iter().all(|seen| {
             seen.status
                 .as_ref()
                 .is_some_and(|status| status.standing == Standing::Voting)
         });
-        for (position, request) in requests {
-            self.send_node_request(index, members[position], request);
+        for (position, request) in plan.requests {
+            self.send_amended(index, members[position], request, plan.amendments[position]);
         }
         if view.document.stage() != Stage::Joint {
             self.fill(index, &view, &seen);

@@ -2,6 +2,7 @@
 
 use register::Standing;
 use register::rollback::KnownCommits;
+use register::rollback::internal::Files;
 
 use crate::event::{Message, Progress, SimEvent};
 use crate::ids::small;
@@ -18,7 +19,7 @@ impl World<'_> {
     pub(crate) fn is_discarded(&mut self, front: usize, progress: &Progress) -> bool {
         let Progress { node, status, at_send } = progress;
         let known = &mut self.fronts[front].commits[*node];
-        known.compare(at_send, status.incarnation, status.commit);
+        Files::of(status, None).compare(known, at_send);
         if status.standing == Standing::Voting && !known.discards(at_send) {
             known.record(status.incarnation, status.commit);
         }

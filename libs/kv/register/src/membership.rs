@@ -39,8 +39,8 @@ pub struct Epoch(pub u64);
 /// Whether a node's responses count towards quorums.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Standing {
-    /// The node's database is new, or its refill was interrupted. It serves no key until a coordinator has found out whether the node is
-    /// new or has lost its disk.
+    /// The node's database is new, its refill was interrupted, or it was found serving old files. It serves no key until a coordinator has
+    /// admitted it as new, or started its refill.
     #[default]
     Blank,
     /// Its disk was lost. It counts only for keys whose record was accepted above this ballot.
@@ -236,6 +236,8 @@ pub fn decide(node: &NodeStatus, request: &NodeRequest, fresh_incarnation: u64, 
             ..node.clone()
         }),
         NodeRequest::Admit { incarnation, commit } => match node.standing {
+            // A late request: these files have lost their vote since.
+            Standing::Blank if node.generation > 0 => rejected,
             Standing::Blank | Standing::Returned if node.incarnation == *incarnation && node.commit >= *commit => {
                 changed(NodeStatus {
                     generation: node.generation.max(1),
@@ -397,7 +399,7 @@ pub fn hide_empty_nodes(nodes: &mut [ObservedNode], knows_cluster: bool) -> bool
 }
 
 /// Whether the others must record a node that is being refilled. Beside a voting quorum it acknowledges writes, which its old disk would
-/// lack if that came back. Without one it acknowledges none, and the old disk may be the only way to recover.
+/// lack if that came back. Until it is recorded its replies do not count, and the old disk may be the only way to recover.
 fn replaces_its_old_disk(nodes: &[ObservedNode], may_be_missing: usize) -> bool {
     let has_no_vote = |node: &&ObservedNode| node.status.as_ref().is_none_or(|own| own.standing != Standing::Voting);
     nodes.iter().filter(has_no_vote).count() <= may_be_missing

@@ -3,6 +3,9 @@
 //! Such a node has not restarted, so it still votes. But a commit number never decreases within an *incarnation*, one database of a node.
 //! Responses can overtake each other, so each is compared with what was known when its request was sent.
 
+#[doc(hidden)]
+pub mod internal;
+
 use crate::membership::{NodeRequest, ObservedNode};
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
@@ -19,8 +22,10 @@ const INCARNATIONS: usize = 4;
 pub struct KnownCommits {
     /// Incarnations with their highest commits, the newest first.
     highest: [Option<(u64, u64)>; INCARNATIONS],
-    /// The incarnation that was found behind, until another one responds.
+    /// The incarnation that was found behind, until another one responds or its newest files are back.
     rolled_back: Option<u64>,
+    /// The old files were last seen serving, so a higher commit number proves nothing.
+    may_catch_up: bool,
     /// The number of such findings.
     rollbacks: u32,
 }

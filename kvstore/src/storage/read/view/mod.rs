@@ -392,6 +392,11 @@ impl View {
         self.lock().progress()
     }
 
+    /// The commit number that the node found at its last restart.
+    pub(crate) fn start_commit(&self) -> u64 {
+        self.lock().unapplied.node.returned_commit
+    }
+
     /// Items and bytes in the cache.
     pub(crate) fn cache_size(&self) -> (usize, usize) {
         let inner = self.lock();

@@ -1,6 +1,7 @@
 //! The course of a world that demands progress: clients with a fixed rate, an incident, a time to recover, and the verdict.
 
 use super::kinds::Incident;
+use super::state::Ending;
 use crate::event::SimEvent;
 use crate::ids::small;
 use crate::nemesis::Heal;
@@ -107,13 +108,16 @@ impl World<'_> {
     }
 
     /// Counts a request that has ended, and schedules its retry if it has failed.
-    pub(crate) fn request_ended(&mut self, call: Id, called_us: u64, is_served: bool, retries: u32) {
+    pub(crate) fn request_ended(&mut self, call: Id, called_us: u64, ending: Ending, retries: u32) {
+        let is_served = ending == Ending::Served;
         self.release(call);
         if !is_served && retries > 0 {
             self.after(RETRY_AFTER_MS * US_PER_MS, SimEvent::Retry { retries: retries - 1 });
         }
-        // At any speed, a write of a new key that a rising floor overtakes can have an unknown outcome. Its retry is measured.
-        if self.is_measured(called_us) && called_us > self.live().floor_raised_at_us {
+        // At any speed, a put of a new key that a rising floor overtakes can have an unknown outcome. Its retry is measured.
+        let is_exempt =
+            ending == Ending::UnknownPut && self.live().first_raises_us.values().any(|at_us| *at_us >= called_us);
+        if self.is_measured(called_us) && !is_exempt {
             let (took_ms, live) = ((self.now_us - called_us) / US_PER_MS, self.live());
             live.tally.requests += 1;
             live.tally.failed += u64::from(!is_served);

@@ -1,9 +1,9 @@
 //! The state of a world that demands progress.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use register::timing::{Access, NodeTiming, RepairPace};
-use register::{HlcTime, Reply};
+use register::{Ballot, HlcTime, Reply};
 
 use super::kinds::Conditions;
 use crate::event::{LaneId, Message};
@@ -22,9 +22,19 @@ pub(crate) struct Liveness {
     pub(super) link_free_us: [u64; 2],
     pub(super) fronts: Vec<Front>,
     pub(super) next_key: usize,
-    /// When a refill last raised the floor of a node.
-    pub(crate) floor_raised_at_us: u64,
+    /// By node and floor, when a refill first raised it. A repetition changes nothing.
+    pub(crate) first_raises_us: BTreeMap<(usize, Ballot), u64>,
     pub(super) tally: Tally,
+}
+
+/// How a request ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ending {
+    Served,
+    /// A put with an unknown outcome.
+    UnknownPut,
+    /// Any other failure.
+    Failed,
 }
 
 /// The requests that are measured, and their cost.
@@ -86,7 +96,7 @@ impl Liveness {
             link_free_us: [0; 2],
             fronts: (0..fronts).map(|_| Front::new(nodes)).collect(),
             next_key: 0,
-            floor_raised_at_us: 0,
+            first_raises_us: BTreeMap::new(),
             tally: Tally::default(),
         }
     }
