@@ -1,0 +1,155 @@
+//! Nodes start on old files or without any, and then get their own back.
+
+use std::rc::Rc;
+
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::cluster::{Cluster, Files, Server, Shape};
+use crate::engine::{eventually, ms, secs, simulate};
+
+const KEYS: usize = 30;
+
+/// Restarts the first nodes on these files, and returns those that they had.
+fn swap(cluster: &Cluster, files: &[Files]) -> Vec<Files> {
+    let swap = |(node, files): (&Rc<Server>, _)| {
+        node.kill();
+        let before = node.copy_files();
+        node.replace_files(files);
+        node.start();
+        before
+    };
+    cluster.nodes.iter().zip(files).map(swap).collect()
+}
+
+/// Writes all keys, and gives the nodes time to record each other's progress.
+async fn write(cluster: &Cluster, value: u64) {
+    for key in 0..KEYS {
+        cluster.fronts[0].put(&format!("k{key}"), value).await.ok().unwrap();
+    }
+    sleep(secs(4)).await;
+}
+
+async fn assert_recovers(cluster: &Cluster, value: u64) {
+    sleep(secs(2)).await;
+    eventually("all nodes vote", secs(20), async || cluster.health().await).await;
+    for (key, front) in (0..KEYS).zip(cluster.fronts.iter().cycle()) {
+        let read = front.get(&format!("/kv/k{key}")).await;
+        assert_eq!(read.body["value"], value, "k{key}: {read}");
+    }
+}
+
+async fn first_node(cluster: &Cluster) -> Value {
+    cluster.fronts[0].get("/cluster").await.body["nodes"][0].take()
+}
+
+/// A cluster whose keys have the value 2, and the files of its first nodes from when they had 1.
+async fn with_old_files(count: usize) -> (Cluster, Vec<Files>) {
+    let cluster = Cluster::start(Shape::default()).await;
+    write(&cluster, 1).await;
+    let old = cluster.nodes[..count].iter().map(|node| node.copy_files()).collect();
+    write(&cluster, 2).await;
+    (cluster, old)
+}
+
+#[test]
+fn two_nodes_vote_again_after_a_moment_on_old_files() {
+    simulate(async || {
+        let (cluster, old) = with_old_files(2).await;
+        let incarnation = first_node(&cluster).await["incarnation"].take();
+        // A paused third node delays the status poll, so the finding outlasts the old files.
+        for (moment_ms, is_paused) in [(50, false), (300, false), (3_000, false), (500, true), (5_000, true)] {
+            if is_paused {
+                cluster.nodes[2].pause();
+            }
+            let newest = swap(&cluster, &old);
+            sleep(ms(moment_ms)).await;
+            swap(&cluster, &newest);
+            cluster.nodes[2].resume();
+            assert_recovers(&cluster, 2).await;
+            assert_eq!(first_node(&cluster).await["incarnation"], incarnation);
+        }
+    });
+}
+
+#[test]
+fn waiting_nodes_serve_nothing_even_after_their_witnesses_are_gone() {
+    simulate(async || {
+        let (cluster, old) = with_old_files(2).await;
+        let before = first_node(&cluster).await;
+        let newest = swap(&cluster, &old);
+        sleep(secs(3)).await;
+        let waiting = first_node(&cluster).await;
+        assert_eq!(waiting["incarnation"], before["incarnation"]);
+        assert!(waiting["error"].to_string().contains("newest files"), "{waiting}");
+
+        cluster.nodes[2].kill();
+        for front in &cluster.fronts {
+            front.kill();
+            front.start();
+        }
+        sleep(secs(5)).await;
+        assert_eq!(cluster.fronts[0].get("/kv/k0").await.status, 503);
+
+        // One node's newest files suffice, because the other can then be refilled.
+        cluster.nodes[2].start();
+        swap(&cluster, &newest[..1]);
+        assert_recovers(&cluster, 2).await;
+    });
+}
+
+#[test]
+fn rf_can_be_raised_after_volumes_were_not_mounted() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape {
+            rf: 1,
+            ..Shape::default()
+        })
+        .await;
+        write(&cluster, 1).await;
+        let volumes = swap(&cluster, &[Files::default(), Files::default()]);
+        sleep(secs(10)).await;
+        assert_eq!(first_node(&cluster).await["standing"], "voting");
+        swap(&cluster, &volumes);
+        assert_recovers(&cluster, 1).await;
+
+        let front = &cluster.fronts[0];
+        front.request("PUT /ring", json!({"rf": 2})).await.ok().unwrap();
+        sleep(secs(20)).await;
+        let ring = front.get("/ring/change").await;
+        assert!(ring.body["rf"] == 2 && ring.body["phase"] == "settled", "{ring}");
+        assert_recovers(&cluster, 1).await;
+    });
+}
+
+#[test]
+fn former_files_lack_no_write_that_their_node_acknowledged_while_filling() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape {
+            nodes: 5,
+            ..Shape::default()
+        })
+        .await;
+        let front = &cluster.fronts[0];
+        write(&cluster, 1).await;
+        cluster.nodes[4].kill();
+        let former = swap(&cluster, &[Files::default()]);
+        sleep(secs(4)).await;
+        let mut acknowledged = Vec::new();
+        for key in (0..KEYS).map(|key| format!("k{key}")) {
+            let cas = json!({"key": key, "old": 1, "new": 2});
+            if front.request("POST /kv/cas", cas).await.body["ok"] == true && front.put(&key, 3).await.status == 200 {
+                acknowledged.push(key);
+            }
+        }
+        assert!(!acknowledged.is_empty());
+
+        cluster.nodes[1].kill();
+        swap(&cluster, &former);
+        sleep(secs(3)).await;
+        for key in acknowledged {
+            let read = front.get(&format!("/kv/{key}")).await;
+            assert!(read.status == 503 || read.body["value"] == 3, "{key}: {read}");
+        }
+    });
+}
