@@ -137,8 +137,8 @@ pub struct State {
 /// Written as bytes ([`Lineage::to_bytes`]), on the wire and on disk: otherwise the lineage of a busy key would be larger than its value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Lineage {
-    /// Every change after this ballot that is part of the state is in `changes`; of those up to it nothing is known. A blind write, which
-    /// knows nothing of what it replaces, sets it to its own ballot. Dropping a change from the list raises it to that change's ballot.
+    /// Every change after this ballot that is part of the state is in `changes`; of those up to it, any may be missing. A blind write,
+    /// which does not read what it replaces, sets it to its own ballot. Dropping a change from the list raises it to that change's ballot.
     pub since: Ballot,
     /// Oldest first, at most [`LINEAGE_MAX`] and none older than [`LINEAGE_KEEP_MS`] when the newest was made. An increment has one more
     /// entry before it, for its [result](Self::result_of); [`Self::remembered`] leaves those out.
@@ -206,8 +206,7 @@ impl Lineage {
     /// The ballot of the blind write that this state descends from, if that write is still in `changes`.
     #[must_use]
     pub fn blind_root(&self) -> Option<Ballot> {
-        let (oldest, _) = self.changes.first()?;
-        (*oldest == self.since).then_some(self.since)
+        (self.descent(self.since) == Descent::Part).then_some(self.since)
     }
 
     /// Whether the change made at `ballot` is part of the state.

@@ -21,6 +21,8 @@ mod begin;
 mod empty_reply;
 mod evidence;
 mod fast_path;
+#[doc(hidden)]
+pub mod internal;
 mod invariants;
 pub mod key_queue;
 mod learn;

@@ -8,15 +8,20 @@ use crate::command::{self, Answer};
 use crate::mutants::{Mutant, setup};
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::Request;
-use crate::state::State;
+use crate::state::{Lineage, State};
 
 impl Operation {
-    pub(super) fn begin_blind(&mut self, cx: &mut Context<'_>) {
+    /// `chosen` is the lineage of an earlier chosen state, if one is known. Watches and retries can still find its changes afterwards.
+    pub(super) fn begin_blind(&mut self, cx: &mut Context<'_>, chosen: Lineage) {
         let Some(ballot) = self.next_ballot(cx) else { return };
         // Only blind commands come here, and each of them yields a state without needing the previous one.
-        let Some(state) = command::blind_state(&self.command, ballot, self.request()) else {
+        let Some(mut state) = command::blind_state(&self.command, ballot, self.request()) else {
             return self.begin_prepare(cx);
         };
+        if !chosen.changes.is_empty() {
+            state.lineage.changes = chosen.changes;
+            state.lineage.push(ballot, self.request());
+        }
         let purpose = Purpose::Change {
             answer: Answer::Written { version: ballot },
         };
@@ -63,6 +68,7 @@ impl Operation {
             return;
         };
         let (ballot, purpose, basis) = (*ballot, purpose.clone(), *basis);
+        self.send_withheld(cx);
         let needed = match purpose {
             // The lost change is ruled out only once a majority has accepted a higher ballot.
             Purpose::Abort { .. } => Consistency::Quorum,

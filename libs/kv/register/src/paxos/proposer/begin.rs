@@ -4,6 +4,7 @@ use super::operation::{Context, Next, Operation, Phase, Timer};
 use super::preference::is_preferred;
 use crate::paxos::ballot::{Ballot, SkewError};
 use crate::paxos::message::Request;
+use crate::state::Lineage;
 
 impl Operation {
     pub(super) fn begin(&mut self, cx: &mut Context<'_>, next: Next) {
@@ -22,10 +23,14 @@ impl Operation {
         }
     }
 
+    /// A client's request may have been made by another attempt, which a blind write would not see.
+    pub(super) fn may_write_blindly(&self) -> bool {
+        self.command.is_blind() && !self.needs_prepare && !self.retry.has_client_id()
+    }
+
     fn begin_uncached(&mut self, cx: &mut Context<'_>) {
-        // A client's request may have been made by another attempt, which a blind write would not see.
-        if self.command.is_blind() && !self.needs_prepare && !self.retry.has_client_id() {
-            self.begin_blind(cx);
+        if self.may_write_blindly() {
+            self.begin_blind(cx, Lineage::default());
         } else {
             self.begin_prepare(cx);
         }

@@ -25,6 +25,16 @@ impl Operation {
         if !timeless || !fresh || made_before || self.consistency == Consistency::One {
             return false;
         }
+        // Rule: a blind write takes a new ballot, which costs no further round. Another coordinator's blind write may have passed the
+        // reserved one, and would hide the outcome if a node stays silent. No blind write passes a fence.
+        if self.may_write_blindly() && state.fence == 0 {
+            self.begin_blind(cx, cached.state.lineage);
+            return true;
+        }
+        // For the same reason, other changes prepare while a home is silent but not yet suspected, as it would get their accept.
+        if cached.needed_spare && self.members.suspected_home().is_none() {
+            return false;
+        }
         let Applied { next, answer } = command::apply(&self.command, Some(state), reserved, self.request());
         match next {
             Some(next) if answer.reports_change() => {
@@ -74,6 +84,7 @@ impl Operation {
             let cached = Reservation {
                 state: state.clone(),
                 reserved: *reserved,
+                needed_spare: self.spares_at_once,
             };
             cx.coordinator.memory.keep(&self.key, cached);
         }

@@ -51,6 +51,8 @@ pub(super) struct Reservation {
     pub(super) state: State,
     /// The ballot that a quorum promised together with accepting it.
     pub(super) reserved: Ballot,
+    /// A home was suspected, late or failed during that change.
+    pub(super) needed_spare: bool,
 }
 
 impl Reservation {

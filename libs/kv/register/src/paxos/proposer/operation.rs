@@ -167,6 +167,8 @@ pub struct Operation {
     /// A home has failed to respond, so each further round also goes to the spares.
     pub(super) spares_at_once: bool,
     pub(super) tries: u32,
+    /// What its request's earlier waits have left of the usual deadline.
+    pub(super) time_left_ms: Option<u64>,
     /// The deadline, by the coordinator's clock.
     pub(super) deadline_unix_ms: u64,
     pub(super) chosen: ChosenState,
@@ -234,6 +236,7 @@ impl Operation {
             unresolved: UnresolvedFloors::new(),
             spares_at_once: suspected,
             tries: 0,
+            time_left_ms: None,
             deadline_unix_ms: u64::MAX,
             chosen: ChosenState::Nothing,
         }

@@ -26,7 +26,9 @@ impl Operation {
     /// The time that this operation may take, given the usual deadline.
     #[must_use]
     pub const fn deadline_ms(&self, usual_ms: u64) -> u64 {
-        if self.settle && self.pacing.is_some() {
+        if let Some(left_ms) = self.time_left_ms {
+            left_ms
+        } else if self.settle && self.pacing.is_some() {
             usual_ms * SETTLE_DEADLINES
         } else {
             usual_ms
@@ -81,7 +83,7 @@ impl Operation {
     /// A longer deadline is for transfers. Without a quorum, an operation still ends after the usual one.
     pub(super) fn may_retry(&self, cx: &Context<'_>) -> bool {
         let usual_ms = cx.coordinator.limits.deadline_ms;
-        cx.now_unix_ms <= self.deadline_unix_ms - (self.deadline_ms(usual_ms) - usual_ms)
+        cx.now_unix_ms <= self.deadline_unix_ms - self.deadline_ms(usual_ms).saturating_sub(usual_ms)
     }
 
     /// Rule: a preempted coordinator backs off in measured rounds, so that its competitor can finish. After a shorter pause, the two

@@ -205,7 +205,7 @@ impl Round {
 
     /// The home that a spare stands in for: one that failed, else one that has not responded, and among equals the `likely` one.
     pub(super) fn missing_home(&self, homes: usize, likely: Option<usize>) -> Option<usize> {
-        let is_missing = |rank: &usize| matches!(self.slots[*rank], Slot::Waiting | Slot::Failed { .. });
+        let is_missing = |rank: &usize| matches!(self.slots[*rank], Slot::Unsent | Slot::Waiting | Slot::Failed { .. });
         let has_failed = |rank: usize| matches!(self.slots[rank], Slot::Failed { .. });
         (0..homes)
             .filter(is_missing)

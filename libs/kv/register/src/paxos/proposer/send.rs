@@ -3,9 +3,9 @@
 
 use std::ops::Range;
 
-use super::Action;
-use super::operation::{Context, Operation, Phase, Timer};
+use super::operation::{Basis, Context, Operation, Phase, Timer};
 use super::round::Round;
+use super::{Action, Consistency};
 use crate::paxos::message::Request;
 
 impl Operation {
@@ -30,8 +30,30 @@ impl Operation {
             self.round.holds_already(*rank);
         }
         let lists = &self.members.lists;
-        self.send_to_unsent(cx, 0..if spares { lists.voters() } else { lists.homes() }, missed);
+        for rank in 0..if spares { lists.voters() } else { lists.homes() } {
+            if self.round.is_unsent(rank) && !self.is_withheld(rank) {
+                self.send_to(cx, rank, missed);
+            }
+        }
         self.set_round_timers(cx);
+    }
+
+    /// Rule: an accept without a prepare goes to a suspected home last. Its ballot may be below an earlier blind write. If all its
+    /// recipients reject it, the change starts over. If one stays silent, that write hides the outcome.
+    fn is_withheld(&self, rank: usize) -> bool {
+        let (lists, suspected) = (&self.members.lists, &self.members.suspected);
+        suspected[rank]
+            && rank < lists.homes()
+            && matches!(self.phase, Phase::Accept { basis, .. } if basis != Basis::Promises)
+            && self.consistency == Consistency::Quorum
+            && lists.is_quorum((0..lists.voters()).filter(|other| !suspected[*other]))
+    }
+
+    /// After a reply, a failure or a timer: sends the accept to the [remaining homes](Self::is_withheld), unless it is being rejected.
+    pub(super) fn send_withheld(&mut self, cx: &mut Context<'_>) {
+        if self.round.rejections() == 0 || !self.round.may_have_no_effect() {
+            self.send_to_unsent(cx, 0..self.members.lists.homes());
+        }
     }
 
     pub(super) fn set_round_timers(&mut self, cx: &mut Context<'_>) {
@@ -48,13 +70,13 @@ impl Operation {
     }
 
     pub(super) fn send_to_spares(&mut self, cx: &mut Context<'_>) {
-        self.send_to_unsent(cx, self.members.lists.homes()..self.members.lists.voters(), None);
+        self.send_to_unsent(cx, self.members.lists.homes()..self.members.lists.voters());
     }
 
-    fn send_to_unsent(&mut self, cx: &mut Context<'_>, ranks: Range<usize>, missed: Option<usize>) {
+    fn send_to_unsent(&mut self, cx: &mut Context<'_>, ranks: Range<usize>) {
         for rank in ranks {
             if self.round.is_unsent(rank) {
-                self.send_to(cx, rank, missed);
+                self.send_to(cx, rank, None);
             }
         }
     }

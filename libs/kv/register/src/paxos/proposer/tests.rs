@@ -6,6 +6,7 @@ mod memory;
 mod reads;
 mod retry;
 mod ring_change;
+mod silent_home;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -80,6 +81,7 @@ struct Cluster {
     nodes: Vec<(Option<Record>, Ballot)>,
     now_ms: u64,
     fate: Fates,
+    suspected: [bool; NODES],
     /// Rounds that the last operation sent something in.
     rounds: usize,
 }
@@ -90,6 +92,7 @@ impl Cluster {
             nodes: vec![(None, Ballot::ZERO); NODES],
             now_ms: 1_700_000_000_000,
             fate: Box::new(|_, _| Fate::Arrives),
+            suspected: [false; NODES],
             rounds: 0,
         }
     }
@@ -108,7 +111,11 @@ impl Cluster {
 
     fn operate(&mut self, coordinator: &mut Coordinator, command: Command, retry: Retry) -> (Operation, Outcome) {
         self.now_ms += 1;
-        let mut operation = Operation::new(key(), command, retry, Consistency::Quorum, Self::members(), true);
+        let members = Members {
+            suspected: self.suspected.into(),
+            ..Self::members()
+        };
+        let mut operation = Operation::new(key(), command, retry, Consistency::Quorum, members, true);
         let actions = operation.handle(coordinator, self.now_ms, Event::Start);
         let outcome = self.carry_on(coordinator, &mut operation, actions);
         (operation, outcome)
@@ -252,4 +259,17 @@ fn a_hint_names_the_home_that_missed_the_write() {
             assert_eq!(cluster.record(2).hint_for, expected, "{fate:?}, {command:?}");
         }
     }
+}
+
+#[test]
+fn an_operation_ends_when_the_time_left_of_its_request_is_over() {
+    let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
+    cluster.fate = Box::new(|_, _| Fate::Fails);
+    let (began_ms, command) = (cluster.now_ms, cas(serde_json::Value::Null, "1"));
+    let mut operation = Operation::new(key(), command, never(1), Consistency::Quorum, Cluster::members(), true);
+    super::internal::set_time_left(&mut operation, 600);
+    let actions = operation.handle(&mut one, began_ms, Event::Start);
+    let outcome = cluster.carry_on(&mut one, &mut operation, actions);
+    assert!(matches!(outcome, Outcome::Unavailable { .. }), "{outcome:?}");
+    assert_eq!(cluster.now_ms - began_ms, 600);
 }

@@ -270,6 +270,7 @@ fn remembered(time: u64, value: &str) -> Reservation {
     Reservation {
         state,
         reserved: ballot(time + 1),
+        needed_spare: false,
     }
 }
 
