@@ -19,16 +19,16 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
 use super::Transport;
-use super::connection::{PostError, encode, unreadable};
+use super::connection::{encode, unreadable};
 use super::health::SelfReport;
-use super::node::{Node, Timeouts};
+use super::link::Timeouts;
+use super::node::Node;
+use super::post_error::PostError;
 use super::send_queue::lock;
 use crate::clocks::millis;
 
 /// The timeout for lists for which the node may have to visit all its records.
 const LONG_CALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The longest wait of a call for its turn. It is four times as long for a slow node, whose calls take longer.
-const PERMIT_TIMEOUT: Duration = Duration::from_millis(900);
 /// The time that a page should take on a slow link.
 const PAGE_TARGET_MS: u64 = 500;
 /// A page that would take longer is requested again, smaller.
@@ -166,7 +166,10 @@ impl Transport {
                 page.map(|page| page.reply)
             }
         };
-        let page = page.map_err(|e| CallError { node, reason: e.reason })?;
+        let page = page.map_err(|e| CallError {
+            node,
+            reason: e.to_string(),
+        })?;
         // No records, but not at the end either: the listing would never get any further.
         if page.continues_after().is_none() && !page.readable.end {
             let reason = "the node sent an empty page".to_owned();
@@ -226,7 +229,10 @@ impl Transport {
         request: NodeRequest,
     ) -> Result<(NodeEnvelopeReply, Option<AllClear>), CallError> {
         let response = self.nodes[node].call_writer(self.ring.epoch(), path, request).await;
-        response.map_err(|e| CallError { node, reason: e.reason })
+        response.map_err(|e| CallError {
+            node,
+            reason: e.to_string(),
+        })
     }
 
     /// Requests hashes of a node's Merkle trees: the leaves of these partitions, or the root of each.
@@ -249,7 +255,13 @@ impl Transport {
             &request,
             Timeouts::SHORT,
         );
-        Ok(response.await.map_err(|e| CallError { node, reason: e.reason })?.reply)
+        Ok(response
+            .await
+            .map_err(|e| CallError {
+                node,
+                reason: e.to_string(),
+            })?
+            .reply)
     }
 }
 
@@ -274,7 +286,7 @@ impl Node {
             .await?;
         let NodeEnvelopeReply { clock, done, status } = &reply.0;
         if commits && *done {
-            self.health.measure(Access::Write, bytes, took);
+            self.link().measure(Access::Write, bytes, took);
         }
         self.reported(
             epoch,
@@ -317,7 +329,7 @@ impl Node {
             {
                 Ok(Timed { reply, bytes, took }) => {
                     self.downlink.record(None, bytes / records(&reply).max(1));
-                    let round_trip_ms = self.health.timing().typical_ms(Access::Read).unwrap_or(0);
+                    let round_trip_ms = self.link().timing().typical_ms(Access::Read).unwrap_or(0);
                     let took_ms = if bytes < SMALL_PAGE_BYTES { 0 } else { millis(took) };
                     lock(window).record(
                         records(&reply) as u64,
@@ -327,9 +339,12 @@ impl Node {
                     return Ok(reply);
                 }
                 Err(error) => {
-                    // A node that responds to probes meanwhile needs too long to read that many records.
-                    let is_too_large = error.too_large
-                        || error.timed_out && self.health.has_read_within(Timeouts::SHORT.lost_after * 3 / 4);
+                    let is_too_large = match error {
+                        PostError::TooLarge { .. } => true,
+                        // A node that responds to probes meanwhile needs too long to read that many records.
+                        PostError::TimedOut(_) => self.health.has_read_within(Timeouts::SHORT.lost_after * 3 / 4),
+                        _ => false,
+                    };
                     if !is_too_large || limit <= 1 {
                         return Err(error);
                     }
@@ -350,11 +365,7 @@ impl Node {
         request: &Q,
         timeouts: Timeouts,
     ) -> Result<Timed<R>, PostError> {
-        let max_wait = match timeouts.access {
-            None => timeouts.lost_after,
-            Some(_) if self.health.timing().bottleneck().is_some() => 4 * PERMIT_TIMEOUT,
-            Some(_) => PERMIT_TIMEOUT,
-        };
+        let max_wait = self.link().permit_timeout(timeouts);
         let Ok(permit) = timeout(max_wait, permits.acquire()).await else {
             let wait_ms = max_wait.as_millis();
             let reason = format!("too many requests are queued for this node: no free slot within {wait_ms} ms");
@@ -388,10 +399,10 @@ impl Node {
                 }
             }
             // The node is healthy: it rejected the request, or the response was too large.
-            Err(error) if error.too_large || error.outdated => {}
+            Err(PostError::TooLarge { .. } | PostError::Outdated { .. }) => {}
             Err(error) => match timeouts.access {
-                Some(access) if !error.rejected => self.failed(name, access, error),
-                _ => self.record_rejection(name, &error.reason),
+                Some(access) if !error.is_rejection() => self.failed(name, access, error),
+                _ => self.record_rejection(name, &error.to_string()),
             },
         }
         result

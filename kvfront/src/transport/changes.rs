@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::Transport;
 use super::connection::{Connection, connected, encode, unreadable};
 use super::error::NodeError;
+use super::post_error::PostError;
 use super::rejection::is_ring_rejection;
 
 /// The path of the feed.
@@ -96,7 +97,7 @@ impl ChangesClient {
             response.map(|response| (response.status(), response.into_body()))
         };
         let response = exchange.await;
-        if response.as_ref().is_err_and(|error| error.timed_out || error.too_large) {
+        if matches!(response, Err(PostError::TimedOut(_) | PostError::TooLarge { .. })) {
             self.limit = 1;
         }
         let (status, body) = response?;

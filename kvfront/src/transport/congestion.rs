@@ -4,12 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use register::Key;
-use register::timing::{ADMISSION_WAIT_MS, Access, Bottleneck, Comparison, NodeTiming};
+use register::timing::{ADMISSION_WAIT_MS, Bottleneck, Comparison, NodeTiming};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 
-use super::downlink::BUSY_FOR;
-use super::send_queue::lock;
 use super::{SUSPECT_AFTER, Transport};
 use crate::ring::Preference;
 
@@ -19,8 +17,6 @@ const FREE_BYTES: usize = 512;
 const FREE_FETCHED_BYTES: usize = 4 << 10;
 /// A read waits this long for the only node whose link is narrow. The others can then still serve it in time.
 const SINGLE_LINK_WAIT: Duration = Duration::from_millis(1_200);
-/// A round trip of this many milliseconds makes a link slow, whatever its bandwidth.
-const LONG_ROUND_TRIP_MS: u64 = 100;
 
 /// The bytes of values that an operation is expected to move.
 #[derive(Debug, Clone, Copy, Default)]
@@ -46,7 +42,7 @@ impl Drop for WritePermit {
     fn drop(&mut self) {
         if let Some((transport, nodes, bytes)) = &self.0 {
             for &node in nodes {
-                transport.nodes[node].health.timing().release(*bytes);
+                transport.nodes[node].link().release(*bytes);
             }
             transport.pool.write_ended.notify_one();
         }
@@ -56,13 +52,13 @@ impl Drop for WritePermit {
 impl Transport {
     /// A snapshot of a node's measurements.
     pub(crate) fn timing(&self, node: usize) -> NodeTiming {
-        self.nodes[node].health.timing().clone()
+        self.nodes[node].link().timing()
     }
 
     /// Compares these nodes, and says for each whether it is suspected or lags.
     pub(crate) fn compare(&self, nodes: &[usize]) -> (Comparison, Vec<bool>) {
         let now = Instant::now();
-        let speeds: Vec<_> = nodes.iter().map(|&node| self.nodes[node].health.speed(now)).collect();
+        let speeds: Vec<_> = nodes.iter().map(|&node| self.nodes[node].link().speed(now)).collect();
         let comparison = Comparison::of(&speeds);
         (
             comparison,
@@ -70,33 +66,24 @@ impl Transport {
         )
     }
 
-    /// A node's current bottleneck. A measurement of bandwidth expires, because no large transfer may follow to correct it.
+    /// The part that makes a node slow, if that is known.
     pub(crate) fn bottleneck(&self, node: usize) -> Option<Bottleneck> {
-        let timing = self.timing(node);
-        let has_long_round_trips = timing.typical_ms(Access::Read) >= Some(LONG_ROUND_TRIP_MS);
-        match timing.bottleneck()? {
-            // Such a link explains an overdue write too.
-            Bottleneck::Disk if timing.is_disk_hung() && has_long_round_trips => Some(Bottleneck::Link),
-            Bottleneck::Link if !has_long_round_trips && !self.nodes[node].slow_transfer.is_narrow() => None,
-            part => Some(part),
-        }
+        self.nodes[node].link().bottleneck()
     }
 
     /// Whether several nodes are behind a narrow link. They probably share it, so no other node would be faster.
     pub(crate) fn is_link_narrow(&self) -> bool {
-        self.nodes.iter().filter(|node| node.slow_transfer.is_narrow()).count() >= self.len().min(2)
+        self.nodes.iter().filter(|node| node.link().is_narrow()).count() >= self.len().min(2)
     }
 
     /// Whether a transfer is filling such a link.
     fn is_link_busy(&self) -> bool {
-        self.is_link_narrow() && self.nodes.iter().any(|node| node.slow_transfer.is_busy())
+        self.is_link_narrow() && self.nodes.iter().any(|node| node.link().is_busy())
     }
 
     /// Whether a read that has waited so long for this node is only held up by the link.
     pub(crate) fn is_held_up(&self, node: usize, waited: Duration) -> bool {
-        let target = &self.nodes[node];
-        let is_receiving =
-            target.slow_transfer.is_busy() || lock(&target.large_head_at).is_some_and(|at| at.elapsed() < BUSY_FOR);
+        let is_receiving = self.nodes[node].link().is_receiving();
         self.is_link_busy() && !self.is_suspected(node) || is_receiving && waited < SINGLE_LINK_WAIT
     }
 
@@ -125,11 +112,11 @@ impl Transport {
         let (voters, homes) = (preference.voters(), preference.homes());
         let uses_spares = self.compare(voters).1[..homes].contains(&true);
         let nodes = if uses_spares { voters } else { &voters[..homes] };
-        let timing = |node: usize| self.nodes[node].health.timing();
+        let link = |node: usize| self.nodes[node].link();
         preference
-            .is_quorum(|node| nodes.contains(&node) && timing(node).has_room())
+            .is_quorum(|node| nodes.contains(&node) && link(node).has_room())
             .then(|| {
-                nodes.iter().for_each(|&node| timing(node).admit(bytes as u64));
+                nodes.iter().for_each(|&node| link(node).admit(bytes as u64));
                 WritePermit(Some((Arc::clone(self), nodes.to_vec(), bytes as u64)))
             })
     }

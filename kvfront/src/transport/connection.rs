@@ -19,15 +19,9 @@ use hyper_util::rt::TokioIo;
 use register::identity::IDENTITY_HEADER;
 use tokio::time::{Instant, timeout};
 
-/// The longest silence in an envelope to a fast node, or in a call that does not write.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-/// The longest silence in an envelope to a slow node, or in a call that writes: just over an operation's deadline.
-pub(super) const EXCHANGE_TIMEOUT: Duration = Duration::from_millis(2_100);
-/// The longest time for the body of a response that cannot be made smaller.
-pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(20);
-/// A body is slow if it takes longer than this, at less than 32 Mbit/s. That shows before a read turns to the spares.
-const SLOW_BODY_AFTER: Duration = Duration::from_millis(50);
-const SLOW_BYTES_PER_MS: u128 = 4_000;
+use super::link::BODY_TIMEOUT;
+use super::post_error::PostError;
+
 /// The longest wait for DNS. A slower lookup continues, and serves the next attempt.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
 /// The timeout for opening a TCP connection.
@@ -49,75 +43,6 @@ pub(super) struct Connection {
 impl fmt::Debug for Connection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Connection")
-    }
-}
-
-/// The failure of a request.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct PostError {
-    /// False when the request certainly has no effect, even if it arrives twice.
-    pub(super) delivered: bool,
-    /// True when the reply was larger than [`MAX_REPLY_BYTES`], or too large to arrive in time. The node is healthy.
-    pub(super) too_large: bool,
-    /// True if the node was silent for too long.
-    pub(super) timed_out: bool,
-    /// True if the node rejected the request.
-    pub(super) rejected: bool,
-    /// True if it was rejected for an outdated ring document. The node is healthy.
-    pub(super) outdated: bool,
-    /// For logs, metrics and the 503.
-    pub(super) reason: String,
-}
-
-impl PostError {
-    /// Nothing was sent.
-    pub(super) fn unsent(reason: impl Into<String>) -> Self {
-        Self {
-            delivered: false,
-            too_large: false,
-            timed_out: false,
-            rejected: false,
-            outdated: false,
-            reason: reason.into(),
-        }
-    }
-
-    /// The node rejected the request before processing it, so it counts as not delivered.
-    pub(super) fn rejected(reason: impl Into<String>) -> Self {
-        Self {
-            rejected: true,
-            ..Self::unsent(reason)
-        }
-    }
-
-    /// The node rejected it, and this kvfront has a newer ring document by now.
-    pub(super) fn outdated() -> Self {
-        Self {
-            outdated: true,
-            ..Self::rejected("the ring has changed")
-        }
-    }
-
-    /// The same error, which [may not hold for another copy](register::duplicates) of the request unless `is_final`.
-    pub(super) fn final_if(mut self, is_final: bool) -> Self {
-        self.delivered |= !is_final;
-        self
-    }
-
-    /// Something may have been sent.
-    pub(super) fn sent(reason: impl Into<String>) -> Self {
-        Self {
-            delivered: true,
-            ..Self::unsent(reason)
-        }
-    }
-
-    /// The request was sent, and the node has been silent for this long.
-    pub(super) fn timed_out(silence: Duration) -> Self {
-        Self {
-            timed_out: true,
-            ..Self::sent(format!("no answer within {} ms", silence.as_millis()))
-        }
     }
 }
 
@@ -162,10 +87,10 @@ impl Connection {
     ) -> Result<Response<Bytes>, PostError> {
         let head = timeout(silence, self.send(authority, addressee, path, body)).await;
         read_body(
-            head.map_err(|_| PostError::timed_out(silence))??,
+            head.map_err(|_| PostError::TimedOut(silence))??,
             silence,
             BODY_TIMEOUT,
-            || (),
+            |_, _| (),
         )
         .await
     }
@@ -204,10 +129,9 @@ impl Connection {
             .map_err(|e| PostError::unsent(format!("connection closed: {e}")))?;
         let response = self.sender.try_send_request(request).await.map_err(|mut e| {
             // hyper hands the message back exactly when none of it was written.
-            let delivered = e.take_message().is_none();
-            PostError {
-                delivered,
-                ..PostError::sent(with_causes(e.error()))
+            match e.take_message() {
+                Some(_) => PostError::Unsent(with_causes(e.error())),
+                None => PostError::Sent(with_causes(e.error())),
             }
         })?;
         if let Some(found) = wrong_peer(KVSTORE, &response) {
@@ -217,43 +141,39 @@ impl Connection {
     }
 }
 
-/// Reads a body for as long as its bytes keep arriving, and calls `on_slow` while they do so slowly. One that would take longer than
+/// Reads a body for as long as its bytes keep arriving, and reports their number and the time so far. One that would take longer than
 /// `max_time` is given up early, to free the link for a smaller one.
 pub(super) async fn read_body(
     response: Response<Incoming>,
     silence: Duration,
     max_time: Duration,
-    on_slow: impl Fn(),
+    on_progress: impl Fn(u64, Duration),
 ) -> Result<Response<Bytes>, PostError> {
     let (head, mut body) = response.into_parts();
     let (began, mut chunks, mut received) = (Instant::now(), Vec::new(), 0);
     while let Some(frame) = timeout(silence, body.frame())
         .await
-        .map_err(|_| PostError::timed_out(silence))?
+        .map_err(|_| PostError::TimedOut(silence))?
     {
         let frame = frame.map_err(|e| PostError::sent(format!("incomplete response: {e}")))?;
         let chunk = frame.into_data().unwrap_or_default();
-        received += chunk.len() as u128;
+        received += chunk.len() as u64;
         chunks.push(chunk);
         if body.is_end_stream() {
             break;
         }
-        let (total, elapsed) = (received + u128::from(body.size_hint().lower()), began.elapsed());
+        let (total, elapsed) = (body.size_hint().lower().saturating_add(received), began.elapsed());
         // The first bytes say little about the speed.
-        let is_too_slow = elapsed > max_time / 4 && elapsed.as_millis() * total > max_time.as_millis() * received;
-        if is_too_slow || total > MAX_REPLY_BYTES as u128 {
-            let reason = format!(
-                "a response of {total} bytes is too large for the link: {received} arrived in {} ms",
-                elapsed.as_millis()
-            );
-            return Err(PostError {
-                too_large: true,
-                ..PostError::sent(reason)
+        let would_be_late = elapsed > max_time / 4
+            && elapsed.as_millis() * u128::from(total) > max_time.as_millis() * u128::from(received);
+        if would_be_late || total > MAX_REPLY_BYTES as u64 {
+            return Err(PostError::TooLarge {
+                total,
+                received,
+                elapsed,
             });
         }
-        if elapsed > SLOW_BODY_AFTER && received < elapsed.as_millis() * SLOW_BYTES_PER_MS {
-            on_slow();
-        }
+        on_progress(received, elapsed);
     }
     let body = if chunks.len() == 1 {
         chunks.remove(0)

@@ -5,9 +5,10 @@ use register::Key;
 use register::damage::{Abstain, DamageReply, DamageRequest};
 
 use super::Transport;
-use super::connection::{PostError, REQUEST_TIMEOUT, encode, unreadable};
+use super::connection::{encode, unreadable};
 use super::error::NodeError;
-use super::node::Timeouts;
+use super::link::{REQUEST_TIMEOUT, Timeouts};
+use super::post_error::PostError;
 use super::send_queue::lock;
 
 /// Damaged keys per page.
@@ -36,7 +37,7 @@ impl Transport {
         match self.request_damage(node, None, None, 1).await {
             Ok(reply) if reply.status.salvaged => Err(NodeError::SalvagedOnlyCopies),
             // An older release rejects the call, and salvages nothing.
-            Err(error) if !error.rejected || lock(&self.nodes[node].damage).salvaged => Err(error.into()),
+            Err(error) if !error.is_rejection() || lock(&self.nodes[node].damage).salvaged => Err(error.into()),
             _ => Ok(()),
         }
     }

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use kv_api::{DiskState, DiskStatus};
 
 use super::Transport;
-use super::connection::REQUEST_TIMEOUT;
-use super::node::{KnownDisk, Timeouts};
+use super::link::{REQUEST_TIMEOUT, Timeouts};
+use super::node::KnownDisk;
 use super::send_queue::lock;
 
 impl KnownDisk {

@@ -4,41 +4,17 @@
 
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use lru::LruCache;
 use register::Key;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::Instant;
 
 use super::send_queue::lock;
 
-/// A link counts as narrow for this long after a slow transfer.
-const NARROW_FOR: Duration = Duration::from_secs(30);
-/// It counts as busy for this long. TCP may need as much to replace a lost packet.
-pub(super) const BUSY_FOR: Duration = Duration::from_millis(750);
 /// The bytes that operations may fetch at a time: 0.4 s at 10 Mbit/s. A larger value is fetched alone.
 const FETCHED_BYTES: u32 = 512 << 10;
 /// The most keys whose sizes are remembered.
 const SIZES_MAX: NonZeroUsize = NonZeroUsize::new(4_096).expect("it is not zero");
-
-/// The last time at which a transfer with one node was slow.
-#[derive(Debug, Default)]
-pub(super) struct SlowTransfer(Mutex<Option<Instant>>);
-
-impl SlowTransfer {
-    pub(super) fn mark(&self) {
-        *lock(&self.0) = Some(Instant::now());
-    }
-
-    pub(super) fn is_narrow(&self) -> bool {
-        lock(&self.0).is_some_and(|at| at.elapsed() < NARROW_FOR)
-    }
-
-    pub(super) fn is_busy(&self) -> bool {
-        lock(&self.0).is_some_and(|at| at.elapsed() < BUSY_FOR)
-    }
-}
 
 /// The link from all nodes to this kvfront.
 #[derive(Debug)]
@@ -112,19 +88,5 @@ mod tests {
         assert!(link.try_reserve(1_000_000).is_none());
         drop(first);
         assert!(link.try_reserve(1_000_000).is_some());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_slow_transfer_is_forgotten() {
-        let transfer = SlowTransfer::default();
-        transfer.mark();
-        for (wait, expected) in [
-            (Duration::ZERO, (true, true)),
-            (BUSY_FOR, (false, true)),
-            (NARROW_FOR, (false, false)),
-        ] {
-            tokio::time::advance(wait).await;
-            assert_eq!((transfer.is_busy(), transfer.is_narrow()), expected);
-        }
     }
 }

@@ -6,8 +6,8 @@ use http::StatusCode;
 use register::paxos::ballot::SkewError;
 
 use super::calls::CallError;
-use super::connection::PostError;
 use super::health::NotVoting;
+use super::post_error::PostError;
 
 /// A request to one node failed, or was not sent. The message leaves naming the node to the caller.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -45,7 +45,9 @@ impl From<CallError> for NodeError {
 }
 
 impl From<PostError> for NodeError {
-    fn from(PostError { reason, .. }: PostError) -> Self {
-        Self::Failed { reason }
+    fn from(error: PostError) -> Self {
+        Self::Failed {
+            reason: error.to_string(),
+        }
     }
 }

@@ -6,14 +6,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use register::membership::NodeRequest;
-use register::timing::{Access, SUSPECT_AFTER_MS};
+use register::timing::Access;
 use register::{Envelope, EnvelopeReply, Epoch, Key, Reply, Request};
 use service::Shutdown;
 
-use super::connection::{Connection, EXCHANGE_TIMEOUT, PostError, REQUEST_TIMEOUT, encode_sized, unreadable};
+use super::connection::{Connection, encode_sized, unreadable};
 use super::health::SelfReport;
 use super::identity::state::IdentityState;
-use super::node::{BULK_BYTES, MessageKind, Node, Timeouts};
+use super::link::{BULK_BYTES, EXCHANGE_TIMEOUT, Timeouts};
+use super::node::{MessageKind, Node};
+use super::post_error::PostError;
 use super::rejection::is_ring_rejection;
 use super::rollback::{REFILL_NOT_RECORDED, ROLLED_BACK};
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Ticket};
@@ -53,7 +55,7 @@ impl Node {
                 Ticket::reply_all(tickets.into_iter().zip(reply.replies));
             }
             Err(error) => {
-                if error.too_large {
+                if matches!(error, PostError::TooLarge { .. }) {
                     batch_max.store((sent / 2).max(1), Ordering::Relaxed);
                 }
                 fail_all(tickets, &error);
@@ -79,9 +81,9 @@ impl Node {
             // Long after the deadline, it would only hold up the lane.
             MessageKind::Read | MessageKind::Change => Timeouts {
                 body: 2 * EXCHANGE_TIMEOUT,
-                ..self.exchange_timeouts(access)
+                ..self.link().envelope_timeouts(access)
             },
-            MessageKind::Bulk => self.exchange_timeouts(access),
+            MessageKind::Bulk => self.link().envelope_timeouts(access),
         };
         let exchange = async {
             let at_send = self.health.commits();
@@ -105,7 +107,7 @@ impl Node {
                     "the node sent {count} replies to {expected} requests"
                 )));
             }
-            if self.slow_transfer.is_narrow() {
+            if self.link().is_narrow() {
                 self.record_sizes(&keys, &reply.replies);
             }
             // The node that happens to send a large value does not lag behind one that sends its digest.
@@ -113,7 +115,7 @@ impl Node {
                 && response.len() < BULK_BYTES / 4
                 && access.is_measured_by(reply.replies.iter())
             {
-                self.health.measure(access, bytes + response.len(), sent_at.elapsed());
+                self.link().measure(access, bytes + response.len(), sent_at.elapsed());
             }
             Ok(reply)
         };
@@ -133,28 +135,14 @@ impl Node {
                     standing: reply.standing,
                 },
             ),
-            Err(error) if error.outdated => {}
+            Err(PostError::Outdated { .. }) => {}
+            Err(PostError::TooLarge { .. }) => *slot = None,
             Err(error) => {
                 *slot = None;
-                if !error.too_large {
-                    self.failed("exchange", access, error);
-                }
+                self.failed("exchange", access, error);
             }
         }
         result
-    }
-
-    /// A node that is known to be slow is waited for until the deadline. The silence of a fast one more likely means a broken
-    /// connection, and a new one can still serve the messages that are queued behind this envelope.
-    fn exchange_timeouts(&self, access: Access) -> Timeouts {
-        let timing = self.health.timing();
-        let is_slow = timing.overdue_after_ms(access) > SUSPECT_AFTER_MS
-            || timing.is_disk_hung()
-            || self.slow_transfer.is_narrow();
-        Timeouts {
-            lost_after: if is_slow { EXCHANGE_TIMEOUT } else { REQUEST_TIMEOUT },
-            ..Timeouts::exchange(access)
-        }
     }
 
     /// Decodes a reply, and merges the node's clock into ours.
@@ -189,7 +177,7 @@ impl Node {
         let epoch = self.newest.get().epoch();
         if !matches!(*self.identity_state.borrow(), IdentityState::Unreached(_)) {
             drop(self.send_envelope(slot, MessageKind::Read, epoch, Vec::new(), 0).await);
-            if self.health.timing().is_disk_hung() && self.writes_in_flight.load(Ordering::Relaxed) == 0 {
+            if self.link().timing().is_disk_hung() && self.writes_in_flight.load(Ordering::Relaxed) == 0 {
                 // This passes through the node's writer, so it shows a recovery even if no client writes.
                 drop(self.call_writer(epoch, "/internal/node", NodeRequest::Status).await);
             }
@@ -224,7 +212,7 @@ fn grow_batches(batch_max: &AtomicUsize) {
 
 fn fail_all(tickets: Vec<Ticket>, error: &PostError) {
     for ticket in tickets {
-        ticket.fail(error.delivered, error.reason.clone());
+        ticket.fail(error.may_take_effect(), error.to_string());
     }
 }
 

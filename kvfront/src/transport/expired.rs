@@ -10,7 +10,7 @@ use register::scan::Partitions;
 use super::Transport;
 use super::connection::{Connection, encode, unreadable};
 use super::error::NodeError;
-use super::node::Timeouts;
+use super::link::Timeouts;
 
 /// How long a node waits for an expiry before it responds with none.
 const POLL_WAIT_MS: u32 = 5_000;

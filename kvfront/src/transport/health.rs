@@ -3,16 +3,17 @@
 //!
 //! A slow node looks like a dead one, so a suspicion may be wrong. That costs time but never correctness, which rests on quorums.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use register::rollback::KnownCommits;
-use register::timing::{Access, NodeTiming, Speed};
+use register::timing::{Access, NodeTiming};
 use register::{Ballot, HlcTime, Standing};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
+use super::link::Link;
 use super::send_queue::lock;
 use crate::clocks::millis;
 
@@ -70,9 +71,7 @@ pub struct NodeStatus {
 /// Health of one node. Starts suspected: nothing is known of it yet.
 #[derive(Debug)]
 pub(super) struct Health {
-    timing: Mutex<NodeTiming>,
-    /// The zero of the clock that `timing` gets.
-    created: Instant,
+    pub(super) link: Link,
     skewed: AtomicBool,
     /// Notified when the node becomes suspected or skewed.
     degraded: Notify,
@@ -95,8 +94,7 @@ struct State {
 impl Health {
     pub(super) fn new() -> Self {
         Self {
-            timing: Mutex::default(),
-            created: Instant::now(),
+            link: Link::new(),
             skewed: AtomicBool::new(false),
             degraded: Notify::new(),
             state: Mutex::default(),
@@ -104,21 +102,7 @@ impl Health {
     }
 
     pub(super) fn is_suspected(&self) -> bool {
-        self.timing().is_suspected()
-    }
-
-    pub(super) fn timing(&self) -> MutexGuard<'_, NodeTiming> {
-        lock(&self.timing)
-    }
-
-    pub(super) fn speed(&self, now: Instant) -> Speed {
-        self.timing().speed(millis(now - self.created))
-    }
-
-    /// See [`NodeTiming::measure`].
-    pub(super) fn measure(&self, access: Access, bytes: usize, took: Duration) {
-        self.timing()
-            .measure(access, bytes as u64, millis(took), millis(self.created.elapsed()));
+        self.link.is_suspected()
     }
 
     pub(super) fn is_skewed(&self) -> bool {
@@ -160,13 +144,11 @@ impl Health {
 
     /// Returns true if `record` ends a suspicion.
     fn recover(&self, state: &mut State, record: impl FnOnce(&mut NodeTiming)) -> bool {
-        let mut timing = self.timing();
-        let was_suspected = timing.is_suspected();
-        record(&mut timing);
-        if !timing.is_suspected() {
+        let (was_suspected, is_suspected) = self.link.detect(record);
+        if !is_suspected {
             state.error = None;
         }
-        was_suspected && !timing.is_suspected()
+        was_suspected && !is_suspected
     }
 
     /// Records a good response to a call other than an envelope. It does not clear a suspicion, because envelopes may still fail.
@@ -195,10 +177,9 @@ impl Health {
 
     /// Like [`Self::suspect`], for the failure or timeout that `record` records.
     pub(super) fn suspect_by(&self, reason: &str, record: impl FnOnce(&mut NodeTiming)) -> bool {
-        let (mut state, mut timing) = (lock(&self.state), self.timing());
+        let mut state = lock(&self.state);
         state.error = Some(reason.to_owned());
-        let was_suspected = timing.is_suspected();
-        record(&mut timing);
+        let (was_suspected, _) = self.link.detect(record);
         self.degraded.notify_one();
         !was_suspected
     }
@@ -255,6 +236,7 @@ impl Health {
         let state = lock(&self.state);
         let report = state.last_report;
         let hung = self
+            .link
             .timing()
             .is_disk_hung()
             .then(|| "it serves reads, but a write is overdue".to_owned());

@@ -10,9 +10,10 @@
 //!
 //! - A Paxos message passes through `send_queue`, `exchange`, `node` and `connection`.
 //! - Other requests: `calls`, `scan`, `ring_call`, `damage`, `disk`, and the long polls `changes` and `expired`.
-//! - `health`: failure detection. `congestion` and `downlink`: slow nodes and full links.
+//! - `link`: a node's measured speed and its timeouts. `health`: failure detection. `congestion` and `downlink`: full links.
 //! - `identity`: checks that a URL leads to the right node.
-//! - `pool`: the tasks of each node. `rejection`: a node's error responses. `error`: a failure as the callers see it.
+//! - `pool`: the tasks of each node. `rejection`: a node's error responses.
+//! - `post_error`: the failure of one request. `error`: a failure as the callers see it.
 
 mod calls;
 pub(crate) mod changes;
@@ -26,8 +27,10 @@ mod exchange;
 pub(crate) mod expired;
 mod health;
 mod identity;
+mod link;
 mod node;
 mod pool;
+mod post_error;
 mod rejection;
 mod ring_call;
 mod rollback;
@@ -52,19 +55,19 @@ use tokio_util::task::TaskTracker;
 pub use self::calls::CallError;
 pub(crate) use self::calls::KeyPage;
 pub(crate) use self::congestion::{LinkPermit, Traffic};
-pub use self::connection::REQUEST_TIMEOUT;
 pub(crate) use self::error::NodeError;
 pub use self::health::NodeStatus;
 pub(crate) use self::health::check_voting;
 pub(crate) use self::identity::cluster::{ForeignNode, OwnCluster};
-pub(crate) use self::node::{BULK_BYTES, SUSPECT_AFTER};
+pub use self::link::REQUEST_TIMEOUT;
+pub(crate) use self::link::{BULK_BYTES, SUSPECT_AFTER};
 pub(crate) use self::ring_call::RingCaller;
 pub use self::ring_call::{RingCallError, RingReport};
 pub(crate) use self::scan::ScanPage;
 pub use self::send_queue::Mailbox;
 pub(crate) use self::send_queue::Ticket;
 
-use self::connection::EXCHANGE_TIMEOUT;
+use self::link::EXCHANGE_TIMEOUT;
 use self::node::MessageKind;
 use self::pool::{Pool, StartedNode};
 use self::send_queue::Pending;

@@ -1,4 +1,4 @@
-//! The client of one node: its send queues and health, and the timeouts and errors of a request to it.
+//! The client of one node: its send queues and health, and the steps of a request to it.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -9,27 +9,25 @@ use http::{HeaderValue, Response, StatusCode};
 use hyper::body::Body;
 use register::duplicates::is_rejection_final;
 use register::message::RingReply;
-use register::timing::{Access, Bottleneck, NodeTiming, SUSPECT_AFTER_MS, Window};
+use register::timing::{Access, NodeTiming, Window};
 use register::{Epoch, Standing};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
-use super::connection::{BODY_TIMEOUT, Connection, EXCHANGE_TIMEOUT, PostError, REQUEST_TIMEOUT, connected, read_body};
-use super::downlink::{BUSY_FOR, Downlink, SlowTransfer};
+use super::connection::{Connection, connected, read_body};
+use super::downlink::Downlink;
 use super::health::{Health, HealthChange, SelfReport, clock_rejection_ms};
 use super::identity::cluster::OwnCluster;
 use super::identity::state::{Confirmed, IdentityState};
+use super::link::{BULK_BYTES, Link, Timeouts};
+use super::post_error::PostError;
 use super::rejection::{REJECTED_CLOCK, REJECTED_IDENTITY, RejectionBody, is_ring_rejection};
 use super::ring_call::{RingCallError, RingCaller};
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Queue, lock};
-use crate::clocks::{Clocks, millis};
+use crate::clocks::Clocks;
 use crate::metrics::CoordinatorMetrics;
 use crate::ring::{Backend, NewestRing, Ring};
 
-/// A fast node that takes this long for an envelope is suspected, so that spares are used at once. The response may still arrive.
-pub(crate) const SUSPECT_AFTER: Duration = Duration::from_millis(SUSPECT_AFTER_MS);
-/// A value of this size travels apart from small ones. It takes 0.1 s at 10 Mbit/s.
-pub(crate) const BULK_BYTES: usize = 128 << 10;
 /// The most concurrent page requests to one node; more wait.
 pub(super) const CALLS_PER_NODE: usize = 4;
 /// Other short calls, all from background workers: they do not wait behind the scans of clients.
@@ -39,42 +37,6 @@ const LONG_CALLS_PER_NODE: usize = 2;
 
 /// The most retries of a message after updating its node's ring document. One is enough unless the node is replaced meanwhile.
 const RING_REPEATS_MAX: usize = 2;
-
-/// How long a node may take to respond.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Timeouts {
-    /// The node is suspected when such a request is overdue. `None` for calls that may take long.
-    pub(super) access: Option<Access>,
-    /// The response counts as lost after this much silence, besides the time for the upload.
-    pub(super) lost_after: Duration,
-    /// The longest time for a body whose bytes keep arriving.
-    pub(super) body: Duration,
-}
-
-impl Timeouts {
-    /// For calls that normally complete at once.
-    pub(super) const SHORT: Self = Self {
-        access: Some(Access::Read),
-        ..Self::long(REQUEST_TIMEOUT)
-    };
-
-    /// For envelopes, and for calls that wait for the node's writer.
-    pub(super) const fn exchange(access: Access) -> Self {
-        Self {
-            access: Some(access),
-            ..Self::long(EXCHANGE_TIMEOUT)
-        }
-    }
-
-    /// For calls that may take long. Silence does not make the node suspected.
-    pub(super) const fn long(lost_after: Duration) -> Self {
-        Self {
-            access: None,
-            lost_after,
-            body: BODY_TIMEOUT,
-        }
-    }
-}
 
 /// The kind of messages that a lane carries. Reads do not wait for the disk, so they must not queue behind writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,10 +99,7 @@ pub(super) struct Node {
     queues: [Queue; MessageKind::ALL.len()],
     /// Envelopes with writes that wait for their response.
     pub(super) writes_in_flight: AtomicUsize,
-    pub(super) slow_transfer: SlowTransfer,
     pub(super) downlink: Arc<Downlink>,
-    /// When the head of a large response arrived, until its body has. A lost packet may hold up all of its body.
-    pub(super) large_head_at: Mutex<Option<Instant>>,
     /// The records of a page, for scans and for other lists.
     pub(super) scan_records: Mutex<Window>,
     pub(super) list_records: Mutex<Window>,
@@ -188,9 +147,7 @@ impl Node {
             }),
             queues: Default::default(),
             writes_in_flight: AtomicUsize::new(0),
-            slow_transfer: SlowTransfer::default(),
             downlink,
-            large_head_at: Mutex::default(),
             scan_records: Mutex::new(Window::new(u64::MAX, 1)),
             list_records: Mutex::new(Window::new(u64::MAX, 1)),
             health: Health::new(),
@@ -213,6 +170,10 @@ impl Node {
             long_calls: Semaphore::new(LONG_CALLS_PER_NODE),
             idle_connections: Mutex::default(),
         }
+    }
+
+    pub(super) const fn link(&self) -> &Link {
+        &self.health.link
     }
 
     pub(super) fn queue(&self, kind: MessageKind) -> &Queue {
@@ -259,11 +220,11 @@ impl Node {
     pub(super) async fn reconcile(&self, epoch: Epoch, body: &[u8]) -> Result<(), PostError> {
         let ring = self.newest.get();
         if ring.epoch() != epoch {
-            return Err(PostError::outdated());
+            return Err(PostError::Outdated { is_final: true });
         }
         let reply = self.fetch_ring(&ring, true).await;
         if self.newest.get().epoch() != epoch {
-            return Err(PostError::outdated());
+            return Err(PostError::Outdated { is_final: true });
         }
         let detail = RejectionBody::of(body).detail;
         let reason = match (self.ring_calls.rejection(), reply) {
@@ -312,7 +273,7 @@ impl Node {
     ) -> Result<Response<Bytes>, PostError> {
         let kept_alive = slot.is_some();
         match self.post_once(slot, addressee, path, body.clone(), timeouts).await {
-            Err(error) if kept_alive && !error.delivered => {
+            Err(error) if kept_alive && !error.may_take_effect() => {
                 *slot = None;
                 self.post_once(slot, addressee, path, body, timeouts).await
             }
@@ -338,33 +299,19 @@ impl Node {
             .suspect_if_overdue(timeouts.access.and(Some(Access::Read)), Duration::ZERO, connecting)
             .await;
         let connection = connection.inspect_err(|_| self.health.pause_connecting())?;
-        let (sent_at, sent_bytes) = (Instant::now(), body.len() as u64);
-        let upload = Duration::from_millis(NodeTiming::upload_ms(sent_bytes));
+        let (sent_at, sent_bytes) = (Instant::now(), body.len());
+        let upload = Duration::from_millis(NodeTiming::upload_ms(sent_bytes as u64));
         let head = std::pin::pin!(timeout(
             timeouts.lost_after + upload,
             connection.send(&self.backend.authority, addressee, path, body)
         ));
         let head = self.suspect_if_overdue(timeouts.access, upload, head).await;
-        let head = head.map_err(|_| PostError::timed_out(timeouts.lost_after + upload))??;
-        let is_large = head.body().size_hint().lower() >= BULK_BYTES as u64;
-        if is_large {
-            *lock(&self.large_head_at) = Some(Instant::now());
-        }
-        let response = read_body(head, timeouts.lost_after, timeouts.body, || self.slow_transfer.mark()).await?;
-        if is_large {
-            *lock(&self.large_head_at) = None;
-        }
-        if let Some(access) = timeouts.access {
-            let mut timing = self.health.timing();
-            timing.measure_transfer(
-                access,
-                sent_bytes + response.body().len() as u64,
-                millis(sent_at.elapsed()),
-            );
-            if sent_bytes >= BULK_BYTES as u64 / 2 && timing.bottleneck() == Some(Bottleneck::Link) {
-                self.slow_transfer.mark();
-            }
-        }
+        let head = head.map_err(|_| PostError::TimedOut(timeouts.lost_after + upload))??;
+        let link = self.link();
+        link.record_head(head.body().size_hint().lower());
+        let on_progress = |received, elapsed| link.record_progress(received, elapsed);
+        let response = read_body(head, timeouts.lost_after, timeouts.body, on_progress).await?;
+        link.record_transfer(timeouts.access, sent_bytes, response.body().len(), sent_at.elapsed());
         Ok(response)
     }
 
@@ -376,13 +323,7 @@ impl Node {
         mut step: impl Future<Output = T> + Unpin,
     ) -> T {
         if let Some(access) = access {
-            let limit = upload + Duration::from_millis(self.health.timing().overdue_after_ms(access));
-            // A full link drops packets.
-            let limit = if self.slow_transfer.is_narrow() {
-                limit.max(BUSY_FOR)
-            } else {
-                limit
-            };
+            let limit = self.link().overdue_after(access, upload);
             if let Ok(result) = timeout(limit, &mut step).await {
                 return result;
             }
@@ -482,12 +423,9 @@ impl Node {
     /// Records a failure in health and metrics.
     pub(super) fn failed(&self, call: &'static str, access: Access, error: &PostError) {
         self.metrics.node_error(&self.backend.name, call);
-        self.suspect(&error.reason, |timing| {
-            if error.timed_out {
-                timing.timed_out(access)
-            } else {
-                timing.failed()
-            }
+        self.suspect(&error.to_string(), |timing| match error {
+            PostError::TimedOut(_) => timing.timed_out(access),
+            _ => timing.failed(),
         });
     }
 

@@ -17,7 +17,9 @@ use register::reconfiguration::{Adoption, AdoptionError};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-use super::connection::{Connection, EXCHANGE_TIMEOUT, PostError, REQUEST_TIMEOUT, connected, encode};
+use super::connection::{Connection, connected, encode};
+use super::link::{EXCHANGE_TIMEOUT, REQUEST_TIMEOUT};
+use super::post_error::PostError;
 use super::rejection::{REJECTED_CLOCK, RejectionBody};
 use super::send_queue::lock;
 use crate::clocks::Clocks;
@@ -42,7 +44,7 @@ pub enum RingCallError {
 
 impl From<PostError> for RingCallError {
     fn from(error: PostError) -> Self {
-        Self::Failed(error.reason)
+        Self::Failed(error.to_string())
     }
 }
 
@@ -170,7 +172,7 @@ impl RingCaller {
         let (authority, mut slot) = (&self.backend.authority, lock(&self.idle).take());
         let connection = connected(&mut slot, authority, &self.credentials).await?;
         let (head, body) = match connection.post(authority, addressee, path, body, silence).await {
-            Err(error) if error.rejected => return Err(RingCallError::Refused(error.reason)),
+            Err(error) if error.is_rejection() => return Err(RingCallError::Refused(error.to_string())),
             response => response?.into_parts(),
         };
         let reply = match head.status {

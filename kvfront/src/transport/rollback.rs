@@ -10,8 +10,8 @@ use register::{EnvelopeReply, Standing};
 use tokio::time::Instant;
 
 use super::Transport;
-use super::connection::PostError;
 use super::node::{KnownRefill, Node};
+use super::post_error::PostError;
 use super::send_queue::lock;
 
 /// Why a node's responses are discarded.

@@ -9,8 +9,8 @@ use serde::Serialize;
 
 use super::Transport;
 use super::calls::{CallError, NodeResponse, Timed};
-use super::connection::PostError;
-use super::node::Timeouts;
+use super::link::Timeouts;
+use super::post_error::PostError;
 use super::send_queue::lock;
 
 /// The minimum size of a scan record with an accepted state: two strings, a ballot and a digest.
@@ -181,7 +181,10 @@ impl Transport {
         let target = &self.nodes[node];
         let fetch = |limit, timeouts| self.scan_once(node, range.clone(), limit, cached, timeouts);
         let page = target.paged(&target.scan_records, limit, fetch, |page| page.head.records as usize);
-        page.await.map_err(|e| CallError { node, reason: e.reason })
+        page.await.map_err(|e| CallError {
+            node,
+            reason: e.to_string(),
+        })
     }
 
     async fn scan_once(
@@ -211,7 +214,7 @@ impl Transport {
             let call = target.call::<_, ScanPage>(&target.calls, request.epoch, "scan", &path, &message, timeouts);
             match call.await {
                 // An older node may have taken the place of the one that sent the cached page.
-                Err(error) if error.rejected && matches!(message, Message::Conditional(..)) => {
+                Err(error) if error.is_rejection() && matches!(message, Message::Conditional(..)) => {
                     message = Message::Plain(&request)
                 }
                 response => break response?,

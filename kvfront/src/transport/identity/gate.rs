@@ -8,8 +8,9 @@ use register::identity::{Assignment, Identity, IdentityReport};
 use tokio::time::timeout;
 
 use super::state::IdentityState;
-use crate::transport::connection::{PostError, REQUEST_TIMEOUT};
+use crate::transport::link::REQUEST_TIMEOUT;
 use crate::transport::node::Node;
+use crate::transport::post_error::PostError;
 use crate::transport::{RingCallError, Transport};
 
 impl Node {

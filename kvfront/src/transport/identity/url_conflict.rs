@@ -11,8 +11,9 @@ use tokio::time::timeout;
 
 use super::state::Confirmed;
 use crate::ring::{Backend, Ring};
-use crate::transport::connection::{PostError, REQUEST_TIMEOUT};
-use crate::transport::node::{Node, SUSPECT_AFTER};
+use crate::transport::link::{REQUEST_TIMEOUT, SUSPECT_AFTER};
+use crate::transport::node::Node;
+use crate::transport::post_error::PostError;
 use crate::transport::ring_call::RingCallError;
 use crate::transport::send_queue::lock;
 

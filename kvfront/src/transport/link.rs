@@ -1,0 +1,319 @@
+//! The timing of the link to one node: all measurements, and the timeouts that follow from them. [`register::timing`] has the rules that
+//! the simulator shares.
+//!
+//! A node is *slow* if its usual response is long, its disk hangs, or its link is *narrow*: a recent transfer showed a low bandwidth.
+
+use std::sync::{Mutex, MutexGuard};
+use std::time::Duration;
+
+use register::timing::{Access, Bottleneck, NodeTiming, SUSPECT_AFTER_MS, Speed};
+use tokio::time::Instant;
+
+use super::send_queue::lock;
+use crate::clocks::millis;
+
+/// The longest silence in an envelope to a fast node, or in a call that does not write.
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+/// The longest silence in an envelope to a slow node, or in a call that writes: just over an operation's deadline.
+pub(super) const EXCHANGE_TIMEOUT: Duration = Duration::from_millis(2_100);
+/// The longest time for the body of a response that cannot be made smaller.
+pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(20);
+/// A fast node that takes this long for an envelope is suspected, so that spares are used at once. The response may still arrive.
+pub(crate) const SUSPECT_AFTER: Duration = Duration::from_millis(SUSPECT_AFTER_MS);
+/// A value of this size travels apart from small ones. It takes 0.1 s at 10 Mbit/s.
+pub(crate) const BULK_BYTES: usize = 128 << 10;
+/// A body shows a narrow link if it takes longer than this, at less than 32 Mbit/s. That is before a read turns to the spares.
+const NARROW_BODY_AFTER: Duration = Duration::from_millis(50);
+const NARROW_BYTES_PER_MS: u64 = 4_000;
+/// A link counts as narrow for this long after a transfer at a low bandwidth.
+const NARROW_FOR: Duration = Duration::from_secs(30);
+/// It counts as busy for this long. TCP may need as much to replace a lost packet.
+const BUSY_FOR: Duration = Duration::from_millis(750);
+/// The longest wait of a call for its turn. It is four times as long behind a bottleneck, where calls take longer.
+const PERMIT_TIMEOUT: Duration = Duration::from_millis(900);
+
+/// How long a node may take to respond.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Timeouts {
+    /// The node is suspected when such a request is overdue. `None` for calls that may take long.
+    pub(super) access: Option<Access>,
+    /// The response counts as lost after this much silence, besides the time for the upload.
+    pub(super) lost_after: Duration,
+    /// The longest time for a body whose bytes keep arriving.
+    pub(super) body: Duration,
+}
+
+impl Timeouts {
+    /// For calls that normally complete at once.
+    pub(super) const SHORT: Self = Self {
+        access: Some(Access::Read),
+        ..Self::long(REQUEST_TIMEOUT)
+    };
+
+    /// For envelopes, and for calls that wait for the node's writer.
+    pub(super) const fn exchange(access: Access) -> Self {
+        Self {
+            access: Some(access),
+            ..Self::long(EXCHANGE_TIMEOUT)
+        }
+    }
+
+    /// For calls that may take long. Silence does not make the node suspected.
+    pub(super) const fn long(lost_after: Duration) -> Self {
+        Self {
+            access: None,
+            lost_after,
+            body: BODY_TIMEOUT,
+        }
+    }
+}
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(super) struct Link {
+    measured: Mutex<Measured>,
+    /// The zero of the clock that [`NodeTiming`] gets.
+    created: Instant,
+}
+
+#[derive(Debug, Default)]
+struct Measured {
+    timing: NodeTiming,
+    /// When a transfer last showed a low bandwidth.
+    narrow_at: Option<Instant>,
+    /// The bandwidth of the last large upload, if it was low.
+    upload_bytes_per_ms: Option<u64>,
+    /// When the head of a large response arrived, until its body has. A lost packet may hold up all of its body.
+    large_head_at: Option<Instant>,
+}
+
+impl Measured {
+    /// The definition of *slow*. A slow sync does not make reads slow.
+    fn is_slow(&self, access: Access) -> bool {
+        self.has_long_responses(access) || self.timing.is_disk_hung() || self.is_narrow()
+    }
+
+    /// Whether its usual time has raised the limit at which a response is overdue.
+    fn has_long_responses(&self, access: Access) -> bool {
+        self.timing.overdue_after_ms(access) > SUSPECT_AFTER_MS
+    }
+
+    fn is_narrow(&self) -> bool {
+        is_within(self.narrow_at, NARROW_FOR)
+    }
+}
+
+fn is_within(event: Option<Instant>, span: Duration) -> bool {
+    event.is_some_and(|at| at.elapsed() < span)
+}
+
+impl Link {
+    pub(super) fn new() -> Self {
+        Self {
+            measured: Mutex::default(),
+            created: Instant::now(),
+        }
+    }
+
+    fn measured(&self) -> MutexGuard<'_, Measured> {
+        lock(&self.measured)
+    }
+
+    /// A snapshot of the response times.
+    pub(super) fn timing(&self) -> NodeTiming {
+        self.measured().timing.clone()
+    }
+
+    /// Passes a response or a failure to the failure detector. Returns whether the node was suspected before, and whether it is now.
+    pub(super) fn detect(&self, record: impl FnOnce(&mut NodeTiming)) -> (bool, bool) {
+        let timing = &mut self.measured().timing;
+        let was_suspected = timing.is_suspected();
+        record(timing);
+        (was_suspected, timing.is_suspected())
+    }
+
+    /// See [`NodeTiming::measure`].
+    pub(super) fn measure(&self, access: Access, bytes: usize, took: Duration) {
+        let now_ms = millis(self.created.elapsed());
+        self.measured()
+            .timing
+            .measure(access, bytes as u64, millis(took), now_ms);
+    }
+
+    /// Records the head of a response that announces so many bytes.
+    pub(super) fn record_head(&self, bytes: u64) {
+        if bytes >= BULK_BYTES as u64 {
+            self.measured().large_head_at = Some(Instant::now());
+        }
+    }
+
+    /// Records the part of a body that has arrived so far.
+    pub(super) fn record_progress(&self, received: u64, elapsed: Duration) {
+        if elapsed > NARROW_BODY_AFTER && received < millis(elapsed) * NARROW_BYTES_PER_MS {
+            self.measured().narrow_at = Some(Instant::now());
+        }
+    }
+
+    /// Records a complete request. Without `access` it may have waited at the node, so its time shows no bandwidth.
+    pub(super) fn record_transfer(&self, access: Option<Access>, sent: usize, received: usize, took: Duration) {
+        let mut measured = self.measured();
+        if received >= BULK_BYTES {
+            measured.large_head_at = None;
+        }
+        let Some(access) = access else { return };
+        measured
+            .timing
+            .measure_transfer(access, (sent + received) as u64, millis(took));
+        if sent >= BULK_BYTES / 2 {
+            let is_narrow = measured.timing.bottleneck() == Some(Bottleneck::Link);
+            measured.upload_bytes_per_ms = is_narrow.then(|| sent as u64 / millis(took).max(1));
+            if is_narrow {
+                measured.narrow_at = Some(Instant::now());
+            }
+        }
+    }
+
+    pub(super) fn speed(&self, now: Instant) -> Speed {
+        self.measured().timing.speed(millis(now - self.created))
+    }
+
+    pub(super) fn is_suspected(&self) -> bool {
+        self.measured().timing.is_suspected()
+    }
+
+    pub(super) fn is_narrow(&self) -> bool {
+        self.measured().is_narrow()
+    }
+
+    /// Whether a transfer is filling the narrow link.
+    pub(super) fn is_busy(&self) -> bool {
+        is_within(self.measured().narrow_at, BUSY_FOR)
+    }
+
+    /// Whether the link is busy, or a large response has begun to arrive.
+    pub(super) fn is_receiving(&self) -> bool {
+        self.is_busy() || is_within(self.measured().large_head_at, BUSY_FOR)
+    }
+
+    /// The part that makes the node slow, if it responds and its last measurements agree on one.
+    pub(super) fn bottleneck(&self) -> Option<Bottleneck> {
+        let measured = self.measured();
+        match measured.timing.bottleneck()? {
+            // Long round trips explain an overdue write too.
+            Bottleneck::Disk if measured.timing.is_disk_hung() && measured.has_long_responses(Access::Read) => {
+                Some(Bottleneck::Link)
+            }
+            // A measurement of bandwidth expires, because no large transfer may follow to correct it.
+            Bottleneck::Link => measured.is_slow(Access::Read).then_some(Bottleneck::Link),
+            part => measured.is_slow(Access::Write).then_some(part),
+        }
+    }
+
+    /// A slow node is waited for until the deadline. The silence of a fast one more likely means a broken connection, and a new one can
+    /// still serve the messages that are queued behind this envelope.
+    pub(super) fn envelope_timeouts(&self, access: Access) -> Timeouts {
+        let is_slow = self.measured().is_slow(access);
+        Timeouts {
+            lost_after: if is_slow { EXCHANGE_TIMEOUT } else { REQUEST_TIMEOUT },
+            ..Timeouts::exchange(access)
+        }
+    }
+
+    /// The longest wait of a call for its turn.
+    pub(super) fn permit_timeout(&self, timeouts: Timeouts) -> Duration {
+        match timeouts.access {
+            None => timeouts.lost_after,
+            Some(_) if self.bottleneck().is_some() => 4 * PERMIT_TIMEOUT,
+            Some(_) => PERMIT_TIMEOUT,
+        }
+    }
+
+    /// The silence after which the node is suspected, for a request that may take `upload` to get there.
+    pub(super) fn overdue_after(&self, access: Access, upload: Duration) -> Duration {
+        let measured = self.measured();
+        let limit = upload + Duration::from_millis(measured.timing.overdue_after_ms(access));
+        // A full link drops packets.
+        if measured.is_narrow() {
+            limit.max(BUSY_FOR)
+        } else {
+            limit
+        }
+    }
+
+    /// The expected time for sending a value. Zero unless the link is narrow.
+    pub(super) fn upload_time(&self, bytes: usize) -> Duration {
+        let measured = self.measured();
+        let bytes_per_ms = measured.upload_bytes_per_ms.filter(|_| measured.is_narrow());
+        Duration::from_millis(bytes_per_ms.map_or(0, |rate| bytes as u64 / rate.max(1)))
+    }
+
+    /// See [`NodeTiming::has_room`].
+    pub(super) fn has_room(&self) -> bool {
+        self.measured().timing.has_room()
+    }
+
+    /// Counts a value as on its way, until [`Self::release`].
+    pub(super) fn admit(&self, bytes: u64) {
+        self.measured().timing.admit(bytes);
+    }
+
+    pub(super) fn release(&self, bytes: u64) {
+        self.measured().timing.release(bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LONG: Duration = Duration::from_millis(400);
+
+    /// A link that has taken this measurement three times.
+    fn link_after(measure: impl Fn(&Link)) -> Link {
+        let link = Link::new();
+        link.detect(|timing| timing.responded(Access::Read));
+        (0..3).for_each(|_| measure(&link));
+        link
+    }
+
+    /// The bottleneck, and whether reads and writes get the longer timeout.
+    fn verdict(link: &Link) -> (Option<Bottleneck>, [bool; 2]) {
+        let is_awaited = |access| link.envelope_timeouts(access).lost_after == EXCHANGE_TIMEOUT;
+        (link.bottleneck(), [Access::Read, Access::Write].map(is_awaited))
+    }
+
+    #[test]
+    fn a_node_that_is_reported_as_slow_is_waited_for() {
+        for (access, took, expected) in [
+            (Access::Write, LONG / 100, (None, [false, false])),
+            (Access::Write, LONG, (Some(Bottleneck::Disk), [false, true])),
+            (Access::Read, LONG, (Some(Bottleneck::Link), [true, true])),
+        ] {
+            assert_eq!(verdict(&link_after(|link| link.measure(access, 100, took))), expected);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_report_the_timeouts_and_the_estimate_of_a_narrow_link_expire_together() {
+        let link = link_after(|link| link.record_transfer(Some(Access::Write), 200_000, 0, LONG));
+        assert_eq!(verdict(&link), (Some(Bottleneck::Link), [true, true]));
+        assert_eq!(link.upload_time(400_000), 2 * LONG);
+        tokio::time::advance(NARROW_FOR).await;
+        assert_eq!(verdict(&link), (None, [false, false]));
+        assert_eq!(link.upload_time(400_000), Duration::ZERO);
+        assert_eq!(link.permit_timeout(Timeouts::SHORT), PERMIT_TIMEOUT);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_transfer_is_forgotten() {
+        let link = link_after(|link| link.record_progress(1_000, LONG));
+        for (wait, expected) in [
+            (Duration::ZERO, (true, true)),
+            (BUSY_FOR, (false, true)),
+            (NARROW_FOR, (false, false)),
+        ] {
+            tokio::time::advance(wait).await;
+            assert_eq!((link.is_busy(), link.is_narrow()), expected);
+        }
+    }
+}
