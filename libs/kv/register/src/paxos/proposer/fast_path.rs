@@ -38,7 +38,10 @@ impl Operation {
         let Applied { next, answer } = command::apply(&self.command, Some(state), reserved, self.request());
         match next {
             Some(next) if answer.reports_change() => {
-                self.record_ballot(reserved);
+                if self.retry.has_client_id() {
+                    // Retries begin from now on, as after a prepare. A blind write since the reservation hides none of them.
+                    self.record_ballot(cx.coordinator.clock.ballot(cx.now_unix_ms));
+                }
                 self.start_accept(cx, reserved, next, Purpose::Change { answer }, Basis::Cache);
                 true
             }

@@ -250,8 +250,13 @@ fn what_reads_before_it_writes_goes_alone() {
 
 /// The outcome of a put of 1 that reaches one home, is overtaken by a put of 2 (from `other`, or the same coordinator), and then reaches
 /// the rest.
-fn overtaken(one: &mut Coordinator, other: Option<&mut Coordinator>, cluster: &mut Cluster) -> (Ballot, Outcome) {
-    let mut first = Operation::new(key(), put("1"), never(1), Consistency::Quorum, Cluster::members(), true);
+fn overtaken(
+    one: &mut Coordinator,
+    other: Option<&mut Coordinator>,
+    cluster: &mut Cluster,
+    retry: Retry,
+) -> (Ballot, Outcome) {
+    let mut first = Operation::new(key(), put("1"), retry, Consistency::Quorum, Cluster::members(), true);
     let mut under_way = first.handle(one, cluster.now_ms, Event::Start);
     let sent = |action: &Action| match action {
         Action::Send { round, rank, request } => Some((*round, *rank, request.clone())),
@@ -281,7 +286,7 @@ fn overtaken(one: &mut Coordinator, other: Option<&mut Coordinator>, cluster: &m
 #[test]
 fn a_blind_write_that_a_later_one_of_its_coordinator_overtook_is_done() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
-    let (version, outcome) = overtaken(&mut one, None, &mut cluster);
+    let (version, outcome) = overtaken(&mut one, None, &mut cluster, never(1));
     assert_eq!(answer(outcome), Answer::Written { version });
     assert_eq!((cluster.value(0), cluster.value(1)), (Some("2"), Some("2")));
 }
@@ -289,7 +294,7 @@ fn a_blind_write_that_a_later_one_of_its_coordinator_overtook_is_done() {
 #[test]
 fn a_blind_write_that_another_coordinators_overtook_may_have_come_too_late() {
     let (mut cluster, mut one, mut two) = (Cluster::new(), coordinator(1), coordinator(2));
-    let (_, outcome) = overtaken(&mut one, Some(&mut two), &mut cluster);
+    let (_, outcome) = overtaken(&mut one, Some(&mut two), &mut cluster, never(1));
     assert!(matches!(outcome, Outcome::Unknown { .. }), "{outcome:?}");
 }
 
@@ -297,6 +302,6 @@ fn a_blind_write_that_another_coordinators_overtook_may_have_come_too_late() {
 fn a_reserved_ballot_says_nothing_of_when_its_write_was_begun() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
     cluster.run(&mut one, put("0"), never(3));
-    let (_, outcome) = overtaken(&mut one, None, &mut cluster);
+    let (_, outcome) = overtaken(&mut one, None, &mut cluster, Retry::First(RequestId(1)));
     assert!(matches!(outcome, Outcome::Unknown { .. }), "{outcome:?}");
 }

@@ -385,6 +385,9 @@ fn nothing_is_sent_along_to_a_node_that_is_away_or_has_the_state() {
         run.handle(Event::Start);
         run.sent.retain(|(_, _, node, _)| !suspected.contains(node));
         run.finish();
+        // A suspected home gets the accept last.
+        run.sent
+            .retain(|(_, _, node, request)| is_copy(request) || !suspected.contains(node));
         (run.receivers(is_copy), run.cluster)
     };
     assert_eq!(copies(copying(), &[3]).0, [4]);
