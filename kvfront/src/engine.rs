@@ -87,7 +87,7 @@ impl Engine {
         let coordinators = CoordinatorHandle::new(Arc::new(coordinator), config.has_tls());
         Ok(Self::Nodes {
             workers: Workers::start(&coordinators, config, tasks),
-            hub: Hub::start(Arc::clone(&coordinators), watchers, tasks),
+            hub: Hub::start(Arc::clone(&coordinators), watchers, config.tombstone_keep(), tasks),
             coordinators,
             scans: Box::new(ScanCache::new(service::memory::limit_bytes(), registry)),
             memory: Box::new(ReadMemory::new(

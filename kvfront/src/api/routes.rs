@@ -319,6 +319,7 @@ mod tests {
                 hub: Hub::start(
                     Arc::clone(&coordinators),
                     crate::watch::WatcherLimit::Setting(1),
+                    std::time::Duration::ZERO,
                     &Tasks::new(Shutdown::new()),
                 ),
                 workers: Arc::new(Workers::new(&coordinator.ring)),

@@ -11,7 +11,6 @@ use kv_http::{Call, Checks, NoBody};
 use service::auth::Principal;
 use service::http::{ApiError, Query, event_stream, release_admission};
 
-use super::errors::not_started;
 use super::rights::{self, Action};
 use super::state::Api;
 use crate::engine::Engine;
@@ -70,7 +69,7 @@ async fn stream(
     let events = match &api.ops.engine {
         Engine::Nodes { hub, .. } => {
             let position = position(field, after)?;
-            hub.ready().await.map_err(|e| not_started(&e))?;
+            hub.ready().await?;
             let (client, events) = match hub.clients.admit() {
                 Ok(ends) => ends,
                 Err(limit) => return Ok(too_many(limit)),

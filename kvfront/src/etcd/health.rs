@@ -51,7 +51,9 @@ impl EtcdEngine {
         let check = async {
             loop {
                 // A successful read proves that there is a quorum, and that we may access the keys.
-                if let Err(error) = self.store.header().await {
+                let read = self.store.header().await;
+                self.watchers.record_quorum(read.is_ok());
+                if let Err(error) = read {
                     beat.failed(error);
                 } else {
                     self.store.mark_if_requested().await;

@@ -7,6 +7,8 @@
 use std::time::Duration;
 
 use http::StatusCode;
+use kv_api::internal::FeedRun;
+use register::HlcTime;
 use register::message::{ChangesReply, ChangesRequest};
 use tokio::time::Instant;
 
@@ -32,16 +34,41 @@ pub(crate) struct FeedRange {
     pub(crate) incarnation: u64,
     /// Changes after this commit number.
     pub(crate) after_commit: u64,
+    /// The id of the run that reported that commit, if it is known.
+    pub(crate) run: Option<u32>,
     /// How long the node may wait for the first.
     pub(crate) wait: Duration,
+}
+
+impl FeedRange {
+    /// Whether the node was opened with files that lack the commit after which this range begins.
+    fn is_undone(&self, reply: &ChangesReply, run: Option<FeedRun>) -> bool {
+        self.incarnation == reply.incarnation
+            && match self.run.zip(run) {
+                Some((id, run)) => id != run.id && self.after_commit > run.began_after,
+                None => self.after_commit > reply.commit,
+            }
+    }
+}
+
+/// When a poll was sent.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SentAt {
+    pub(crate) instant: Instant,
+    /// The node has accepted this reading, so it is not far ahead.
+    pub(crate) clock: HlcTime,
 }
 
 /// The result of a poll.
 #[derive(Debug)]
 pub(crate) struct Polled {
     pub(crate) reply: ChangesReply,
-    /// The reply certainly reaches the end of the feed. Nodes cut it off at the requested limit, or after a few mebibytes.
-    pub(crate) is_complete: bool,
+    /// `None` from a node of an earlier release.
+    pub(crate) run: Option<FeedRun>,
+    /// The node has older files than those that the request refers to. The reply then counts as `lost`.
+    pub(crate) is_restored: bool,
+    /// Set if the reply certainly reaches the end of the feed. Nodes cut it off at the requested limit, or after a few mebibytes.
+    pub(crate) as_of: Option<SentAt>,
 }
 
 /// A connection for the feed of one node, one request at a time.
@@ -85,7 +112,7 @@ impl ChangesClient {
         let exchange = async {
             let addressee = transport.nodes[node].addressee().await?;
             let connection = connected(&mut slot, authority, &transport.nodes[node].own.credentials).await?;
-            let response = connection
+            connection
                 .post(
                     authority,
                     addressee.as_ref(),
@@ -93,14 +120,18 @@ impl ChangesClient {
                     body,
                     range.wait + RESPONSE_TIMEOUT,
                 )
-                .await;
-            response.map(|response| (response.status(), response.into_body()))
+                .await
         };
         let response = exchange.await;
         if matches!(response, Err(PostError::TimedOut(_) | PostError::TooLarge { .. })) {
             self.limit = 1;
         }
-        let (status, body) = response?;
+        let response = response?;
+        let run = response
+            .headers()
+            .get(FeedRun::HEADER)
+            .and_then(|run| FeedRun::parse(run.to_str().ok()?));
+        let (status, body) = (response.status(), response.into_body());
         if is_ring_rejection(status, &body) {
             // The caller retries, under this document or under the newer one that this finds.
             transport.nodes[node].reconcile(request.epoch, &body).await?;
@@ -109,7 +140,7 @@ impl ChangesClient {
             let detail: String = String::from_utf8_lossy(&body).chars().take(200).collect();
             return Err(NodeError::Status { status, detail });
         }
-        let reply: ChangesReply = postcard::from_bytes(&body).map_err(unreadable)?;
+        let mut reply: ChangesReply = postcard::from_bytes(&body).map_err(unreadable)?;
         transport.clocks.observe(reply.clock)?;
         self.slot = slot;
 
@@ -119,6 +150,17 @@ impl ChangesClient {
         if is_complete || requested_at.elapsed() < RESPONSE_TIMEOUT / 2 {
             self.limit = (self.limit * 2).min(MAX_PAGE_CHANGES);
         }
-        Ok(Polled { reply, is_complete })
+        let is_restored = range.is_undone(&reply, run);
+        reply.lost |= is_restored;
+        let as_of = is_complete.then_some(SentAt {
+            instant: requested_at,
+            clock: request.clock,
+        });
+        Ok(Polled {
+            reply,
+            run,
+            is_restored,
+            as_of,
+        })
     }
 }

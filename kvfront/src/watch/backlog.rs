@@ -16,7 +16,7 @@ use super::position::Cursor;
 use super::tail::{Batch, KEPT_FOR};
 use crate::coordinator::Coordinator;
 use crate::transport::KeyPage;
-use crate::transport::changes::{ChangesClient, FeedRange, Polled};
+use crate::transport::changes::{ChangesClient, FeedRange, Polled, SentAt};
 
 /// Most pages cached. As full pages, they cover a node's whole feed.
 const MAX_PAGES: usize = 64;
@@ -33,14 +33,16 @@ pub(super) enum Fetched {
     Changes(Batch),
     /// The node no longer has them, and continues at this cursor.
     Lost(Cursor),
+    /// The node votes with files from before the cursor.
+    Restored,
 }
 
-/// All changes after one commit, up to `end`.
+/// All changes after one cursor, up to `end`.
 #[derive(Debug)]
 struct Page {
-    after: u64,
+    after: Cursor,
     end: Cursor,
-    as_of: Option<Instant>,
+    as_of: Option<SentAt>,
     changes: Vec<Arc<AcceptedChange>>,
     bytes: usize,
     received: Instant,
@@ -48,7 +50,10 @@ struct Page {
 
 impl Page {
     fn covers(&self, cursor: Cursor) -> bool {
-        cursor.incarnation == self.end.incarnation && (self.after..self.end.commit).contains(&cursor.commit)
+        let is_same_history = cursor == self.after || cursor.run.is_none() || cursor.run == self.end.run;
+        is_same_history
+            && cursor.incarnation == self.end.incarnation
+            && (self.after.commit..self.end.commit).contains(&cursor.commit)
     }
 
     fn read(&self, prefix: &Key, cursor: Cursor) -> Fetched {
@@ -105,27 +110,35 @@ impl Backlog {
         let range = FeedRange {
             incarnation: cursor.incarnation,
             after_commit: cursor.commit,
+            run: cursor.run,
             wait: Duration::ZERO,
         };
-        let requested_at = Instant::now();
         let polled = client.poll(&coordinator.transport, self.node, range).await;
-        let Some(Polled { reply, is_complete }) =
-            polled.ok().filter(|polled| polled.reply.standing == Standing::Voting)
+        let Some(Polled {
+            reply,
+            run,
+            is_restored,
+            as_of,
+        }) = polled.ok().filter(|polled| polled.reply.standing == Standing::Voting)
         else {
             sleep(RETRY_PAUSE).await;
             return None;
         };
+        if is_restored {
+            return Some(Fetched::Restored);
+        }
         let end = Cursor {
             incarnation: reply.incarnation,
             commit: reply.commit,
+            run: run.map(|run| run.id),
         };
         if reply.lost {
             return Some(Fetched::Lost(end));
         }
         let page = Arc::new(Page {
-            after: cursor.commit,
+            after: cursor,
             end,
-            as_of: is_complete.then_some(requested_at),
+            as_of,
             bytes: reply.changes.iter().map(|change| change.state.size_bytes()).sum(),
             changes: reply.changes.into_iter().map(Arc::new).collect(),
             received: Instant::now(),

@@ -17,6 +17,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep};
 
 use super::memory::WatchMemory;
+use super::outage::{END_AFTER, Outage};
 use super::{WatcherLimit, locked};
 use crate::metrics::CoordinatorMetrics;
 
@@ -48,6 +49,7 @@ pub(crate) struct Clients {
     /// By their address.
     queues: Mutex<HashMap<usize, Arc<Mutex<Queue>>>>,
     shed_at: Mutex<Instant>,
+    pub(super) outage: Outage,
 }
 
 impl Clients {
@@ -62,6 +64,7 @@ impl Clients {
             memory,
             queues: Mutex::default(),
             shed_at: Mutex::new(Instant::now()),
+            outage: Outage::default(),
         })
     }
 
@@ -118,6 +121,17 @@ impl Clients {
         }
     }
 
+    /// Takes the result of a periodic check for a quorum. A lasting [outage](super::outage) ends all streams.
+    pub(crate) fn record_quorum(&self, has_quorum: bool) {
+        if self.outage.record(has_quorum) >= END_AFTER {
+            for queue in locked(&self.queues).values() {
+                let mut queue = locked(queue);
+                queue.finish();
+                queue.wake_producer();
+            }
+        }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.slots.available_permits() == self.limit.get()
     }
@@ -152,13 +166,21 @@ struct Queue {
     response: Option<Waker>,
     wake_permit: Option<OwnedSemaphorePermit>,
     producer: Option<Arc<Notify>>,
-    /// One of the ends was dropped, or the client has stalled.
+    /// One of the ends was dropped, the client has stalled, or there is no quorum.
     is_closed: bool,
 }
 
 impl Queue {
     fn is_full(&self) -> bool {
         self.chunks.len() >= MAX_CHUNKS || (self.chunks.len() >= MIN_CHUNKS && self.bytes >= MAX_BYTES)
+    }
+
+    /// Ends the response after the queued events.
+    fn finish(&mut self) {
+        self.is_closed = true;
+        if let Some(response) = self.response.take() {
+            response.wake();
+        }
     }
 
     /// Drops the unsent events too.
@@ -236,12 +258,7 @@ impl Client {
 
 impl Drop for Client {
     fn drop(&mut self) {
-        let mut queue = locked(&self.queue);
-        queue.is_closed = true;
-        if let Some(response) = queue.response.take() {
-            drop(queue);
-            response.wake();
-        }
+        locked(&self.queue).finish();
     }
 }
 
@@ -289,6 +306,21 @@ mod tests {
     use service::metrics::Metrics;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_an_uninterrupted_outage_ends_streams_and_queued_events_are_still_sent() {
+        let metrics = Arc::new(CoordinatorMetrics::new(&Metrics::new("test")));
+        let all = Clients::new(WatcherLimit::Setting(1), 1 << 20, metrics);
+        let (client, events) = all.admit().unwrap();
+        client.push("event".into()).await;
+        for has_quorum in [false, false, true, false, false, false] {
+            assert!(!client.is_closed());
+            all.record_quorum(has_quorum);
+            sleep(END_AFTER / 2).await;
+        }
+        assert!(client.is_closed());
+        assert_eq!(events.collect::<Vec<_>>().await, ["event"]);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn only_stalled_clients_are_disconnected_and_only_when_memory_is_short() {

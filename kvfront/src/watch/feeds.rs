@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use register::Key;
+use register::{Ballot, HlcTime, Key, Standing};
 use service::Shutdown;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
 use tokio::time::{Instant, timeout};
@@ -22,6 +22,8 @@ const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 const MAX_RESOLUTIONS: usize = 128;
 /// A key takes one more permit per this many bytes, because resolving it reads all its replicas.
 const RESOLUTION_BYTES: usize = 32 << 10;
+/// The longest time from a delete's ballot to its acceptance, in milliseconds: a request's deadline, and the skew of two clocks.
+const ACCEPTED_WITHIN_MS: u64 = 3_000;
 
 /// The nodes whose first response a new watcher waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +41,8 @@ pub(super) struct Feeds {
     pub(super) tails: Vec<Tail>,
     pub(super) backlogs: Vec<Backlog>,
     pub(super) clients: Arc<Clients>,
+    /// `TOMBSTONE_KEEP_SEC`.
+    tombstone_keep: Duration,
     resolutions: Semaphore,
     /// The feeds under the next document. A watcher passes through each, because only their tails have the last changes of leaving nodes.
     pub(super) next: OnceLock<Arc<Self>>,
@@ -69,7 +73,7 @@ impl Drop for Subscription {
 }
 
 impl Feeds {
-    pub(super) fn new(coordinator: Arc<Coordinator>, clients: Arc<Clients>) -> Self {
+    pub(super) fn new(coordinator: Arc<Coordinator>, clients: Arc<Clients>, tombstone_keep: Duration) -> Self {
         let (nodes, memory) = (coordinator.transport.len(), &clients.memory);
         let per_node = |bytes: usize| (bytes / nodes).min(MAX_BYTES);
         Self {
@@ -78,6 +82,7 @@ impl Feeds {
                 .map(|node| Backlog::new(node, per_node(memory.backlogs_bytes)))
                 .collect(),
             clients,
+            tombstone_keep,
             resolutions: Semaphore::new(MAX_RESOLUTIONS),
             next: OnceLock::new(),
             ring: RingView::of(coordinator.ring.document()),
@@ -95,7 +100,7 @@ impl Feeds {
             Arc::new(Self {
                 started: self.started,
                 stop: self.stop.clone(),
-                ..Self::new(coordinator, Arc::clone(&self.clients))
+                ..Self::new(coordinator, Arc::clone(&self.clients), self.tombstone_keep)
             })
         });
         self.tails.iter().for_each(Tail::wake_all);
@@ -174,6 +179,7 @@ impl Feeds {
         Position {
             newest,
             cursors,
+            complete_up_to: self.tails.iter().filter_map(Tail::as_of).max().unwrap_or_default(),
             ring: Some(mark),
             ..Position::default()
         }
@@ -184,8 +190,37 @@ impl Feeds {
         self.tails[node].end().or_else(|| {
             let status = self.coordinator.transport.status(node).0;
             let (incarnation, commit) = status.incarnation.zip(status.commit)?;
-            Some(Cursor { incarnation, commit })
+            Some(Cursor {
+                incarnation,
+                commit,
+                run: None,
+            })
         })
+    }
+
+    /// Whether a node responds and votes.
+    pub(super) fn is_readable(&self, node: usize) -> bool {
+        let transport = &self.coordinator.transport;
+        let status = transport.status(node).0;
+        // A node with a hung disk still serves its feed.
+        let responds = !status.suspected || transport.timing(node).is_disk_hung();
+        responds && status.standing == Some(Standing::Voting)
+    }
+
+    /// Whether a quorum of every key's list is readable.
+    pub(super) fn has_quorums(&self) -> bool {
+        self.coordinator.ring.has_quorums(|node| self.is_readable(node))
+    }
+
+    /// A node with this floor and clock has collected no tombstone that it accepted after the returned time. The floor alone would give a
+    /// late time after each restart, because hinted handoff raises it too.
+    pub(super) fn collected_up_to(&self, floor: Ballot, clock: HlcTime) -> HlcTime {
+        if floor.is_zero() {
+            return HlcTime::ZERO;
+        }
+        let keep_ms = u64::try_from(self.tombstone_keep.as_millis()).unwrap_or(u64::MAX);
+        let ballot_ms = floor.time.unix_ms().min(clock.unix_ms().saturating_sub(keep_ms));
+        HlcTime::from_unix_ms(ballot_ms + ACCEPTED_WITHIN_MS).min(clock)
     }
 
     /// A clock for waits, in milliseconds.

@@ -14,17 +14,19 @@ use tokio::time::Instant;
 
 use super::backlog::Backlog;
 use super::feeds::{Awaited, Feeds};
+use super::outage::REJECT_AFTER;
 use super::topic::{Start, Topic};
 use super::watcher::Watcher;
 use super::{Client, Clients, Listener, Position, WatcherLimit, locked};
-use crate::coordinator::{CoordinatorHandle, NotStarted};
+use crate::coordinator::CoordinatorHandle;
+use crate::model::response::OpError;
 
 /// Topics that may take a step before other tasks run again.
 const MAX_STEPS: usize = 32;
 /// How long the tails are kept after the last watcher has gone.
 const LINGER: Duration = Duration::from_secs(30);
-/// The interval between two checks for watchers.
-const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// The interval between two checks for watchers, and for a quorum.
+const CHECK_EVERY: Duration = Duration::from_millis(500);
 /// `/ready` turns to 503 when the loop has not checked for this long.
 const MAX_SILENCE: Duration = Duration::from_secs(10);
 
@@ -53,14 +55,23 @@ pub(crate) struct Hub {
 
 impl Hub {
     /// Follows the nodes while there are watchers, until `tasks` shuts down.
-    pub(crate) fn start(coordinators: Arc<CoordinatorHandle>, limit: WatcherLimit, tasks: &Tasks) -> Arc<Self> {
+    pub(crate) fn start(
+        coordinators: Arc<CoordinatorHandle>,
+        limit: WatcherLimit,
+        tombstone_keep: Duration,
+        tasks: &Tasks,
+    ) -> Arc<Self> {
         let clients = Clients::new(
             limit,
             service::memory::limit_bytes(),
             Arc::clone(&coordinators.current().metrics),
         );
         let hub = Arc::new(Self {
-            feeds: watch::Sender::new(Arc::new(Feeds::new(coordinators.current(), Arc::clone(&clients)))),
+            feeds: watch::Sender::new(Arc::new(Feeds::new(
+                coordinators.current(),
+                Arc::clone(&clients),
+                tombstone_keep,
+            ))),
             clients,
             coordinators,
             topics: Mutex::default(),
@@ -79,9 +90,17 @@ impl Hub {
     /// Waits until keys can be read, as long as a read would.
     ///
     /// # Errors
-    /// As [`CoordinatorHandle::admit`].
-    pub(crate) async fn ready(&self) -> Result<(), NotStarted> {
-        self.coordinators.admit(1).await.map(drop)
+    /// As [`CoordinatorHandle::admit`], and during an [outage](super::outage).
+    pub(crate) async fn ready(&self) -> Result<(), OpError> {
+        drop(self.coordinators.admit(1).await.map_err(OpError::NotStarted)?);
+        let feeds = self.feeds();
+        if self.clients.outage.record(feeds.has_quorums()) < REJECT_AFTER {
+            return Ok(());
+        }
+        let nodes = feeds.coordinator.describe_nodes(|node| !feeds.is_readable(node));
+        Err(OpError::Refused(format!(
+            "a watch needs a quorum of nodes; unavailable: {nodes}"
+        )))
     }
 
     /// Sends a client the events of keys that start with `prefix`, from `position` on, or from now on.
@@ -196,6 +215,7 @@ impl Hub {
         let mut wanted = self.wanted.subscribe();
         loop {
             beat.ok();
+            self.clients.record_quorum(feeds.has_quorums());
             if self.is_watched() {
                 let tails_stop = stop.child();
                 tokio::join!(feeds.follow(previous, &self.listeners, &tails_stop), async {
@@ -216,6 +236,7 @@ impl Hub {
         let mut last_seen = Instant::now();
         while last_seen.elapsed() < LINGER {
             beat.ok();
+            self.clients.record_quorum(self.feeds().has_quorums());
             self.feeds().backlogs.iter().for_each(Backlog::trim);
             if self.is_watched() {
                 last_seen = Instant::now();

@@ -11,16 +11,19 @@
 //! - A key with a version that stays undecided for a while is *resolved*: a linearizable read brings the newest version to a quorum, and
 //!   then each node's record is read. That decides all older versions reported before. Newer ones are not chosen so far, and become *idle*.
 //! - A feed has a *hole* where its node no longer has the changes. While fewer feeds than a quorum have one, nothing is missed: another
-//!   node has reported each chosen version, and its key is resolved.
+//!   node has reported each chosen version, and its key is resolved. That also proves a delete whose tombstone was collected since.
 //! - A position points to just before the oldest acceptance that is still needed. It lists at least a few of the newest deliveries beyond
 //!   that point; the others may be delivered again after a resume. A version older than an earlier delivery is never delivered: among the
 //!   versions from before the resume, only the newest is delivered, and only after resolving.
-//! - [`ring_transition`] covers ring changes, and [`combining`] the merging of two mergers.
+//! - [`holes`] covers the filling of holes, [`ring_transition`] ring changes, and [`combining`] the merging of two mergers.
 
 mod combining;
 mod delivery_order;
 mod feed;
 mod former_ring;
+mod holes;
+#[cfg(test)]
+mod holes_tests;
 mod ring_transition;
 #[cfg(test)]
 mod ring_transition_tests;
@@ -104,6 +107,10 @@ pub(super) struct Merger {
     /// The deliveries listed in the position that this watcher resumed at.
     delivered_before: HashMap<u64, Ballot>,
     newest: HlcTime,
+    /// See [`Position::complete_up_to`].
+    complete_up_to: HlcTime,
+    /// When that may advance again, in milliseconds.
+    complete_step_ms: u64,
     /// Versions that are idle, oldest first. Some of them may have been dropped since.
     idle: VecDeque<(Key, Ballot)>,
     /// By key hash: the time of the newest version that was idle since the key's last delivery.
@@ -112,6 +119,8 @@ pub(super) struct Merger {
     undecided_up_to: HashMap<u64, HlcTime>,
     /// Like `undecided_up_to`, but one bound for all keys. It replaces the entries when there are too many.
     all_undecided_up_to: HlcTime,
+    /// One of the idle or forgotten versions may be a delete.
+    has_undecided_delete: bool,
     /// The last deliveries.
     recent: VecDeque<RecentDelivery>,
     /// Keys to evaluate.
@@ -136,7 +145,7 @@ impl Merger {
         let feeds = ring.nodes.iter().enumerate().map(|(node, view)| {
             let joining = FeedProgress::joining(view.name_hash, ring.joined_at(node, known_at));
             match cursor_of(view.name_hash) {
-                Some(cursor) if Some(cursor) != joining.joined_at || view.is_member => FeedProgress {
+                Some(cursor) if !joining.has_joined_at(cursor) || view.is_member => FeedProgress {
                     name_hash: view.name_hash,
                     cursor: Some(cursor),
                     ..FeedProgress::default()
@@ -154,10 +163,13 @@ impl Merger {
             delivered: Delivered::since(position.newest),
             delivered_before: position.delivered.iter().copied().collect(),
             newest: position.newest,
+            complete_up_to: position.complete_up_to,
+            complete_step_ms: 0,
             idle: VecDeque::new(),
             idle_of: HashMap::new(),
             undecided_up_to: position.undecided_up_to.iter().copied().collect(),
             all_undecided_up_to: position.all_undecided_up_to,
+            has_undecided_delete: position.has_undecided_delete,
             recent: position.delivered.iter().map(RecentDelivery::before).collect(),
             ready: VecDeque::new(),
             held: HashSet::new(),
@@ -253,65 +265,12 @@ impl Merger {
         self.ready.extend(self.held.iter().cloned());
     }
 
-    /// Records a hole in a node's feed, which continues at `cursor`. No missing change has a ballot later than `until`. The hole of a node
-    /// that does not vote yet hides nothing, and is ignored.
-    pub(super) fn lost(&mut self, node: usize, cursor: Cursor, until: HlcTime) {
-        let feed = &mut self.feeds[node];
-        if let Some(transition) = &mut self.transition {
-            transition.record_hole(feed.name_hash);
-        }
-        if self.ring.is_learner(node) && feed.before_hole.is_none() {
-            feed.cursor = Some(cursor);
-            return;
-        }
-        feed.hole_until = feed.hole_until.max(until);
-        if feed.before_hole.is_none() {
-            feed.before_hole = Some(feed.cursor);
-        }
-        (feed.cursor, feed.as_of_ms, feed.filled_ms) = (Some(cursor), None, None);
-    }
-
-    /// Whether a node's feed has a hole that is not filled.
-    pub(super) fn has_open_hole(&self, node: usize) -> bool {
-        self.feeds[node].has_open_hole()
-    }
-
-    /// Whether the holes that are not filled can hide a whole quorum.
-    pub(super) fn has_too_many_holes(&self) -> bool {
-        let is_hiding = |node: &usize| self.has_open_hole(*node) && !self.ring.is_learner(*node);
-        (0..self.feeds.len()).filter(is_hiding).count() >= self.ring.quorum
-    }
-
-    /// Marks a hole as filled: the node's remaining records from it were passed to [`Self::record_from_read`].
-    pub(super) fn hole_filled(&mut self, node: usize, now_ms: u64) {
-        self.feeds[node].filled_ms = Some(now_ms);
-    }
-
-    /// Ends holes once no key from before they were filled is undecided: only then may a position leave them out.
-    fn end_holes(&mut self, now_ms: u64) {
-        for feed in &mut self.feeds {
-            let Some(filled_ms) = feed.filled_ms else { continue };
-            let is_resolved =
-                |open_key: &OpenKey| open_key.resolution == Resolution::Idle || open_key.opened_ms > filled_ms;
-            if now_ms > filled_ms + HOLE_LINGER_MS && self.open.values().all(is_resolved) {
-                (feed.before_hole, feed.filled_ms, feed.hole_until) = (None, None, HlcTime::ZERO);
-            }
-        }
-    }
-
-    /// The cursor before a node's hole, if it separates new records from old ones. A newcomer's initial cursor does not: all its copies
-    /// follow it.
-    pub(super) fn before_hole(&self, node: usize) -> Option<Cursor> {
-        let feed = &self.feeds[node];
-        feed.before_hole?.filter(|cursor| Some(*cursor) != feed.joined_at)
-    }
-
     /// Gives up continuity: drops all undelivered versions, and continues the feeds at these cursors.
     pub(super) fn reset_after_gap(&mut self, cursors: &[Option<Cursor>]) {
         for (feed, cursor) in self.feeds.iter_mut().zip(cursors) {
             feed.cursor = *cursor;
             feed.as_of_ms = None;
-            feed.before_hole = None;
+            (feed.before_hole, feed.listing) = (None, None);
             (feed.filled_ms, feed.hole_until) = (None, HlcTime::ZERO);
             feed.needed.clear();
         }
@@ -411,8 +370,10 @@ impl Merger {
                 self.record_from_read(now_ms, *node, &change, &preference);
             }
         }
-        let agreed = agreed(key, responses, &preference);
         let Some(open_key) = self.open.get_mut(key) else { return };
+        let agreed = open_key
+            .collected_delete(responses)
+            .or_else(|| agreed(key, responses, &preference));
         if let Some((agreed, ballot)) = agreed {
             if let Some(seen) = open_key.versions.get_mut(&agreed) {
                 seen.idle = false;
@@ -467,8 +428,10 @@ impl Merger {
             ring: Some(self.mark(&mut cursors)),
             cursors,
             newest: self.newest,
+            complete_up_to: self.complete_up_to,
             undecided_up_to,
             all_undecided_up_to,
+            has_undecided_delete: self.has_undecided_delete,
             delivered: delivered.into_iter().collect(),
         }
     }
@@ -485,6 +448,11 @@ impl Merger {
         }
         let newest = by_key.values().copied().max().unwrap_or_default();
         (Vec::new(), self.all_undecided_up_to.max(newest))
+    }
+
+    /// Whether a version is undecided whose key is no longer known, so that it cannot be resolved.
+    fn has_forgotten_versions(&self) -> bool {
+        !self.undecided_up_to.is_empty() || self.all_undecided_up_to > HlcTime::ZERO
     }
 
     /// A version of the key up to this may have been chosen without having been reported since.
@@ -524,6 +492,7 @@ impl Merger {
             return;
         };
         seen.idle = true;
+        self.has_undecided_delete |= seen.change.state.is_tombstone();
         for acceptance in &mut seen.acceptances {
             if let Some(commit) = acceptance.commit.take() {
                 self.feeds[acceptance.node].no_longer_needs(commit);

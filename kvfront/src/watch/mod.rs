@@ -7,7 +7,7 @@
 //! - `watcher`: one sequence of events. It reads the tails, or a node's `backlog`, at the pace of its clients. Those that fall behind the
 //!   nodes' retention get a gap event, so memory stays bounded. `position`: its resume token. `sink`: its output.
 //! - `topic`: how the clients of one prefix share watchers.
-//! - Also used on etcd: `event`, the format; `client`, a response's queue; `limit`; `memory`; and `prefix_map`.
+//! - Also used on etcd: `event`, the format; `client`, a response's queue; `limit`; `memory`; `outage`; and `prefix_map`.
 //!
 //! Each ring document has feeds of its own, and a `ring_view`. A watcher moves on to the next ones without breaking its stream.
 //!
@@ -23,6 +23,7 @@ mod limit;
 mod memory;
 mod merger;
 mod open_key;
+mod outage;
 mod pace;
 mod position;
 mod prefix_map;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use register::Ballot;
-use register::message::AcceptedChange;
+use register::message::{AcceptedChange, Held};
 use register::state::Descent;
 
 use crate::ring::Preference;
@@ -101,6 +101,20 @@ impl OpenKey {
     pub(super) fn newest_proven(&self) -> Option<Ballot> {
         let mut newest_first = self.versions.iter().rev();
         newest_first.find_map(|(version, seen)| seen.proven.map(|_| *version))
+    }
+
+    /// The version and ballot of the newest reported delete that the nodes have collected, given their records after a read. A quorum then
+    /// holds nothing, and has floors that reject everything up to the delete. So the key is absent, and only a newer version can follow.
+    pub(super) fn collected_delete(&self, responses: &[(usize, Held)]) -> Option<(Ballot, Ballot)> {
+        let has_dropped = |node: usize, version: Ballot| {
+            responses
+                .iter()
+                .any(|(of, held)| *of == node && held.state.is_none() && held.floor >= version)
+        };
+        let (version, seen) = self.versions.iter().rfind(|(version, seen)| {
+            seen.change.state.is_tombstone() && self.preference.is_quorum(|node| has_dropped(node, **version))
+        })?;
+        Some((*version, seen.change.accepted))
     }
 
     /// The outcome of `version`, which is older than something proven at ballot `proven_ballot`. `is_complete` says that a node's feed has no

@@ -19,6 +19,9 @@ pub(crate) struct Cursor {
     pub(crate) incarnation: u64,
     /// The number of the last reported commit.
     pub(crate) commit: u64,
+    /// The id of the [run](kv_api::internal::FeedRun) that reported it, if that is known.
+    #[serde(skip)]
+    pub(crate) run: Option<u32>,
 }
 
 /// A watcher's position: everything that was chosen and reported by the nodes up to these cursors has been delivered, or is older than
@@ -38,6 +41,13 @@ pub(crate) struct Position {
     /// Follows the other fields in the text, where releases without ring documents neither write nor read it.
     #[serde(skip)]
     pub(crate) ring: Option<RingMark>,
+    /// Every change that was chosen by this time has been delivered; zero if that is not known. It follows `ring` in the text, with the
+    /// cursors' runs. Releases up to 0.1.1 neither write nor read that part.
+    #[serde(skip)]
+    pub(crate) complete_up_to: HlcTime,
+    /// One of the undecided versions may be a delete. It is in the same part of the text.
+    #[serde(skip)]
+    pub(crate) has_undecided_delete: bool,
 }
 
 /// The ring that a position's cursors refer to.
@@ -61,6 +71,9 @@ impl fmt::Display for Position {
         let mut bytes = postcard::to_stdvec(self).map_err(|_| fmt::Error)?;
         if let Some(mark) = &self.ring {
             bytes = postcard::to_extend(mark, bytes).map_err(|_| fmt::Error)?;
+            let runs: Vec<_> = self.cursors.iter().map(|(_, cursor)| cursor.run).collect();
+            bytes = postcard::to_extend(&(self.complete_up_to, self.has_undecided_delete, runs), bytes)
+                .map_err(|_| fmt::Error)?;
         }
         f.write_str(FORMAT)?;
         let mut text = String::with_capacity(bytes.len() * 2);
@@ -89,11 +102,26 @@ impl FromStr for Position {
             })
             .collect::<Option<Vec<u8>>>()
             .ok_or(ParsePositionError)?;
-        let (position, rest) = postcard::take_from_bytes(&bytes).map_err(|_| ParsePositionError)?;
-        let ring = (!rest.is_empty()).then(|| postcard::from_bytes(rest));
-        let ring = ring.transpose().map_err(|_| ParsePositionError)?;
-        Ok(Self { ring, ..position })
+        decode(&bytes).map_err(|_| ParsePositionError)
     }
+}
+
+fn decode(bytes: &[u8]) -> postcard::Result<Position> {
+    let (mut position, rest): (Position, _) = postcard::take_from_bytes(bytes)?;
+    if rest.is_empty() {
+        return Ok(position);
+    }
+    let (mark, rest) = postcard::take_from_bytes(rest)?;
+    position.ring = Some(mark);
+    if rest.is_empty() {
+        return Ok(position);
+    }
+    let runs: Vec<_>;
+    (position.complete_up_to, position.has_undecided_delete, runs) = postcard::from_bytes(rest)?;
+    for ((_, cursor), run) in position.cursors.iter_mut().zip(runs) {
+        cursor.run = run;
+    }
+    Ok(position)
 }
 
 #[cfg(test)]
@@ -109,9 +137,12 @@ mod tests {
         let cursor = Cursor {
             incarnation: u64::MAX,
             commit: 1_000_000,
+            run: Some(u32::MAX),
         };
         let position = Position {
             newest: ballot.time,
+            complete_up_to: ballot.time,
+            has_undecided_delete: true,
             cursors: vec![(1, cursor), (2, cursor), (3, cursor)],
             delivered: vec![(7, ballot); 16],
             undecided_up_to: vec![(7, ballot.time)],
@@ -123,10 +154,21 @@ mod tests {
             }),
         };
         let text = position.to_string();
-        let unmarked = Position {
-            ring: None,
+        let mut released = Position {
+            complete_up_to: HlcTime::ZERO,
+            has_undecided_delete: false,
             ..position.clone()
         };
+        for (_, cursor) in &mut released.cursors {
+            cursor.run = None;
+        }
+        let unmarked = Position {
+            ring: None,
+            ..released.clone()
+        };
+        let released_text = format!("{unmarked}040302");
+        assert!(text.starts_with(&released_text), "0.1.1 reads this part");
+        assert_eq!(released_text.parse(), Ok(released));
         assert!(text.starts_with(&unmarked.to_string()), "older releases read this part");
         assert_eq!(unmarked.to_string().parse(), Ok(unmarked));
         assert!(text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-'), "{text}");

@@ -43,6 +43,7 @@ impl RingView {
                 at_change: peer.map(|peer| Cursor {
                     incarnation: peer.incarnation,
                     commit: peer.commit,
+                    run: None,
                 }),
             }
         };

@@ -6,8 +6,9 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kv_api::internal::FeedRun;
 use register::message::AcceptedChange;
-use register::{Key, Standing};
+use register::{HlcTime, Key, Standing};
 use service::Shutdown;
 use service::clock::backoff::Backoff;
 use tokio::sync::{Notify, watch};
@@ -17,7 +18,7 @@ use super::pace::Pace;
 use super::position::Cursor;
 use super::{PrefixMap, locked};
 use crate::coordinator::Coordinator;
-use crate::transport::changes::{ChangesClient, FeedRange, Polled};
+use crate::transport::changes::{ChangesClient, FeedRange, Polled, SentAt};
 
 /// Most changes kept per node.
 const MAX_CHANGES: usize = 16_384;
@@ -41,7 +42,7 @@ pub(super) struct Batch {
     /// The cursor after them.
     pub(super) cursor: Cursor,
     /// This and the earlier batches contain all that the node committed before this time.
-    pub(super) as_of: Option<Instant>,
+    pub(super) as_of: Option<SentAt>,
     pub(super) has_more: bool,
 }
 
@@ -51,7 +52,7 @@ impl Batch {
         changes: impl Iterator<Item = &'a Arc<AcceptedChange>>,
         prefix: &Key,
         end: Cursor,
-        as_of: Option<Instant>,
+        as_of: Option<SentAt>,
     ) -> Self {
         let mut matches = changes.filter(|change| change.key.as_text().starts_with(prefix.as_text()));
         let changes: Vec<_> = matches.by_ref().take(MAX_BATCH).cloned().collect();
@@ -123,11 +124,14 @@ impl Watched {
 #[derive(Debug)]
 struct Log {
     incarnation: u64,
+    run: Option<FeedRun>,
+    /// The id of the run before, if the log has continued across a restart.
+    former_run: Option<u32>,
     /// Every change after this commit, up to `commit`, is in `changes`.
     after: u64,
     commit: u64,
     /// Everything the node committed before this time has been received.
-    as_of: Option<Instant>,
+    as_of: Option<SentAt>,
     changes: VecDeque<Kept>,
     bytes: usize,
 }
@@ -139,6 +143,22 @@ struct Kept {
 }
 
 impl Log {
+    fn end(&self) -> Cursor {
+        Cursor {
+            incarnation: self.incarnation,
+            commit: self.commit,
+            run: self.run.map(|run| run.id),
+        }
+    }
+
+    /// Whether a cursor's commit number may denote another change than it does in this log. Only the node can then continue it.
+    fn may_diverge_from(&self, cursor: Cursor) -> bool {
+        cursor
+            .run
+            .zip(self.run)
+            .is_some_and(|(id, run)| id != run.id && (cursor.run != self.former_run || cursor.commit > run.began_after))
+    }
+
     /// Drops the oldest changes while there are too many, or they are too old.
     fn trim(&mut self, now: Instant, max_bytes: usize, watched: &mut PrefixMap<Watched>) {
         while let Some(Kept { change, since }) = self.changes.front()
@@ -198,13 +218,13 @@ impl Tail {
         else {
             return TailRead::Unknown;
         };
-        let end = Cursor {
-            incarnation: log.incarnation,
-            commit: log.commit,
-        };
+        let end = log.end();
         let Some(cursor) = cursor.filter(|cursor| cursor.incarnation == log.incarnation) else {
             return TailRead::OtherIncarnation(end);
         };
+        if log.may_diverge_from(cursor) {
+            return TailRead::NotKept;
+        }
         if let Some(Watched { after, changes, .. }) = watched.get_mut(prefix.as_text())
             && (*after..=log.commit).contains(&cursor.commit)
         {
@@ -221,10 +241,12 @@ impl Tail {
 
     /// The cursor after the last received commit.
     pub(super) fn end(&self) -> Option<Cursor> {
-        locked(&self.state).log.as_ref().map(|log| Cursor {
-            incarnation: log.incarnation,
-            commit: log.commit,
-        })
+        locked(&self.state).log.as_ref().map(Log::end)
+    }
+
+    /// Everything that the node committed before this time has been received.
+    pub(super) fn as_of(&self) -> Option<HlcTime> {
+        Some(locked(&self.state).log.as_ref()?.as_of?.clock)
     }
 
     /// Follows the node's feed from `start`, or from now on, until shutdown. Then it forgets the feed.
@@ -260,8 +282,8 @@ impl Tail {
                         let reply = &polled.reply;
                         let returned_early =
                             reply.changes.is_empty() && !reply.lost && requested_at.elapsed() < wait / 2;
-                        let (changes, is_at_end) = (reply.changes.len(), polled.is_complete);
-                        self.append(polled, start, requested_at);
+                        let (changes, is_at_end) = (reply.changes.len(), polled.as_of.is_some());
+                        self.append(polled, start);
                         moved.send_replace(());
                         if returned_early {
                             PAUSE_AFTER_NOTHING
@@ -291,18 +313,24 @@ impl Tail {
     fn next_range(&self, coordinator: &Coordinator, node: usize, start: Option<Cursor>, wait: Duration) -> FeedRange {
         let status = coordinator.transport.status(node).0;
         // If the node's position is unknown, send an impossible commit number. The node then responds with its position.
-        let Cursor { incarnation, commit } = self.end().or(start).unwrap_or(Cursor {
+        let Cursor {
+            incarnation,
+            commit,
+            run,
+        } = self.end().or(start).unwrap_or(Cursor {
             incarnation: status.incarnation.unwrap_or_default(),
             commit: status.commit.unwrap_or(u64::MAX),
+            run: None,
         });
         FeedRange {
             incarnation,
             after_commit: commit,
+            run,
             wait,
         }
     }
 
-    fn append(&self, Polled { reply, is_complete }: Polled, start: Option<Cursor>, requested_at: Instant) {
+    fn append(&self, Polled { reply, run, as_of, .. }: Polled, start: Option<Cursor>) {
         let State { log, watched } = &mut *locked(&self.state);
         log.take_if(|_| reply.lost);
         let log = log.get_or_insert_with(|| {
@@ -314,6 +342,8 @@ impl Tail {
             }
             Log {
                 incarnation: reply.incarnation,
+                run,
+                former_run: None,
                 after,
                 commit: after,
                 as_of: None,
@@ -321,9 +351,10 @@ impl Tail {
                 bytes: 0,
             }
         });
-        if is_complete {
-            log.as_of = Some(requested_at);
+        if log.run != run {
+            log.former_run = std::mem::replace(&mut log.run, run).map(|former| former.id);
         }
+        log.as_of = as_of.or(log.as_of);
         let now = Instant::now();
         for change in reply.changes.into_iter().filter(|change| change.commit > log.commit) {
             let change = Arc::new(change);
@@ -346,12 +377,16 @@ impl Tail {
 mod tests {
     use futures_util::FutureExt;
     use register::message::ChangesReply;
-    use register::{Ballot, HlcTime, Lineage};
+    use register::{Ballot, Lineage};
 
     use super::*;
 
     fn cursor(commit: u64) -> Cursor {
-        Cursor { incarnation: 1, commit }
+        Cursor {
+            incarnation: 1,
+            commit,
+            run: None,
+        }
     }
 
     fn append(tail: &Tail, keys: &[&str], lost: bool) {
@@ -378,9 +413,11 @@ mod tests {
         };
         let polled = Polled {
             reply,
-            is_complete: true,
+            run: None,
+            is_restored: false,
+            as_of: None,
         };
-        tail.append(polled, Some(cursor(0)), Instant::now());
+        tail.append(polled, Some(cursor(0)));
     }
 
     /// The commits of a prefix, if the tail has all.

@@ -25,7 +25,7 @@ const KEYS: [&str; 2] = ["a", "b"];
 const INCARNATION: u64 = 7;
 
 /// The first ring. A node's name hash is its number.
-fn ring() -> RingView {
+pub(super) fn ring() -> RingView {
     let node = |name_hash| NodeView {
         name_hash,
         is_member: true,
@@ -315,6 +315,7 @@ impl Watch {
         let cursor = Cursor {
             incarnation: INCARNATION,
             commit: 0,
+            run: None,
         };
         let start = Position {
             newest: HlcTime::ZERO,
@@ -368,18 +369,22 @@ impl Watch {
             _ => (of.commit, Some(world.now_ms)),
         };
         self.merger.reached(node, Cursor { commit, ..cursor }, as_of_ms);
+        if let Some(now_ms) = as_of_ms {
+            self.merger.read_up_to(now_ms, node, HlcTime::from_unix_ms(now_ms));
+        }
     }
 
     /// No node has forgotten anything that the watcher has not consumed or recovered.
     fn is_complete(&self, world: &World) -> bool {
         let has_all = |node: usize| self.merger.cursor(node).unwrap().commit >= world.nodes[node].begins_after;
-        self.holes.is_empty() && (0..NODES).all(has_all)
+        (0..NODES).all(|node| has_all(node) && !self.merger.has_open_hole(node))
     }
 
     fn gap(&mut self, world: &World) {
         let cursor = |node: &Node| Cursor {
             incarnation: INCARNATION,
             commit: node.commit,
+            run: None,
         };
         let cursors: Vec<_> = world.nodes.iter().map(|node| Some(cursor(node))).collect();
         self.merger.reset_after_gap(&cursors);
@@ -409,7 +414,7 @@ impl Watch {
                     .record_from_read(world.now_ms, node, &Arc::new(change), &self.preference);
             }
         }
-        self.merger.hole_filled(node, world.now_ms);
+        self.merger.hole_listed(world.now_ms, node, HlcTime::ZERO);
     }
 
     fn advance(&mut self, world: &mut World) {

@@ -58,6 +58,7 @@ enum CatchUp {
 #[derive(Debug, Clone, Copy)]
 enum Gap {
     Forgotten,
+    Restored,
     Undecided,
     RingChanged,
 }
@@ -66,7 +67,7 @@ impl Gap {
     /// For the metrics.
     fn cause(self) -> &'static str {
         match self {
-            Self::Forgotten => "forgotten",
+            Self::Forgotten | Self::Restored => "forgotten",
             Self::Undecided => "undecided",
             Self::RingChanged => "ring",
         }
@@ -76,6 +77,7 @@ impl Gap {
     fn reason(self) -> &'static str {
         match self {
             Self::Forgotten => "too many nodes no longer have the changes after this position",
+            Self::Restored => "a node was restored from files that are older than this position",
             Self::Undecided => "too many undecided changes to buffer",
             Self::RingChanged => {
                 "the ring has changed, and too few of its former nodes can supply the changes after this position"
@@ -340,6 +342,12 @@ impl Watcher {
         if self.merger.is_overfull() {
             self.gap(Gap::Undecided);
         }
+        if self
+            .merger
+            .has_unfillable_hole(self.now_ms(), |node| self.feeds().is_readable(node))
+        {
+            self.gap(Gap::Forgotten);
+        }
         let is_readable =
             |node: usize| self.entered.elapsed() < OLD_FEEDS_TIMEOUT || self.feeds().tails[node].end().is_some();
         if self.merger.is_cut_off(is_readable) {
@@ -393,7 +401,10 @@ impl Watcher {
                 .record_from_feed(now_ms, node, change, feeds.coordinator.ring.preference(&change.key));
         }
         self.merger
-            .reached(node, batch.cursor, batch.as_of.map(|as_of| feeds.ms_of(as_of)));
+            .reached(node, batch.cursor, batch.as_of.map(|as_of| feeds.ms_of(as_of.instant)));
+        if let Some(as_of) = batch.as_of {
+            self.merger.read_up_to(now_ms, node, as_of.clock);
+        }
     }
 
     /// Fetches changes older than the node's tail; true if they were cached, so that there may be more at once.
@@ -444,6 +455,7 @@ impl Watcher {
     fn fetched(&mut self, node: usize, fetched: Fetched) {
         match fetched {
             Fetched::Lost(cursor) => self.lost(node, cursor),
+            Fetched::Restored => self.gap(Gap::Restored),
             Fetched::Changes(batch) => {
                 if !self.may_keep(batch.changes.iter().map(|change| change.state.size_bytes()).sum()) {
                     return;
@@ -515,10 +527,14 @@ impl Watcher {
             self.merger
                 .record_from_read(now_ms, node, &Arc::new(change), preference);
         }
-        match page.continues_after() {
-            Some(last) => self.list(node, Some(last.as_text().to_owned())),
-            None => self.merger.hole_filled(node, now_ms),
+        if let Some(last) = page.continues_after() {
+            return self.list(node, Some(last.as_text().to_owned()));
         }
+        let collected_up_to = self.feeds().collected_up_to(page.readable.floor, page.readable.clock);
+        if self.merger.may_miss_undecided_delete(node, collected_up_to) {
+            return self.gap(Gap::Forgotten);
+        }
+        self.merger.hole_listed(now_ms, node, collected_up_to);
     }
 
     fn begin_resolving(&mut self) {

@@ -27,8 +27,10 @@ impl Merger {
         if can_combine {
             self.delivered.absorb(&other.delivered);
             self.newest = self.newest.max(other.newest);
+            self.has_undecided_delete |= other.has_undecided_delete;
             // What one client's position claims must not hide a change from others.
             self.delivered_before.clear();
+            self.complete_up_to = self.complete_up_to.min(other.complete_up_to);
             self.recent.retain(|recent| !recent.acceptances.is_empty());
         }
         can_combine
@@ -46,8 +48,7 @@ impl Merger {
             .zip(&self.ring.nodes)
             .filter(|(_, node)| node.is_member);
         let unread = members.filter(|(feed, _)| feed.as_of_ms <= Some(started_ms)).count();
-        let has_idle =
-            !self.open.is_empty() || !self.undecided_up_to.is_empty() || self.all_undecided_up_to > HlcTime::ZERO;
+        let has_idle = !self.open.is_empty() || self.has_forgotten_versions();
         let is_past_responses = |feed: &FeedProgress| feed.responded_ms.is_none() || feed.as_of_ms > feed.responded_ms;
         let is_idle = |open_key: &OpenKey| !open_key.skipped && open_key.versions.values().all(|seen| seen.idle);
         self.is_continuous()

@@ -136,6 +136,7 @@ impl Merger {
                 bounds.remove(&hash(key));
             }
         }
+        self.has_undecided_delete &= !self.idle_of.is_empty() || self.has_forgotten_versions();
         let deleted = change.state.is_tombstone();
         self.delivered.record(key, LastDelivery { version, deleted });
         self.newest = self.newest.max(version.time);

@@ -7,6 +7,14 @@ use register::{Ballot, HlcTime};
 
 use super::super::position::Cursor;
 
+/// A finished listing of a node's records.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Listing {
+    pub(super) ended_ms: u64,
+    /// It includes every delete after this time.
+    pub(super) complete_after: HlcTime,
+}
+
 /// One node's feed.
 #[derive(Debug, Clone, Default)]
 pub(super) struct FeedProgress {
@@ -15,10 +23,14 @@ pub(super) struct FeedProgress {
     pub(super) cursor: Option<Cursor>,
     /// Everything the node committed before this time was consumed, in milliseconds.
     pub(super) as_of_ms: Option<u64>,
+    /// Like `as_of_ms`, but in the cluster's time, and it stops at an open hole.
+    pub(super) read_up_to: HlcTime,
     /// The time of the node's last direct read, which may be ahead of its feed, in milliseconds.
     pub(super) responded_ms: Option<u64>,
     /// While the feed has a hole: the cursor before the hole.
     pub(super) before_hole: Option<Option<Cursor>>,
+    /// The listing that fills the hole once the feeds have reported what it lacks.
+    pub(super) listing: Option<Listing>,
     /// When the hole was filled, in milliseconds. It ends once all versions found in it are decided.
     pub(super) filled_ms: Option<u64>,
     /// No version in its holes is newer than this.
@@ -40,6 +52,10 @@ impl FeedProgress {
             joined_at,
             ..Self::default()
         }
+    }
+
+    pub(super) fn has_joined_at(&self, cursor: Cursor) -> bool {
+        self.joined_at == Some(Cursor { run: None, ..cursor })
     }
 
     pub(super) fn has_open_hole(&self) -> bool {

@@ -17,6 +17,7 @@ use crate::ring::Preference;
 const START: Cursor = Cursor {
     incarnation: 1,
     commit: 0,
+    run: None,
 };
 const BAR: u64 = 100;
 

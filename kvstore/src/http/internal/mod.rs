@@ -24,6 +24,7 @@ use std::time::Duration;
 use axum::extract::RawQuery;
 use axum::response::{IntoResponse, Response};
 use kv_api::AllClear;
+use kv_api::internal::FeedRun;
 use register::HlcTime;
 use register::damage::LIST_DAMAGED;
 use register::membership::NodeRequest;
@@ -200,14 +201,15 @@ pub(super) async fn changes(Addressed(node): Addressed, body: Body) -> Result<Re
     let standing = store.progress().standing;
     let page = page.map_err(|error| rejection(&node, &error.into()))?;
     compare_ring(&node, request.epoch)?;
-    encode(&ChangesReply {
+    let reply = encode(&ChangesReply {
         clock: store.clock().read(),
         incarnation: page.incarnation,
         standing,
         commit: page.commit,
         lost: page.lost,
         changes: page.changes,
-    })
+    })?;
+    Ok(([(FeedRun::HEADER, store.feed_run().to_string())], reply).into_response())
 }
 
 /// Rejects requests that no coordinator would send: too many names, names that are too long, and a floor far in the future, which would

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kv_api::internal::FeedRun;
 use kv_api::{AllClear, DiskState};
 use register::damage::{ABSTAINS, DamageStatus};
 use register::message::{List, Reply, Request};
@@ -203,6 +204,11 @@ impl Store {
             cursor = page.commit;
             may_wait = matches!(tokio::time::timeout_at(deadline, appended.changed()).await, Ok(Ok(())));
         }
+    }
+
+    /// The current run of the change feed.
+    pub(crate) fn feed_run(&self) -> FeedRun {
+        self.feed.run()
     }
 
     /// Ends all waits for changes and expiries, because the node is stopping.

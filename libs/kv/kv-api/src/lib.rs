@@ -11,6 +11,8 @@ mod damage;
 mod disk;
 mod export;
 mod holders;
+#[doc(hidden)]
+pub mod internal;
 mod lock;
 mod prefix;
 mod received;

@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use kv_api::internal::FeedRun;
 use register::Key;
 use register::message::AcceptedChange;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
@@ -81,6 +82,7 @@ struct Buffer {
     max_changes: usize,
     max_bytes: usize,
     incarnation: u64,
+    run: FeedRun,
     /// Every change after this commit is in `blocks` or `entries`.
     complete_after: u64,
     /// The last commit.
@@ -173,6 +175,7 @@ impl Feed {
             max_changes,
             max_bytes,
             incarnation,
+            run: new_run(commit),
             complete_after: commit,
             commit,
         };
@@ -209,6 +212,7 @@ impl Feed {
         let mut buffer = self.lock();
         buffer.blocks.clear();
         buffer.entries.clear();
+        buffer.run = new_run(commit);
         (buffer.changes, buffer.bytes) = (0, 0);
         (buffer.old_commit, buffer.period.1) = (commit, commit);
         (buffer.incarnation, buffer.complete_after, buffer.commit) = (incarnation, commit, commit);
@@ -247,6 +251,10 @@ impl Feed {
         page
     }
 
+    pub(crate) fn run(&self) -> FeedRun {
+        self.lock().run
+    }
+
     /// A permit to wait for changes, if one is free.
     pub(crate) fn wait_permit(&self) -> Option<SemaphorePermit<'_>> {
         self.wait_permits.try_acquire().ok()
@@ -276,6 +284,13 @@ impl Feed {
     fn lock(&self) -> MutexGuard<'_, Buffer> {
         // Only running out of memory can panic while the lock is held, and a writer that panicked resets the feed.
         self.buffer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn new_run(began_after: u64) -> FeedRun {
+    FeedRun {
+        id: rand::random(),
+        began_after,
     }
 }
 
