@@ -73,6 +73,16 @@ def test_a_watch_resumes_and_reports_a_useless_position_as_a_gap() -> None:
     assert [request.query.get("after") for request in server.requests] == [None, "1", "1", None]
 
 
+def test_a_watch_resumes_on_another_kvfront_when_its_own_has_no_quorum() -> None:
+    with (
+        serving(events(BEGUN), BUSY) as cut_off,
+        serving(events(BEGUN, change("1", "a", 1, "1"))) as other,
+        KV([cut_off.url, other.url]).watch("a") as watch,
+    ):
+        assert next(watch) == Change("a", 1, "1", False)
+    assert [request.query.get("after") for request in other.requests] == ["0"]
+
+
 def test_a_quiet_watch_outlasts_the_attempt_timeout_behind_a_proxy_that_closes_connections() -> None:
     quiet = events(BEGUN)
     quiet.headers["Connection"] = "close"

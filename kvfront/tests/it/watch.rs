@@ -461,6 +461,18 @@ async fn on_etcd_an_expiry_needs_no_reader_and_lost_history_is_a_gap() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
+async fn on_etcd_watches_end_and_are_rejected_without_a_quorum() {
+    let mut cluster = Cluster::on_etcd(&[]).await;
+    let (mut events, _) = Events::from_now(&cluster.client, "").await;
+    cluster.stop_node(0).await;
+    cluster.stop_node(1).await;
+    let ended = async { while events.next_or_end().await.is_some() {} };
+    timeout(DEADLINE, ended).await.expect("the stream ends");
+    assert_eq!(cluster.client.get("/watch").await.0, 503);
+}
+
 crate::support::on_both_engines!(
     changes_of_the_prefix_come_in_order_and_locks_do_not,
     no_change_is_missed_while_nodes_stop_and_come_back,

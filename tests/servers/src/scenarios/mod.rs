@@ -2,3 +2,4 @@
 
 mod hardware;
 mod old_files;
+mod watches;

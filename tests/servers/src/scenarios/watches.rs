@@ -1,0 +1,284 @@
+//! A watch misses no change without a gap, and leaves a kvfront that has no quorum.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use kv_client::{Kv, Options, WatchEvent};
+use tokio::time::{sleep, timeout};
+
+use crate::client::Stream;
+use crate::cluster::{Cluster, Files, Placement, Server, Shape};
+use crate::engine::{eventually, secs, simulate};
+
+const KEYS: usize = 30;
+/// Tombstones are collected within this time.
+const COLLECTION: Duration = secs(45);
+
+/// A client that counts what it receives.
+struct Watcher {
+    stream: Stream,
+    position: String,
+    deleted: BTreeSet<String>,
+    gaps: usize,
+}
+
+impl Watcher {
+    /// An empty position means now.
+    async fn open(front: &Server, position: &str) -> Self {
+        let mut stream = front.watch(&format!("/watch?after={position}")).await.unwrap();
+        Self {
+            position: stream.next().await.unwrap().id.unwrap(),
+            stream,
+            deleted: BTreeSet::new(),
+            gaps: 0,
+        }
+    }
+
+    /// Whether the stream is still open afterwards.
+    async fn read_for(&mut self, duration: Duration) -> bool {
+        let read = async {
+            while let Some(event) = self.stream.next().await {
+                self.gaps += usize::from(event.kind == "gap");
+                if event.data["deleted"] == true {
+                    self.deleted.insert(event.data["key"].to_string());
+                }
+                self.position = event.id.unwrap();
+            }
+        };
+        timeout(duration, read).await.is_err()
+    }
+
+    async fn expect_all_deletes(&mut self) {
+        assert!(self.read_for(secs(10)).await);
+        assert_eq!((self.deleted.len(), self.gaps), (KEYS, 0));
+        self.deleted.clear();
+    }
+
+    async fn expect_gap(&mut self) {
+        assert!(self.read_for(secs(10)).await);
+        assert!(
+            std::mem::take(&mut self.gaps) > 0,
+            "only {} deletes arrived",
+            self.deleted.len()
+        );
+    }
+}
+
+async fn put_all(front: &Server) {
+    for key in 0..KEYS {
+        front.put(&format!("k{key}"), key).await.ok().unwrap();
+    }
+}
+
+async fn delete_all(front: &Server) {
+    for key in 0..KEYS {
+        front.delete(&format!("k{key}")).await.ok().unwrap();
+    }
+}
+
+/// Writes the keys, and returns the position after that.
+async fn position_after_puts(front: &Server) -> String {
+    put_all(front).await;
+    Watcher::open(front, "").await.position
+}
+
+/// A new watch's position on three nodes, as release 0.1.1 writes it: its first 17 varints.
+fn as_released(position: &str) -> &str {
+    let mut last_bytes = (2..position.len())
+        .step_by(2)
+        .filter(|at| position.as_bytes()[*at] < b'8');
+    &position[..last_bytes.nth(16).unwrap() + 2]
+}
+
+async fn recover(cluster: &Cluster) {
+    for server in cluster.servers().filter(|server| !server.is_running()) {
+        server.start();
+    }
+    eventually("the cluster recovers", secs(60), async || cluster.health().await).await;
+}
+
+async fn restore(cluster: &Cluster, snapshots: &[Files]) {
+    cluster.servers().for_each(|server| server.kill());
+    for (node, files) in cluster.nodes.iter().zip(snapshots) {
+        node.replace_files(files);
+    }
+    recover(cluster).await;
+}
+
+/// Deletes all keys after a position, and restarts or wipes the first node before their tombstones are collected.
+async fn position_before_collected_deletes(cluster: &Cluster, is_wiped: bool) -> String {
+    let position = position_after_puts(&cluster.fronts[0]).await;
+    delete_all(&cluster.fronts[0]).await;
+    cluster.nodes[0].kill();
+    if is_wiped {
+        cluster.nodes[0].replace_files(&Files::default());
+    }
+    recover(cluster).await;
+    sleep(COLLECTION).await;
+    position
+}
+
+#[test]
+fn collected_deletes_arrive_after_a_restart_also_from_a_released_position() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape::default()).await;
+        let position = position_before_collected_deletes(&cluster, false).await;
+        for position in [&position, as_released(&position)] {
+            Watcher::open(&cluster.fronts[1], position)
+                .await
+                .expect_all_deletes()
+                .await;
+        }
+    });
+}
+
+#[test]
+fn collected_deletes_arrive_after_a_refill_and_a_restart_among_five_nodes() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape {
+            nodes: 5,
+            rf: 3,
+            ..Shape::default()
+        })
+        .await;
+        let position = position_before_collected_deletes(&cluster, true).await;
+        cluster.nodes[1].kill();
+        recover(&cluster).await;
+        Watcher::open(&cluster.fronts[1], &position)
+            .await
+            .expect_all_deletes()
+            .await;
+    });
+}
+
+#[test]
+fn collected_deletes_that_no_running_node_has_cause_a_gap() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape::default()).await;
+        let position = position_before_collected_deletes(&cluster, false).await;
+        cluster.nodes[1].kill();
+        Watcher::open(&cluster.fronts[1], &position).await.expect_gap().await;
+
+        // This one learns of the second hole only after it has listed the first node.
+        let mut watcher = Watcher::open(&cluster.fronts[1], &position).await;
+        watcher.read_for(secs(1)).await;
+        recover(&cluster).await;
+        watcher.expect_gap().await;
+    });
+}
+
+#[test]
+fn a_restore_of_all_nodes_causes_a_gap_even_after_their_commit_numbers_have_caught_up() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape::default()).await;
+        let front = &cluster.fronts[0];
+        let snapshots: Vec<_> = cluster.nodes.iter().map(|node| node.copy_files()).collect();
+        let position = position_after_puts(front).await;
+        restore(&cluster, &snapshots).await;
+        Watcher::open(front, as_released(&position)).await.expect_gap().await;
+        for _ in 0..2 {
+            let mut watcher = Watcher::open(front, &position).await;
+            watcher.expect_gap().await;
+            put_all(front).await;
+            delete_all(front).await;
+            watcher.expect_all_deletes().await;
+        }
+    });
+}
+
+#[test]
+fn a_running_watch_gets_a_gap_when_its_only_node_is_restored() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape {
+            nodes: 1,
+            rf: 1,
+            ..Shape::default()
+        })
+        .await;
+        let (node, paused, front) = (&cluster.nodes[0], &cluster.fronts[0], &cluster.fronts[1]);
+        let snapshot = node.copy_files();
+        put_all(front).await;
+        let mut watcher = Watcher::open(paused, "").await;
+        paused.pause();
+        node.kill();
+        node.replace_files(&snapshot);
+        node.start();
+        eventually("it votes", secs(10), async || front.put("other", 1).await.ok()).await;
+        delete_all(front).await;
+        paused.resume();
+        watcher.expect_gap().await;
+    });
+}
+
+#[test]
+fn restarting_one_machine_at_a_time_causes_no_gap() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape {
+            fronts: 3,
+            placement: Placement::Paired,
+            ..Shape::default()
+        })
+        .await;
+        let mut position = Watcher::open(&cluster.fronts[0], "").await.position;
+        for machine in 0..3 {
+            let next = &cluster.fronts[(machine + 1) % 3];
+            put_all(next).await;
+            delete_all(next).await;
+            cluster.nodes[machine].kill();
+            cluster.fronts[machine].kill();
+            let mut watcher = Watcher::open(next, &position).await;
+            watcher.expect_all_deletes().await;
+            watcher.read_for(COLLECTION).await;
+            recover(&cluster).await;
+            assert!(watcher.read_for(secs(1)).await && watcher.gaps == 0);
+            position = watcher.position;
+        }
+    });
+}
+
+#[test]
+fn a_kvfront_without_a_quorum_ends_and_rejects_watches_until_it_has_one() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape::default()).await;
+        let (front, other) = (&cluster.fronts[0], &cluster.fronts[1]);
+        put_all(front).await;
+        let mut watcher = Watcher::open(front, "").await;
+        front.machine.cut(cluster.nodes[0].machine);
+        assert!(watcher.read_for(secs(20)).await, "two nodes are a quorum");
+
+        cluster.nodes[1].machine.cut(front.machine);
+        delete_all(other).await;
+        assert!(!watcher.read_for(secs(9)).await);
+        for path in ["/watch", "/locks/watch", &format!("/watch?after={}", watcher.position)] {
+            assert_eq!(front.watch(path).await.err().map(|response| response.status), Some(503));
+        }
+        cluster.servers().for_each(|server| server.machine.heal());
+        recover(&cluster).await;
+        Watcher::open(front, &watcher.position).await.expect_all_deletes().await;
+    });
+}
+
+#[test]
+fn the_rust_client_resumes_on_a_kvfront_with_a_quorum() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape::default()).await;
+        let (front, other) = (&cluster.fronts[0], &cluster.fronts[1]);
+        let kv = Kv::new(&format!("{},{}", front.url, other.url), Options::default()).unwrap();
+        let mut watch = kv.watch("");
+        watch.next().await.unwrap();
+        front.machine.isolate();
+        other.put("k", 1).await.ok().unwrap();
+        let resumed = async {
+            // A write that gets no response must not make the nodes' disks look merely slow.
+            assert_eq!(front.put("lost", 1).await.status, 503);
+            loop {
+                match watch.next().await {
+                    Ok(WatchEvent::Change(change)) => return change.key,
+                    Ok(WatchEvent::Gap { reason }) => panic!("{reason}"),
+                    Ok(WatchEvent::Alive) | Err(_) => {}
+                }
+            }
+        };
+        assert_eq!(timeout(secs(10), resumed).await.unwrap(), "k");
+    });
+}
