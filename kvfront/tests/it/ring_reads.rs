@@ -140,8 +140,10 @@ async fn a_stream_and_its_positions_outlast_a_ring_that_grows() {
     nodes.begin(&nodes.ring_of(&[0, 1, 2, 3, 4])).await;
     let last = count_through_change(&nodes.client, 1).await;
     assert_eq!(follow(&mut events, &last, 1).await, 0);
-    // Releases without ring documents end a position three bytes earlier.
-    for position in [&start.id[..], &start.id[..start.id.len() - 6]] {
+    // Releases without ring documents end a position with its three empty fields, and 0.1.1 with the ring's mark after those.
+    let (empty_fields, mark) = ("000000", "010302");
+    let mark_at = start.id.find(&format!("{empty_fields}{mark}")).unwrap() + empty_fields.len();
+    for position in [&start.id[..], &start.id[..mark_at + mark.len()], &start.id[..mark_at]] {
         let mut resumed = Events::open(&other, &format!("prefix=w&after={position}")).await;
         assert_eq!(follow(&mut resumed, &last, 1).await, 0);
     }
