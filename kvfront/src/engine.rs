@@ -73,6 +73,7 @@ impl Engine {
             )));
         }
         running.get_or_create(&[("engine", "kvstore")]).set(1);
+        clocks.require_confirmation();
         let own = OwnCluster::new([config.nodes()?, config.later_nodes()?].concat(), credentials, clocks);
         let newest = bootstrap::find(config, &own).await?;
         let metrics = Arc::new(CoordinatorMetrics::new(registry));

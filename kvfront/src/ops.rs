@@ -251,7 +251,7 @@ impl Ops {
             .parse()
             .map_err(|e: kv_api::ParseRequestNameError| wrong(e.to_string()))?;
         let clocks = self.engine.clocks();
-        let (now_ms, max_ms) = (clocks.now_unix_ms(), clocks.max_skew_ms());
+        let (now_ms, max_ms) = (clocks.wall_unix_ms(), clocks.max_skew_ms());
         let ahead_ms = name.first_attempt_unix_ms().saturating_sub(now_ms);
         if ahead_ms > max_ms {
             return Err(wrong(format!(

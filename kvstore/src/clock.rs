@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use kv_http::internal::SetBack;
 use register::paxos::ballot::{Clock, SkewError};
 use register::{Ballot, HlcTime};
 use service::clock::WallClock;
@@ -72,6 +73,17 @@ impl NodeClock {
     #[must_use]
     pub fn last(&self) -> HlcTime {
         self.lock().last()
+    }
+
+    /// The lead over the wall clock, if coordinators reject this node for it.
+    pub(crate) fn set_back(&self) -> Option<SetBack> {
+        SetBack::detect(self.last().unix_ms(), self.now_unix_ms(), self.max_skew_ms)
+    }
+
+    /// Forgets all readings. Only for a node with a new incarnation and no records.
+    pub(crate) fn reset(&self) {
+        let mut clock = self.lock();
+        *clock = Clock::new(clock.incarnation(), self.max_skew_ms, HlcTime::ZERO);
     }
 
     /// Merges a sender's clock.

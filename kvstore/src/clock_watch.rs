@@ -18,6 +18,8 @@ const REPORT_AFTER: Duration = Duration::from_secs(2);
 /// Maximum senders kept: far more than there are coordinators. A coordinator that restarts counts as a new sender each time, until
 /// [`SENDER_TTL`] has passed for the old one.
 const MAX_SENDERS: usize = 256;
+/// A coordinator whose time is not confirmed yet counts its messages from zero. A reading below this is such a count, and no time.
+const MIN_TIME: HlcTime = HlcTime::from_unix_ms(60_000);
 
 /// A skew of the node's clock that exceeds the limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,6 +90,9 @@ impl ClockWatch {
 
     /// Records the clock in a message from the coordinator of this incarnation, received at `now`, when our wall clock read `now_unix_ms`.
     pub fn record(&self, sender: u64, clock: HlcTime, now_unix_ms: u64, now: Instant) {
+        if clock < MIN_TIME {
+            return;
+        }
         let offset_ms = difference_ms(clock.unix_ms(), now_unix_ms);
         self.offset_ms.set(offset_ms);
         let mut inner = self.lock();
@@ -152,6 +157,12 @@ impl ClockWatch {
             _ => {}
         }
         inner.trouble
+    }
+
+    /// Whether most senders disagreed with this node's clock at the last evaluation, however briefly.
+    pub(crate) fn is_disputed(&self) -> bool {
+        let inner = self.lock();
+        inner.skewed_since.is_some() && !inner.senders.is_empty()
     }
 
     /// The side that more than half of the senders are on, the smallest offset among them, and the time of their last message.
@@ -319,6 +330,11 @@ mod tests {
         for at_ms in (30_000..34_000).step_by(250) {
             assert_eq!(bench.watch.evaluate(bench.at(at_ms)), None);
         }
+    }
+
+    #[test]
+    fn a_starting_coordinator_is_no_witness() {
+        assert_eq!(Bench::new().record_all(&[-NOW_MS.cast_signed()], 0, 10_000), None);
     }
 
     #[test]

@@ -1,9 +1,11 @@
 //! A node: its store, clock watch, limits and counters.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use access::{Access, KeySource};
+use kv_http::internal::{SetAside, SetBack};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use register::HlcTime;
@@ -15,7 +17,7 @@ use service::metrics::Metrics;
 
 use crate::clock_watch::ClockWatch;
 use crate::config::Config;
-use crate::storage::{CacheLimits, OpenError, Store, StoreMetrics, StoreOptions};
+use crate::storage::{CacheLimits, OpenError, Store, StoreError, StoreMetrics, StoreOptions};
 
 /// The messages with writes whose copies a node counts: more than arrive within a second. An older one counts as a duplicate.
 const REMEMBERED_MESSAGES: usize = 16_384;
@@ -28,6 +30,7 @@ pub struct Node {
     pub(crate) metrics: Metrics,
     pub(crate) clock_watch: Arc<ClockWatch>,
     deliveries: Arc<Mutex<Deliveries>>,
+    has_future_deliveries: Arc<AtomicBool>,
     skew_rejections: Counter,
     ring_rejections: Counter,
     max_value_bytes: usize,
@@ -75,6 +78,7 @@ impl Node {
         );
         Ok(Self {
             deliveries: Arc::new(Mutex::new(Deliveries::new(REMEMBERED_MESSAGES, store.clock().last()))),
+            has_future_deliveries: Arc::default(),
             store,
             process: ProcessId(rand::random()),
             metrics,
@@ -97,6 +101,23 @@ impl Node {
 
     pub(crate) fn deliveries(&self) -> MutexGuard<'_, Deliveries> {
         self.deliveries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes that a lost disk may have accepted any message up to this time.
+    pub(crate) fn forget_deliveries_up_to(&self, time: HlcTime) {
+        let mut deliveries = self.deliveries();
+        // Otherwise every message would count as a duplicate until the node's former time.
+        if self.has_future_deliveries.swap(false, Ordering::Relaxed) {
+            *deliveries = Deliveries::new(REMEMBERED_MESSAGES, self.store.clock().last());
+        }
+        deliveries.forget_up_to(time);
+    }
+
+    /// See [`Store::set_aside`].
+    pub(crate) async fn set_aside(&self, request: SetAside) -> Result<bool, StoreError> {
+        let is_ahead = self.store.clock().set_back().is_some_and(SetBack::is_lasting);
+        self.has_future_deliveries.fetch_or(is_ahead, Ordering::Relaxed);
+        self.store.set_aside(request).await
     }
 
     /// Merges a sender's clock into the node's.

@@ -84,15 +84,19 @@ impl Node {
     }
 
     fn watch_clock(&self, tasks: &Tasks) {
-        let watch = Arc::clone(&self.clock_watch);
+        let (watch, clock) = (Arc::clone(&self.clock_watch), self.store.clock().clone());
         tasks.spawn(
             "clock",
             CLOCK_HEARTBEAT_TIMEOUT,
             move |heartbeat, shutdown| async move {
                 loop {
-                    match watch.evaluate(Instant::now()) {
-                        None => heartbeat.ok(),
-                        Some(trouble) => heartbeat.failed(trouble),
+                    match (clock.set_back(), watch.evaluate(Instant::now())) {
+                        (None, None) => heartbeat.ok(),
+                        (None, Some(trouble)) => heartbeat.failed(trouble),
+                        // The wall clock may be what is wrong, which the watch is about to report.
+                        (Some(_), None) if watch.is_disputed() => heartbeat.ok(),
+                        (Some(set_back), None) => heartbeat.failed(set_back),
+                        (Some(set_back), Some(trouble)) => heartbeat.failed(format!("{set_back}; {trouble}")),
                     }
                     if !shutdown.sleep(until_next_check()).await {
                         return;

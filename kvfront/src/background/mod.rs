@@ -3,6 +3,7 @@
 //! | module | in `/ready` | job |
 //! | --- | --- | --- |
 //! | [`discovery`] | `identity` | find out which URL leads to which node |
+//! | [`clock_check`] | `clock` | have this machine's time confirmed, and empty a node whose clock was set back |
 //! | [`ring_sync`] | `ring` | fetch newer ring documents, and push them to the nodes |
 //! | [`quorum`] | `quorum` | detect the loss of a quorum |
 //! | [`membership`] | `membership` | decide with the nodes who votes |
@@ -20,6 +21,7 @@
 //! report that all is clear, most workers [`rest`].
 
 mod anti_entropy;
+mod clock_check;
 pub(crate) mod damage;
 mod discovery;
 mod disks;
@@ -45,6 +47,7 @@ use service::Tasks;
 
 use self::anti_entropy::AntiEntropy;
 pub(crate) use self::anti_entropy::RepairCounts;
+use self::clock_check::ClockCheck;
 use self::damage::DamageRepair;
 use self::discovery::Discovery;
 use self::disks::DiskWatch;
@@ -161,6 +164,7 @@ impl Workers {
             let workers = Arc::clone(&workers);
             move |coordinator: &Coordinator| workers.of(coordinator)
         };
+        worker::start(tasks, coordinators, MAX_SILENCE, ClockCheck::new);
         worker::start(tasks, coordinators, MAX_SILENCE, Discovery::new);
         worker::start(tasks, coordinators, MAX_SILENCE, RingSync::new);
         worker::start(tasks, coordinators, quorum::MAX_SILENCE, QuorumWatch::new);

@@ -10,7 +10,6 @@ use tokio::time::Instant;
 
 use super::rest::Rest;
 use super::worker::{Worker, WorkerState};
-use crate::clocks::ClockError;
 use crate::coordinator::Coordinator;
 use crate::transport::NodeStatus;
 
@@ -95,7 +94,10 @@ fn missing(coordinator: &Coordinator) -> Option<String> {
         let is_silent = status.suspected && !coordinator.transport.timing(node).is_disk_hung();
         coordinator.ring.is_voter(node) && (is_silent || status.standing != Some(Standing::Voting))
     };
-    if coordinator.ring.has_quorums(|node| !is_unavailable(node)) && coordinator.is_ready() {
+    if coordinator.ring.has_quorums(|node| !is_unavailable(node))
+        && coordinator.is_ready()
+        && coordinator.clocks.is_confirmed()
+    {
         return None;
     }
     let names = coordinator.describe_nodes(is_unavailable);
@@ -104,8 +106,8 @@ fn missing(coordinator: &Coordinator) -> Option<String> {
             "{lost} disks are lost or old, too many for a refill; start those nodes on their newest files, or else save the surviving nodes with `dronedispatch backup --from-nodes`; unavailable: {names}"
         ));
     }
-    let clock_error = match coordinator.clocks.ahead_of_wall_ms() {
-        Some(ahead_ms) => Some(ClockError::SetBack { ahead_ms }.to_string()),
+    let clock_error = match coordinator.transport.clock_error() {
+        Some(error) => Some(error.to_string()),
         None => own_clock_error(&statuses, coordinator.ring.may_be_missing()),
     };
     Some(match clock_error {

@@ -81,6 +81,8 @@ pub(super) fn may_plan(coordinator: &Coordinator, seen: &[ObservedNode]) -> bool
         .iter()
         .filter_map(|seen| seen.status.as_ref())
         .any(|status| status.epoch.is_some());
-    !coordinator.is_outdated()
+    // A refill's floor is drawn from the clock.
+    coordinator.clocks.is_confirmed()
+        && !coordinator.is_outdated()
         && (coordinator.ring.document().number > 1 || is_set_up || !(0..seen.len()).any(has_stored_ring))
 }

@@ -221,7 +221,10 @@ fn too_few(coordinator: &Coordinator, pages: &[Result<ScanPage, NodeError>]) -> 
         needed: nodes - coordinator.ring.may_be_missing(),
         of: nodes,
         silent: failed.iter().map(|(node, _)| node_label(coordinator, *node)).collect(),
-        reason,
+        reason: coordinator
+            .transport
+            .clock_error()
+            .map_or(reason, |error| error.to_string()),
     }
 }
 

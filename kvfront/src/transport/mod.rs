@@ -9,7 +9,7 @@
 //! cost more than a second lane gains. Only large values have a lane of their own.
 //!
 //! - A Paxos message passes through `send_queue`, `exchange`, `node` and `connection`.
-//! - Other requests: `calls`, `scan`, `ring_call`, `damage`, `disk`, and the long polls `changes` and `expired`.
+//! - Other requests: `calls`, `scan`, `ring_call`, `clock`, `damage`, `disk`, and the long polls `changes` and `expired`.
 //! - `link`: a node's measured speed and its timeouts. `health`: failure detection. `congestion` and `downlink`: full links.
 //! - `identity`: checks that a URL leads to the right node.
 //! - `pool`: the tasks of each node. `rejection`: a node's error responses.
@@ -17,6 +17,7 @@
 
 mod calls;
 pub(crate) mod changes;
+mod clock;
 mod congestion;
 mod connection;
 mod damage;
@@ -303,8 +304,9 @@ impl Transport {
     /// A node's status, and the number of messages queued for it.
     #[must_use]
     pub fn status(&self, node: usize) -> (NodeStatus, usize) {
-        let node = &self.nodes[node];
-        (node.health.status(), node.waiting())
+        let mut status = self.nodes[node].health.status();
+        self.add_clock_fault(node, &mut status);
+        (status, self.nodes[node].waiting())
     }
 
     /// Notifies when a suspected node recovers, and when a node's incarnation or standing changes.

@@ -24,7 +24,7 @@ use super::post_error::PostError;
 use super::rejection::{REJECTED_CLOCK, REJECTED_IDENTITY, RejectionBody, is_ring_rejection};
 use super::ring_call::{RingCallError, RingCaller};
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Queue, lock};
-use crate::clocks::Clocks;
+use crate::clocks::{ClockFault, Clocks};
 use crate::metrics::CoordinatorMetrics;
 use crate::ring::{Backend, NewestRing, Ring};
 
@@ -108,6 +108,8 @@ pub(super) struct Node {
     pub(super) metrics: Arc<CoordinatorMetrics>,
     pub(super) newest: Arc<NewestRing>,
     pub(super) ring_calls: RingCaller,
+    /// The last comparison of its clocks with ours.
+    pub(super) clock_fault: Mutex<Option<ClockFault>>,
     pub(super) confirmed: Mutex<Option<Confirmed>>,
     /// The last ring document under which it was seen voting. It never returns to an older one.
     voted_under: Mutex<Option<Epoch>>,
@@ -139,6 +141,7 @@ impl Node {
     ) -> Self {
         Self {
             ring_calls: own.caller(&backend),
+            clock_fault: Mutex::default(),
             backend,
             identity_state: watch::Sender::new(if own.identifies_nodes() {
                 IdentityState::Pending
@@ -203,6 +206,8 @@ impl Node {
         loop {
             let response = self.post_connected(slot, addressee.as_ref(), path, body.clone(), timeouts);
             let response = response.await.map_err(|error| error.final_if(is_final))?;
+            // After a sleep, the node's clock would look too far ahead.
+            self.clocks.until_verdict().await;
             if repeats == RING_REPEATS_MAX || !is_ring_rejection(response.status(), response.body()) {
                 let checked = self.check_status(response.status(), response.body());
                 return checked.map(|()| response).map_err(|error| error.final_if(is_final));

@@ -25,7 +25,7 @@ use super::send_queue::lock;
 use crate::clocks::Clocks;
 use crate::ring::Backend;
 
-const RING_PATH: &str = "/internal/ring";
+pub(super) const RING_PATH: &str = "/internal/ring";
 const IDENTITY_PATH: &str = "/internal/identity";
 
 /// Why there is no [`RingReply`].
@@ -88,12 +88,7 @@ impl RingCaller {
     pub(crate) async fn identify(&self) -> Result<IdentityReport, RingCallError> {
         // Under no epoch, so that the reply has the document.
         let (reply, headers) = self.exchange(None, Epoch::default(), None).await?;
-        Ok(IdentityReport {
-            identity: parse_header(&headers, IDENTITY_HEADER)?,
-            process: parse_header(&headers, PROCESS_HEADER)?.map(ProcessId),
-            status: reply.status,
-            document: reply.document,
-        })
+        identity_report(reply, &headers)
     }
 
     /// Closes the connection, so that the next call resolves the name again.
@@ -155,6 +150,7 @@ impl RingCaller {
         let (reply, headers) = self
             .post::<RingReply>(addressee, RING_PATH, encode(&request)?, silence)
             .await?;
+        self.clocks.until_verdict().await;
         let observed = self.clocks.observe(reply.clock);
         observed
             .inspect_err(|_| self.disconnect())
@@ -162,7 +158,7 @@ impl RingCaller {
         Ok((reply, headers))
     }
 
-    async fn post<R: DeserializeOwned>(
+    pub(super) async fn post<R: DeserializeOwned>(
         &self,
         addressee: Option<&HeaderValue>,
         path: &str,
@@ -211,7 +207,16 @@ impl RingCaller {
     }
 }
 
-fn parse_header<T: FromStr>(headers: &HeaderMap, name: &str) -> Result<Option<T>, RingCallError> {
+pub(super) fn identity_report(reply: RingReply, headers: &HeaderMap) -> Result<IdentityReport, RingCallError> {
+    Ok(IdentityReport {
+        identity: parse_header(headers, IDENTITY_HEADER)?,
+        process: parse_header(headers, PROCESS_HEADER)?.map(ProcessId),
+        status: reply.status,
+        document: reply.document,
+    })
+}
+
+pub(super) fn parse_header<T: FromStr>(headers: &HeaderMap, name: &str) -> Result<Option<T>, RingCallError> {
     let parse = |value: &HeaderValue| value.to_str().ok()?.parse().ok();
     headers
         .get(name)

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::Method;
+use kv_http::internal::SET_ASIDE_PATH;
 use service::Tasks;
 use service::auth::Right;
 use service::http::{FastPath, FastPaths, Routes, Server, health};
@@ -56,6 +57,7 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> FastPaths 
         .post("/internal/node", Right::Replicate, internal::node)
         .post("/internal/ring", Right::Replicate, internal::ring)
         .post("/internal/identity", Right::Replicate, internal::assign)
+        .post(SET_ASIDE_PATH, Right::Replicate, internal::set_aside)
         .post("/internal/disk", Right::Replicate, status::disk)
         .post("/internal/hashes", Right::Replicate, internal::hashes)
         .post(CHANGES_ROUTE, Right::Replicate, internal::changes)

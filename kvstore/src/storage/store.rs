@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kv_api::DiskStatus;
+use kv_http::internal::SetAside;
 use register::command::{Answer, Command};
 use register::identity::{Assignment, Identity};
 use register::membership::{NodeRequest, NodeStatus};
@@ -181,6 +182,7 @@ impl Store {
             has_stale: Arc::clone(&has_stale),
             space,
             kept_folders: watch::Sender::new(files::kept_folders(path)),
+            set_aside: None,
             _lock: opened.lock,
         });
         let kept_folders = shared.kept_folders.subscribe();
@@ -349,6 +351,11 @@ impl Store {
     /// It could not be stored. Repeating it is harmless.
     pub async fn assign(&self, assignment: Assignment) -> Result<bool, StoreError> {
         self.submit(|responder| Job::Identity { assignment, responder }).await
+    }
+
+    /// Begins to [set the files aside](super::damage::set_aside). False if the request does not fit the node.
+    pub(crate) async fn set_aside(&self, request: SetAside) -> Result<bool, StoreError> {
+        self.submit(|responder| Job::SetAside { request, responder }).await
     }
 
     /// Checks that a sender belongs to this node's ring.

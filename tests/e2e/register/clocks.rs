@@ -69,7 +69,7 @@ async fn a_kvstore_whose_clock_was_ahead_is_well_again_once_it_is_right() {
 #[ignore = "long: a fault run"]
 async fn a_kvfront_whose_clock_is_an_hour_ahead() {
     let _turn = busy_turn().await;
-    let mut scene = Scene::start("front-clock", 12).await;
+    let scene = Scene::start("front-clock", 12).await;
     scene.load.watch_gaps();
     scene.cluster.set_front_clock(0, HOUR_MS);
     scene.goes_on("the clock of kvfront 0 wrong", &[1], LONG_FAULT).await;
@@ -80,25 +80,8 @@ async fn a_kvfront_whose_clock_is_an_hour_ahead() {
         matches!(&result, CallResult::NotDone(why) if why.contains("clock")),
         "a kvfront in the future is refused, and says why: {result:?}"
     );
-    // A hybrid clock never goes back. So kvfront has to be restarted after its clock has been corrected, and it says so.
+    // Its hybrid clock has not followed the jump, so it needs no restart.
     scene.cluster.set_front_clock(0, 0);
-    let ready = format!("{}/ready", scene.cluster.front_url(0));
-    wait_until(
-        SAYS_SO_WITHIN,
-        "the kvfront says that it has to be restarted",
-        async || {
-            let Ok(answer) = scene.cluster.http.get(&ready).send().await else {
-                return false;
-            };
-            answer.status() == 503
-                && answer
-                    .text()
-                    .await
-                    .is_ok_and(|text| text.contains("restart this kvfront"))
-        },
-    )
-    .await;
-    scene.cluster.start_front(0);
     scene.cluster.front_is_ready(0).await;
     scene.recovers().await;
     let url = format!("{}/kv/by-a-sick-front", scene.cluster.front_url(1));

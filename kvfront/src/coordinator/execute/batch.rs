@@ -6,7 +6,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use register::paxos::proposer::Outcome;
 use register::paxos::proposer::key_queue::can_share_turn;
 
-use super::{CLOCK_SKEW_ERROR, Coordinator, KeyCommand, lost, response_of, retry_of};
+use super::{Coordinator, KeyCommand, lost, response_of, retry_of};
 use crate::coordinator::driver::{Finished, Running, Scope};
 use crate::model::response::{CommandResponse, OpError};
 
@@ -109,7 +109,7 @@ impl Coordinator {
             }
         };
         if self.is_clock_skewed(&command.key, command.consistency) {
-            return Started::Ended(self.not_started(&command.key, retry, CLOCK_SKEW_ERROR.to_owned()));
+            return Started::Ended(self.not_started(&command.key, retry, self.describe_clock_skew()));
         }
         let KeyCommand {
             key,

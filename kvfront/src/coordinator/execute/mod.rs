@@ -26,7 +26,7 @@ use self::full_disks::value_bytes;
 use super::admission::{NotStarted, Slots};
 use super::driver::{Driver, Finished, Running, Scope, members_of};
 use super::key_queue::{KeyQueues, Turn, WaitResult};
-use crate::clocks::Clocks;
+use crate::clocks::{ClockError, Clocks};
 use crate::metrics::{CoordinatorMetrics, OpKind, ReadRepairs};
 use crate::model::command::{KeyCommand, retry_of};
 use crate::model::response::{CommandResponse, OpError};
@@ -54,9 +54,6 @@ pub struct Coordinator {
 
 /// The longest wait for the copies of a key on nodes that are slow.
 const COPIES_TIMEOUT: Duration = Duration::from_secs(10);
-/// The error while too few nodes have clocks close to this one's.
-const CLOCK_SKEW_ERROR: &str =
-    "clock skew: the clocks of this kvfront and the nodes are too far apart (MAX_CLOCK_SKEW_MS)";
 /// The error for a request that found no room on the links.
 const CONGESTION_ERROR: &str =
     "overloaded: earlier values are still on their way to or from the nodes; try again shortly";
@@ -164,7 +161,7 @@ impl Coordinator {
         } = command;
         let kind = OpKind::from(&command);
         if self.is_clock_skewed(&key, consistency) {
-            return self.not_started(&key, retry, CLOCK_SKEW_ERROR.to_owned());
+            return self.not_started(&key, retry, self.describe_clock_skew());
         }
         // Boxed: it is rare, and the future of every command would be larger for it.
         if self.may_lack_space(&key, &command)
@@ -276,12 +273,19 @@ impl Coordinator {
     /// Whether clock skew makes the messages to too many of the key's nodes fail. Retrying until the deadline would only keep clients from
     /// failing over to another kvfront. The health probe detects when a node accepts messages again.
     fn is_clock_skewed(&self, key: &Key, consistency: Consistency) -> bool {
+        if !self.clocks.is_confirmed() {
+            return true;
+        }
         let preference = self.ring.preference(key);
         let fits = |node: usize| !self.transport.is_skewed(node);
         match consistency {
             Consistency::Quorum => !preference.is_quorum(fits),
             Consistency::One => !preference.voters().iter().copied().any(fits),
         }
+    }
+
+    fn describe_clock_skew(&self) -> String {
+        self.transport.clock_error().unwrap_or(ClockError::Skewed).to_string()
     }
 
     /// An attempt that was rejected before anything was sent.

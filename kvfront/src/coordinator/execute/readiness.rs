@@ -19,7 +19,7 @@ impl Coordinator {
             return true;
         }
         let transport = self.transport.latest();
-        let enough = transport.ring().has_quorums(|node| transport.is_clock_known(node));
+        let enough = self.clocks.is_confirmed() && transport.ring().has_quorums(|node| transport.is_clock_known(node));
         if enough {
             let voters = (0..transport.len()).filter(|&node| transport.is_clock_known(node));
             let voters = voters.filter_map(|node| transport.status(node).0.incarnation);
@@ -36,6 +36,7 @@ impl Coordinator {
     /// [`NotStarted`]: too busy, or the clocks could not be learnt in time.
     pub async fn admit(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
         let room = self.slots.take(operations)?;
+        self.clocks.until_verdict().await;
         if !self.is_ready() {
             // Boxed: it happens at the start only, and every operation's future would be larger for it.
             Box::pin(self.wait_until_ready()).await?;
@@ -45,9 +46,7 @@ impl Coordinator {
 
     /// [`Self::admit`], unless that might have to wait.
     pub(crate) fn admit_now(&self, operations: usize) -> Option<Result<OwnedSemaphorePermit, NotStarted>> {
-        self.serving
-            .load(Ordering::Relaxed)
-            .then(|| self.slots.take(operations))
+        (self.serving.load(Ordering::Relaxed) && self.clocks.is_confirmed()).then(|| self.slots.take(operations))
     }
 
     /// Waits until [`Self::is_ready`], until shortly before an operation's deadline.
@@ -60,9 +59,15 @@ impl Coordinator {
             return Ok(());
         }
         let coordinator = self.latest();
-        let missing = coordinator
-            .describe_nodes(|node| coordinator.ring.is_voter(node) && !coordinator.transport.is_clock_known(node));
-        Err(NotStarted::Learning(missing))
+        let transport = &coordinator.transport;
+        let missing = coordinator.describe_nodes(|node| {
+            coordinator.ring.is_voter(node)
+                && (!transport.is_clock_known(node) || transport.clock_fault(node).is_some())
+        });
+        Err(NotStarted::Learning(match transport.clock_error() {
+            Some(error) => format!("{missing}; {error}"),
+            None => missing,
+        }))
     }
 
     /// Checks whether [`Self::admit`] would find enough free slots, without reserving them.

@@ -5,7 +5,7 @@
 //! would otherwise lock its key until that time.
 //!
 //! The node may adopt another ring document at any moment. So the ring is compared again where a message is decided, or after a list was
-//! read. Only `/internal/ring` is served under any ring.
+//! read. Only `/internal/ring` and `/internal/set-aside` are served under any ring.
 //!
 //! The field `refused` gives the reason: `identity`, `ring` or `clock`, or `stopping` with status 503. A response with this field means
 //! that this copy of the message has changed nothing. The field `duplicate` is true if [another one may have](register::duplicates).
@@ -17,6 +17,7 @@ mod expired;
 mod identity;
 pub(super) mod limits;
 mod ring;
+mod set_aside;
 mod wire;
 
 use std::time::Duration;
@@ -49,6 +50,7 @@ use identity::Addressed;
 pub(super) use identity::assign;
 use limits::{MAX_CHANGES, MAX_CHANGES_WAIT, MAX_PEER_NAME_BYTES, page_limit};
 pub(super) use ring::ring;
+pub(super) use set_aside::set_aside;
 use wire::{Body, encode, encode_before, read, read_extended, with_commit};
 
 /// `POST /internal/page`
@@ -139,7 +141,7 @@ pub(super) async fn node(
     } = &request
         && if_commit_below.is_none_or(|commit| node.store().progress().commit < commit)
     {
-        node.deliveries().forget_up_to(above.time);
+        node.forget_deliveries_up_to(above.time);
     }
     let (done, status) = node
         .store()

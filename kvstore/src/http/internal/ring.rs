@@ -1,6 +1,7 @@
 //! `POST /internal/ring`: returns the node's ring document, or makes it adopt a newer one.
 
 use axum::response::Response;
+use kv_http::internal::WALL_CLOCK_HEADER;
 use register::HlcTime;
 use register::message::{RingReply, RingRequest};
 use register::reconfiguration::Adoption;
@@ -13,7 +14,7 @@ use super::wire::{Body, encode, read};
 use crate::node::Node;
 use crate::storage::MAX_PEERS;
 
-/// The only request that is served under any ring. A mere query does not make the node join the sender's ring.
+/// It is served under any ring. A mere query does not make the node join the sender's ring.
 pub(in crate::http) async fn ring(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let request: RingRequest = read(body)?;
     node.record_clock(request.sender, request.clock);
@@ -25,7 +26,7 @@ pub(in crate::http) async fn ring(Addressed(node): Addressed, body: Body) -> Res
     let state = store.ring(request.adoption).await;
     let state = state.map_err(|error| write_error(&node, &error))?;
     let document = state.placement.place().map(|place| &place.document);
-    let response = encode(&RingReply {
+    let mut response = encode(&RingReply {
         clock: store.clock().read(),
         rejected: state.rejected,
         status: state.status,
@@ -34,6 +35,9 @@ pub(in crate::http) async fn ring(Addressed(node): Addressed, body: Body) -> Res
         stale_partitions: state.placement.stale_partitions(),
         has_proposal: state.has_proposal,
     })?;
+    response
+        .headers_mut()
+        .insert(WALL_CLOCK_HEADER, store.clock().now_unix_ms().into());
     add_identity_headers(&node, response)
 }
 

@@ -4,6 +4,7 @@ mod cluster;
 mod internal;
 mod kv;
 mod ring;
+mod set_aside;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -292,9 +292,7 @@ impl RecoveredState {
         keys: &HashSet<KeySum>,
         logged: &LoggedRecords,
     ) -> Result<(), HeapError> {
-        let mut connection = open::open_writer(draft)?;
-        // An incomplete draft is deleted, so it needs no journal on the disk.
-        connection.execute_batch("PRAGMA journal_mode = MEMORY; PRAGMA fullfsync = ON")?;
+        let mut connection = open::open_draft(draft)?;
         schema::create(&mut connection, state.node.incarnation)?;
         let new = connection.transaction()?;
         list_records(&new, path, &state.extents, |hash, commit| {

@@ -2,6 +2,7 @@
 
 use std::sync::Weak;
 
+use kv_http::internal::SetAside;
 use register::command::{Answer, Command};
 use register::damage::Abstain;
 use register::identity::Assignment;
@@ -61,6 +62,11 @@ pub(crate) enum Job {
         assignment: Assignment,
         responder: oneshot::Sender<Result<bool, StoreError>>,
     },
+    /// Continue with an empty database, and return whether the request fits.
+    SetAside {
+        request: SetAside,
+        responder: oneshot::Sender<Result<bool, StoreError>>,
+    },
     /// Mark keys as damaged, for a coordinator of this ring.
     Abstain {
         request: Abstain,
@@ -107,7 +113,9 @@ impl Job {
             Self::Change { responder, .. } => drop(responder.send(Err(error()))),
             Self::Node { responder, .. } => drop(responder.send(Err(error()))),
             Self::Ring { responder, .. } => drop(responder.send(Err(error()))),
-            Self::Identity { responder, .. } | Self::Sweep { responder } => drop(responder.send(Err(error()))),
+            Self::Identity { responder, .. } | Self::SetAside { responder, .. } | Self::Sweep { responder } => {
+                drop(responder.send(Err(error())))
+            }
             Self::Scrub { responder } => drop(responder.send(Err(error()))),
             Self::Probe { responder } | Self::Abstain { responder, .. } => drop(responder.send(Err(error()))),
             Self::CheckSpace | Self::Stop => {}

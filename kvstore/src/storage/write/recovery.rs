@@ -36,6 +36,7 @@ use super::writer::Writer;
 use crate::storage::cluster::identity;
 use crate::storage::commit_log::Unapplied;
 use crate::storage::damage::rebuild::RecoveredState;
+use crate::storage::damage::set_aside::EmptyNode;
 use crate::storage::database::checkpoint::Checkpoints;
 use crate::storage::database::files;
 use crate::storage::database::open::{self, Loaded, OpenError, rewrite_log};
@@ -53,6 +54,15 @@ impl Files {
     /// Reopens the files if they are closed or have to be reopened. They stay closed if that fails.
     pub(crate) fn recovered(self) -> Self {
         let (mut shared, mut recovered) = match self {
+            Self::Open(writer) if writer.shared.set_aside.is_some() => {
+                let empty = EmptyNode::of(&writer);
+                let shared = writer.close();
+                // The old files are reopened then, and a coordinator decides again.
+                if let Err(error) = empty.replace(&shared.path) {
+                    tracing::error!(%error, "cannot set the files aside");
+                }
+                (shared, None)
+            }
             Self::Open(mut writer) if writer.shared.view.has_damaged_database() => {
                 writer.shared.metrics.damage_found.inc();
                 let recovered = RecoveredState::in_memory(&mut writer).map(Box::new);
@@ -99,7 +109,7 @@ impl Files {
 
 impl Shared {
     /// Publishes the reopened state to readers, and builds a writer for it.
-    fn into_writer(self: Box<Self>, opened: Reopened) -> Writer {
+    fn into_writer(mut self: Box<Self>, opened: Reopened) -> Writer {
         let Reopened {
             writer,
             checkpoints,
@@ -122,6 +132,10 @@ impl Shared {
         self.view
             .reset(Unapplied::none(node), found.index, Arc::clone(&placement));
         self.feed.reset(node.incarnation, node.commit);
+        // Only now, because the clock's lead is what keeps coordinators from using the old records.
+        if self.set_aside.take().is_some_and(|former| former != node.incarnation) {
+            self.clock.reset();
+        }
         self.announce(&node, &placement);
         self.readers.connect(readers);
         Writer::new(self, writer, checkpoints, found.heap, node, peers)

@@ -38,6 +38,8 @@ pub(crate) struct Shared {
     pub(crate) space: Space,
     /// The folders with damaged files.
     pub(crate) kept_folders: watch::Sender<Vec<String>>,
+    /// The incarnation whose files are being set aside.
+    pub(crate) set_aside: Option<u64>,
     /// Keeps other processes out for as long as this one may write.
     pub(crate) _lock: File,
 }

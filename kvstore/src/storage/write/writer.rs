@@ -184,6 +184,7 @@ impl Writer {
                     let compared = self.placement.compare(self.node.epoch, epoch).map_err(StoreError::from);
                     drop(responder.send(compared.and_then(|()| self.abstain(request))));
                 }
+                Job::SetAside { request, responder } => drop(responder.send(Ok(self.decide_set_aside(request)))),
                 Job::Scrub { responder } => drop(responder.send(self.begin_scrub())),
                 Job::Sweep { responder } => sweeps.push(responder),
                 Job::CheckSpace => {}

@@ -5,6 +5,8 @@
 
 mod body;
 mod checks;
+#[doc(hidden)]
+pub mod internal;
 mod limits;
 mod preconditions;
 mod wrappers;

@@ -240,6 +240,13 @@ pub(crate) fn open_writer(path: &Path) -> rusqlite::Result<Connection> {
     connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE)
 }
 
+/// Opens the file in which a new database is built. An incomplete draft is deleted, so it needs no journal on the disk.
+pub(crate) fn open_draft(draft: &Path) -> rusqlite::Result<Connection> {
+    let connection = open_writer(draft)?;
+    connection.execute_batch("PRAGMA journal_mode = MEMORY; PRAGMA fullfsync = ON")?;
+    Ok(connection)
+}
+
 /// Configures the writer's connection, once the database is known to be a kvstore's.
 pub(crate) fn prepare_writer(connection: &Connection) -> rusqlite::Result<()> {
     sqlite::make_durable(connection)?;

@@ -2,6 +2,7 @@
 
 mod broker;
 mod city;
+mod clock;
 mod creators;
 mod etcd;
 mod finding;

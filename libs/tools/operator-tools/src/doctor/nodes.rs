@@ -8,6 +8,7 @@ use serde::Deserialize as _;
 use serde_json::Value;
 use service::origin_check::leads_here;
 
+use super::clock;
 use super::finding::Finding;
 use crate::gateway::Gateway;
 use crate::ring::damage::{Problem, RUNBOOK, problems};
@@ -41,6 +42,12 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
     let mut findings = Vec::new();
     for node in nodes {
         let name = node["name"].as_str().unwrap_or("?");
+        if let Some(error) = node["error"].as_str()
+            && let Some(advice) = clock::advice(error)
+        {
+            findings.push(Finding::ill("clock", format!("{name}: {error}"), advice));
+            continue;
+        }
         let in_ring = ring.iter().flat_map(|ring| &ring.nodes).find(|node| node.name == name);
         let slowness = slowness(node, name);
         // A node that is suspected for being slow needs neither a start nor a replacement.

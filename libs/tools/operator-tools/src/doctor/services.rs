@@ -276,7 +276,14 @@ impl Probes {
                         "check its network and its load",
                     )
                 }
-                Answer::NotReady(why) => self.ill(service, format!("port {port}: not ready: {why}"), false),
+                Answer::NotReady(why) => {
+                    let found = format!("port {port}: not ready: {why}");
+                    // Other services repeat kvfront's error.
+                    match super::clock::advice(why).filter(|_| *name == "kvfront" || KVSTORES.contains(name)) {
+                        Some(advice) => Finding::ill(*name, found, advice),
+                        None => self.ill(service, found, false),
+                    }
+                }
                 Answer::RestoreOnly => Finding::ill(
                     *name,
                     format!("port {port}: not ready: it only accepts a restore"),

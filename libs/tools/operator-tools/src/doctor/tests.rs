@@ -89,6 +89,23 @@ fn those_who_wait_say_for_whom() {
 }
 
 #[test]
+fn a_clock_that_was_set_back_is_blamed_instead_of_the_settings() {
+    let error =
+        "the node's clock was set back, and its versions are 3600 s ahead of it; that ends at 2027-01-15T09:00:00Z";
+    let answers = all_ready_but(&[("kvfront", Answer::NotReady(format!("quorum ({error})")))]);
+    let cluster = json!({"nodes": [{"name": "a", "up": false, "error": error, "clock_ahead_ms": 3_600_000}]});
+    let mut findings = Probes::with(&answers, Vec::new(), Some(cluster)).findings();
+    findings.retain(|finding| finding.state != State::Ok);
+    assert_eq!(findings.len(), 2, "{findings:?}");
+    for Finding { found, advice, .. } in findings {
+        assert!(
+            found.contains(error) && advice.contains("A clock was ahead"),
+            "{found}: {advice}"
+        );
+    }
+}
+
+#[test]
 fn containers_tell_of_what_is_not_published() {
     let changed = [
         ("gateway", Answer::Nobody),

@@ -1,0 +1,193 @@
+//! Has the nodes confirm this machine's time after a start or a jump, and recovers a node whose clock was set back.
+//!
+//! Such a node may hold a failed write with a ballot from the future, which would replace all writes up to that time. A refill keeps
+//! records above its floor, so the node must be emptied first. That is the loss of a disk, and is caused only when it can be repaired.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use kv_http::internal::SetAside;
+use register::Standing;
+use register::identity::IdentityReport;
+use register::membership::Peer;
+use register::reconfiguration::Stage;
+use service::Heartbeat;
+use tokio::time::timeout;
+
+use super::worker::{Worker, WorkerState};
+use crate::clocks::ClockFault;
+use crate::coordinator::Coordinator;
+use crate::transport::RingCallError;
+
+/// The pause between two attempts at a confirmation. Requests fail meanwhile.
+const CONFIRM_EVERY: Duration = Duration::from_millis(50);
+/// The interval at which the clocks of failing nodes are read.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// The time for checking the other nodes and delivering a [`SetAside`], in milliseconds.
+const SET_ASIDE_WITHIN_MS: u64 = 3_000;
+
+/// The reason why a node whose clock was set back keeps its files.
+#[derive(Debug, thiserror::Error)]
+enum Obstacle {
+    #[error("the other nodes are no quorum without it")]
+    NoQuorum,
+    #[error("the ring is changing")]
+    RingChange,
+    #[error("it is not the node that this ring expects at its URL")]
+    Foreign,
+    #[error("{0} does not vote, has old files, or has such versions too")]
+    NotVoting(Arc<str>),
+    #[error("{0} may have damaged keys")]
+    Damaged(Arc<str>),
+    #[error("it has rejected the request")]
+    Rejected,
+    #[error(transparent)]
+    Call(#[from] RingCallError),
+}
+
+/// See the [module](self).
+pub(super) struct ClockCheck {
+    coordinator: Arc<Coordinator>,
+    beat: Heartbeat,
+}
+
+impl Worker for ClockCheck {
+    const NAME: &'static str = "clock";
+
+    async fn work(&mut self) -> WorkerState {
+        // An unconfirmed time is reported by the quorum's check.
+        self.beat.ok();
+        let Coordinator { clocks, transport, .. } = &*self.coordinator;
+        if clocks.is_confirmed() {
+            let failing = (0..transport.len()).filter(|&node| {
+                transport.is_skewed(node) || transport.is_suspected(node) || transport.clock_fault(node).is_some()
+            });
+            tokio::select! {
+                _ = join_all(failing.map(|node| self.check(node))) => {}
+                () = clocks.until_jump() => {}
+            }
+        } else {
+            self.confirm().await;
+        }
+        WorkerState::Idle(if clocks.is_confirmed() {
+            CHECK_EVERY
+        } else {
+            CONFIRM_EVERY
+        })
+    }
+
+    async fn idle(&mut self, pause: Duration) {
+        let _ = timeout(pause, self.coordinator.clocks.until_jump()).await;
+    }
+}
+
+impl ClockCheck {
+    pub(super) fn new(coordinator: Arc<Coordinator>, beat: Heartbeat) -> Self {
+        Self { coordinator, beat }
+    }
+
+    /// Asks the nodes of the settled ring whether they agree with the wall clock. Nodes that do not vote count too, because
+    /// admitting them needs a confirmed time.
+    async fn confirm(&self) {
+        let Coordinator {
+            clocks,
+            transport,
+            ring,
+            ..
+        } = &*self.coordinator;
+        let asked_at = clocks.reading();
+        let nodes = (0..transport.len()).filter(|&node| ring.is_in_settled(node));
+        let mut responses: FuturesUnordered<_> = nodes.map(|node| transport.read_clock(node)).collect();
+        let mut missing = responses.len() / 2 + 1;
+        while let Some(response) = responses.next().await {
+            missing -= usize::from(match response {
+                Ok(time) => time.fault.is_none(),
+                // The oldest nodes cannot be asked. They still reject a clock that is ahead.
+                Err(error) => error == RingCallError::Unsupported,
+            });
+            if missing == 0 {
+                clocks.confirm(asked_at);
+                return transport.announce_confirmed_clock();
+            }
+            if missing > responses.len() {
+                clocks.refute();
+            }
+        }
+    }
+
+    async fn check(&self, node: usize) {
+        let Ok(time) = self.coordinator.transport.read_clock(node).await else {
+            return;
+        };
+        if !matches!(time.fault, Some(ClockFault::SetBack(set_back)) if set_back.is_lasting()) {
+            return;
+        }
+        let backend = &self.coordinator.ring.backends()[node];
+        match self.set_aside(node, &time.report).await {
+            Ok(()) => {
+                tracing::warn!(node = %backend, "the node's clock was set back; it sets its files aside, and will be filled")
+            }
+            Err(obstacle) => self.beat.failed(format!(
+                "{backend} has versions from the future, and cannot be refilled: {obstacle}"
+            )),
+        }
+    }
+
+    async fn set_aside(&self, node: usize, report: &IdentityReport) -> Result<(), Obstacle> {
+        let Coordinator {
+            clocks,
+            transport,
+            ring,
+            ..
+        } = &*self.coordinator;
+        if ring.stage() != Stage::Settled {
+            return Err(Obstacle::RingChange);
+        }
+        if !ring.has_quorums(|other| other != node) {
+            return Err(Obstacle::NoQuorum);
+        }
+        let (own, backend) = (transport.own_cluster(), &ring.backends()[node]);
+        let name = report.identity.as_ref().and_then(|identity| identity.name.as_ref());
+        let is_member = own.has(report) && name == Some(&backend.name);
+        if !is_member || own.check_url(backend, report).await.is_err() {
+            return Err(Obstacle::Foreign);
+        }
+        let request = SetAside {
+            incarnation: report.status.incarnation,
+            expires_at_ms: clocks.now_unix_ms() + clocks.max_skew_ms() + SET_ASIDE_WITHIN_MS,
+        };
+        let others = (0..transport.len()).filter(|&other| other != node);
+        let checks = join_all(others.map(|other| self.check_source(other, &report.status.peers))).await;
+        checks.into_iter().collect::<Result<(), _>>()?;
+        transport
+            .set_aside(node, request)
+            .await?
+            .then_some(())
+            .ok_or(Obstacle::Rejected)
+    }
+
+    /// Fails unless a refill can rely on this node. A response proves that it has seen no ballot from the future, because the transport
+    /// rejects such a clock. If no other node has, none of those ballots was chosen.
+    async fn check_source(&self, node: usize, peers: &[Peer]) -> Result<(), Obstacle> {
+        let transport = &self.coordinator.transport;
+        let name = Arc::clone(&self.coordinator.ring.backends()[node].name);
+        let (status, damage) = tokio::join!(transport.poll_status(node), transport.damaged_keys(node, None));
+        // The excluded node's `peers` may be the only evidence that this one has old files.
+        let recorded = peers
+            .iter()
+            .find(|peer| peer.name == name)
+            .map(|peer| (peer.generation, peer.commit));
+        let votes = status.is_ok_and(|(status, _)| {
+            status.standing == Standing::Voting && Some((status.generation, status.commit)) >= recorded
+        });
+        if !votes || transport.known_commits()[node].rolled_back().is_some() {
+            return Err(Obstacle::NotVoting(name));
+        }
+        if damage.is_none_or(|damage| damage.status.keys > 0) {
+            return Err(Obstacle::Damaged(name));
+        }
+        Ok(())
+    }
+}

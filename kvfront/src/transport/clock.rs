@@ -1,0 +1,107 @@
+//! Reads a node's clocks, even if they are too far off for any other message, and explains the resulting failures.
+
+use kv_http::internal::{SET_ASIDE_PATH, SetAside, SetBack, WALL_CLOCK_HEADER};
+use register::identity::IdentityReport;
+use register::message::{RingReply, RingRequest};
+use register::{Epoch, HlcTime};
+
+use super::connection::encode;
+use super::ring_call::{RING_PATH, identity_report, parse_header};
+use super::send_queue::lock;
+use super::{NodeStatus, REQUEST_TIMEOUT, RingCallError, Transport};
+use crate::clocks::{ClockError, ClockFault};
+
+/// The result of reading a node's clocks.
+#[derive(Debug)]
+pub(crate) struct NodeTime {
+    pub(crate) fault: Option<ClockFault>,
+    pub(crate) report: IdentityReport,
+}
+
+impl Transport {
+    /// Compares a node's clocks with this machine's. Neither side merges the other's.
+    pub(crate) async fn read_clock(&self, node: usize) -> Result<NodeTime, RingCallError> {
+        let (is_identified, node) = (self.is_identified(node), &self.nodes[node]);
+        let request = RingRequest {
+            clock: HlcTime::ZERO,
+            sender: self.clocks.incarnation(),
+            epoch: Epoch::default(),
+            adoption: None,
+        };
+        let (sent_ms, max_skew_ms) = (self.clocks.wall_unix_ms(), self.clocks.max_skew_ms());
+        let response = node
+            .ring_calls
+            .post::<RingReply>(None, RING_PATH, encode(&request)?, REQUEST_TIMEOUT);
+        let (reply, headers) = response.await.inspect_err(|_| *lock(&node.clock_fault) = None)?;
+        // Any node responds, so no error would close a connection to a wrong one.
+        if !is_identified {
+            node.ring_calls.disconnect();
+        }
+        let hybrid_ms = reply.clock.unix_ms();
+        // An older release does not report its wall clock.
+        let wall_ms = parse_header(&headers, WALL_CLOCK_HEADER)?.unwrap_or(hybrid_ms);
+        // The node has read its clock at some time during the round trip.
+        let own_ms = wall_ms.max(sent_ms).min(self.clocks.wall_unix_ms());
+        let fault = if wall_ms.abs_diff(own_ms) > max_skew_ms {
+            let ahead_ms = wall_ms.wrapping_sub(own_ms).cast_signed();
+            node.metrics.clock_rejection(&node.backend.name);
+            Some(ClockFault::Differs { ahead_ms })
+        } else {
+            SetBack::detect(hybrid_ms, wall_ms, max_skew_ms).map(ClockFault::SetBack)
+        };
+        *lock(&node.clock_fault) = fault;
+        Ok(NodeTime {
+            fault,
+            report: identity_report(reply, &headers)?,
+        })
+    }
+
+    /// Returns whether the node complies. It need not be identified, because the request names its incarnation.
+    pub(crate) async fn set_aside(&self, node: usize, request: SetAside) -> Result<bool, RingCallError> {
+        let calls = &self.nodes[node].ring_calls;
+        Ok(calls
+            .post(None, SET_ASIDE_PATH, encode(&request)?, REQUEST_TIMEOUT)
+            .await?
+            .0)
+    }
+
+    /// The finding of the last [`Self::read_clock`].
+    pub(crate) fn clock_fault(&self, node: usize) -> Option<ClockFault> {
+        *lock(&self.nodes[node].clock_fault)
+    }
+
+    /// Other messages do not show why a node's clock is ahead, nor that it differs from a time that they do not carry yet.
+    pub(super) fn add_clock_fault(&self, node: usize, status: &mut NodeStatus) {
+        match self.clock_fault(node) {
+            Some(fault @ ClockFault::SetBack(_)) => status.error = Some(fault.to_string()),
+            Some(fault @ ClockFault::Differs { ahead_ms }) if !self.clocks.is_confirmed() => {
+                status.error = Some(fault.to_string());
+                (status.is_skewed, status.clock_ahead_ms) = (true, Some(ahead_ms));
+            }
+            _ => {}
+        }
+    }
+
+    fn set_back(&self, node: usize) -> Option<SetBack> {
+        match self.clock_fault(node)? {
+            ClockFault::SetBack(set_back) => Some(set_back),
+            ClockFault::Differs { .. } => None,
+        }
+    }
+
+    /// The jump of a clock for which requests fail, if there is one.
+    pub(crate) fn clock_error(&self) -> Option<ClockError> {
+        // First, because a restart of this kvfront would not help then.
+        if let Some(set_back) = (0..self.len()).find_map(|node| self.set_back(node))
+            && !self.ring.has_quorums(|node| self.set_back(node).is_none())
+        {
+            return Some(ClockError::NodesSetBack(set_back));
+        }
+        self.clocks.error()
+    }
+
+    /// Wakes the workers and requests that wait for this machine's time to be confirmed.
+    pub(crate) fn announce_confirmed_clock(&self) {
+        self.pool.updates.send_replace(());
+    }
+}
