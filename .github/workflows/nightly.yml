@@ -20,3 +20,10 @@ jobs:
         with:
           name: logs
           path: target/test-logs
+
+  servers:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+      - run: .github/with-rust scripts/simulate-servers --sec 3600 --keep-going

@@ -19,6 +19,7 @@ secure     |  600 | python3 curl openssl | a closed installation: keys, rights, 
 terminal   |  300 | python3 tmux | commands in a real terminal
 page       | 1800 | chromium nginx caddy pdftotext etcd etcdctl python3 | the dashboard in Chromium
 simulate   |  600 | | simulated clusters, judged by the linearizability checker: 10 s, or 60 with --all (SIMULATE_SEC)
+servers    | 1800 | | the real kvfronts and kvstores under simulated faults: scenarios, then seeds for 10 s, or 120 with --all (SIMULATE_SERVERS_SEC)
 compose    | 1500 | docker docker-compose python3 strip openssl curl zsh | the whole system in containers
 demo       | 1800 | cargo python3 | the build without webhooks, workflows and most tools
 packages   | 1800 | cargo docker dpkg-deb objdump strip python3 systemd-analyze | each way to install, on a machine that never saw the checkout
@@ -35,6 +36,8 @@ needs_build() { ! is_in "$1" "shell fmt lint clippy deps macos semver"; }
 export CARGO_TERM_COLOR=never
 unset PYTHONDONTWRITEBYTECODE # many CI images set it, and every start of pytest would then compile its libraries
 LOGS=target/test-logs
+# A step that cannot run on this system prints only this, and the reason.
+SKIPPED="skipped:"
 PROGRAMS=${CARGO_TARGET_DIR:-target}/debug
 # The test programs that `build` has made, one on each line: manifest, name of the target and path, separated by tabs.
 TEST_PROGRAMS=$LOGS/programs.tsv
@@ -86,7 +89,7 @@ step_unit() {
   {
     # Integration tests take longest, so they start first.
     awk -F'\t' '$2 == "it"' "$TEST_PROGRAMS" | grep -vF "$clusters"
-    awk -F'\t' '$2 != "it" && $2 != "e2e"' "$TEST_PROGRAMS"
+    awk -F'\t' '$2 != "it" && $2 != "e2e" && $2 != "servers"' "$TEST_PROGRAMS"
   } | scripts/test-parts/run-programs "$LOGS/unit" || code=$?
   cargo test "${WORKSPACE[@]}" --doc --no-fail-fast --quiet | grep -vE '^$|^running|^test result: ok. 0 passed' || code=$?
   if [ -n "$TEST_ALL" ]; then
@@ -101,6 +104,15 @@ step_simulate() {
   [ -z "$TEST_ALL" ] || seconds=60
   # The same seeds each time, as in `unit`. scripts/simulate-kv takes fresh ones.
   nice "$PROGRAMS/simulate-kv" --sec "${SIMULATE_SEC:-$seconds}" --seeds 1000000000 --seed "${SIMULATE_SEED:-1}" --out "$LOGS"
+}
+step_servers() {
+  local seconds=10 program
+  [ -z "$TEST_ALL" ] || seconds=120
+  getconf GNU_LIBC_VERSION >/dev/null 2>&1 || { echo "$SKIPPED it needs Linux with glibc"; return; }
+  program=$(awk -F'\t' '$2 == "servers" { print $3 }' "$TEST_PROGRAMS")
+  "$program" --skip search::seeds
+  # The same seeds each time, as in `unit`. scripts/simulate-servers takes fresh ones.
+  SIMULATE_SERVERS="--sec ${SIMULATE_SERVERS_SEC:-$seconds} --seed ${SIMULATE_SEED:-1}" "$program" search::seeds --nocapture
 }
 step_compose() { tests/compose/run --programs "$PROGRAMS"; }
 step_demo() { tests/demo/run; }

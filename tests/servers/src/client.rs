@@ -1,5 +1,6 @@
 //! HTTP requests and watch streams, sent from the test's machine.
 
+use std::cell::RefCell;
 use std::fmt;
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ pub const NO_RESPONSE: u16 = 1;
 #[derive(Clone)]
 pub struct Api {
     pub url: String,
-    client: Client,
+    client: RefCell<Client>,
 }
 
 #[derive(Debug)]
@@ -39,6 +40,15 @@ impl Response {
     /// Whether a change may or may not take effect.
     pub fn is_unknown(&self) -> bool {
         self.status == NO_RESPONSE || self.body["outcome"] == "unknown"
+    }
+
+    /// The latest time at which a change can take effect.
+    pub fn latest_effect(&self) -> Duration {
+        if self.is_unknown() {
+            Duration::MAX
+        } else {
+            self.received
+        }
     }
 
     /// The body of a 2xx, or else a description.
@@ -71,8 +81,13 @@ impl Api {
         };
         Self {
             url,
-            client: Client::new(&Credentials::default(), options),
+            client: Client::new(&Credentials::default(), options).into(),
         }
+    }
+
+    /// Drops the idle connections, which are dead after a restart of the server.
+    pub fn reconnect(&self) {
+        self.client.swap(&Self::new(String::new()).client);
     }
 
     pub async fn get(&self, path: &str) -> Response {
@@ -95,22 +110,23 @@ impl Api {
 
     pub async fn request_with_id(&self, line: &str, body: &Value, id: Option<&str>) -> Response {
         let (method, path) = line.split_once(' ').expect("a method and a path");
-        let mut request = self
-            .client
-            .request(method.parse().unwrap(), format!("{}{path}", self.url));
+        let client = self.client.borrow().clone();
+        let mut request = client.request(method.parse().unwrap(), format!("{}{path}", self.url));
         if !body.is_null() {
             request = request.json(body);
         }
         if let Some(id) = id {
             request = request.header("request-id", id);
         }
-        read(now(), request.send().await).await
+        let response = read(now(), request.send().await).await;
+        tracing::debug!("{} {line} {:.200}: {response}", self.url, body.to_string());
+        response
     }
 
     /// Opens a stream such as `/watch?prefix=a&after=ID`.
     pub async fn watch(&self, path: &str) -> Result<Stream, Response> {
-        let sent = now();
-        match self.client.get(format!("{}{path}", self.url)).send().await {
+        let (sent, client) = (now(), self.client.borrow().clone());
+        match client.get(format!("{}{path}", self.url)).send().await {
             Ok(response) if response.status() == 200 => Ok(Stream {
                 response,
                 unread: String::new(),

@@ -91,6 +91,7 @@ impl Server {
         assert!(!self.is_running(), "{} is already running", self.name);
         note(format_args!("start {} on {:?}", self.name, self.machine));
         let (program, port, shutdown) = (self.program, self.port, Shutdown::new());
+        self.reconnect();
         self.shutdown.replace(shutdown.clone());
         let (name, flags) = (self.name.clone(), self.flags.borrow().clone());
         scheduler::spawn(self.pid, async move {

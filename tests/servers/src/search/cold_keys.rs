@@ -1,0 +1,114 @@
+//! Many keys with one writer. No get heals them, so they show what the background jobs do.
+
+use serde_json::{Value, json};
+
+use super::availability::Kind;
+use super::plan::Dice;
+use super::scans;
+use super::world::{COLD, World};
+use crate::client::Response;
+use crate::engine::note;
+
+const BATCH_KEYS: usize = 400;
+const BATCH_BYTES: usize = 1 << 20;
+
+fn names(world: &World) -> Vec<String> {
+    (0..world.plan.cold_keys)
+        .map(|number| format!("{COLD}{number:04}"))
+        .collect()
+}
+
+pub async fn create(world: &World, dice: &Dice) {
+    write(world, dice, &names(world), 0).await;
+}
+
+/// Overwrites or deletes a share of the keys.
+pub async fn change(world: &World, dice: Dice) {
+    let keys = dice.shuffled(names(world));
+    if world.plan.scans_cold_keys && dice.one_in(6) {
+        delete_prefix(world, &dice, &keys[0][..COLD.len() + dice.pick(&[1, 2, 3])]).await;
+    } else {
+        let count = keys.len() / dice.pick(&[1, 2, 10, 10]);
+        write(world, &dice, &keys[..count], dice.pick(&[0, 30, 30, 90])).await;
+    }
+    read(world, dice).await;
+}
+
+/// Scans and counts the keys, if this run reads them at all.
+pub async fn read(world: &World, dice: Dice) {
+    if !world.plan.scans_cold_keys {
+        return;
+    }
+    if !dice.one_in(4) {
+        return scans::scan(world, &dice, COLD).await;
+    }
+    let front = world.any_front(&dice);
+    let response = front.get(&format!("/count?prefix={COLD}")).await;
+    world.availability.add(&front, COLD, "a count", Kind::Other, &response);
+    check_count(world, COLD, &response, "count");
+}
+
+/// The keys up to the response's `next`.
+fn covered(world: &World, prefix: &str, response: &Response) -> Vec<String> {
+    let next = response.body["next"].as_str().filter(|_| response.status == 200);
+    let keys = world.history.keys(prefix).into_iter();
+    keys.filter(|key| next.is_none_or(|next| key.as_str() <= next))
+        .collect()
+}
+
+fn check_count(world: &World, prefix: &str, response: &Response, field: &str) {
+    let (mut least, mut most) = (0, 0);
+    for key in covered(world, prefix, response) {
+        let history = world.history.of(&key);
+        least += u64::from(history.last_written.is_some() && !history.is_in_doubt && !response.is_unknown());
+        most += u64::from(history.last_written.is_some() || history.is_in_doubt);
+    }
+    let is_right = || (least..=most).contains(&response.body[field].as_u64().unwrap());
+    assert!(
+        response.status != 200 || is_right(),
+        "{prefix} had {least} to {most} keys: {response}"
+    );
+}
+
+async fn delete_prefix(world: &World, dice: &Dice, prefix: &str) {
+    note(format_args!("delete the prefix {prefix}"));
+    let front = world.any_front(dice);
+    let response = front.request(&format!("DELETE /kv?prefix={prefix}"), Value::Null).await;
+    world
+        .availability
+        .add(&front, prefix, "a delete", Kind::Other, &response);
+    check_count(world, prefix, &response, "deleted");
+    for key in covered(world, prefix, &response) {
+        world.history.add_write(&key, &response, None);
+    }
+}
+
+async fn write(world: &World, dice: &Dice, keys: &[String], deleted_percent: usize) {
+    note(format_args!(
+        "write {} cold keys, {deleted_percent}% of them deletes",
+        keys.len()
+    ));
+    for keys in keys.chunks(BATCH_KEYS.min(BATCH_BYTES / world.plan.value_bytes)) {
+        let writes: Vec<_> = keys
+            .iter()
+            .map(|key| (key, (dice.below(100) >= deleted_percent).then(|| world.new_id())))
+            .collect();
+        let ops = writes.iter().map(|&(key, id)| match id {
+            Some(id) => json!({"op": "put", "key": key, "value": world.value(key, id)}),
+            None => json!({"op": "delete", "key": key}),
+        });
+        let front = world.any_front(dice);
+        let batch = front
+            .request("POST /kv/batch", json!({"ops": Value::from_iter(ops)}))
+            .await;
+        for (at, (key, id)) in writes.into_iter().enumerate() {
+            let body = batch.body["results"].get(at).unwrap_or(&batch.body).clone();
+            let status = body["status"].as_u64().map_or(batch.status, |status| status as u16);
+            let response = Response { status, body, ..batch };
+            world
+                .availability
+                .add(&front, key, "a batch's write", Kind::Blind, &response);
+            world.history.add_write(key, &response, id);
+        }
+    }
+}

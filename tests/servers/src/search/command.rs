@@ -1,0 +1,90 @@
+//! Runs seeds on all cores, and reports those that fail.
+
+use std::num::NonZeroUsize;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
+use std::{env, thread};
+
+use clap::Parser;
+use tracing_subscriber::filter::{ParseError, Targets};
+
+use crate::engine::child::Runner;
+
+/// A test program takes no arguments of its own, so they come in this variable.
+const ARGUMENTS_VARIABLE: &str = "SIMULATE_SERVERS";
+const DEFAULT_SEEDS: u64 = 100;
+
+/// Runs the real kvfronts and kvstores under simulated faults, and checks their guarantees (docs/kv/testing.md)
+#[derive(Parser)]
+#[command(bin_name = "scripts/simulate-servers", no_binary_name = true)]
+struct Args {
+    /// The first seed [default: a fresh one]
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// How many seeds to run; a single one prints its events [default: 100, 1 with --seed, unlimited with --sec]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    seeds: Option<u64>,
+    /// Start no further seed after this many seconds
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..))]
+    sec: Option<u64>,
+    /// Seeds that run at once [default: one for each core]
+    #[arg(long, value_name = "N")]
+    jobs: Option<NonZeroUsize>,
+    /// Continue after a failure
+    #[arg(long)]
+    keep_going: bool,
+    /// Add logs to the events, such as `info`, `kvfront=debug` or, for the clients' requests, `servers=debug`
+    #[arg(long, value_name = "FILTER", value_parser = log_filter)]
+    log: Option<String>,
+}
+
+fn log_filter(text: &str) -> Result<String, ParseError> {
+    text.parse::<Targets>().map(|_| text.to_owned())
+}
+
+pub fn search(runner: &Runner) {
+    let words = env::var(ARGUMENTS_VARIABLE).unwrap_or_else(|_| "--seeds 2".to_owned());
+    let args = Args::parse_from(words.split_whitespace());
+    let first = args.seed.unwrap_or_else(|| rand::random_range(0..1 << 40));
+    let count = args
+        .seeds
+        .or(args.sec.and(Some(u64::MAX)))
+        .or(args.seed.and(Some(1)))
+        .unwrap_or(DEFAULT_SEEDS);
+    println!("starting at seed {first}");
+    let (began, started, failed) = (Instant::now(), AtomicU64::new(0), Mutex::new(Vec::new()));
+    let next_seed = || {
+        let is_wanted = args.sec.is_none_or(|sec| began.elapsed().as_secs() < sec)
+            && (args.keep_going || failed.lock().unwrap().is_empty());
+        let number = started.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| {
+            (is_wanted && n < count).then_some(n + 1)
+        });
+        Some(first.wrapping_add(number.ok()?))
+    };
+    let work = || {
+        while let Some(seed) = next_seed() {
+            match runner.run(seed, args.log.as_deref()) {
+                Ok(events) if count == 1 => print!("{events}"),
+                Ok(_) => {}
+                Err(events) => {
+                    println!("\n{events}error: seed {seed} fails; replay: scripts/simulate-servers --seed {seed}");
+                    failed.lock().unwrap().push(seed);
+                }
+            }
+        }
+    };
+    let jobs = args
+        .jobs
+        .or(thread::available_parallelism().ok())
+        .map_or(1, NonZeroUsize::get);
+    thread::scope(|scope| (0..jobs).for_each(|_| drop(scope.spawn(work))));
+    let failed = failed.into_inner().unwrap();
+    println!(
+        "seeds: {} run in {:.0?}, {} failed",
+        started.into_inner(),
+        began.elapsed(),
+        failed.len()
+    );
+    assert!(failed.is_empty(), "failed seeds: {failed:?}");
+}

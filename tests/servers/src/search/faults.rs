@@ -1,0 +1,138 @@
+//! Faults that pass, of one program or of its whole machine.
+
+use std::rc::Rc;
+
+use futures_util::future::join_all;
+use tokio::time::sleep;
+
+use super::availability::Exception;
+use super::plan::Dice;
+use super::world::World;
+use crate::cluster::{Program, Server};
+use crate::engine::kernel::kernel;
+use crate::engine::{Machine, note};
+
+/// They lie on both sides of the servers' timeouts: 0.1, 0.25, 1, 2, 3, 10 and 30 s.
+const DURATIONS_MS: [u64; 12] = [
+    120, 400, 400, 1_400, 1_400, 3_000, 3_000, 3_000, 6_000, 6_000, 15_000, 45_000,
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fault {
+    Kill,
+    Stop,
+    Pause,
+    PowerCut,
+    Suspend,
+    Isolate,
+    /// Some links, in one direction.
+    Cut,
+    SlowLink,
+    SlowDisk,
+    WrongClock,
+}
+
+/// Breaks these targets at about the same time, and returns when all faults have passed. `tolerance` nodes of `servers` may fail.
+pub async fn strike(world: &World, dice: Dice, servers: &[Rc<Server>], mut targets: Vec<Rc<Server>>, tolerance: usize) {
+    use Fault::{Cut, Isolate, Kill, Pause, PowerCut, SlowDisk, SlowLink, Stop, Suspend, WrongClock};
+    targets.sort_by_key(|target| target.machine);
+    targets.dedup_by_key(|target| target.machine);
+    let on_machine = |machine: Machine| servers.iter().filter(move |server| server.machine == machine);
+    let is_node = |server: &&Rc<Server>| server.program == Program::Kvstore;
+    let mut choices = vec![
+        Kill, Kill, Stop, Pause, Pause, PowerCut, Suspend, Isolate, Cut, SlowLink, SlowDisk,
+    ];
+    // The clocks of a quorum are the cluster's time, so they cannot be wrong.
+    let exposed_nodes = targets
+        .iter()
+        .flat_map(|target| on_machine(target.machine))
+        .filter(is_node);
+    if world.plan.has_clock_faults && targets.len() == 1 && exposed_nodes.count() <= tolerance {
+        choices.extend([WrongClock; 8]);
+    }
+    let draw = |target: &Rc<Server>| match dice.pick(&choices) {
+        fault @ (Kill | Stop | Pause) => (fault, vec![Rc::clone(target)]),
+        fault => (fault, on_machine(target.machine).cloned().collect()),
+    };
+    let faults: Vec<(Fault, Vec<Rc<Server>>)> = targets.iter().map(draw).collect();
+    if faults.iter().flat_map(|(_, hit)| hit).filter(is_node).count() > tolerance {
+        world.availability.except(Exception::NoQuorum);
+    }
+    join_all(
+        faults
+            .iter()
+            .map(|(fault, hit)| inflict(world, dice.fork(), *fault, hit, servers)),
+    )
+    .await;
+}
+
+async fn inflict(world: &World, dice: Dice, fault: Fault, hit: &[Rc<Server>], servers: &[Rc<Server>]) {
+    sleep(dice.time(&[0, 5, 30, 300])).await;
+    let (server, machine, duration) = (&hit[0], hit[0].machine, dice.time(&DURATIONS_MS));
+    note(format_args!(
+        "{fault:?} of {} for {duration:.3?}",
+        Vec::from_iter(hit.iter().map(|server| &*server.name)).join(", ")
+    ));
+    for server in hit {
+        match (server.program, fault) {
+            (Program::Kvfront, Fault::SlowDisk) => {}
+            (Program::Kvfront, _) => world.availability.except(Exception::Front(server.name.clone())),
+            (_, Fault::Kill | Fault::Stop | Fault::PowerCut | Fault::WrongClock) => {
+                world.availability.except(Exception::LostFeed)
+            }
+            _ => {}
+        }
+    }
+    let usual_times = machine.hardware(|disk| (disk.read_time, disk.sync_time));
+    match fault {
+        Fault::Kill => server.kill(),
+        Fault::Stop => server.stop().await,
+        Fault::Pause => server.pause(),
+        Fault::PowerCut => {
+            machine.link(|link| link.is_down = true);
+            hit.iter().for_each(|server| server.kill());
+            kernel(|kernel| kernel.network.drop_packets_of(machine));
+        }
+        Fault::Suspend => return machine.suspend(duration).await,
+        Fault::Isolate => machine.isolate(),
+        Fault::Cut => {
+            for other in servers
+                .iter()
+                .filter(|other| other.program != server.program && dice.one_in(2))
+            {
+                let (from, to) = dice.pick(&[(machine, other.machine), (other.machine, machine)]);
+                from.cut(to);
+            }
+        }
+        Fault::SlowLink => {
+            machine.link(|link| (link.delay, link.bits_per_sec) = (dice.time(&[10, 100, 700]), Some(10_000_000)))
+        }
+        Fault::SlowDisk => machine
+            .hardware(|disk| (disk.read_time, disk.sync_time) = (dice.time(&[0, 2]), dice.time(&[150, 600, 4_000]))),
+        Fault::WrongClock => {
+            world.availability.except(Exception::Refill);
+            machine.set_clock_offset_ms(dice.pick(&[-1, 1, 1]) * dice.pick(&[300, 700, 5_000, 3_600_000]));
+        }
+    }
+    sleep(duration).await;
+    match fault {
+        Fault::Kill | Fault::Stop => server.start(),
+        Fault::Pause => server.resume(),
+        Fault::PowerCut => {
+            machine.heal();
+            hit.iter().for_each(|server| server.start());
+        }
+        Fault::Suspend | Fault::Isolate | Fault::Cut => machine.heal(),
+        Fault::SlowLink => {
+            // The fault lasts until the slow packets and syncs are done.
+            machine.link(|link| link.bits_per_sec = None);
+            sleep(machine.link(|link| std::mem::take(&mut link.delay))).await;
+        }
+        Fault::SlowDisk => {
+            let slow = machine.hardware(|disk| disk.sync_time);
+            machine.hardware(|disk| (disk.read_time, disk.sync_time) = usual_times);
+            sleep(slow).await;
+        }
+        Fault::WrongClock => machine.set_clock_offset_ms(0),
+    }
+}

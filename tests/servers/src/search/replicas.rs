@@ -1,0 +1,170 @@
+//! Checks what the nodes store, through their own API, which repairs nothing.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::try_join_all;
+use linearizability::Op;
+use register::Key;
+use register::partition::partition_of;
+use serde::Deserialize;
+
+use super::history::entry;
+use super::world::{COLD, REPAIR_TIME, World};
+use crate::cluster::Server;
+use crate::engine::{eventually, note, now, secs};
+
+/// The id of each key's value.
+pub type Values = BTreeMap<String, u32>;
+
+/// The body of `GET /ring`.
+#[derive(Deserialize)]
+struct Ring {
+    rf: usize,
+    nodes: Vec<String>,
+    ranges: Vec<Range>,
+}
+
+#[derive(Deserialize)]
+struct Range {
+    from: usize,
+    nodes: Vec<usize>,
+}
+
+impl Ring {
+    async fn fetch(world: &World) -> Self {
+        serde_json::from_value(world.cluster().fronts[0].get("/ring").await.ok().unwrap()).unwrap()
+    }
+
+    /// The key's homes, then its spares.
+    fn list(&self, key: &str) -> &[usize] {
+        let partition = partition_of(&Key::data(key));
+        &self.ranges[self.ranges.partition_point(|range| range.from <= partition) - 1].nodes
+    }
+
+    /// The values of each node.
+    async fn copies(&self, world: &World, prefix: &str) -> Result<Vec<Values>, String> {
+        let cluster = world.cluster();
+        let nodes = self
+            .nodes
+            .iter()
+            .map(|name| cluster.nodes.iter().find(|node| node.name == *name).unwrap());
+        try_join_all(nodes.map(|node| values_of(world, node, prefix))).await
+    }
+
+    fn describe(&self, key: &str, copies: &[Values]) -> String {
+        let list: Vec<_> = self.list(key).iter().map(|&node| &self.nodes[node]).collect();
+        let found = self
+            .nodes
+            .iter()
+            .zip(copies)
+            .filter_map(|(name, values)| Some((name, values.get(key)?)));
+        format!(
+            "{key} has the list {list:?} and the copies {:?}",
+            BTreeMap::from_iter(found)
+        )
+    }
+}
+
+async fn values_of(world: &World, node: &Server, prefix: &str) -> Result<Values, String> {
+    let (mut values, mut after) = (Values::new(), String::new());
+    loop {
+        let page = node.get(&format!("/kv?prefix={prefix}&limit=1000{after}")).await.ok()?;
+        for item in page["items"].as_array().unwrap() {
+            let key = item["key"].as_str().unwrap();
+            values.insert(key.to_owned(), world.id_of(key, &item["value"]["data"]).unwrap());
+        }
+        let Some(next) = page["next"].as_str() else {
+            return Ok(values);
+        };
+        after = format!("&after={next}");
+    }
+}
+
+/// While all nodes vote, each acknowledged write is on a quorum, or the next lost disk could take it along. This is checked as soon as a job
+/// reports its end, before another one makes up for it.
+pub async fn check_quorums(world: &World) {
+    let ring = Ring::fetch(world).await;
+    // A copy may move between the requests to two nodes, but not in two listings in a row.
+    let mut suspects = world.history.keys(COLD);
+    for is_last in [false, true] {
+        let copies = ring.copies(world, COLD).await.unwrap();
+        suspects.retain(|key| {
+            let (history, list) = (world.history.of(key), ring.list(key));
+            let holders = list
+                .iter()
+                .filter(|&&node| copies[node].get(key).copied() == history.last_written);
+            !history.is_in_doubt && holders.count() <= list.len() / 2
+        });
+        let Some(key) = suspects.first() else { return };
+        let value = world.history.of(key).last_written;
+        assert!(
+            !is_last,
+            "the acknowledged {value:?} is on no quorum: {}",
+            ring.describe(key, &copies)
+        );
+    }
+}
+
+/// Waits until no hint is left, and each key is on exactly its homes. For the empty prefix, the tombstones have to go too.
+pub async fn wait_for_rest(world: &World, prefix: &str) -> Values {
+    let (ring, cluster, keys) = (Ring::fetch(world).await, world.cluster(), world.history.keys(prefix));
+    let at_rest = async || {
+        for front in &cluster.fronts {
+            let report = front.get("/cluster").await.ok()?;
+            if report["hints_waiting"] != 0 || report["change"]["tidying"] == true {
+                return Err(format!(
+                    "{} reports {} hints and {}",
+                    front.name, report["hints_waiting"], report["change"]
+                ));
+            }
+        }
+        let (copies, mut values, mut error) = (ring.copies(world, prefix).await?, Values::new(), None);
+        for key in &keys {
+            let list = ring.list(key);
+            let (homes, value) = (&list[..ring.rf], copies[list[0]].get(key));
+            values.extend(value.map(|id| (key.clone(), *id)));
+            if (0..copies.len()).any(|node| copies[node].get(key) != value.filter(|_| homes.contains(&node))) {
+                error = Some(ring.describe(key, &copies));
+                // A write leaves no hint if it is unfinished, or if some of the homes are a quorum.
+                let lacks_hint = world.history.of(key).is_in_doubt || list.len() / 2 + 1 < ring.rf;
+                if lacks_hint && !world.plan.has_periodic_repair {
+                    cluster.fronts[0].get(&format!("/kv/{key}")).await;
+                }
+            }
+        }
+        if let Some(error) = error {
+            tokio::time::sleep(secs(2)).await;
+            return Err(error);
+        }
+        Ok((values, copies))
+    };
+    let (mut values, copies) = eventually("each key is on exactly its homes", REPAIR_TIME, &at_rest).await;
+    if prefix.is_empty() {
+        for node in &cluster.nodes {
+            let own = &copies[ring.nodes.iter().position(|name| *name == node.name).unwrap()];
+            eventually("tombstones are collected", REPAIR_TIME, async || {
+                has_only_values(node, own).await
+            })
+            .await;
+        }
+        (values, _) = eventually("the keys stay on their homes", REPAIR_TIME, &at_rest).await;
+    }
+    for key in &keys {
+        let value = values.get(key).copied();
+        world.history.add(key, entry(now(), now(), Op::Read(value)));
+        let mut history = world.history.of(key);
+        (history.last_written, history.is_in_doubt) = (value, false);
+    }
+    note(format_args!("the keys under {prefix:?} are at rest"));
+    values
+}
+
+async fn has_only_values(node: &Server, values: &Values) -> Result<(), String> {
+    let status = node.get("/status").await.ok()?;
+    // The tombstone of the fenced key stays, and so do the ring's documents after the first.
+    let most = values.len() as u64 + status["document"].as_u64().unwrap();
+    let is_clean = status["records"].as_u64().unwrap() <= most;
+    is_clean
+        .then_some(())
+        .ok_or_else(|| format!("{} values, but {status}", values.len()))
+}
