@@ -81,7 +81,7 @@ struct EngineStore(Arc<Ops>);
 impl EngineStore {
     /// Runs a command on a quorum, whatever `DEFAULT_CONSISTENCY` says.
     async fn run(&self, key: &str, command: Command) -> Result<Answer, OpError> {
-        let _slot = self.0.engine.admit(1).await?;
+        let _slot = self.0.engine.take_slots(1)?;
         let command = KeyCommand {
             command,
             ..KeyCommand::get(Key::data(key))

@@ -21,9 +21,10 @@ use crate::clocks::Clocks;
 use crate::config::Config;
 use crate::coordinator::{Coordinator, CoordinatorHandle, NotStarted, bootstrap};
 use crate::etcd::EtcdEngine;
-use crate::memory::ReadMemory;
+use crate::memory::{self, ReadMemory};
 use crate::metrics::CoordinatorMetrics;
 use crate::model::command::KeyCommand;
+use crate::model::deadline::Deadline;
 use crate::model::key_space::KeySpace;
 use crate::model::response::{CommandResponse, OpError};
 use crate::scan::{self, ScanCache, ScanRange, export};
@@ -136,6 +137,14 @@ impl Engine {
         }
     }
 
+    /// Like [`Self::admit`] without the wait for readiness, which [`Self::run`] counts towards its command's deadline.
+    pub(crate) fn take_slots(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
+        match self {
+            Self::Nodes { coordinators, .. } => coordinators.take_slots(operations),
+            Self::Etcd(etcd) => etcd.slots.take(operations),
+        }
+    }
+
     /// See [`Coordinator::room_for`].
     pub(crate) fn room_for(&self, operations: usize) -> Result<(), NotStarted> {
         match self {
@@ -160,13 +169,23 @@ impl Engine {
         pages + scan::RESPONSE_MAX_BYTES
     }
 
-    /// Runs one command.
+    /// Starts the deadline of a command, and waits within it until this kvfront is ready.
+    async fn begin(&self) -> Result<Deadline, NotStarted> {
+        let deadline = Deadline::start(&Limits::default());
+        if let Self::Nodes { coordinators, .. } = self {
+            coordinators.until_ready(deadline).await?;
+        }
+        Ok(deadline)
+    }
+
+    /// Runs one command, within one [`Deadline`].
     pub(crate) async fn run(&self, command: KeyCommand) -> Result<CommandResponse, OpError> {
+        let deadline = self.begin().await?;
         let estimate = self.memory().estimate(&command);
-        let _reserved = self.memory().reserve_values(&[estimate]).await?;
+        let _reserved = self.memory().reserve_values(&[estimate], deadline.max_wait()).await?;
         let result = match self {
-            Self::Nodes { coordinators, .. } => coordinators.current().try_run(command).await,
-            Self::Etcd(etcd) => etcd.response_of(Box::pin(etcd.run(command)).await?),
+            Self::Nodes { coordinators, .. } => coordinators.current().try_run_by(command, deadline).await,
+            Self::Etcd(etcd) => etcd.response_of(Box::pin(etcd.run_by(command, deadline)).await?),
         };
         self.memory().learn(estimate, &result);
         result
@@ -174,13 +193,14 @@ impl Engine {
 
     /// Runs one attempt of a request that has several inside this kvfront. `retry` takes the place of the command's request.
     pub(crate) async fn run_as(&self, command: KeyCommand, retry: Retry) -> Result<CommandResponse, OpError> {
+        let deadline = self.begin().await?;
         let command = KeyCommand {
             request: None,
             ..command
         };
         match self {
-            Self::Nodes { coordinators, .. } => coordinators.current().try_run_as(command, retry).await,
-            Self::Etcd(etcd) => etcd.response_of(Box::pin(etcd.run_as(command, retry)).await?),
+            Self::Nodes { coordinators, .. } => coordinators.current().try_run_as(command, retry, deadline).await,
+            Self::Etcd(etcd) => etcd.response_of(Box::pin(etcd.run_as(command, retry, deadline)).await?),
         }
     }
 
@@ -212,7 +232,7 @@ impl Engine {
         at_once: usize,
     ) -> Vec<Result<CommandResponse, OpError>> {
         let estimates = self.memory().estimate_wave(commands.iter());
-        let _reserved = match self.memory().reserve_values(&estimates).await {
+        let _reserved = match self.memory().reserve_values(&estimates, memory::WAIT_TIMEOUT).await {
             Ok(reserved) => reserved,
             Err(error) => return commands.drain(..).map(|_| Err(error.clone())).collect(),
         };

@@ -65,8 +65,10 @@ pub(super) async fn batch(
     let all = named_ops(&api.ops, &headers, body.ops)?;
     let budget = ResponseBudget::of_request();
     let response = if body.ordered {
-        api.run(move |ops| async move { Ok(response_body(&all, run_ordered(&ops, &all, &budget).await)) })
-            .await?
+        api.run_sized(1, move |ops| async move {
+            Ok(response_body(&all, run_ordered(&ops, &all, &budget).await))
+        })
+        .await?
     } else {
         let groups = group_by_key(&all);
         let at_once = groups.len().min(BATCH_PARALLEL_KEYS);

@@ -68,8 +68,9 @@ pub(super) async fn get_key(
     };
     let precondition = checks.conditional(Call::Get)?.unwrap_or_default();
     let consistency = query.consistency.map(consistency);
+    let slots = api.ops.engine.take_slots(rights::cost(&principal, &key, 1));
     let (body, version) = api
-        .run_sized(rights::cost(&principal, &key, 1), move |ops| async move {
+        .run_admitted(slots, move |ops| async move {
             let Found { value, version } = ops.get(&key, consistency).await?;
             if needs_own_order && !rights::is_flown_by(&value, &principal) {
                 return Err(OpError::NotFound);
@@ -112,7 +113,7 @@ pub(super) async fn put_key(
     let put = move |ops: std::sync::Arc<crate::ops::Ops>| async move {
         ops.put(&key, &body, precondition, consistency, attempt).await
     };
-    let response = api.run_sized(cost, put).await?;
+    let response = api.run_admitted(api.ops.engine.take_slots(cost), put).await?;
     let etag = response.version.as_ref().and_then(etag);
     Ok(with_etag(Json(response).into_response(), etag))
 }
@@ -129,7 +130,8 @@ pub(super) async fn delete_key(
     rights::check(&principal, &key, Action::Change)?;
     let attempt = headers.attempt(&api.ops)?;
     let precondition = checks.conditional(Call::Delete)?;
-    api.run_sized(rights::cost(&principal, &key, 1), move |ops| async move {
+    let slots = api.ops.engine.take_slots(rights::cost(&principal, &key, 1));
+    api.run_admitted(slots, move |ops| async move {
         ops.delete(&key, &query, precondition, attempt).await
     })
     .await

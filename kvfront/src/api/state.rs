@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use service::http::{ApiError, detached};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::errors;
 use crate::background::Workers;
-use crate::coordinator::{Coordinator, CoordinatorHandle};
+use crate::coordinator::{Coordinator, CoordinatorHandle, NotStarted};
 use crate::engine::Engine;
 use crate::locks::Waiters;
 use crate::model::response::OpError;
@@ -37,25 +38,38 @@ impl Api {
         }
     }
 
-    /// Admits one operation and runs it to its end, whether or not the client waits.
+    /// Admits a request of one command and runs it to its end, whether or not the client waits.
     pub(super) async fn run<T, F, Fut>(&self, work: F) -> Result<T, ApiError>
     where
         T: Send + 'static,
         F: FnOnce(Arc<Ops>) -> Fut + Send + 'static,
         Fut: Future<Output = Result<T, OpError>> + Send + 'static,
     {
-        self.run_sized(1, work).await
+        self.run_admitted(self.ops.engine.take_slots(1), work).await
     }
 
-    /// As [`Self::run`], for work that counts as several operations.
+    /// As [`Self::run`], for a batch or a scan. It counts as several operations, and first waits for readiness.
     pub(super) async fn run_sized<T, F, Fut>(&self, operations: usize, work: F) -> Result<T, ApiError>
     where
         T: Send + 'static,
         F: FnOnce(Arc<Ops>) -> Fut + Send + 'static,
         Fut: Future<Output = Result<T, OpError>> + Send + 'static,
     {
-        let admitted = self.ops.engine.admit(operations).await;
-        let permit = admitted.map_err(|e| errors::not_started(&e))?;
+        self.run_admitted(self.ops.engine.admit(operations).await, work).await
+    }
+
+    /// As [`Self::run`], with the slots that the caller has taken.
+    pub(super) async fn run_admitted<T, F, Fut>(
+        &self,
+        slots: Result<OwnedSemaphorePermit, NotStarted>,
+        work: F,
+    ) -> Result<T, ApiError>
+    where
+        T: Send + 'static,
+        F: FnOnce(Arc<Ops>) -> Fut + Send + 'static,
+        Fut: Future<Output = Result<T, OpError>> + Send + 'static,
+    {
+        let permit = slots.map_err(|e| errors::not_started(&e))?;
         let ops = Arc::clone(&self.ops);
         detached(async move {
             let result = work(ops).await.map_err(ApiError::from);

@@ -11,6 +11,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::{Coordinator, NotStarted};
 use crate::clocks::Clocks;
 use crate::model::command::KeyCommand;
+use crate::model::deadline::Deadline;
 use crate::model::response::OpError;
 use crate::ring::{Backend, RingError};
 
@@ -73,10 +74,24 @@ impl CoordinatorHandle {
     /// # Errors
     /// [`NotStarted`].
     pub async fn admit(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
-        match self.with(|coordinator| coordinator.admit_now(operations)) {
-            Some(admitted) => admitted,
-            None => Box::pin(async { self.current().admit(operations).await }).await,
+        if self.with(|coordinator| coordinator.is_serving()) {
+            return self.take_slots(operations);
         }
+        Box::pin(async { self.current().admit(operations).await }).await
+    }
+
+    /// See [`Coordinator::take_slots`].
+    pub(crate) fn take_slots(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
+        self.with(|coordinator| coordinator.take_slots(operations))
+    }
+
+    /// See [`Coordinator::until_ready`].
+    pub(crate) async fn until_ready(&self, deadline: Deadline) -> Result<(), NotStarted> {
+        if self.with(|coordinator| coordinator.is_serving()) {
+            return Ok(());
+        }
+        // Boxed: it is rare, and every command's future would be larger for it.
+        Box::pin(async { self.current().until_ready(deadline).await }).await
     }
 
     /// See [`Coordinator::room_for`].

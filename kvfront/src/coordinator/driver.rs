@@ -13,13 +13,16 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use register::paxos::proposer::internal::set_time_left;
 use register::paxos::proposer::{Action, Event, Limits, Members, Operation, Outcome};
 use register::timing::Comparison;
 use register::{Reply, Request};
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::key_queue::{Rejections, Turn};
+use crate::clocks::millis;
 use crate::metrics::{CoordinatorMetrics, OpKind, ReadRepairs};
+use crate::model::deadline::Deadline;
 use crate::ring::Preference;
 use crate::transport::{BULK_BYTES, LinkPermit, Mailbox, Outbox, SUSPECT_AFTER, Sender, Ticket, Traffic, Transport};
 
@@ -76,11 +79,24 @@ pub(crate) struct Running {
 }
 
 impl Running {
+    /// Limits it, and the time that its messages are queued, to what is left of its command's deadline.
+    pub(crate) fn ending_by(mut self: Box<Self>, deadline: Deadline) -> Box<Self> {
+        set_time_left(
+            &mut self.operation,
+            millis(deadline.at().saturating_duration_since(self.started)),
+        );
+        self.sender = Sender::Operation(deadline.at());
+        self
+    }
+
     /// Attaches its link permit. Small reads do not queue behind a get of a large value.
     pub(crate) fn admitted(mut self: Box<Self>, permit: LinkPermit, traffic: Traffic) -> Box<Self> {
         self.permit = permit;
-        if matches!(self.kind, OpKind::Get) && traffic.fetched >= BULK_BYTES {
-            self.sender = Sender::Bulk;
+        if matches!(self.kind, OpKind::Get)
+            && traffic.fetched >= BULK_BYTES
+            && let Sender::Operation(deadline) = self.sender
+        {
+            self.sender = Sender::LargeGet(deadline);
         }
         self
     }

@@ -21,6 +21,7 @@ use crate::coordinator::key_queue::KeyQueues;
 use crate::memory::ReadMemory;
 use crate::metrics::{CoordinatorMetrics, OpKind};
 use crate::model::command::{KeyCommand, retry_of};
+use crate::model::deadline::Deadline;
 use crate::model::response::OpError;
 use crate::watch::{Clients, WatcherLimit};
 
@@ -72,15 +73,29 @@ impl EtcdEngine {
 
     /// Runs one command to completion. An error is permanent: a retry would fail too.
     pub(crate) fn run(&self, command: KeyCommand) -> impl Future<Output = Result<Outcome, OpError>> {
-        let retry = retry_of(command.request, &self.clocks);
-        self.run_as(command, retry)
+        self.run_by(command, Deadline::start(&Limits::default()))
     }
 
-    /// Like [`Self::run`], with `retry` for a command that has no request id.
-    pub(crate) async fn run_as(&self, command: KeyCommand, retry: Retry) -> Result<Outcome, OpError> {
+    /// Like [`Self::run`], for a command whose time is already running.
+    pub(crate) fn run_by(
+        &self,
+        command: KeyCommand,
+        deadline: Deadline,
+    ) -> impl Future<Output = Result<Outcome, OpError>> {
+        let retry = retry_of(command.request, &self.clocks);
+        self.run_as(command, retry, deadline)
+    }
+
+    /// Like [`Self::run_by`], with `retry` for a command that has no request id.
+    pub(crate) async fn run_as(
+        &self,
+        command: KeyCommand,
+        retry: Retry,
+        deadline: Deadline,
+    ) -> Result<Outcome, OpError> {
         let started = Instant::now();
         self.metrics.op_started();
-        let ended = self.run_queued(&command, retry, started + self.max_wait).await;
+        let ended = self.run_queued(&command, retry, deadline).await;
         let permanent = ended.as_ref().err().and_then(permanent_error);
         let outcome = match ended {
             Ok(answer) => Outcome::Answered {
@@ -107,15 +122,15 @@ impl EtcdEngine {
     }
 
     /// Runs changes of one key one at a time. If they ran concurrently, all but one swap would fail in every round.
-    async fn run_queued(&self, command: &KeyCommand, retry: Retry, deadline: Instant) -> Result<Answer, Failure> {
+    async fn run_queued(&self, command: &KeyCommand, retry: Retry, deadline: Deadline) -> Result<Answer, Failure> {
         let is_change = !command.command.is_read();
         let not_started = |reason| Failure {
             cause: CellError::Rejected(reason),
             may_take_effect: is_change && retry.may_be_repetition(),
         };
         // Limit each wait, so that the operation has time left for its own calls. Otherwise a whole long queue would time out.
-        let longest_wait = self.max_wait / 2;
-        let _ = timeout(longest_wait, self.store.cluster.measured()).await;
+        let longest_wait = || deadline.max_wait().min(self.max_wait / 2);
+        let _ = timeout(longest_wait(), self.store.cluster.measured()).await;
         self.check_clock().map_err(|error| not_started(error.to_string()))?;
         let _turn = if is_change {
             let turn = self
@@ -124,20 +139,20 @@ impl EtcdEngine {
                     &command.key,
                     false,
                     || Change::alone(command.command.clone(), retry),
-                    longest_wait,
+                    longest_wait(),
                 )
                 .await;
             Some(turn.ok_or_else(|| {
                 not_started(format!(
-                    "other writes to this key were in progress for {:?}",
-                    longest_wait
+                    "other writes to this key were in progress for {} ms",
+                    deadline.waited().as_millis()
                 ))
             })?)
         } else {
             None
         };
         Operation::new(command, retry, &self.clocks)
-            .run(&self.store, deadline)
+            .run(&self.store, deadline.at())
             .await
     }
 

@@ -185,7 +185,7 @@ impl Waiter {
     /// Sends one request. An operation slot is held only meanwhile, not during the wait.
     async fn send(&self, step: LockRequest) -> Result<Answer, OpError> {
         let (engine, command) = (self.engine(), &self.acquisition.command);
-        let _slot = engine.admit(1).await?;
+        let _slot = engine.take_slots(1)?;
         let response = match step {
             LockRequest::Acquire => engine.run_as(command.clone(), self.retry()).await,
             LockRequest::Inspect => engine.run(inspection(command.key.clone())).await,

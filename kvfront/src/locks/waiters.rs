@@ -83,7 +83,7 @@ impl Waiters {
 
     /// Makes a single attempt when too many are waiting, because a free lock needs no queue entry.
     pub(super) async fn without_waiting(&self, command: KeyCommand) -> Result<LockAnswer, OpError> {
-        let _slot = self.ops.engine.admit(1).await?;
+        let _slot = self.ops.engine.take_slots(1)?;
         let response = self.ops.engine.run(command).await?.for_lock()?;
         if response.ok {
             return Ok(response);

@@ -28,8 +28,8 @@ const VALUE_COPIES: usize = 3;
 const SMALL_VALUE_BYTES: usize = 4 << 10;
 /// The factor on all reservations while the process is above its high-water mark.
 const SHORTAGE_FACTOR: usize = 3;
-/// The longest wait for memory.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The longest wait of a scan or a batch for memory. A single command waits within its deadline.
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Memory that is reserved until this is dropped.
 pub(crate) type Reserved<'a> = Option<SemaphorePermit<'a>>;
@@ -91,10 +91,14 @@ impl ReadMemory {
         }
     }
 
-    pub(crate) async fn reserve_values(&self, estimates: &[Estimate]) -> Result<Reserved<'_>, OpError> {
+    pub(crate) async fn reserve_values(
+        &self,
+        estimates: &[Estimate],
+        max_wait: Duration,
+    ) -> Result<Reserved<'_>, OpError> {
         match estimates.iter().map(cost).sum() {
             0 => Ok(None),
-            bytes => Box::pin(self.reserve(&self.values, bytes)).await,
+            bytes => Box::pin(self.reserve(&self.values, bytes, max_wait)).await,
         }
     }
 
@@ -103,10 +107,15 @@ impl ReadMemory {
         if matches!(range.space, KeySpace::Locks) || range.prefix.starts_with(AUTH_PREFIX) {
             return Ok(None);
         }
-        self.reserve(&self.pages, bytes).await
+        self.reserve(&self.pages, bytes, WAIT_TIMEOUT).await
     }
 
-    async fn reserve<'a>(&self, pool: &'a Semaphore, bytes: usize) -> Result<Reserved<'a>, OpError> {
+    async fn reserve<'a>(
+        &self,
+        pool: &'a Semaphore,
+        bytes: usize,
+        max_wait: Duration,
+    ) -> Result<Reserved<'a>, OpError> {
         let factor = if service::memory::is_short() {
             SHORTAGE_FACTOR
         } else {
@@ -114,10 +123,11 @@ impl ReadMemory {
         };
         // Work that is larger than the pool runs alone.
         let kib = u32::try_from((bytes * factor).min(self.pool_bytes) >> 10).unwrap_or(u32::MAX);
-        let permit = timeout(WAIT_TIMEOUT, pool.acquire_many(kib)).await.map_err(|_| {
+        let permit = timeout(max_wait, pool.acquire_many(kib)).await.map_err(|_| {
             self.rejected.inc();
             OpError::Refused(format!(
-                "other reads have occupied the memory for values (SERVICE_MEMORY) for {WAIT_TIMEOUT:?}"
+                "other reads have occupied the memory for values (SERVICE_MEMORY) for {} ms",
+                max_wait.as_millis()
             ))
         })?;
         Ok(permit.ok())
@@ -147,13 +157,13 @@ mod tests {
         let [unknown, small] = [&unknown, &small].map(|get| memory.estimate_wave(std::iter::repeat_n(get, 100)));
         assert_eq!((unknown.len(), small.len()), (4, 100));
 
-        let all = memory.reserve_values(&unknown.repeat(100)).await.unwrap();
-        assert!(memory.reserve_values(&small).await.is_ok());
+        let all = memory.reserve_values(&unknown.repeat(100), WAIT_TIMEOUT).await.unwrap();
+        assert!(memory.reserve_values(&small, WAIT_TIMEOUT).await.is_ok());
         assert!(matches!(
-            memory.reserve_values(&unknown).await,
+            memory.reserve_values(&unknown, WAIT_TIMEOUT).await,
             Err(OpError::Refused(_))
         ));
-        let (waited, ()) = tokio::join!(memory.reserve_values(&unknown), async { drop(all) });
+        let (waited, ()) = tokio::join!(memory.reserve_values(&unknown, WAIT_TIMEOUT), async { drop(all) });
         assert!(waited.is_ok());
     }
 }

@@ -1,6 +1,7 @@
 //! The input and output of both engines, without I/O: a [`command`] on a key, and its [`response`].
 
 pub mod command;
+pub(crate) mod deadline;
 pub(crate) mod key_space;
 pub mod response;
 

@@ -93,6 +93,16 @@ impl Transport {
             .then(|| self.pool.downlink.size_of(key, may_guess))
     }
 
+    /// The usual time of an operation with so many rounds of writes. The fastest home's link counts, as a spare can replace a slow one.
+    pub(crate) fn usual_time(&self, preference: &Preference, rounds: u32, traffic: Traffic) -> Duration {
+        let round = Duration::from_millis(self.compare(preference.voters()).0.write_ms());
+        let homes = &preference.voters()[..preference.homes()];
+        // A read fetches the value from one home, and a prepare from each.
+        let fetched = traffic.fetched / if rounds == 0 { 1 } else { homes.len() };
+        let transfer_time = |&node: &usize| self.nodes[node].link().transfer_time(traffic.sent, fetched);
+        rounds * round + homes.iter().map(transfer_time).min().unwrap_or_default()
+    }
+
     /// Admits an operation, if the links have room in both directions.
     pub(crate) fn try_admit(self: &Arc<Self>, preference: &Preference, traffic: Traffic) -> Option<LinkPermit> {
         Some(LinkPermit {
@@ -122,7 +132,12 @@ impl Transport {
     }
 
     /// Waits in line for the room that [`Self::try_admit`] lacked. `None` if that takes too long.
-    pub(crate) async fn admit(self: &Arc<Self>, preference: &Preference, traffic: Traffic) -> Option<LinkPermit> {
+    pub(crate) async fn admit(
+        self: &Arc<Self>,
+        preference: &Preference,
+        traffic: Traffic,
+        max_wait: Duration,
+    ) -> Option<LinkPermit> {
         let admitted = async {
             let fetched = match traffic.fetched {
                 ..FREE_FETCHED_BYTES => None,
@@ -133,7 +148,7 @@ impl Transport {
                 _ => Some(self.pool.waiting_writes.lock().await),
             };
             loop {
-                // Without a quorum, it would fail a whole deadline after this wait.
+                // Without a quorum, its value would take up the link in vain.
                 if preference.is_quorum(|node| !self.is_suspected(node))
                     && let Some(sent) = self.try_admit_write(preference, traffic.sent)
                 {
@@ -145,6 +160,8 @@ impl Transport {
                 let _ = timeout(SUSPECT_AFTER / 4, self.pool.write_ended.notified()).await;
             }
         };
-        timeout(Duration::from_millis(ADMISSION_WAIT_MS), admitted).await.ok()
+        timeout(max_wait.min(Duration::from_millis(ADMISSION_WAIT_MS)), admitted)
+            .await
+            .ok()
     }
 }

@@ -83,6 +83,8 @@ struct Measured {
     narrow_at: Option<Instant>,
     /// The bandwidth of the last large upload, if it was low.
     upload_bytes_per_ms: Option<u64>,
+    /// That of the last large response.
+    download_bytes_per_ms: Option<u64>,
     /// When the head of a large response arrived, until its body has. A lost packet may hold up all of its body.
     large_head_at: Option<Instant>,
 }
@@ -164,6 +166,9 @@ impl Link {
         measured
             .timing
             .measure_transfer(access, (sent + received) as u64, millis(took));
+        if received >= BULK_BYTES {
+            measured.download_bytes_per_ms = Some(received as u64 / millis(took).max(1));
+        }
         if sent >= BULK_BYTES / 2 {
             let is_narrow = measured.timing.bottleneck() == Some(Bottleneck::Link);
             measured.upload_bytes_per_ms = is_narrow.then(|| sent as u64 / millis(took).max(1));
@@ -240,11 +245,16 @@ impl Link {
         }
     }
 
-    /// The expected time for sending a value. Zero unless the link is narrow.
-    pub(super) fn upload_time(&self, bytes: usize) -> Duration {
+    /// The expected time for moving so many bytes. Zero unless the link is narrow.
+    pub(super) fn transfer_time(&self, sent: usize, received: usize) -> Duration {
         let measured = self.measured();
-        let bytes_per_ms = measured.upload_bytes_per_ms.filter(|_| measured.is_narrow());
-        Duration::from_millis(bytes_per_ms.map_or(0, |rate| bytes as u64 / rate.max(1)))
+        if !measured.is_narrow() {
+            return Duration::ZERO;
+        }
+        let time_ms = |bytes: usize, rate: Option<u64>| rate.map_or(0, |rate| bytes as u64 / rate.max(1));
+        Duration::from_millis(
+            time_ms(sent, measured.upload_bytes_per_ms) + time_ms(received, measured.download_bytes_per_ms),
+        )
     }
 
     /// See [`NodeTiming::has_room`].
@@ -297,10 +307,10 @@ mod tests {
     async fn the_report_the_timeouts_and_the_estimate_of_a_narrow_link_expire_together() {
         let link = link_after(|link| link.record_transfer(Some(Access::Write), 200_000, 0, LONG));
         assert_eq!(verdict(&link), (Some(Bottleneck::Link), [true, true]));
-        assert_eq!(link.upload_time(400_000), 2 * LONG);
+        assert_eq!(link.transfer_time(400_000, 0), 2 * LONG);
         tokio::time::advance(NARROW_FOR).await;
         assert_eq!(verdict(&link), (None, [false, false]));
-        assert_eq!(link.upload_time(400_000), Duration::ZERO);
+        assert_eq!(link.transfer_time(400_000, 0), Duration::ZERO);
         assert_eq!(link.permit_timeout(Timeouts::SHORT), PERMIT_TIMEOUT);
     }
 

@@ -45,6 +45,7 @@ use std::time::Duration;
 
 use http_client::Credentials;
 use register::message::RingReply;
+use register::paxos::proposer::Limits;
 use register::reconfiguration::Adoption;
 use register::timing::{QUEUE_WAIT_MS, WRITE_QUEUE_WAIT_MS};
 use register::{Epoch, Key, Request};
@@ -367,11 +368,13 @@ impl Outbox {
 /// The sender of a message. It decides the message's lane, and how long it may be queued.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Sender {
-    /// An operation that started at this time.
+    /// An operation with this deadline.
     Operation(Instant),
+    /// A get of a large value, with its deadline.
+    LargeGet(Instant),
     /// Background work. Its small writes join those of clients, to share their syncs.
     Background,
-    /// A get of a large value, or background work on one. Even a prepare returns it.
+    /// Background work on a large value. Even a prepare returns it.
     Bulk,
 }
 
@@ -379,8 +382,12 @@ impl Sender {
     fn pending(self, epoch: Epoch, key: Key, request: Request, ticket: Ticket, now: Instant) -> (MessageKind, Pending) {
         let soon = now + Duration::from_millis(QUEUE_WAIT_MS);
         let (give_up_at, is_bulk) = match self {
-            Self::Operation(_) if request.is_read() => (soon, false),
-            Self::Operation(started) => (soon.max(started + Duration::from_millis(WRITE_QUEUE_WAIT_MS)), false),
+            Self::Operation(deadline) if request.is_read() => (soon.min(deadline), false),
+            Self::Operation(deadline) => {
+                let margin = Duration::from_millis(Limits::default().deadline_ms - WRITE_QUEUE_WAIT_MS);
+                (soon.clamp(deadline - margin, deadline), false)
+            }
+            Self::LargeGet(deadline) => (deadline, true),
             Self::Background => (now + EXCHANGE_TIMEOUT, request.is_read()),
             Self::Bulk => (now + EXCHANGE_TIMEOUT, true),
         };

@@ -1,4 +1,4 @@
-//! Executes a batch of commands concurrently, with one driver.
+//! Executes a batch of commands concurrently, with one driver. A command's deadline starts when the batch reaches it.
 
 use std::collections::VecDeque;
 

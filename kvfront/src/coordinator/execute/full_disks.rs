@@ -10,6 +10,7 @@ use register::paxos::proposer::{Consistency, Outcome};
 
 use super::{Coordinator, retry_of};
 use crate::coordinator::driver::Scope;
+use crate::model::deadline::Deadline;
 
 impl Coordinator {
     /// Whether the command writes a value, and too few of the key's nodes have space for a longer one.
@@ -25,7 +26,7 @@ impl Coordinator {
     }
 
     /// Reads the key, and gives the reason for rejecting the command unless it replaces a value that is at least as long.
-    pub(super) async fn reject_growth(&self, key: &Key, command: &Command) -> Option<String> {
+    pub(super) async fn reject_growth(&self, key: &Key, command: &Command, deadline: Deadline) -> Option<String> {
         let retry = retry_of(None, &self.clocks);
         let read = self.running(
             key.clone(),
@@ -35,7 +36,7 @@ impl Coordinator {
             None,
             Scope::AnyDocument,
         );
-        let old_bytes = match self.drive(read).await.outcome {
+        let old_bytes = match self.drive(read.ending_by(deadline)).await.outcome {
             Outcome::Answered {
                 answer: Answer::Value { value, .. },
                 ..

@@ -1,7 +1,7 @@
 //! Executes a command on a key. `execute` checks for clock skew and full disks, waits in the [key queue](super::key_queue) if the command
 //! writes, waits for room on the links, and passes it to the [driver](super::driver), which runs Paxos.
 //!
-//! An operation that was started ends within the limits' deadline.
+//! All these steps share the command's [`Deadline`]. A command that has too little of it left is not started.
 //!
 //! - `readiness`: when a request may start. `batch`: many commands at once. `expiry`: the tombstones of expired values.
 //! - `full_disks`: writes that no quorum has space for.
@@ -29,6 +29,7 @@ use super::key_queue::{KeyQueues, Turn, WaitResult};
 use crate::clocks::{ClockError, Clocks};
 use crate::metrics::{CoordinatorMetrics, OpKind, ReadRepairs};
 use crate::model::command::{KeyCommand, retry_of};
+use crate::model::deadline::{Deadline, MIN_RUN_TIME};
 use crate::model::response::{CommandResponse, OpError};
 use crate::ring::Ring;
 use crate::transport::{BULK_BYTES, LinkPermit, Mailbox, Sender, Traffic, Transport};
@@ -142,17 +143,37 @@ impl Coordinator {
         response_of(self.execute(command, Scope::AnyDocument).await)
     }
 
-    /// Like [`Self::try_run`], with `retry` for a command that has no request.
-    pub(crate) async fn try_run_as(&self, command: KeyCommand, retry: Retry) -> Result<CommandResponse, OpError> {
-        response_of(self.execute_as(command, retry, Scope::AnyDocument).await)
+    /// Like [`Self::try_run`], for a command whose time is already running.
+    pub(crate) fn try_run_by(
+        &self,
+        command: KeyCommand,
+        deadline: Deadline,
+    ) -> impl Future<Output = Result<CommandResponse, OpError>> {
+        let retry = retry_of(command.request, &self.clocks);
+        self.try_run_as(command, retry, deadline)
+    }
+
+    /// Like [`Self::try_run_by`], with `retry` for a command that has no request.
+    pub(crate) async fn try_run_as(
+        &self,
+        command: KeyCommand,
+        retry: Retry,
+        deadline: Deadline,
+    ) -> Result<CommandResponse, OpError> {
+        response_of(self.execute_as(command, retry, Scope::AnyDocument, deadline).await)
+    }
+
+    /// The deadline of a command that arrives now.
+    fn deadline(&self) -> Deadline {
+        Deadline::start(&self.limits)
     }
 
     fn execute(&self, command: KeyCommand, scope: Scope) -> impl Future<Output = Finished> {
         let retry = retry_of(command.request, &self.clocks);
-        self.execute_as(command, retry, scope)
+        self.execute_as(command, retry, scope, self.deadline())
     }
 
-    async fn execute_as(&self, command: KeyCommand, retry: Retry, scope: Scope) -> Finished {
+    async fn execute_as(&self, command: KeyCommand, retry: Retry, scope: Scope, deadline: Deadline) -> Finished {
         let KeyCommand {
             key,
             command,
@@ -165,15 +186,14 @@ impl Coordinator {
         }
         // Boxed: it is rare, and the future of every command would be larger for it.
         if self.may_lack_space(&key, &command)
-            && let Some(reason) = Box::pin(self.reject_growth(&key, &command)).await
+            && let Some(reason) = Box::pin(self.reject_growth(&key, &command, deadline)).await
         {
             return self.not_started(&key, retry, reason);
         }
         let turn = if command.is_read() {
             None
         } else {
-            let queued_at = Instant::now();
-            let max_wait = Duration::from_millis(self.limits.deadline_ms);
+            let max_wait = deadline.max_wait();
             let change = || Change::new(command.clone(), retry);
             let can_share = can_share_turn(&command, retry);
             match self.key_queues.wait(&key, can_share, change, max_wait).await {
@@ -181,11 +201,11 @@ impl Coordinator {
                 Some(WaitResult::Rejected(answer, _responding)) => {
                     let copies = self.ring.preference(&key).quorum();
                     let rejected = Outcome::Answered { answer, copies };
-                    self.metrics.op_rejected_in_queue(kind, &rejected, queued_at.elapsed());
+                    self.metrics.op_rejected_in_queue(kind, &rejected, deadline.waited());
                     return self.finished(&key, rejected);
                 }
                 None => {
-                    let waited_ms = self.limits.deadline_ms;
+                    let waited_ms = deadline.waited().as_millis();
                     let reason = format!("other writes to this key were in progress for {waited_ms} ms");
                     return self.not_started(&key, retry, reason);
                 }
@@ -196,15 +216,33 @@ impl Coordinator {
             self.traffic(&key, &command, retry, consistency, false),
         );
         let permit = match self.transport.try_admit(preference, traffic) {
-            None => Box::pin(self.transport.admit(preference, traffic)).await,
+            None => Box::pin(self.transport.admit(preference, traffic, deadline.max_wait())).await,
             permit => permit,
         };
         let Some(permit) = permit else {
             return self.not_started(&key, retry, CONGESTION_ERROR.to_owned());
         };
         let retry = request.map_or(retry, |_| retry_of(request, &self.clocks));
-        let running = self.running(key, command, retry, consistency, turn, scope);
+        if !deadline.has_time_for(|| self.needed_time(&key, &command, retry, traffic)) {
+            let (waited_ms, limit_ms) = (deadline.waited().as_millis(), self.limits.deadline_ms);
+            let reason = format!(
+                "overloaded: this request has waited {waited_ms} of its {limit_ms} ms, and cannot finish in the rest; try again shortly"
+            );
+            return self.not_started(&key, retry, reason);
+        }
+        let running = self
+            .running(key, command, retry, consistency, turn, scope)
+            .ending_by(deadline);
         self.drive(running.admitted(permit, traffic)).await
+    }
+
+    /// The time that a command must have left at its start.
+    fn needed_time(&self, key: &Key, command: &Command, retry: Retry, traffic: Traffic) -> Duration {
+        let usual_time = |rounds| self.transport.usual_time(self.ring.preference(key), rounds, traffic);
+        if command.is_read() {
+            return usual_time(0);
+        }
+        MIN_RUN_TIME + usual_time(if can_share_turn(command, retry) { 1 } else { 2 })
     }
 
     /// The bytes for which a command needs room on the links. One that any single node may serve needs none.
@@ -261,7 +299,7 @@ impl Coordinator {
             preference,
             turn,
             permit: LinkPermit::default(),
-            sender: Sender::Operation(started),
+            sender: Sender::Operation(started + Duration::from_millis(self.limits.deadline_ms)),
             started,
             last_failure: None,
             scope,

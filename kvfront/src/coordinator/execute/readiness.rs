@@ -1,15 +1,12 @@
 //! Readiness: a request may start once it has operation slots and the nodes' clocks are known.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use super::{Coordinator, NotStarted};
-
-/// A request that waits for readiness fails this long before its deadline, so that its client still learns that nothing was started.
-const START_MARGIN: Duration = Duration::from_millis(250);
+use crate::model::deadline::Deadline;
 
 impl Coordinator {
     /// True once the clocks of a quorum of every preference list are known. A new ballot is then above all acknowledged ones.
@@ -35,24 +32,25 @@ impl Coordinator {
     /// # Errors
     /// [`NotStarted`]: too busy, or the clocks could not be learnt in time.
     pub async fn admit(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
-        let room = self.slots.take(operations)?;
-        self.clocks.until_verdict().await;
-        if !self.is_ready() {
-            // Boxed: it happens at the start only, and every operation's future would be larger for it.
-            Box::pin(self.wait_until_ready()).await?;
-        }
+        let room = self.take_slots(operations)?;
+        self.until_ready(self.deadline()).await?;
         Ok(room)
     }
 
-    /// [`Self::admit`], unless that might have to wait.
-    pub(crate) fn admit_now(&self, operations: usize) -> Option<Result<OwnedSemaphorePermit, NotStarted>> {
-        (self.serving.load(Ordering::Relaxed) && self.clocks.is_confirmed()).then(|| self.slots.take(operations))
+    /// The first half of [`Self::admit`].
+    pub(crate) fn take_slots(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
+        self.slots.take(operations)
     }
 
-    /// Waits until [`Self::is_ready`], until shortly before an operation's deadline.
-    async fn wait_until_ready(&self) -> Result<(), NotStarted> {
-        let mut updates = self.transport.updates();
-        let max_wait = Duration::from_millis(self.limits.deadline_ms).saturating_sub(START_MARGIN);
+    /// Whether [`Self::until_ready`] would certainly not wait.
+    pub(crate) fn is_serving(&self) -> bool {
+        self.serving.load(Ordering::Relaxed) && self.clocks.is_confirmed()
+    }
+
+    /// Waits until [`Self::is_ready`], for as long as a command could still start.
+    pub(crate) async fn until_ready(&self, deadline: Deadline) -> Result<(), NotStarted> {
+        self.clocks.until_verdict().await;
+        let (mut updates, max_wait) = (self.transport.updates(), deadline.max_wait());
         // `updates` fires when a node votes for the first time.
         let is_ready = timeout(max_wait, updates.wait_for(|()| self.is_ready())).await.is_ok();
         if is_ready {
