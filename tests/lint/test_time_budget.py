@@ -53,7 +53,7 @@ def test_without_a_budget_everything_runs(folder: Path) -> None:
 def test_a_spent_budget_runs_the_required_steps_and_names_the_others(folder: Path) -> None:
     code, output, ran = run(folder, "--all", TEST_START_BY_SEC="0", TEST_STOP_AT_SEC="0")
     assert (code, ran) == (0, REQUIRED)
-    assert output.endswith(f"run: scripts/test --all {OPTIONAL}\n8 passed, 0 failed\n")
+    assert output.endswith(f"run: scripts/test --all {OPTIONAL}\n9 passed, 0 failed\n")
 
 
 @pytest.mark.parametrize(("progress", "failed"), [("...", 0), ("..F.", 1)])
