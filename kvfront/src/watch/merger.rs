@@ -254,6 +254,10 @@ impl Merger {
     /// Advances a node's cursor. With `as_of_ms`, everything that the node committed before that time has been consumed.
     pub(super) fn reached(&mut self, node: usize, cursor: Cursor, as_of_ms: Option<u64>) {
         let feed = &mut self.feeds[node];
+        // Each resolved key causes a step, so looking at all held keys in every step would take quadratic time.
+        if feed.cursor != Some(cursor) || as_of_ms > feed.as_of_ms {
+            self.ready.extend(self.held.iter().cloned());
+        }
         feed.cursor = Some(cursor);
         feed.as_of_ms = feed.as_of_ms.max(as_of_ms);
         if as_of_ms.is_some() && feed.before_hole.is_none() {
@@ -262,7 +266,6 @@ impl Merger {
                 transition.record_read(feed.name_hash);
             }
         }
-        self.ready.extend(self.held.iter().cloned());
     }
 
     /// Gives up continuity: drops all undelivered versions, and continues the feeds at these cursors.
