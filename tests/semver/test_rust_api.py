@@ -83,9 +83,11 @@ def describe(workspace: Path, crates: list[str], output: Path) -> Path:
 
 
 def unhide(description: Path) -> None:
-    """The tool ignores hidden items, but our hidden re-exports are released paths."""
+    """The tool ignores hidden items, but our hidden re-exports are released paths. Modules named `internal` are not offered."""
     crate = json.loads(description.read_text())
     for item in crate["index"].values():
+        if item["name"] == "internal" and "module" in item["inner"]:
+            continue
         item["attrs"] = [attribute for attribute in item["attrs"] if attribute != {"other": "#[doc(hidden)]"}]
     description.write_text(json.dumps(crate, separators=(",", ":")))
 
