@@ -1,4 +1,4 @@
-//! The real kvfronts and kvstores on one thread and virtual time; see `docs/kv/testing.md`. All of it is test code.
+//! The real kvfronts and kvstores on one thread and virtual time; see `docs/kv/server-simulation.md`. All of it is test code.
 //!
 //! - `engine/` is the simulated operating system: clocks, network, disk times and the scheduler. It knows nothing of the KV's rules.
 //! - `cluster.rs` starts and breaks servers, and `client.rs` sends them requests.
@@ -11,3 +11,5 @@ mod cluster;
 mod engine;
 mod scenarios;
 mod search;
+
+use allocator as _;

@@ -37,6 +37,7 @@ pub struct Hardware {
     pub is_asleep: bool,
     pub read_time: Duration,
     pub sync_time: Duration,
+    pub fails_syncs: bool,
     pub read_bytes: u64,
     pub written_bytes: u64,
 }

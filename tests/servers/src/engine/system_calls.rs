@@ -218,7 +218,11 @@ unsafe extern "C" fn fsync(fd: c_int) -> c_int {
     let simulated = try_kernel(|kernel| {
         let time = kernel.hardware().sync_time;
         kernel.turn.disk_time += time;
-        0
+        if kernel.hardware().fails_syncs {
+            fail(libc::EIO) as c_int
+        } else {
+            0
+        }
     });
     simulated.unwrap_or_else(|| syscall(libc::SYS_fsync, fd) as c_int)
 }

@@ -111,11 +111,15 @@ impl Availability {
         for request in &requests {
             let Some(failure) = &request.failure else { continue };
             let (from, to) = (request.sent, request.received);
-            let overlaps = |other: &&Request| other.key == request.key && other.sent <= to && from <= other.received;
+            let hides_it = |other: &Request| {
+                let is_foreign_put =
+                    other.key == request.key && other.kind == Kind::Blind && other.front != request.front;
+                is_foreign_put && other.sent <= to && from <= other.received
+            };
             let may_be_unknown = || {
                 request.kind == Kind::WithRequestId
                     || request.kind == Kind::Blind && self.held(&Exception::Refill, from, to)
-                    || requests.iter().filter(overlaps).count() > 1
+                    || requests.iter().any(hides_it)
             };
             let is_excepted = !self.is_promised(&request.front, from, to) || request.is_unknown && may_be_unknown();
             assert!(is_excepted, "a request failed although it had a quorum: {failure}");

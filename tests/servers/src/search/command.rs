@@ -15,7 +15,7 @@ use crate::engine::child::Runner;
 const ARGUMENTS_VARIABLE: &str = "SIMULATE_SERVERS";
 const DEFAULT_SEEDS: u64 = 100;
 
-/// Runs the real kvfronts and kvstores under simulated faults, and checks their guarantees (docs/kv/testing.md)
+/// Runs the real kvfronts and kvstores under simulated faults, and checks their guarantees (docs/kv/server-simulation.md)
 #[derive(Parser)]
 #[command(bin_name = "scripts/simulate-servers", no_binary_name = true)]
 struct Args {

@@ -1,4 +1,4 @@
-//! Episodes: outages, lost disks and ring changes. Each begins as soon as all nodes vote again, while hints and tombstones still wait.
+//! Episodes: outages, lost, damaged or wrong disks, and ring changes. Each begins as soon as all nodes vote again, while hints and tombstones still wait.
 
 use std::rc::Rc;
 
@@ -14,13 +14,18 @@ use super::{cold_keys, replicas};
 use crate::cluster::{Files, Program, Server, Shape, front_flags};
 use crate::engine::{Machine, eventually, ms, note, secs};
 
+/// SQLite's header. A node does not start if its format number is damaged.
+const HEADER_BYTES: usize = 100;
+
 pub async fn run_one(world: &World, dice: &Dice) {
     let cluster = world.cluster();
     let servers = dice.shuffled(cluster.servers().cloned().collect());
-    match dice.below(12) {
+    match dice.below(14) {
         0..3 if world.tolerance() > 0 => lose_disk(world, dice, &servers).await,
         3..6 => change_ring(world, dice).await,
         6..8 => outage(world, dice, &servers[..1 + dice.below(servers.len())]).await,
+        8 if world.tolerance() > 0 => damage_disk(world, dice).await,
+        9 if world.tolerance() > 0 => mount_wrong_disks(world, dice).await,
         _ => {
             outage(
                 world,
@@ -74,15 +79,61 @@ async fn notice(node: &Server, field: &str, state: &str) {
     drop(timeout(secs(5), poll).await);
 }
 
+/// A rollback needs a witness, and the others record a node's progress every 2 s.
+async fn outdate_files(world: &World, dice: &Dice) {
+    cold_keys::create(world, &dice.fork()).await;
+    cold_keys::change(world, dice.fork()).await;
+    sleep(secs(4)).await;
+}
+
+/// Too many nodes for a refill start on old or empty disks, and then return on their own.
+async fn mount_wrong_disks(world: &World, dice: &Dice) {
+    let mut nodes = dice.shuffled(world.cluster().nodes);
+    nodes.truncate(nodes.len() - dice.below(nodes.len() - world.tolerance()));
+    let is_empty = dice.one_in(2);
+    let wrong = |node: &Rc<Server>| if is_empty { Files::default() } else { node.copy_files() };
+    let mut disks: Vec<_> = nodes.iter().map(wrong).collect();
+    outdate_files(world, dice).await;
+    world.availability.except(Exception::NoQuorum);
+    world.availability.except(Exception::LostFeed);
+    for _ in 0..2 {
+        for (node, disk) in nodes.iter().zip(&mut disks) {
+            node.kill();
+            node.replace_files(&std::mem::replace(disk, node.copy_files()));
+            node.start();
+        }
+        join!(sleep(dice.time(&[500, 5_000])), change_soon(world, dice.fork()));
+    }
+}
+
+/// Flips bits in one file of a stopped node.
+async fn damage_disk(world: &World, dice: &Dice) {
+    let node = dice.pick(&world.cluster().nodes);
+    world.availability.except(Exception::LostFeed);
+    world.availability.except(Exception::Refill);
+    node.stop().await;
+    let mut files = Files(dice.shuffled(node.copy_files().0));
+    let (path, bytes) = files
+        .0
+        .iter_mut()
+        .find(|(_, bytes)| bytes.len() > HEADER_BYTES)
+        .unwrap();
+    note(format_args!("damage {}", path.display()));
+    for _ in 0..dice.pick(&[1, 20]) {
+        let at = HEADER_BYTES + dice.below(bytes.len() - HEADER_BYTES);
+        bytes[at] ^= 1 << dice.below(8);
+    }
+    node.replace_files(&files);
+    node.start();
+    change_soon(world, dice.fork()).await;
+}
+
 async fn lose_disk(world: &World, dice: &Dice, servers: &[Rc<Server>]) {
     let node = dice.pick(&world.cluster().nodes);
     let mut files = Files::default();
     if dice.one_in(3) {
         files = node.copy_files();
-        // A rollback needs a witness, and the others record a node's progress every 2 s.
-        cold_keys::create(world, &dice.fork()).await;
-        cold_keys::change(world, dice.fork()).await;
-        sleep(secs(4)).await;
+        outdate_files(world, dice).await;
     }
     world.availability.except(Exception::LostFeed);
     node.kill();

@@ -29,18 +29,30 @@ enum Fault {
     Cut,
     SlowLink,
     SlowDisk,
+    FailedSyncs,
     WrongClock,
 }
 
 /// Breaks these targets at about the same time, and returns when all faults have passed. `tolerance` nodes of `servers` may fail.
 pub async fn strike(world: &World, dice: Dice, servers: &[Rc<Server>], mut targets: Vec<Rc<Server>>, tolerance: usize) {
-    use Fault::{Cut, Isolate, Kill, Pause, PowerCut, SlowDisk, SlowLink, Stop, Suspend, WrongClock};
+    use Fault::{Cut, FailedSyncs, Isolate, Kill, Pause, PowerCut, SlowDisk, SlowLink, Stop, Suspend, WrongClock};
     targets.sort_by_key(|target| target.machine);
     targets.dedup_by_key(|target| target.machine);
     let on_machine = |machine: Machine| servers.iter().filter(move |server| server.machine == machine);
     let is_node = |server: &&Rc<Server>| server.program == Program::Kvstore;
     let mut choices = vec![
-        Kill, Kill, Stop, Pause, Pause, PowerCut, Suspend, Isolate, Cut, SlowLink, SlowDisk,
+        Kill,
+        Kill,
+        Stop,
+        Pause,
+        Pause,
+        PowerCut,
+        Suspend,
+        Isolate,
+        Cut,
+        SlowLink,
+        SlowDisk,
+        FailedSyncs,
     ];
     // The clocks of a quorum are the cluster's time, so they cannot be wrong.
     let exposed_nodes = targets
@@ -75,9 +87,9 @@ async fn inflict(world: &World, dice: Dice, fault: Fault, hit: &[Rc<Server>], se
     ));
     for server in hit {
         match (server.program, fault) {
-            (Program::Kvfront, Fault::SlowDisk) => {}
+            (Program::Kvfront, Fault::SlowDisk | Fault::FailedSyncs) => {}
             (Program::Kvfront, _) => world.availability.except(Exception::Front(server.name.clone())),
-            (_, Fault::Kill | Fault::Stop | Fault::PowerCut | Fault::WrongClock) => {
+            (_, Fault::Kill | Fault::Stop | Fault::PowerCut | Fault::FailedSyncs | Fault::WrongClock) => {
                 world.availability.except(Exception::LostFeed)
             }
             _ => {}
@@ -109,6 +121,7 @@ async fn inflict(world: &World, dice: Dice, fault: Fault, hit: &[Rc<Server>], se
         }
         Fault::SlowDisk => machine
             .hardware(|disk| (disk.read_time, disk.sync_time) = (dice.time(&[0, 2]), dice.time(&[150, 600, 4_000]))),
+        Fault::FailedSyncs => machine.hardware(|disk| disk.fails_syncs = true),
         Fault::WrongClock => {
             world.availability.except(Exception::Refill);
             machine.set_clock_offset_ms(dice.pick(&[-1, 1, 1]) * dice.pick(&[300, 700, 5_000, 3_600_000]));
@@ -133,6 +146,7 @@ async fn inflict(world: &World, dice: Dice, fault: Fault, hit: &[Rc<Server>], se
             machine.hardware(|disk| (disk.read_time, disk.sync_time) = usual_times);
             sleep(slow).await;
         }
+        Fault::FailedSyncs => machine.hardware(|disk| disk.fails_syncs = false),
         Fault::WrongClock => machine.set_clock_offset_ms(0),
     }
 }

@@ -94,7 +94,12 @@ impl World {
     /// Waits until all servers work again. From then on, requests have to succeed.
     pub async fn recover(&self) {
         eventually("all servers recover", REPAIR_TIME, async || {
-            self.cluster().health().await
+            let cluster = self.cluster();
+            cluster.health().await?;
+            let damage = cluster.fronts[0].get("/damage").await.ok()?;
+            damage["keys"]
+                .get(0)
+                .map_or(Ok(()), |key| Err(format!("{key} is damaged")))
         })
         .await;
         self.availability.end_exceptions();
