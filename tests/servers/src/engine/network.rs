@@ -37,6 +37,8 @@ pub struct Link {
     /// The bandwidth for sending, if it is limited.
     pub bits_per_sec: Option<u64>,
     pub is_down: bool,
+    /// The share of its packets that break their connection instead of arriving.
+    pub reset_share: f64,
     pub sent_bytes: u64,
     busy_until: Duration,
 }
@@ -254,8 +256,16 @@ impl Network {
                 self.held.insert(id);
                 continue;
             }
+            let share = self.link(from).reset_share.max(self.link(to).reset_share);
             while let Some((_, packet)) = self.socket(id).outbox.pop_front_if(|(due, _)| *due <= now) {
-                self.arrive(id.peer(), packet);
+                if share > 0.0 && matches!(packet, Packet::Data(_)) && self.random.random_bool(share) {
+                    for end in [id, id.peer()] {
+                        self.socket(end).outbox.clear();
+                        self.arrive(end, Packet::Reset(libc::ECONNRESET));
+                    }
+                } else {
+                    self.arrive(id.peer(), packet);
+                }
             }
         }
     }

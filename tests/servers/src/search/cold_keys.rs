@@ -1,14 +1,17 @@
 //! Many keys with one writer. No get heals them, so they show what the background jobs do.
 
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use super::availability::Kind;
 use super::plan::Dice;
-use super::scans;
+use super::scans::{self, MAX_LIMIT, Scan};
 use super::world::{COLD, World};
 use crate::client::Response;
 use crate::engine::note;
 
+const LIST: &str = "list/";
+const LIST_KEYS: usize = 80;
 const BATCH_KEYS: usize = 400;
 const BATCH_BYTES: usize = 1 << 20;
 
@@ -32,6 +35,34 @@ pub async fn change(world: &World, dice: Dice) {
         write(world, &dice, &keys[..count], dice.pick(&[0, 30, 30, 90])).await;
     }
     read(world, dice).await;
+}
+
+pub async fn change_soon(world: &World, dice: Dice) {
+    sleep(dice.time(&[0, 30, 400, 1_500])).await;
+    change(world, dice).await;
+}
+
+/// Repeats one scan of a separate, sparse list, with few changes in between. Its pages are cached, and end among tombstones.
+pub async fn poll_list(world: &World, dice: Dice) {
+    if dice.one_in(2) {
+        return;
+    }
+    let keys: Vec<_> = (0..LIST_KEYS).map(|number| format!("{LIST}{number:02}")).collect();
+    write(world, &dice, &keys, dice.pick(&[50, 90])).await;
+    let scan = Scan::draw(world, &dice, LIST, &[2, 5, 16, MAX_LIMIT]);
+    for _ in 0..8 {
+        if dice.one_in(2) {
+            write(
+                world,
+                &dice,
+                &dice.shuffled(keys.clone())[..dice.pick(&[1, 4])],
+                dice.pick(&[0, 100]),
+            )
+            .await;
+        }
+        sleep(dice.time(&[0, 0, 500, 3_000])).await;
+        scan.run(world).await;
+    }
 }
 
 /// Scans and counts the keys, if this run reads them at all.
@@ -85,8 +116,9 @@ async fn delete_prefix(world: &World, dice: &Dice, prefix: &str) {
 
 async fn write(world: &World, dice: &Dice, keys: &[String], deleted_percent: usize) {
     note(format_args!(
-        "write {} cold keys, {deleted_percent}% of them deletes",
-        keys.len()
+        "write {} keys such as {}, {deleted_percent}% of them deletes",
+        keys.len(),
+        keys[0]
     ));
     for keys in keys.chunks(BATCH_KEYS.min(BATCH_BYTES / world.plan.value_bytes)) {
         let writes: Vec<_> = keys

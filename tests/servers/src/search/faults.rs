@@ -3,14 +3,15 @@
 use std::rc::Rc;
 
 use futures_util::future::join_all;
-use tokio::time::sleep;
+use serde_json::Value;
+use tokio::time::{sleep, timeout};
 
 use super::availability::Exception;
 use super::plan::Dice;
 use super::world::World;
 use crate::cluster::{Program, Server};
 use crate::engine::kernel::kernel;
-use crate::engine::{Machine, note};
+use crate::engine::{Machine, ms, note, secs};
 
 /// They lie on both sides of the servers' timeouts: 0.1, 0.25, 1, 2, 3, 10 and 30 s.
 const DURATIONS_MS: [u64; 12] = [
@@ -27,33 +28,39 @@ enum Fault {
     Isolate,
     /// Some links, in one direction.
     Cut,
+    /// Requests and responses are lost at random, so that jobs fail between any two steps.
+    Resets,
     SlowLink,
     SlowDisk,
     FailedSyncs,
     WrongClock,
 }
 
+/// Waits a while for the state that a fault should meet. It may be too short to see.
+pub async fn notice(node: &Server, field: &str, state: &str) {
+    notice_in(node, "/status", |status| status[field] == state).await;
+}
+
+pub async fn notice_in(server: &Server, path: &str, shows: impl Fn(&Value) -> bool) {
+    let poll = async {
+        while !shows(&server.get(path).await.body) {
+            sleep(ms(15)).await;
+        }
+    };
+    drop(timeout(secs(5), poll).await);
+}
+
 /// Breaks these targets at about the same time, and returns when all faults have passed. `tolerance` nodes of `servers` may fail.
 pub async fn strike(world: &World, dice: Dice, servers: &[Rc<Server>], mut targets: Vec<Rc<Server>>, tolerance: usize) {
-    use Fault::{Cut, FailedSyncs, Isolate, Kill, Pause, PowerCut, SlowDisk, SlowLink, Stop, Suspend, WrongClock};
+    use Fault::{
+        Cut, FailedSyncs, Isolate, Kill, Pause, PowerCut, Resets, SlowDisk, SlowLink, Stop, Suspend, WrongClock,
+    };
     targets.sort_by_key(|target| target.machine);
     targets.dedup_by_key(|target| target.machine);
     let on_machine = |machine: Machine| servers.iter().filter(move |server| server.machine == machine);
     let is_node = |server: &&Rc<Server>| server.program == Program::Kvstore;
-    let mut choices = vec![
-        Kill,
-        Kill,
-        Stop,
-        Pause,
-        Pause,
-        PowerCut,
-        Suspend,
-        Isolate,
-        Cut,
-        SlowLink,
-        SlowDisk,
-        FailedSyncs,
-    ];
+    let mut choices = [Kill, Pause, Resets].repeat(2);
+    choices.extend([Stop, PowerCut, Suspend, Isolate, Cut, SlowLink, SlowDisk, FailedSyncs]);
     // The clocks of a quorum are the cluster's time, so they cannot be wrong.
     let exposed_nodes = targets
         .iter()
@@ -80,7 +87,13 @@ pub async fn strike(world: &World, dice: Dice, servers: &[Rc<Server>], mut targe
 
 async fn inflict(world: &World, dice: Dice, fault: Fault, hit: &[Rc<Server>], servers: &[Rc<Server>]) {
     sleep(dice.time(&[0, 5, 30, 300])).await;
-    let (server, machine, duration) = (&hit[0], hit[0].machine, dice.time(&DURATIONS_MS));
+    // Each rejected write reopens the node's files, which takes much real time.
+    let durations_ms = if fault == Fault::FailedSyncs {
+        &[400, 3_000][..]
+    } else {
+        &DURATIONS_MS
+    };
+    let (server, machine, duration) = (&hit[0], hit[0].machine, dice.time(durations_ms));
     note(format_args!(
         "{fault:?} of {} for {duration:.3?}",
         Vec::from_iter(hit.iter().map(|server| &*server.name)).join(", ")
@@ -107,6 +120,7 @@ async fn inflict(world: &World, dice: Dice, fault: Fault, hit: &[Rc<Server>], se
         }
         Fault::Suspend => return machine.suspend(duration).await,
         Fault::Isolate => machine.isolate(),
+        Fault::Resets => machine.link(|link| link.reset_share = dice.pick(&[0.02, 0.1, 0.3])),
         Fault::Cut => {
             for other in servers
                 .iter()
@@ -136,6 +150,7 @@ async fn inflict(world: &World, dice: Dice, fault: Fault, hit: &[Rc<Server>], se
             hit.iter().for_each(|server| server.start());
         }
         Fault::Suspend | Fault::Isolate | Fault::Cut => machine.heal(),
+        Fault::Resets => machine.link(|link| link.reset_share = 0.0),
         Fault::SlowLink => {
             // The fault lasts until the slow packets and syncs are done.
             machine.link(|link| link.bits_per_sec = None);

@@ -47,17 +47,6 @@ pub async fn beside(world: &World, dice: &Dice, episode: impl Future<Output = ()
     });
 }
 
-/// A key keeps its fence through all repairs, even if it is deleted.
-pub async fn try_lowest_fence(world: &World, dice: &Dice) {
-    Client {
-        world,
-        number: 1,
-        dice: dice.fork(),
-    }
-    .write_fenced(1)
-    .await;
-}
-
 struct Client<'a> {
     world: &'a World,
     number: u32,

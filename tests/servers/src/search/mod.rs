@@ -3,8 +3,8 @@
 //! | file | job |
 //! |---|---|
 //! | `plan.rs`, `world.rs` | The settings of a run, and its shared state |
-//! | `episodes.rs`, `faults.rs` | What breaks, and when |
-//! | `hot_keys.rs`, `cold_keys.rs`, `scans.rs` | The clients |
+//! | `episodes.rs`, `outages.rs`, `disks.rs`, `rings.rs`, `faults.rs` | What breaks, and when |
+//! | `hot_keys.rs`, `cold_keys.rs`, `dormant.rs`, `scans.rs` | The clients |
 //! | `history.rs` | Checks that responses are linearizable |
 //! | `availability.rs` | Checks that requests succeed, and end in time |
 //! | `watchers.rs` | Checks that streams are ordered and complete |
@@ -14,12 +14,16 @@
 mod availability;
 mod cold_keys;
 mod command;
+mod disks;
+mod dormant;
 mod episodes;
 mod faults;
 mod history;
 mod hot_keys;
+mod outages;
 mod plan;
 mod replicas;
+mod rings;
 mod scans;
 mod watchers;
 mod world;
@@ -50,6 +54,7 @@ fn a_seed_sends_the_same_bytes_at_the_same_times_with_and_without_logs() {
 async fn run(seed: u64) {
     let dice = &Dice::new(seed);
     let world = World::start(dice).await;
+    dormant::create(&world).await;
     cold_keys::create(&world, &dice.fork()).await;
     let watchers: Vec<_> = (0..world.plan.watchers)
         .map(|_| Watcher::start(&world, dice.fork()))
@@ -60,7 +65,11 @@ async fn run(seed: u64) {
         join_all(watchers.iter().map(|watcher| watcher.check(prefix, &stored))).await;
     };
     for _ in 0..world.plan.episodes {
-        hot_keys::beside(&world, &dice.fork(), episodes::run_one(&world, &dice.fork())).await;
+        let (clients, episode) = (dice.fork(), dice.fork());
+        tokio::join!(
+            hot_keys::beside(&world, &clients, episodes::run_one(&world, &episode)),
+            cold_keys::poll_list(&world, dice.fork())
+        );
         if dice.one_in(3) {
             check_at_rest(COLD).await;
         }
@@ -69,7 +78,7 @@ async fn run(seed: u64) {
     note("the faults have ended");
     tokio::time::sleep(world.history.last_expiry().saturating_sub(now())).await;
     check_at_rest("").await;
-    hot_keys::try_lowest_fence(&world, dice).await;
+    dormant::check(&world).await;
     scans::scan(&world, dice, "").await;
     world.check();
 }

@@ -69,7 +69,7 @@ impl Plan {
         // The servers' pages end after 256 to 1,024 records, or 4 MiB.
         let (cold_keys, value_bytes, max_nodes) = match dice.below(20) {
             0 => (100, 80_000, 3),
-            1..4 => (dice.pick(&[1_100, 1_700]), 10, 4),
+            1..3 => (dice.pick(&[1_100, 1_700]), 10, 4),
             _ => (dice.pick(&[60, 200]), 10, MAX_NODES),
         };
         let nodes = dice

@@ -1,6 +1,7 @@
 //! Checks what the nodes store, through their own API, which repairs nothing.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use futures_util::future::try_join_all;
 use linearizability::Op;
@@ -8,6 +9,7 @@ use register::Key;
 use register::partition::partition_of;
 use serde::Deserialize;
 
+use super::dormant;
 use super::history::entry;
 use super::world::{COLD, REPAIR_TIME, World};
 use crate::cluster::Server;
@@ -37,18 +39,27 @@ impl Ring {
 
     /// The key's homes, then its spares.
     fn list(&self, key: &str) -> &[usize] {
-        let partition = partition_of(&Key::data(key));
+        self.list_of(&Key::data(key))
+    }
+
+    fn list_of(&self, key: &Key) -> &[usize] {
+        let partition = partition_of(key);
         &self.ranges[self.ranges.partition_point(|range| range.from <= partition) - 1].nodes
+    }
+
+    /// If some of the homes are a quorum, a write that misses another one leaves no hint.
+    fn has_quorum_within_homes(&self) -> bool {
+        self.ranges[0].nodes.len() / 2 + 1 < self.rf
     }
 
     /// The values of each node.
     async fn copies(&self, world: &World, prefix: &str) -> Result<Vec<Values>, String> {
-        let cluster = world.cluster();
-        let nodes = self
-            .nodes
-            .iter()
-            .map(|name| cluster.nodes.iter().find(|node| node.name == *name).unwrap());
-        try_join_all(nodes.map(|node| values_of(world, node, prefix))).await
+        try_join_all((0..self.nodes.len()).map(|node| values_of(world, self.server(world, node), prefix))).await
+    }
+
+    fn server(&self, world: &World, node: usize) -> Rc<Server> {
+        let mut servers = world.cluster().nodes.into_iter();
+        servers.find(|server| server.name == self.nodes[node]).unwrap()
     }
 
     fn describe(&self, key: &str, copies: &[Values]) -> String {
@@ -65,7 +76,7 @@ impl Ring {
     }
 }
 
-async fn values_of(world: &World, node: &Server, prefix: &str) -> Result<Values, String> {
+async fn values_of(world: &World, node: Rc<Server>, prefix: &str) -> Result<Values, String> {
     let (mut values, mut after) = (Values::new(), String::new());
     loop {
         let page = node.get(&format!("/kv?prefix={prefix}&limit=1000{after}")).await.ok()?;
@@ -125,8 +136,8 @@ pub async fn wait_for_rest(world: &World, prefix: &str) -> Values {
             values.extend(value.map(|id| (key.clone(), *id)));
             if (0..copies.len()).any(|node| copies[node].get(key) != value.filter(|_| homes.contains(&node))) {
                 error = Some(ring.describe(key, &copies));
-                // A write leaves no hint if it is unfinished, or if some of the homes are a quorum.
-                let lacks_hint = world.history.of(key).is_in_doubt || list.len() / 2 + 1 < ring.rf;
+                // An unfinished write leaves no hint.
+                let lacks_hint = world.history.of(key).is_in_doubt || ring.has_quorum_within_homes();
                 if lacks_hint && !world.plan.has_periodic_repair {
                     cluster.fronts[0].get(&format!("/kv/{key}")).await;
                 }
@@ -141,9 +152,12 @@ pub async fn wait_for_rest(world: &World, prefix: &str) -> Values {
     let (mut values, copies) = eventually("each key is on exactly its homes", REPAIR_TIME, &at_rest).await;
     if prefix.is_empty() {
         for node in &cluster.nodes {
-            let own = &copies[ring.nodes.iter().position(|name| *name == node.name).unwrap()];
-            eventually("tombstones are collected", REPAIR_TIME, async || {
-                has_only_values(node, own).await
+            let at = ring.nodes.iter().position(|name| *name == node.name).unwrap();
+            let dormant = dormant::records().filter(|key| ring.list_of(key)[..ring.rf].contains(&at));
+            let lasting = copies[at].len() + dormant.count();
+            let least = if ring.has_quorum_within_homes() { 0 } else { lasting };
+            eventually("each node has exactly its lasting records", REPAIR_TIME, async || {
+                has_records(node, least, lasting).await
             })
             .await;
         }
@@ -159,12 +173,12 @@ pub async fn wait_for_rest(world: &World, prefix: &str) -> Values {
     values
 }
 
-async fn has_only_values(node: &Server, values: &Values) -> Result<(), String> {
+async fn has_records(node: &Server, least: usize, lasting: usize) -> Result<(), String> {
     let status = node.get("/status").await.ok()?;
     // The tombstone of the fenced key stays, and so do the ring's documents after the first.
-    let most = values.len() as u64 + status["document"].as_u64().unwrap();
-    let is_clean = status["records"].as_u64().unwrap() <= most;
+    let most = lasting as u64 + status["document"].as_u64().unwrap();
+    let is_clean = (least as u64..=most).contains(&status["records"].as_u64().unwrap());
     is_clean
         .then_some(())
-        .ok_or_else(|| format!("{} values, but {status}", values.len()))
+        .ok_or_else(|| format!("{lasting} records should stay, but it has {status}"))
 }

@@ -1,6 +1,7 @@
 //! Scans. A page counts as a read of every key in its range, also of those that it does not list.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use linearizability::Op;
 
@@ -8,53 +9,82 @@ use super::availability::Kind;
 use super::history::entry;
 use super::plan::Dice;
 use super::world::World;
+use crate::cluster::Server;
+
+pub const MAX_LIMIT: usize = 1_000;
 
 pub async fn scan(world: &World, dice: &Dice, prefix: &str) {
     // There are few variants, so that ranges repeat and their pages are cached.
     let small = (world.history.keys(prefix).len() / 12 + 2).next_power_of_two();
-    let (is_reverse, limit) = (dice.one_in(3), dice.pick(&[small, 1_000]));
-    let query = match is_reverse {
-        false if limit > small && dice.one_in(3) => format!("/export?prefix={prefix}"),
-        _ => format!("/kv?prefix={prefix}&reverse={is_reverse}&limit={limit}"),
-    };
-    let is_before = |a: &str, b: &str| if is_reverse { a > b } else { a < b };
-    let (front, mut after) = (world.any_front(dice), None::<String>);
-    loop {
-        let start = after.as_ref().map(|key| format!("&after={key}")).unwrap_or_default();
-        let path = format!("{query}{start}");
-        let page = front.get(&path).await;
-        world.availability.add(&front, &path, "a scan", Kind::Other, &page);
-        let Some(items) = page.body["items"].as_array() else {
-            return;
+    Scan::draw(world, dice, prefix, &[small, MAX_LIMIT]).run(world).await;
+}
+
+pub struct Scan<'a> {
+    front: Rc<Server>,
+    query: String,
+    prefix: &'a str,
+    is_reverse: bool,
+    limit: usize,
+}
+
+impl<'a> Scan<'a> {
+    pub fn draw(world: &World, dice: &Dice, prefix: &'a str, limits: &[usize]) -> Self {
+        let (is_reverse, limit) = (dice.one_in(2), dice.pick(limits));
+        let query = match is_reverse {
+            false if limit == MAX_LIMIT && dice.one_in(3) => format!("/export?prefix={prefix}"),
+            _ => format!("/kv?prefix={prefix}&reverse={is_reverse}&limit={limit}"),
         };
-        let next = page.body["next"].as_str();
-        let is_in_range = |key: &str| {
-            key.starts_with(prefix)
-                && after.as_ref().is_none_or(|after| is_before(after, key))
-                && next.is_none_or(|next| !is_before(next, key))
-        };
-        let keys: Vec<&str> = items.iter().map(|item| item["key"].as_str().unwrap()).collect();
-        assert!(
-            keys.len() <= limit
-                && keys.is_sorted_by(|a, b| is_before(a, b))
-                && keys.iter().copied().chain(next).all(is_in_range),
-            "{path} breaks its limit, order or range: {keys:?}, next {next:?}"
-        );
-        let known = world.history.keys(prefix);
-        let mut read: BTreeMap<&str, _> = known
-            .iter()
-            .filter(|key| is_in_range(key))
-            .map(|key| (key.as_str(), None))
-            .collect();
-        read.extend(
-            keys.iter()
-                .zip(items)
-                .map(|(key, item)| (*key, world.id_of(key, &item["value"]))),
-        );
-        for (key, value) in read {
-            world.history.add(key, entry(page.sent, page.received, Op::Read(value)));
+        Self {
+            front: world.any_front(dice),
+            query,
+            prefix,
+            is_reverse,
+            limit,
         }
-        let Some(next) = next else { return };
-        after = Some(next.to_owned());
+    }
+
+    /// Reads all pages, up to the first failure.
+    pub async fn run(&self, world: &World) {
+        let (front, prefix, is_reverse, limit) = (&self.front, self.prefix, self.is_reverse, self.limit);
+        let is_before = |a: &str, b: &str| if is_reverse { a > b } else { a < b };
+        let mut after = None::<String>;
+        loop {
+            let start = after.as_ref().map(|key| format!("&after={key}")).unwrap_or_default();
+            let path = format!("{}{start}", self.query);
+            let page = front.get(&path).await;
+            world.availability.add(front, &path, "a scan", Kind::Other, &page);
+            let Some(items) = page.body["items"].as_array() else {
+                return;
+            };
+            let next = page.body["next"].as_str();
+            let is_in_range = |key: &str| {
+                key.starts_with(prefix)
+                    && after.as_ref().is_none_or(|after| is_before(after, key))
+                    && next.is_none_or(|next| !is_before(next, key))
+            };
+            let keys: Vec<&str> = items.iter().map(|item| item["key"].as_str().unwrap()).collect();
+            assert!(
+                keys.len() <= limit
+                    && keys.is_sorted_by(|a, b| is_before(a, b))
+                    && keys.iter().copied().chain(next).all(is_in_range),
+                "{path} breaks its limit, order or range: {keys:?}, next {next:?}"
+            );
+            let known = world.history.keys(prefix);
+            let mut read: BTreeMap<&str, _> = known
+                .iter()
+                .filter(|key| is_in_range(key))
+                .map(|key| (key.as_str(), None))
+                .collect();
+            read.extend(
+                keys.iter()
+                    .zip(items)
+                    .map(|(key, item)| (*key, world.id_of(key, &item["value"]))),
+            );
+            for (key, value) in read {
+                world.history.add(key, entry(page.sent, page.received, Op::Read(value)));
+            }
+            let Some(next) = next else { return };
+            after = Some(next.to_owned());
+        }
     }
 }

@@ -1,0 +1,110 @@
+//! Nodes that start on lost, old or damaged files.
+
+use std::rc::Rc;
+
+use serde_json::Value;
+use tokio::join;
+use tokio::time::sleep;
+
+use super::availability::Exception;
+use super::cold_keys::{self, change_soon};
+use super::faults::{notice, notice_in, strike};
+use super::plan::Dice;
+use super::world::World;
+use crate::cluster::{Files, Server};
+use crate::engine::{note, secs};
+
+/// SQLite's header. A node does not start if its format number is damaged.
+const HEADER_BYTES: usize = 100;
+
+/// A rollback needs a witness, and the others record a node's progress every 2 s.
+async fn outdate_files(world: &World, dice: &Dice) {
+    cold_keys::create(world, &dice.fork()).await;
+    cold_keys::change(world, dice.fork()).await;
+    sleep(secs(4)).await;
+}
+
+/// Too many nodes for a refill start on old or empty disks, and then return on their own.
+pub async fn mount_wrong_disks(world: &World, dice: &Dice) {
+    let mut nodes = dice.shuffled(world.cluster().nodes);
+    nodes.truncate(nodes.len() - dice.below(nodes.len() - world.tolerance()));
+    let is_empty = dice.one_in(2);
+    let wrong = |node: &Rc<Server>| if is_empty { Files::default() } else { node.copy_files() };
+    let mut disks: Vec<_> = nodes.iter().map(wrong).collect();
+    outdate_files(world, dice).await;
+    world.availability.except(Exception::NoQuorum);
+    world.availability.except(Exception::LostFeed);
+    for _ in 0..2 {
+        for (node, disk) in nodes.iter().zip(&mut disks) {
+            node.kill();
+            node.replace_files(&std::mem::replace(disk, node.copy_files()));
+            node.start();
+        }
+        join!(sleep(dice.time(&[500, 5_000])), change_soon(world, dice.fork()));
+    }
+}
+
+/// Flips bits in one file of a stopped node.
+pub async fn damage_disk(world: &World, dice: &Dice) {
+    let node = dice.pick(&world.cluster().nodes);
+    world.availability.except(Exception::LostFeed);
+    world.availability.except(Exception::Refill);
+    node.stop().await;
+    let mut files = Files(dice.shuffled(node.copy_files().0));
+    let (path, bytes) = files
+        .0
+        .iter_mut()
+        .find(|(_, bytes)| bytes.len() > HEADER_BYTES)
+        .unwrap();
+    note(format_args!("damage {}", path.display()));
+    for _ in 0..dice.pick(&[1, 20]) {
+        let at = HEADER_BYTES + dice.below(bytes.len() - HEADER_BYTES);
+        bytes[at] ^= 1 << dice.below(8);
+    }
+    node.replace_files(&files);
+    node.start();
+    change_soon(world, dice.fork()).await;
+}
+
+pub async fn lose_disk(world: &World, dice: &Dice, servers: &[Rc<Server>]) {
+    let node = dice.pick(&world.cluster().nodes);
+    let mut files = Files::default();
+    if dice.one_in(3) {
+        files = node.copy_files();
+        outdate_files(world, dice).await;
+    }
+    world.availability.except(Exception::LostFeed);
+    node.kill();
+    if dice.one_in(2) {
+        cold_keys::change(world, dice.fork()).await;
+    }
+    world.availability.except(Exception::Refill);
+    node.replace_files(&files);
+    node.start();
+    notice(&node, "standing", "filling").await;
+    // Any point of the refill. It counts a key once for each node that has it.
+    let cluster = world.cluster();
+    let keys = dice.below(world.plan.cold_keys * 2 * world.rf.get() / cluster.nodes.len()) as u64;
+    let has_reached = |report: &Value| {
+        let mut nodes = report["nodes"].as_array().into_iter().flatten();
+        nodes.any(|node| node["filling"]["keys"].as_u64() >= Some(keys))
+    };
+    if !dice.one_in(4) {
+        notice_in(&cluster.fronts[0], "/cluster", has_reached).await;
+    }
+    match dice.below(5) {
+        2.. => {
+            strike(
+                world,
+                dice.fork(),
+                servers,
+                vec![dice.pick(servers)],
+                world.tolerance() - 1,
+            )
+            .await
+        }
+        1 => cold_keys::change(world, dice.fork()).await,
+        _ => {}
+    }
+    notice(&node, "standing", "voting").await;
+}
