@@ -11,7 +11,8 @@
 //! - Nodes may be missing as long as every preference list still has a quorum among the others (RF = 2: one). Fewer is a 503: a scan
 //!   that silently lacks keys is worse than none. A node that does not vote counts as missing, whatever it holds.
 //! - While a node is missing, a record can be overlooked: its home was read before a hinted handoff, and its spare after it had dropped the
-//!   record. Dropping raises the spare's floor, so a round counts only when no floor differs from the one known before the round began.
+//!   record. Dropping raises the spare's floor. If a floor has risen, the range is read again, and the keys of both attempts are resolved:
+//!   a record that the first overlooked was on its homes before the second began.
 //! - While the ring changes, a node may hold keys that it does not vote for. Only the voters of a key's lists count. All pages of a round
 //!   are read under one ring document; a round that meets a newer one is retried under that.
 //!
@@ -36,8 +37,8 @@ use tokio::time::Instant;
 
 use self::cache::CachedRound;
 pub(crate) use self::cache::ScanCache;
-use self::round::node_label;
 pub(crate) use self::round::{PAGE_MARGIN, ScanRange};
+use self::round::{Round, node_label};
 use crate::coordinator::{Coordinator, CoordinatorHandle};
 use crate::model::command::KeyCommand;
 use crate::model::response::{CommandResponse, Found, OpError};
@@ -72,8 +73,9 @@ pub(crate) async fn scan(
         let key = (range.clone(), wanted);
         let cached = cache.get(&key);
         let cached_pages = cached.as_ref().map(|cached| &cached.pages[..]).unwrap_or_default();
-        let (coordinator, pages) = round::pages(coordinators, &range, wanted, cached_pages).await?;
+        let (coordinator, Round { pages, earlier }) = round::pages(coordinators, &range, wanted, cached_pages).await?;
         cache.count(&pages);
+        let cached = cached.filter(|_| earlier.is_empty());
         let now_unix_ms = coordinator.clocks.now_unix_ms();
         if round == 0
             && let Some((body, renewed)) = cached.as_ref().and_then(|cached| cached.reuse(&pages, now_unix_ms))
@@ -81,9 +83,12 @@ pub(crate) async fn scan(
             cache.put(key, Some(renewed));
             return Ok(body);
         }
-        let records = records(&coordinator, &pages, range.reverse)?;
+        let earlier_records = records(&coordinator, &earlier, range.reverse)?;
+        let mut records = records(&coordinator, &pages, range.reverse)?;
+        // They follow the nodes' own, so they add keys but no votes.
+        records.extend(earlier_records);
         let mut entry = cached.map(|_| CachedRound::new(&pages, &records));
-        let bound = safe_bound(&pages, &records, range.reverse);
+        let bound = safe_bound(pages.iter().chain(&earlier), &records, range.reverse);
         let merged = merge_pages(&records, bound, &range, wanted, |key, copies| {
             let preference = coordinator.ring.preference_of_partition(partition_of_text(key));
             preference.map_or(Resolution::Unresolved, |preference| {
@@ -290,8 +295,8 @@ fn records<'a>(
 }
 
 /// The last key up to which all pages are complete; `None` when all are complete to the end.
-fn safe_bound<'a>(
-    pages: &[Option<ScanPage>],
+fn safe_bound<'a, 'p>(
+    pages: impl IntoIterator<Item = &'p Option<ScanPage>>,
     records: &[Option<Vec<ScanRecord<'a>>>],
     reverse: bool,
 ) -> Option<&'a str> {
@@ -299,7 +304,7 @@ fn safe_bound<'a>(
         (Some(page), Some(records)) if !page.head.end => records.last().map(|record| record.key),
         _ => None,
     };
-    let keys = pages.iter().zip(records).filter_map(last_key);
+    let keys = pages.into_iter().zip(records).filter_map(last_key);
     if reverse { keys.max() } else { keys.min() }
 }
 

@@ -16,8 +16,6 @@ use crate::model::response::OpError;
 use crate::ring::Ring;
 use crate::transport::{NodeError, ScanPage, check_voting};
 
-/// The most attempts at a range. It is retried if a floor rose, or if a node that was to send values did not respond.
-const PAGE_ROUNDS_MAX: usize = 4;
 /// Records requested beyond a node's expected share, to allow for tombstones and extra copies.
 pub(crate) const PAGE_MARGIN: usize = 16;
 /// Standard deviations requested beyond that share, as keys are spread by their hashes.
@@ -37,19 +35,26 @@ pub(crate) struct ScanRange {
     pub(crate) reverse: bool,
 }
 
-/// The pages of one range by node, and the coordinator under whose document all of them were read. The nodes are asked to confirm
+/// The pages of one range by node. Nodes that are missing or have no vote yet are `None`.
+pub(super) struct Round {
+    pub(super) pages: Vec<Option<ScanPage>>,
+    /// The previous attempt, if `pages` may overlook a record that was moving. Only its keys count, not their states.
+    pub(super) earlier: Vec<Option<ScanPage>>,
+}
+
+/// The pages of one range, and the coordinator under whose document all of them were read. The nodes are asked to confirm
 /// the `cached` ones.
 pub(super) async fn pages(
     coordinators: &CoordinatorHandle,
     range: &ScanRange,
     wanted: usize,
     cached: &[Option<ScanPage>],
-) -> Result<(Arc<Coordinator>, Vec<Option<ScanPage>>), OpError> {
+) -> Result<(Arc<Coordinator>, Round), OpError> {
     let mut deadline = None;
     loop {
         let coordinator = coordinators.current();
-        let error = match stable_pages(&coordinator, range, wanted, cached).await {
-            Ok(pages) => return Ok((coordinator, pages)),
+        let error = match complete_round(&coordinator, range, wanted, cached).await {
+            Ok(round) => return Ok((coordinator, round)),
             Err(error) => error,
         };
         let deadline = *deadline.get_or_insert_with(|| Instant::now() + NEXT_DOCUMENT_TIMEOUT);
@@ -78,13 +83,13 @@ fn page_limit(home_partitions: usize, wanted: usize) -> usize {
     (share + PAGE_DEVIATIONS * deviation).min(wanted) + PAGE_MARGIN
 }
 
-/// The pages of one range by node, all from the same round. Nodes that are missing or have no vote yet are `None`; the call fails if there are too many.
-async fn stable_pages(
+/// Fails if too many nodes are missing. It repeats its requests once if a floor rose, and once for each node that fails meanwhile.
+async fn complete_round(
     coordinator: &Coordinator,
     range: &ScanRange,
     wanted: usize,
     cached: &[Option<ScanPage>],
-) -> Result<Vec<Option<ScanPage>>, OpError> {
+) -> Result<Round, OpError> {
     let (ring, nodes) = (&coordinator.ring, coordinator.transport.len());
     let homes = held_partitions(ring);
     let mut known_floors: Vec<Option<Ballot>> = (0..nodes)
@@ -92,7 +97,8 @@ async fn stable_pages(
         .collect();
     // By node, why its request failed in an earlier round.
     let mut failed: Vec<Option<NodeError>> = vec![None; nodes];
-    for _ in 0..PAGE_ROUNDS_MAX {
+    let mut earlier = Vec::new();
+    loop {
         // Skip suspected nodes, which would only delay the scan, and non-voting nodes, whose responses do not count. Query them anyway if
         // too many nodes are unavailable.
         let unavailable: Vec<_> = (0..nodes).map(|node| why_unavailable(coordinator, node)).collect();
@@ -145,24 +151,16 @@ async fn stable_pages(
             .zip(&known_floors)
             .all(|(now, known)| now.is_none() || now == known);
         if missing == 0 || floors_unchanged && !lacks_values {
-            return Ok(pages);
+            return Ok(Round {
+                pages,
+                earlier: Vec::new(),
+            });
         }
-        known_floors = floors;
+        if !lacks_values && !earlier.is_empty() {
+            return Ok(Round { pages, earlier });
+        }
+        (known_floors, earlier) = (floors, pages);
     }
-    let silent = voters(ring)
-        .filter(|&node| coordinator.transport.is_suspected(node))
-        .map(|node| node_label(coordinator, node))
-        .collect();
-    let reason = "while a node is missing, others keep moving records to their homes; try again".to_owned();
-    let nodes = voters(ring).count();
-    let answered = nodes - ring.may_be_missing();
-    Err(OpError::Unavailable {
-        answered,
-        needed: answered,
-        of: nodes,
-        silent,
-        reason,
-    })
 }
 
 fn voters(ring: &Ring) -> impl Iterator<Item = usize> {

@@ -5,4 +5,5 @@ mod deadlines;
 mod hardware;
 mod old_files;
 mod reservations;
+mod scans;
 mod watches;

@@ -118,6 +118,8 @@ pub async fn check_quorums(world: &World) {
 
 /// Waits until no hint is left, and each key is on exactly its homes. For the empty prefix, the tombstones have to go too.
 pub async fn wait_for_rest(world: &World, prefix: &str) -> Values {
+    // Writes with an unknown outcome may still be on their way.
+    tokio::time::sleep(secs(1)).await;
     let (ring, cluster, keys) = (Ring::fetch(world).await, world.cluster(), world.history.keys(prefix));
     let at_rest = async || {
         for front in &cluster.fronts {

@@ -176,10 +176,10 @@ impl Watcher {
             .changes
             .get(key)
             .is_some_and(|changes| changes.iter().all(|change| change.value.is_some()));
-        if let Some(&(earliest, latest)) = self.world.history.of(key).expiries.values().next() {
+        // Otherwise it is a repetition, or a read has committed a tombstone before the put.
+        if is_new && let Some(&(earliest, latest)) = self.world.history.of(key).expiries.values().next() {
             let since = earliest.saturating_sub(CATCH_UP_TIME);
-            let is_promised =
-                is_new && connected_at < since && self.world.availability.is_promised(front, since, now());
+            let is_promised = connected_at < since && self.world.availability.is_promised(front, since, now());
             let is_late = is_promised && now() > latest.saturating_add(EXPIRY_WITHIN);
             assert!(
                 earliest <= now() && !is_late,

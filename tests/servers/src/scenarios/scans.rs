@@ -1,0 +1,45 @@
+//! Scans beside a missing node, while the other nodes drop records.
+
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::cluster::{Cluster, Shape};
+use crate::engine::{ms, secs, simulate};
+
+#[test]
+fn scans_succeed_while_tombstones_are_collected() {
+    simulate(async || {
+        let shape = Shape {
+            nodes: 6,
+            front_flags: "--tombstone-keep-sec=5 --collect-every-sec=1".to_owned(),
+            ..Shape::default()
+        };
+        let cluster = Cluster::start(shape).await;
+        let [writer, reader] = &cluster.fronts[..] else {
+            unreachable!()
+        };
+        cluster.nodes[0].kill();
+        for number in 0..20 {
+            writer.put(&format!("kept{number}"), number).await.ok().unwrap();
+        }
+        // Some floor then rises during each of its round trips.
+        reader.machine.link(|link| link.delay = ms(190));
+        let deletes = async {
+            for round in 0..60 {
+                let ops = (0..10).map(|number| json!({"op": "delete", "key": format!("gone{round}-{number}")}));
+                writer
+                    .request("POST /kv/batch", json!({"ops": Value::from_iter(ops)}))
+                    .await
+                    .ok()
+                    .unwrap();
+                sleep(ms(200)).await;
+            }
+        };
+        tokio::join!(deletes, async {
+            sleep(secs(6)).await;
+            for _ in 0..8 {
+                assert_eq!(reader.get("/count?prefix=kept").await.ok().unwrap()["count"], 20);
+            }
+        });
+    });
+}
