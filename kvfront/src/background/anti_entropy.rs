@@ -7,7 +7,7 @@
 //! Every `REPAIR_EVERY_SEC`, and soon after a node came back or was filled, every node is asked for the roots of all partitions. The homes
 //! of a partition should agree, and all other nodes should hold nothing. A partition that differs twice, a moment apart, is not just being
 //! written: its leaves are compared, then the keys of the leaves that differ:
-//! - homes that hold different ballots: a linearizable get, which writes the newest back;
+//! - homes that hold different ballots: a linearizable get, which writes the newest back, or a new commit if a get needs only some homes;
 //! - a spare that holds a record: it is handed over like a hint;
 //! - a node that is not in the key's list, as after a change of the ring: it drops its copy once every home holds that or something newer.
 //!   A copy that no home has is kept and reported: it may be all that is left of the key.
@@ -307,10 +307,13 @@ impl AntiEntropy {
             return None;
         }
         let mut succeeded = true;
-        if homes_differ {
+        let bytes = held.iter().map(maintenance::size_of).max().unwrap_or(0);
+        if homes_differ && preference.quorum() < preference.homes() {
+            // A get ends with the first quorum that agrees, so it would never repair the slowest home.
+            succeeded &= maintenance::settle(&self.coordinator, &key, bytes).await;
+        } else if homes_differ {
             let outcome = self.coordinator.run_pinned(KeyCommand::get(key.clone())).await;
             // A large value may need more time than a get has.
-            let bytes = held.iter().map(maintenance::size_of).max().unwrap_or(0);
             succeeded &= matches!(outcome, Outcome::Answered { .. })
                 || bytes >= BULK_BYTES && maintenance::settle(&self.coordinator, &key, bytes).await;
         }

@@ -4,6 +4,7 @@ mod clocks;
 mod deadlines;
 mod hardware;
 mod old_files;
+mod repair;
 mod reservations;
 mod scans;
 mod watches;
