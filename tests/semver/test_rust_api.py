@@ -83,7 +83,7 @@ def describe(workspace: Path, crates: list[str], output: Path) -> Path:
 
 
 def unhide(description: Path) -> None:
-    """The tool ignores hidden items, but our hidden re-exports are released paths. Modules named `internal` are not offered."""
+    """The tool ignores hidden items. Our hidden re-exports are released paths, unlike modules named `internal`."""
     crate = json.loads(description.read_text())
     for item in crate["index"].values():
         if item["name"] == "internal" and "module" in item["inner"]:
