@@ -254,7 +254,15 @@ async fn vote(
         commit: status.commit,
     };
     let remember = NodeRequest::Remember { peers: vec![peer] };
-    retrying(|| send_to_all(coordinator, others, &remember)).await?;
+    let record = || async {
+        // Its former files may have returned during the pass, and this record would turn them into an old copy.
+        let reply = coordinator.transport.call_node(node, NodeRequest::Status).await;
+        if reply.map_err(NodeError::from)?.status.incarnation != status.incarnation {
+            return Ok(Err(RefillError::Restarted));
+        }
+        send_to_all(coordinator, others, &remember).await.map(Ok)
+    };
+    retrying(record).await??;
     let vote = NodeRequest::Vote {
         incarnation: status.incarnation,
         above,

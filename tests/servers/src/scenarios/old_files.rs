@@ -153,3 +153,32 @@ fn former_files_lack_no_write_that_their_node_acknowledged_while_filling() {
         }
     });
 }
+
+#[test]
+fn a_refill_that_outlasts_the_empty_disks_leaves_the_returned_files_alone() {
+    simulate(async || {
+        let front_flags = "--repair-keys-per-sec=10".to_owned();
+        let cluster = Cluster::start(Shape {
+            front_flags,
+            ..Shape::default()
+        })
+        .await;
+        let (front, nodes) = (&cluster.fronts[0], &cluster.nodes[1..]);
+        for number in 0..90 {
+            front.put(&format!("k{number}"), number).await.ok().unwrap();
+        }
+        let mut disks = [Files::default(), Files::default()];
+        for time in [secs(3), secs(40)] {
+            for (node, disk) in nodes.iter().zip(&mut disks) {
+                node.kill();
+                node.replace_files(&std::mem::replace(disk, node.copy_files()));
+                node.start();
+            }
+            sleep(time).await;
+        }
+        cluster.health().await.unwrap();
+        for node in front.get("/cluster").await.body["nodes"].as_array().unwrap() {
+            assert_eq!(node["generation"], 1, "{node}");
+        }
+    });
+}
