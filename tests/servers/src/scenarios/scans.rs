@@ -11,11 +11,13 @@ fn scans_succeed_while_tombstones_are_collected() {
     simulate(async || {
         let shape = Shape {
             nodes: 6,
+            // Each collects at its own times.
+            fronts: 8,
             front_flags: "--tombstone-keep-sec=5 --collect-every-sec=1".to_owned(),
             ..Shape::default()
         };
         let cluster = Cluster::start(shape).await;
-        let [writer, reader] = &cluster.fronts[..] else {
+        let [writer, reader, ..] = &cluster.fronts[..] else {
             unreachable!()
         };
         cluster.nodes[0].kill();
