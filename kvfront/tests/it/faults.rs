@@ -49,9 +49,11 @@ async fn serves_only_once_it_knows_the_clocks_of_a_quorum() {
 #[tokio::test]
 async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
     test_support::idle_clock::start();
-    let (nodes, addrs) = StandIn::three().await;
-    let client = Client::ready(&addrs, &[]).await;
-    for (i, node) in nodes.iter().enumerate() {
+    for i in 0..3 {
+        // A stand-in never responds to what it got while silent, so in a shared cluster it would be a second silent node for up to a second.
+        let (nodes, addrs) = StandIn::three().await;
+        let (client, node) = (Client::ready(&addrs, &[]).await, &nodes[i]);
+        until("all up", async || client.get("/cluster").await.1["up"] == 3).await;
         node.set(Behaviour::Silent);
         for n in 0..4 {
             let sent_at = Instant::now();
@@ -66,6 +68,9 @@ async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
         node.set(Behaviour::Well);
         until("all up", async || client.get("/cluster").await.1["up"] == 3).await;
     }
+    let (nodes, addrs) = StandIn::three().await;
+    let client = Client::ready(&addrs, &[]).await;
+    client.put("k0", json!(0)).await;
     nodes[0].set(Behaviour::Silent);
     nodes[1].set(Behaviour::Silent);
     let (status, response) = client.get("/kv/k0").await;
