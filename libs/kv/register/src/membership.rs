@@ -8,7 +8,7 @@
 //! - No other node remembers it: it is new. The others record it *first*, then it is admitted and votes.
 //! - They remember another incarnation, or more commits than it has: its disk was lost, or is an old copy. It is *refilled*. It gets a
 //!   *floor*, a minimum ballot above any that it can have promised. The others raise their floors to that, so that no proposal that counted
-//!   on the lost votes can still be chosen ([`NodeRequest::Raise`]). Each key is committed again above the floor and sent to the node
+//!   on the lost votes can still be chosen ([`NodeRequest::Raise`]). Each key is copied to the node, or committed again above the floor
 //!   ([`crate::repair::refill`]). Then it votes again.
 //!
 //! A node whose process ended and began again may have been given an old copy of its disk meanwhile. It has [`Standing::Returned`] until
@@ -31,6 +31,7 @@ use serde::{Deserialize, Serialize};
 pub use crate::compat::renamed::Seen;
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
+use crate::repair::refill::internal::is_copy;
 
 /// Identifies a ring configuration: nodes, replication factor and key placement. Messages with another epoch are rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
@@ -197,7 +198,7 @@ pub enum DropRecords {
         /// Not above this.
         up_to: Ballot,
     },
-    /// Those whose accepted ballot is not above this, and promise-only records.
+    /// Those whose accepted ballot is not above this, and promise-only records. The copies of the refill with this floor stay.
     Accepted {
         /// Not above this.
         up_to: Ballot,
@@ -211,7 +212,7 @@ impl DropRecords {
         match self {
             Self::None => false,
             Self::Promises { up_to } => accepted.is_zero() && promised <= up_to,
-            Self::Accepted { up_to } => accepted <= up_to,
+            Self::Accepted { up_to } => accepted <= up_to && !is_copy(accepted, promised, up_to),
         }
     }
 }

@@ -278,6 +278,27 @@ impl IdentityMutant {
     }
 }
 
+/// A bug in the rules by which a refill copies. Each needs a rare order of events, so a scripted history exposes it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CopyMutant {
+    BarIgnored,
+    HomesReadFirst,
+    SparesIgnored,
+    FirstHomeTrusted,
+    DamageAtRest,
+    CopyOfEarlierRefill,
+    CopyAfterDrop,
+    CopyOverNewer,
+    EarlierRecordsKept,
+}
+
+impl CopyMutant {
+    /// Whether this bug is injected on this thread.
+    pub(crate) fn is_active(self) -> bool {
+        cfg!(test) && INJECTED_COPY.get() == Some(self)
+    }
+}
+
 /// Conditions that some mutants need in order to show, beside the rule that they disable.
 pub(crate) mod setup {
     use super::Mutant;
@@ -307,6 +328,7 @@ thread_local! {
     static CHECKS_ON: Cell<bool> = const { Cell::new(true) };
     static VIOLATION: Cell<Option<&'static str>> = const { Cell::new(None) };
     static INJECTED: Cell<Option<Mutant>> = const { Cell::new(None) };
+    static INJECTED_COPY: Cell<Option<CopyMutant>> = const { Cell::new(None) };
     static INJECTED_IDENTITY: Cell<Option<IdentityMutant>> = const { Cell::new(None) };
 }
 
@@ -323,6 +345,12 @@ pub fn inject(mutant: Option<Mutant>) {
 pub fn inject_identity(mutant: Option<IdentityMutant>) {
     INJECTED_IDENTITY.set(mutant);
     set_invariant_checks(mutant.is_none());
+}
+
+/// Like [`inject`], for the rules by which a refill copies.
+#[cfg(test)]
+pub(crate) fn inject_copy(mutant: Option<CopyMutant>) {
+    INJECTED_COPY.set(mutant);
 }
 
 /// Turns this thread's [invariant checks](crate::invariant) on or off until the next [`inject`], and clears its last violation.

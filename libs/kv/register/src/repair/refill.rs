@@ -8,6 +8,9 @@
 //!
 //! While a ring is copying, this covers the keys of the node's future lists too: the lost disk may have voted for them while joint.
 
+#[doc(hidden)]
+pub mod internal;
+
 use crate::damage;
 use crate::failure::Failure;
 use crate::mutants::Mutant;
