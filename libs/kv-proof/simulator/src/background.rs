@@ -46,9 +46,9 @@ impl World<'_> {
     }
 
     /// With a fixed ring, a coordinator makes passes only until one of them finds a task; the pinned worlds depend on that. With ring
-    /// changes, damaged records or slow hardware, it continues as its tasks end.
+    /// changes, damaged records, slow hardware or copies, it continues as its tasks end.
     pub(crate) fn keeps_making_passes(&self) -> bool {
-        self.kind.changes.is_some() || self.plan.nemeses.has('x') || self.liveness.is_some()
+        self.kind.changes.is_some() || self.plan.nemeses.has('x') || self.liveness.is_some() || self.kind.copies_keys()
     }
 
     fn has_room_for_tasks(&self, front: usize) -> bool {
@@ -64,6 +64,9 @@ impl World<'_> {
     pub(crate) fn task_ended(&mut self, front: usize, task: &Task, done: bool) {
         if self.keeps_making_passes() {
             self.fronts[front].tasks = self.fronts[front].tasks.saturating_sub(1);
+        }
+        if let Task::Survey(survey) = task {
+            self.survey_ended(front, survey, done);
         }
         if let Task::Refill { machine, filling, key } = task {
             let done = done || machine.is_blocked_by_damage() && self.abstain(front, *filling, *key);

@@ -8,6 +8,7 @@ use register::rollback::internal::Amendment;
 use register::timing::Access;
 use register::{Ballot, HlcTime, Reply, Request};
 
+use crate::copies::survey::SentCopy;
 use crate::ids::Address;
 use crate::nemesis::{Heal, Nemesis};
 use crate::ring::{AtFront, AtNode, DocumentId, Under};
@@ -135,6 +136,8 @@ pub(crate) enum SimEvent {
     },
     /// A coordinator evaluates the responses of the nodes.
     NodePlan { front: u8, start: u32 },
+    /// A refill's copy reaches its node.
+    Copy(Box<Under<SentCopy>>),
     /// A ring change event at a node.
     RingAtNode { node: u8, what: AtNode },
     /// A ring change event at a coordinator.

@@ -43,6 +43,43 @@ const GAPS: Tilt = Tilt {
     ..Tilt::NONE
 };
 
+const COPIES: Kind = Kind {
+    name: "copies",
+    about: "refills copy quiet keys, whose accepts travel for longer than a node takes to lose its disk and be filled",
+    keys: (6, 12),
+    calls: (6, 14),
+    work: Work {
+        get: 70,
+        put: 15,
+        delete: 5,
+        cas: 10,
+        cas_version: 0,
+        ..Work::PLAIN
+    },
+    always: "w",
+    nemeses: "lur",
+    tilt: Tilt {
+        requests: &[Burden {
+            lost_per_mille: 150,
+            late_per_mille: 300,
+            late_ms: (500, 4_000),
+            ..Burden::on(Sort::Accept)
+        }],
+        limits: Some(Limits {
+            deadline_ms: 8_000,
+            phase_ms: 6_000,
+            spare_after_ms: 3_000,
+            backoff_ms: 4,
+        }),
+        background_ms: Some(5_000),
+        think_ms: Some(1_000),
+        fault_pause_ms: Some(1_500),
+        fault_lasts_ms: Some(100),
+        ..Tilt::NONE
+    },
+    ..Kind::DEFAULT
+};
+
 impl Kind {
     /// The kinds whose ring never changes.
     pub(crate) const FIXED: &'static [Self] = &[
@@ -874,6 +911,35 @@ impl Kind {
             tilt: GAPS,
             ..Self::DEFAULT
         },
+        COPIES,
+        Self {
+            name: "copies-five",
+            about: "the same with three homes and two spares",
+            homes: 3,
+            nodes: 5,
+            ..COPIES
+        },
+        Self {
+            name: "copies-homes",
+            about: "the same with three homes and no spare",
+            homes: 3,
+            ..COPIES
+        },
+        Self {
+            name: "copies-mixed",
+            about: "refills copy keys of a typical workload, while disks are also rolled back or damaged",
+            keys: (8, 16),
+            calls: (5, 12),
+            always: "w",
+            nemeses: "bbxxludcpifksr",
+            tilt: Tilt {
+                requests: &[],
+                limits: None,
+                background_ms: Some(500),
+                ..COPIES.tilt
+            },
+            ..Self::DEFAULT
+        },
     ];
 
     /// The kind with this name.
@@ -901,6 +967,14 @@ impl Kind {
     /// Whether operations have adaptive timers under all faults. Fixed ones fire sooner, which tests the protocol harder.
     pub(crate) fn is_paced(&self) -> bool {
         self.name == "paced"
+    }
+
+    /// Whether refills copy the keys at rest. The other kinds rewrite their keys so often that few are.
+    pub(crate) fn copies_keys(&self) -> bool {
+        matches!(
+            self.name,
+            "copies" | "copies-five" | "copies-homes" | "copies-mixed" | "ring-copies"
+        )
     }
 
     /// Whether nodes that crash together start without their disks.

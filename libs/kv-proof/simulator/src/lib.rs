@@ -10,6 +10,7 @@ mod client;
 mod compat;
 mod convergence;
 mod coordinator;
+mod copies;
 mod damage;
 mod event;
 mod faults;

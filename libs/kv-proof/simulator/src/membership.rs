@@ -4,16 +4,15 @@ use std::rc::Rc;
 
 use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, hide_empty_nodes};
 use register::reconfiguration::Stage;
-use register::repair::refill::Refill;
 use register::rollback::KnownCommits;
 use register::rollback::internal::{Amendment, Files, decide, plan};
 use register::{Ballot, HlcTime, Standing};
 
 use crate::coordinator::state::Filling;
+use crate::copies::survey::Survey;
 use crate::event::SimEvent;
-use crate::ids::{small, small_key};
+use crate::ids::small;
 use crate::ring::{DocumentId, NodeSet, Under, View};
-use crate::task::Task;
 use crate::time::{MAX_SKEW_MS, US_PER_MS};
 use crate::world::World;
 
@@ -157,6 +156,7 @@ impl World<'_> {
             return;
         }
         let (fresh, epoch) = (self.new_incarnation(), self.view(document).document.epoch);
+        let sets_bar = self.copies(from);
         let shell = &mut self.nodes[index];
         let decision = decide(&shell.disk.status, request, *amendment, fresh, epoch);
         if shell.full && decision.status.is_some() {
@@ -165,11 +165,16 @@ impl World<'_> {
         shell.apply_membership(decision.status, decision.drop);
         if let (NodeRequest::Refill { above, .. }, true) = (request, decision.done) {
             shell.deliveries.forget_up_to(above.time);
+            shell.disk.bar = Ballot::ZERO;
         }
         let raised = match request {
             NodeRequest::Raise { floor } if decision.done => Some(*floor),
             _ => None,
         };
+        if let Some(bar) = raised.filter(|bar| sets_bar && *bar > shell.disk.bar) {
+            shell.disk.bar = bar;
+            shell.disk.status.commit += 1;
+        }
         if let (Some(floor), Some(liveness)) = (raised, &mut self.liveness) {
             liveness.first_raises_us.entry((index, floor)).or_insert(self.now_us);
         }
@@ -295,7 +300,9 @@ impl World<'_> {
             return;
         };
         // Like kvfront, wait for the floor's time, or clients' writes would fail until then. Safety must not depend on that.
-        if self.liveness.is_some() && self.wall_ms(self.fronts[front].offset_ms) <= above.time.unix_ms() {
+        if (self.liveness.is_some() || self.kind.copies_keys())
+            && self.wall_ms(self.fronts[front].offset_ms) <= above.time.unix_ms()
+        {
             return;
         }
         let is_same =
@@ -323,12 +330,12 @@ impl World<'_> {
             return;
         }
         if filling.in_flight.is_none() {
-            self.refill_keys(front, view, node, above);
+            self.refill_keys(front, view, node);
         }
     }
 
     /// Lists the records that the other nodes of the settled ring hold of the node's keys, and starts a task for each.
-    fn refill_keys(&mut self, front: usize, view: &View, target: usize, above: Ballot) {
+    fn refill_keys(&mut self, front: usize, view: &View, target: usize) {
         let cut = self.fronts[front].requests_cut | self.fronts[front].responses_cut;
         let is_filling = |node: &usize| matches!(self.nodes[*node].disk.status.standing, Standing::Filling { .. });
         let reachable = |node: usize| {
@@ -364,16 +371,7 @@ impl World<'_> {
         filling.again = false;
         let filling = filling.number;
         for (key, rank) in &keys {
-            let machine = Refill::in_lists(above, view.keys[*key].lists.clone(), *rank);
-            self.begin_soon(
-                front,
-                small_key(*key),
-                Task::Refill {
-                    machine,
-                    filling,
-                    key: *key,
-                },
-            );
+            self.refill_key(front, Survey::new(filling, *key, view.keys[*key].lists.clone(), *rank));
         }
         if keys.is_empty() {
             self.filled(front);

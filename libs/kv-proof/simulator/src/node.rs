@@ -11,6 +11,7 @@ use register::membership::{DropRecords, NodeStatus};
 use register::paxos::acceptor::{Change, Decision, decide, decide_as};
 use register::paxos::ballot::{Clock, SkewError};
 use register::reconfiguration::{NodeRingState, RingRules};
+use register::repair::refill::internal::with_bar;
 use register::revalidation::ChangeLog;
 use register::{Ballot, HlcTime, Record, Reply, Request, Standing};
 
@@ -44,6 +45,8 @@ pub(crate) struct Disk {
     pub(crate) clock: HlcTime,
     /// The floor (the ballot promised for keys without a record), the standing (whether it votes), and the last known state of its peers.
     pub(crate) status: NodeStatus,
+    /// The highest bar of another node's refill.
+    pub(crate) bar: Ballot,
     /// Its ring document, unless that is the first.
     pub(crate) place: Option<NodeRingState>,
     /// The keys in partitions that it lost in a ring change and has not deleted yet, one bit each.
@@ -64,6 +67,7 @@ impl Disk {
             damaged: BTreeMap::new(),
             clock: HlcTime::ZERO,
             status,
+            bar: Ballot::ZERO,
             place: None,
             stale_keys: 0,
             changed_keys: Vec::new(),
@@ -75,7 +79,7 @@ impl Disk {
         number.map_or(DocumentId::FIRST, DocumentId)
     }
 
-    fn is_stale(&self, key: usize) -> bool {
+    pub(crate) fn is_stale(&self, key: usize) -> bool {
         self.stale_keys != 0 && self.stale_keys >> key & 1 == 1
     }
 
@@ -121,6 +125,7 @@ impl Disk {
             .place
             .as_ref()
             .map_or_else(RingRules::default, |place| place.document.rules());
+        let rules = with_bar(rules, self.bar);
         match self.damage(key) {
             Some(damage) => rules.decide_damaged(self.status.standing, damage.above, self.status.floor, request),
             None => rules.decide(self.status.standing, self.record(key), self.status.floor, request),

@@ -8,6 +8,8 @@ use register::repair::refill::Refill;
 use register::repair::tombstone_gc::CollectTombstone;
 use register::{Ballot, Reply, Request};
 
+use crate::copies::survey::Survey;
+
 /// A background task.
 #[derive(Debug)]
 pub(crate) enum Task {
@@ -26,6 +28,8 @@ pub(crate) enum Task {
         filling: u32,
         key: usize,
     },
+    /// Reads a key for a refill that copies.
+    Survey(Survey),
     /// Restores a damaged record.
     Restore(Refill),
     /// Drops a promise without an accepted value.
@@ -50,6 +54,7 @@ impl Maintenance for Task {
         match self {
             Self::HandOver(machine) => machine.handle(event),
             Self::Collect(machine) => machine.handle(event),
+            Self::Survey(machine) => machine.handle(event),
             Self::Copy(machine) => machine.handle(event),
             Self::Refill { machine, .. } | Self::Restore(machine) => machine.handle(event),
             Self::Give { rank, copy } => vec![match event {

@@ -376,6 +376,7 @@ impl<'a> World<'a> {
             SimEvent::RingAtNode { node, what } => self.ring_at_node(usize::from(node), what),
             SimEvent::RingAtFront { front, start, what } => self.ring_at_front(usize::from(front), start, what),
             SimEvent::NodePlan { front, start } => self.node_plan(front, start),
+            SimEvent::Copy(copy) => self.on_copy(&copy),
             SimEvent::Scan(step, exchange) => self.scan_step(step, *exchange),
             SimEvent::ScanTimeout { front, call } => self.merge_scan(usize::from(front), call),
             SimEvent::Lane(lane, step) if self.liveness.is_some() => self.lane_step(lane, step),

@@ -227,6 +227,29 @@ fn rings_change_in_every_way_that_is_counted() {
     assert!(counts.completed > 2 * swept.counts.worlds, "{:?}", swept.counts);
 }
 
+#[test]
+fn refills_copy_keys_in_each_kind_that_is_meant_for_it() {
+    let mut runner = Runner::new();
+    for kind in Kind::all()
+        .into_iter()
+        .filter(|kind| kind.name.starts_with("copies") || kind.name == "ring-copies")
+    {
+        let mut copies = 0;
+        for seed in 0..40 {
+            assert_clean(
+                &mut runner,
+                &Spec {
+                    traced: true,
+                    ..Spec::new(kind, seed, None)
+                },
+            );
+            copies += runner.trace().matches("stores a copy").count();
+        }
+        println!("{}: {copies} copies", kind.name);
+        assert!(copies >= 5, "{}: {copies} copies", kind.name);
+    }
+}
+
 /// The report of a failure has the command that replays it, its shortest history and a drawing. The command's world must fail as well.
 #[test]
 fn a_failure_is_explained_and_shrunk() {

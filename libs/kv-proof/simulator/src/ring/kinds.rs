@@ -151,6 +151,26 @@ pub(crate) const KINDS: &[Kind] = &[
         ..RING
     },
     Kind {
+        name: "ring-copies",
+        about: "refills copy quiet keys between changes, and changes interrupt them",
+        keys: (4, 8),
+        calls: (4, 10),
+        always: "wb",
+        nemeses: "ulrsck",
+        tilt: Tilt {
+            think_ms: Some(1_000),
+            fault_pause_ms: Some(1_500),
+            fault_lasts_ms: Some(100),
+            ..PACE
+        },
+        changes: Some(Changes {
+            rf: (2, 3),
+            pass_ms: 200,
+            ..ANY
+        }),
+        ..RING
+    },
+    Kind {
         name: "ring-drivers",
         about: "drivers die between any two steps, and often go back",
         keys: (1, 3),
