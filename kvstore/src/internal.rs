@@ -1,6 +1,6 @@
 //! The hooks for the simulation in `tests/servers`, which runs whole clusters on one thread. They are not offered to other programs.
 //!
-//! The simulation replaces clocks, sockets and random numbers in the C library. Only threads and the disk's size need these hooks.
+//! The simulation replaces clocks, sockets and random numbers in the C library. Only threads and the hardware's sizes need these hooks.
 
 use std::sync::OnceLock;
 use std::time::Instant;
@@ -16,6 +16,8 @@ pub trait SimulatedDisk: Sync {
     fn writes_end(&self) -> Instant;
     /// The total and the free bytes.
     fn volume(&self) -> (u64, u64);
+    /// The memory of its machine.
+    fn memory_bytes(&self) -> u64;
 }
 
 /// Once it is set, the nodes of this process do the work of their threads in tasks.

@@ -8,10 +8,11 @@ use access::{Access, KeySource};
 use kv_http::internal::{SetAside, SetBack};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use register::HlcTime;
 use register::duplicates::Deliveries;
 use register::identity::ProcessId;
 use register::paxos::ballot::SkewError;
+use register::repair::refill::internal::messages::Progress;
+use register::{Epoch, HlcTime};
 use service::clock::WallClock;
 use service::metrics::Metrics;
 
@@ -25,6 +26,8 @@ const REMEMBERED_MESSAGES: usize = 16_384;
 /// One node. Clones share it.
 #[derive(Debug, Clone)]
 pub struct Node {
+    /// The progress of its refill, with the incarnation and the ring that it belongs to.
+    refill: Arc<Mutex<Option<(u64, Epoch, Progress)>>>,
     pub(crate) store: Store,
     pub(crate) process: ProcessId,
     pub(crate) metrics: Metrics,
@@ -79,6 +82,7 @@ impl Node {
         Ok(Self {
             deliveries: Arc::new(Mutex::new(Deliveries::new(REMEMBERED_MESSAGES, store.clock().last()))),
             has_future_deliveries: Arc::default(),
+            refill: Arc::default(),
             store,
             process: ProcessId(rand::random()),
             metrics,
@@ -97,6 +101,26 @@ impl Node {
     #[must_use]
     pub fn store(&self) -> &Store {
         &self.store
+    }
+
+    /// Replaces the progress of its refill if that is `from`, and returns the progress afterwards.
+    pub(crate) fn advance_refill(
+        &self,
+        incarnation: u64,
+        epoch: Epoch,
+        from: Option<&Progress>,
+        to: Progress,
+    ) -> Result<Option<Progress>, StoreError> {
+        let mut stored = self.refill.lock().unwrap_or_else(PoisonError::into_inner);
+        if incarnation != self.store.progress().incarnation {
+            let reason = "its refill was restarted in the meantime".to_owned();
+            return Err(StoreError::Failed { reason });
+        }
+        stored.take_if(|(of, under, _)| (*of, *under) != (incarnation, epoch));
+        if stored.as_ref().map(|(.., progress)| progress) == from {
+            *stored = Some((incarnation, epoch, to));
+        }
+        Ok(stored.clone().map(|(.., progress)| progress))
     }
 
     pub(crate) fn deliveries(&self) -> MutexGuard<'_, Deliveries> {

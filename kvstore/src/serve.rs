@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use kv_api::internal::MemoryStatus;
 use service::clock::{WallClock, since_epoch, system_clock};
 use service::http::serve_fast_paths;
 use service::{Running, Shutdown, Tasks};
@@ -54,8 +55,10 @@ impl Node {
             "storage",
             STORAGE_HEARTBEAT_TIMEOUT,
             move |heartbeat, shutdown| async move {
+                let mut logged = None;
                 loop {
                     store.check_space();
+                    log_memory(store.memory(), &mut logged);
                     // Without writes nothing else would notice that the disk has recovered.
                     let health = match store.trouble() {
                         None => Ok(()),
@@ -105,6 +108,22 @@ impl Node {
             },
         );
     }
+}
+
+/// Logs when the memory becomes low, full or sufficient. Collection makes the number of records waver, so it must have moved by 1 %.
+fn log_memory(memory: MemoryStatus, logged: &mut Option<MemoryStatus>) {
+    let MemoryStatus { records, max_records } = memory;
+    let level = |memory: MemoryStatus| (memory.is_low(), memory.is_full());
+    let is_news = logged.map_or(memory.is_low(), |logged| {
+        level(memory) > level(logged) || level(memory) < level(logged) && records + max_records / 100 < logged.records
+    });
+    match level(memory) {
+        _ if !is_news => return,
+        (_, true) => tracing::error!(records, max_records, "the memory is full; new keys are rejected"),
+        (true, _) => tracing::warn!(records, max_records, "memory is low; all writes are accepted"),
+        _ => tracing::info!(records, max_records, "there is enough memory again"),
+    }
+    *logged = Some(memory);
 }
 
 /// Checks are due at fixed times of each second, so that all those of a process share one wake-up.

@@ -288,3 +288,41 @@ async fn spares_keep_the_writes_of_a_full_node() {
     })
     .await;
 }
+
+#[tokio::test]
+#[ignore = "needs a mount namespace"]
+async fn long_keys_leave_room_for_the_checkpoint_that_frees_the_log() {
+    let Some(mut scene) = Scene::start(
+        "long_keys_leave_room_for_the_checkpoint_that_frees_the_log",
+        8 << 20,
+        "3",
+    )
+    .await
+    else {
+        return;
+    };
+    scene.kv.front.kill();
+    let (http, url) = (&scene.kv.http, scene.kv.stores[0].url());
+    // Each of these keys takes a page of its own in the table, and another in an index.
+    let batch = async |op: Value, round: usize| {
+        let ops = (0..60).map(|n| {
+            let mut op = op.clone();
+            op["key"] = format!("{:01000}", 60 * round + n).into();
+            op
+        });
+        send(
+            http.post(format!("{url}/kv/batch"))
+                .json(&json!({"ops": Value::from_iter(ops)})),
+        )
+        .await;
+    };
+    batch(json!({"op": "put", "value": 1}), 0).await;
+    scene.fill_from_outside(1);
+    for round in 1..8 {
+        batch(json!({"op": "delete"}), round).await;
+    }
+    wait_until(HUNG_AFTER, "a key is deleted", async || {
+        ok(http.delete(format!("{url}/kv/{:01000}", 0))).await
+    })
+    .await;
+}

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::Method;
 use kv_http::internal::SET_ASIDE_PATH;
+use register::repair::refill::internal::messages as refill;
 use service::Tasks;
 use service::auth::Right;
 use service::http::{FastPath, FastPaths, Routes, Server, health};
@@ -50,6 +51,7 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> FastPaths 
     let exchange = Routes::new()
         .post(EXCHANGE_ROUTE, Right::Replicate, internal::exchange)
         .post("/internal/damage", Right::Replicate, internal::damage)
+        .post(refill::PATH, Right::Replicate, internal::refill)
         .layered(|router| router.layer(DefaultBodyLimit::max(MAX_ENVELOPE_BYTES)));
     let queries = Routes::new()
         .post("/internal/page", Right::Replicate, internal::page)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::StatusCode;
 use kv_api::DiskStatus;
+use kv_api::internal::Capacity;
 use register::Standing;
 use register::damage::DamageStatus;
 use register::reconfiguration::Stage;
@@ -42,6 +43,7 @@ pub(super) struct Status {
     standing: ReportedStanding,
     /// Stale records included.
     records: u64,
+    max_records: u64,
     sweeping: bool,
     stale_partitions: u32,
     disk: Option<DiskStatus>,
@@ -88,6 +90,7 @@ pub(super) async fn status(State(node): State<Arc<Node>>) -> Json<Status> {
             Standing::Voting => ReportedStanding::Voting,
         },
         records: store.records(),
+        max_records: store.memory().max_records,
         sweeping: placement.stale_partitions() > 0,
         stale_partitions: placement.stale_partitions(),
         disk: store.disk(),
@@ -95,7 +98,10 @@ pub(super) async fn status(State(node): State<Arc<Node>>) -> Json<Status> {
     })
 }
 
-/// `POST /internal/disk`: the same `disk`, for coordinators.
-pub(super) async fn disk(State(node): State<Arc<Node>>) -> Json<Option<DiskStatus>> {
-    Json(node.store().disk())
+/// `POST /internal/disk`: the same `disk` and budget of records, for coordinators.
+pub(super) async fn disk(State(node): State<Arc<Node>>) -> Json<Capacity> {
+    Json(Capacity {
+        disk: node.store().disk(),
+        memory: Some(node.store().memory()).filter(|memory| memory.is_low()),
+    })
 }

@@ -33,6 +33,7 @@ pub struct StoreMetrics {
     /// Records stored as hints for another node.
     pub hints: Gauge,
     pub(crate) voting: Gauge,
+    max_records: Gauge,
     ring_document: Gauge,
     stale_partitions: Gauge,
     heap_bytes: Gauge,
@@ -71,6 +72,10 @@ impl StoreMetrics {
             cache_items: gauge("cache_items", "Records in the cache"),
             cache_bytes: gauge("cache_bytes", "Bytes in the cache"),
             records: gauge("records", "Records held, tombstones and promises included"),
+            max_records: gauge(
+                "max_records",
+                "Records that fit into the memory; with this many, new keys are rejected",
+            ),
             hints: gauge("hints", "Records held for another node"),
             voting: gauge("voting", "1 while the node votes for all its keys, else 0"),
             ring_document: gauge("ring_document", "Number of the node's ring document"),
@@ -131,6 +136,10 @@ impl StoreMetrics {
     pub(crate) fn set_ring(&self, document: u64, stale_partitions: u32) {
         self.ring_document.set(saturating(document));
         self.stale_partitions.set(stale_partitions.into());
+    }
+
+    pub(crate) fn set_max_records(&self, records: u64) {
+        self.max_records.set(saturating(records));
     }
 
     pub(crate) fn set_records(&self, records: u64, hints: u64) {

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kv_api::DiskStatus;
+use kv_api::internal::MemoryStatus;
 use kv_http::internal::SetAside;
 use register::command::{Answer, Command};
 use register::identity::{Assignment, Identity};
@@ -34,7 +35,7 @@ use super::read::expiry::Expiries;
 use super::read::feed::Feed;
 use super::read::merkle_tree::SharedTree;
 use super::read::view::{Progress, View};
-use super::space::Space;
+use super::space::{Memory, Space};
 use super::write::job::{Job, Origin};
 use super::write::shared::{Shared, SharedIdentity};
 use super::write::thread::WriterThread;
@@ -94,6 +95,7 @@ pub struct Store {
     pub(super) metrics: StoreMetrics,
     health: Arc<Health>,
     disk: watch::Receiver<Option<DiskStatus>>,
+    memory: Memory,
     pub(super) kept_folders: watch::Receiver<Vec<String>>,
     pub(super) has_stale: Arc<Notify>,
     writer: Arc<Mutex<Option<WriterThread>>>,
@@ -168,7 +170,10 @@ impl Store {
         let (health, has_stale) = (Arc::default(), Arc::default());
         let checkpoint_seconds = options.metrics.checkpoint_seconds.clone();
         let checkpoints = Checkpoints::start(path, &mut opened.writer, checkpoint_seconds, Arc::clone(&health))?;
+        let memory = Memory::of_process(options.cache.bytes, node.records);
+        options.metrics.set_max_records(memory.status(node.records).max_records);
         let shared = Box::new(Shared {
+            memory,
             path: path.to_owned(),
             identity: identity.clone(),
             readers: readers.clone(),
@@ -203,6 +208,7 @@ impl Store {
             metrics: options.metrics,
             health,
             disk,
+            memory,
             kept_folders,
             has_stale,
             writer,
@@ -236,6 +242,16 @@ impl Store {
     #[must_use]
     pub fn records(&self) -> u64 {
         self.view.unapplied().node.records
+    }
+
+    /// How many of them are hints.
+    pub(crate) fn hints(&self) -> u64 {
+        self.view.unapplied().node.hints
+    }
+
+    /// The budget of records as of the last commit.
+    pub(crate) fn memory(&self) -> MemoryStatus {
+        self.memory.status(self.records())
     }
 
     /// The current disk fault. `None` if the last commit succeeded and none hangs.
@@ -275,7 +291,11 @@ impl Store {
         replies.pop().ok_or(StoreError::Closed)
     }
 
-    async fn decide_for(&self, from: Origin, requests: Vec<(Key, Request)>) -> Result<Vec<Reply>, StoreError> {
+    pub(super) async fn decide_for(
+        &self,
+        from: Origin,
+        requests: Vec<(Key, Request)>,
+    ) -> Result<Vec<Reply>, StoreError> {
         let count = requests.len();
         let result = self
             .submit(|responder| Job::Decide {
@@ -309,7 +329,7 @@ impl Store {
     ///
     /// # Errors
     /// [`StoreError::Ring`] for a sender of another ring. [`StoreError::Unknown`] if the request may have taken effect. After any other
-    /// error nothing was changed.
+    /// error it is not done, though it may have raised the floor and dropped some records.
     pub async fn node(&self, request: NodeRequest, epoch: Epoch) -> Result<(bool, NodeStatus), StoreError> {
         self.amended_node(request, None, epoch).await
     }
@@ -321,13 +341,29 @@ impl Store {
         amendment: Option<Amendment>,
         epoch: Epoch,
     ) -> Result<(bool, NodeStatus), StoreError> {
-        self.submit(|responder| Job::Node {
-            request,
-            amendment,
-            epoch,
-            responder,
-        })
-        .await
+        if matches!(request, NodeRequest::Raise { .. } | NodeRequest::Vote { .. }) {
+            // A refill relies on the lists of this node, and would take a key that they omit for absent.
+            self.verify_keys().await?;
+        }
+        loop {
+            let request = request.clone();
+            let step = self.submit(|responder| Job::Node {
+                request,
+                amendment,
+                epoch,
+                responder,
+            });
+            if let Some(decided) = step.await? {
+                return Ok(decided);
+            }
+        }
+    }
+
+    /// Checks table `keys` against its checksum, beside the writer.
+    pub(super) async fn verify_keys(&self) -> Result<(), StoreError> {
+        self.readers
+            .run_on_snapshot(&self.view, |snapshot| snapshot.verify_keys())
+            .await
     }
 
     /// Adopts a ring document if one is given and it is newer, durably. Returns the state afterwards.

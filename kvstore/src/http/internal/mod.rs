@@ -16,6 +16,7 @@ mod exchange;
 mod expired;
 mod identity;
 pub(super) mod limits;
+mod refill;
 mod ring;
 mod set_aside;
 mod wire;
@@ -25,7 +26,7 @@ use std::time::Duration;
 use axum::extract::RawQuery;
 use axum::response::{IntoResponse, Response};
 use kv_api::AllClear;
-use kv_api::internal::FeedRun;
+use kv_api::internal::{FeedRun, HINTS_HEADER};
 use register::HlcTime;
 use register::damage::LIST_DAMAGED;
 use register::membership::NodeRequest;
@@ -49,6 +50,7 @@ pub(super) use expired::expired;
 use identity::Addressed;
 pub(super) use identity::assign;
 use limits::{MAX_CHANGES, MAX_CHANGES_WAIT, MAX_PEER_NAME_BYTES, page_limit};
+pub(super) use refill::refill;
 pub(super) use ring::ring;
 pub(super) use set_aside::set_aside;
 use wire::{Body, encode, encode_before, read, read_extended, with_commit};
@@ -70,6 +72,7 @@ pub(super) async fn page(
     admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
     let before = store.progress();
+    let hints = matches!(request.list, List::Hints { .. }).then(|| [(HINTS_HEADER, store.hints())]);
     let page = match query.as_deref() {
         Some(LIST_DAMAGED) => store.page_with_damage(request.list, page_limit(request.limit)).await,
         _ => store.page(request.list, page_limit(request.limit)).await,
@@ -84,11 +87,12 @@ pub(super) async fn page(
         records: page.records,
         end: page.end,
     };
-    if page.damaged.is_empty() {
-        with_commit(&before, encode(&reply))
+    let response = if page.damaged.is_empty() {
+        encode(&reply)
     } else {
-        with_commit(&before, encode(&(reply, page.damaged)))
-    }
+        encode(&(reply, page.damaged))
+    };
+    Ok((hints, with_commit(&before, response)?).into_response())
 }
 
 /// `POST /internal/scan`

@@ -72,6 +72,7 @@ async fn the_document_is_reported_to_those_who_have_another() {
     let mut status = bench.get("/status").await.1;
     let disk = status.as_object_mut().unwrap().remove("disk").unwrap();
     assert!(disk["reserve_bytes"].as_u64() > Some(0), "{disk}");
+    assert!(status.as_object_mut().unwrap().remove("max_records").unwrap().as_u64() > Some(0));
     assert_eq!(status, expected);
     assert!(bench.metrics().await.contains("kvstore_ring_document 2"));
 }

@@ -17,7 +17,6 @@ use service::Shutdown;
 use super::placement::Placement;
 use super::sweep_state::{Sweep, SweepStep};
 use crate::storage::Store;
-use crate::storage::database::checksums::sum_keys;
 use crate::storage::database::rows::{self, ListedRow};
 use crate::storage::error::StoreError;
 use crate::storage::heap::{HeapChanges, LiveRecords};
@@ -66,24 +65,31 @@ impl Store {
         if self.placement().stale().is_none() {
             return Ok(false);
         }
-        self.submit(|responder| Job::Sweep { responder }).await
+        let step = |may_end| self.submit(move |responder| Job::Sweep { may_end, responder });
+        if matches!(step(false).await?, SweepStep::End) {
+            // A stale record that a damaged table hid from the walk would count again.
+            self.verify_keys().await?;
+            step(true).await?;
+        }
+        Ok(self.placement().stale().is_some())
     }
 }
 
 impl Writer {
     /// See [`Store::sweep_step`].
-    pub(crate) fn sweep_step(&mut self) -> Result<bool, StoreError> {
+    pub(crate) fn sweep_step(&mut self, may_end: bool) -> Result<SweepStep, StoreError> {
         let placement = Arc::clone(&self.placement);
         let Some(place) = placement.place().filter(|_| placement.stale().is_some()) else {
-            return Ok(false);
+            return Ok(SweepStep::default());
         };
         self.sweep.began.get_or_insert_with(Instant::now);
         match self.sweep.next.clone() {
             SweepStep::Drop { after } => self.sweep.next = self.drop_stale(&after)?,
             SweepStep::Compact { last } => self.sweep.next = self.compact(last),
-            SweepStep::End => self.monitored(|writer| writer.end_sweep(place))?,
+            SweepStep::End if may_end => self.monitored(|writer| writer.end_sweep(place))?,
+            SweepStep::End => {}
         }
-        Ok(self.placement.stale().is_some())
+        Ok(self.sweep.next.clone())
     }
 
     fn drop_stale(&mut self, after: &str) -> Result<SweepStep, CommitError> {
@@ -161,11 +167,7 @@ impl Writer {
         }));
         self.begin().map_err(|error| not_written(error.into()))?;
         // Its heap checkpoint also deletes the last compacted segments.
-        self.commit_to_heap_with(self.node, &[], |writer| {
-            // A stale record that a damaged table hid from the walk would count again.
-            sum_keys(&writer.connection, |_| {})?.verify(writer.node.key_sum)?;
-            Ok(swept.write(&writer.connection)?)
-        })?;
+        self.commit_to_heap_with(self.node, &[], |writer| Ok(swept.write(&writer.connection)?))?;
         self.shared.tree.clear(&place.stale);
         self.placement = Arc::clone(&swept);
         self.shared.announce(&self.node, &swept);

@@ -11,6 +11,7 @@
 
 pub(super) mod rebuild;
 mod repair;
+pub(super) mod repair_state;
 mod requests;
 mod scrub;
 pub(super) mod set_aside;

@@ -5,21 +5,24 @@ use std::time::{Duration, Instant};
 
 use cold::ColdSort;
 use register::damage::Abstain;
-use register::partition::partition_of_text;
+use register::partition::partition_of;
 use register::{Ballot, Key, Standing};
 
-use crate::storage::database::checksums::sum_keys;
+use super::repair_state::{KeyWalk, Rehash};
 use crate::storage::database::files;
 use crate::storage::database::rows::{self, KeyChange, Stored};
 use crate::storage::error::{StoreError, damaged};
 use crate::storage::heap::{HeapError, LiveRecords, RecordLocation};
-use crate::storage::write::batch::{Changes, load_change};
+use crate::storage::write::batch::load_change;
 use crate::storage::write::job::{CommitError, not_written};
 use crate::storage::write::writer::Writer;
 
 /// Damaged records that one step tries to read again.
 const RETRIED_AT_ONCE: usize = 64;
-/// The pause after a step, as a multiple of the step's time. Requests wait while it walks all keys.
+/// A step of a walk ends after so many keys, or after this long.
+const VISITED_AT_ONCE: usize = if cfg!(test) { 16 } else { 65_536 };
+const TIME_SLICE: Duration = Duration::from_millis(50);
+/// The pause after a step, as a multiple of the step's time.
 const PAUSE_FACTOR: u32 = 8;
 /// How long a stopping node goes on moving records out of damaged segments.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -79,8 +82,8 @@ impl Writer {
     /// accepted nothing for their keys since.
     fn retry_reads(&mut self) -> Result<(), CommitError> {
         let view = &self.shared.view;
-        let (damaged, is_end) = view.damaged(self.retried.as_ref(), RETRIED_AT_ONCE);
-        self.retried = damaged.last().filter(|_| !is_end).map(|last| last.key.clone());
+        let (damaged, is_end) = view.damaged(self.repair.retried.as_ref(), RETRIED_AT_ONCE);
+        self.repair.retried = damaged.last().filter(|_| !is_end).map(|last| last.key.clone());
         let (mut key_changes, mut room) = (Vec::new(), self.shared.space.room() / 2);
         for key in damaged.into_iter().map(|damaged| damaged.key) {
             let on_disk = || view.location(key.as_text())?.read_again(&key).ok().map(Arc::new);
@@ -105,51 +108,77 @@ impl Writer {
         self.monitored(Self::flush_log)?;
         let view = Arc::clone(&self.shared.view);
         let has_room = view.live_bytes_in(segment.number()) <= self.shared.space.room() / 2;
-        self.rewrite(|writer| {
-            let mut live = Vec::new();
-            writer.each_location(
-                |_| true,
-                |key, location| live.extend(location.is_in(&segment).then_some((key, location))),
-            )?;
-            for (key, location) in live {
-                match location.read_again(&key) {
-                    // A damaged record that is readable again is left to `retry_reads`.
-                    Ok(stored) if has_room && stored.is_placeholder() == location.is_damaged() => {
-                        writer.heap.put(&key, &stored)?
-                    }
-                    Ok(_) => {}
-                    Err(_) => drop(view.report_damage(&key, &location)),
+        let begun = self
+            .repair
+            .drain
+            .take()
+            .filter(|(number, _)| *number == segment.number());
+        let (number, mut walk) = begun.unwrap_or_else(|| (segment.number(), KeyWalk::new(&self.placement)));
+        let mut moved = Vec::new();
+        let is_end = self.walk_step(&mut walk, |key, location| {
+            match location.is_in(&segment).then(|| location.read_again(&key)) {
+                // A damaged record that is readable again is left to `retry_reads`.
+                Some(Ok(stored)) if has_room && stored.is_placeholder() == location.is_damaged() => {
+                    moved.push((key, stored))
                 }
+                Some(Err(_)) => drop(view.report_damage(&key, &location)),
+                _ => {}
             }
-            Ok(())
         })?;
-        segment.clear_suspicion();
+        if !moved.is_empty() {
+            self.rewrite(|writer| moved.iter().try_for_each(|(key, stored)| writer.heap.put(key, stored)))?;
+        }
+        if is_end {
+            segment.clear_suspicion();
+        } else {
+            self.repair.drain = Some((number, walk));
+        }
         Ok(())
     }
 
     /// Recomputes the hashes of partitions in which a damaged record was replaced, and counts the hints again. Both had included the old
     /// record, which could not be read to subtract it.
     fn rehash(&mut self) -> Result<(), CommitError> {
-        let Some(outdated) = self.shared.tree.outdated() else {
+        // The sweep clears partitions of the tree at its end, which changes the placement.
+        let begun = self
+            .repair
+            .rehash
+            .take()
+            .filter(|begun| Arc::ptr_eq(&begun.walk.placement, &self.placement));
+        let begin = || {
+            let (partitions, tree) = self.shared.tree.begin_rehash()?;
+            Some(Rehash {
+                walk: KeyWalk::new(&self.placement),
+                partitions,
+                tree,
+            })
+        };
+        let Some(mut rehash) = begun.or_else(begin) else {
             return Ok(());
         };
         self.monitored(Self::flush_log)?;
-        let mut tree = self.shared.tree.copy();
-        tree.clear(|partition| outdated.contains(partition));
         let view = &self.shared.view;
-        let counted = self.each_location(
-            |key| outdated.contains(partition_of_text(key)),
-            |key, location| match location.read(&key) {
-                Ok(stored) => tree.change(&key, Ballot::ZERO, stored.record.accepted),
-                Err(_) => drop(view.report_damage(&key, &location)),
-            },
-        );
-        let hints = counted.and_then(|()| Ok(rows::count_hints(&self.connection)?));
+        let is_end = self.walk_step(&mut rehash.walk, |key, location| {
+            match rehash
+                .partitions
+                .contains(partition_of(&key))
+                .then(|| location.read(&key))
+            {
+                Some(Ok(stored)) => rehash.tree.change(&key, Ballot::ZERO, stored.record.accepted),
+                Some(Err(_)) => drop(view.report_damage(&key, &location)),
+                None => {}
+            }
+        })?;
+        if !is_end {
+            self.repair.rehash = Some(rehash);
+            return Ok(());
+        }
+        let hints = rows::count_hints(&self.connection).map_err(HeapError::from);
         self.node.hints = hints
             .inspect_err(|error| view.check_error(error))
             .map_err(not_written)?;
         self.shared.metrics.set_records(self.node.records, self.node.hints);
-        self.shared.tree.reset(tree);
+        self.shared.tree.end_rehash(rehash.tree);
         Ok(())
     }
 
@@ -188,37 +217,40 @@ impl Writer {
         Ok(self.commit_changes(commit, key_changes)?)
     }
 
-    fn commit_changes(&mut self, commit: u64, key_changes: Vec<(Key, KeyChange)>) -> Result<(), CommitError> {
-        if key_changes.is_empty() {
-            return Ok(());
-        }
-        let (mut node, accepted) = (self.node, Vec::new());
-        node.commit = commit;
-        self.begin().map_err(|error| not_written(error.into()))?;
-        let result = self.monitored(|writer| writer.commit(node, Changes { key_changes, accepted }));
-        self.roll_back();
-        result
-    }
-
     /// Commits a change of the heap that changes no record.
     fn rewrite(&mut self, write: impl FnMut(&mut Self) -> Result<(), HeapError>) -> Result<(), CommitError> {
         self.begin().map_err(|error| not_written(error.into()))?;
         self.monitored(|writer| writer.commit_to_heap_with(writer.node, &[], write))
     }
 
-    /// Calls `each` with the location of every selected key. The commit log must be empty.
-    fn each_location(
-        &self,
-        selects: impl Fn(&str) -> bool,
-        mut each: impl FnMut(Key, RecordLocation),
-    ) -> Result<(), HeapError> {
-        let sum = sum_keys(&self.connection, |text| {
-            if selects(text)
-                && let (Some(key), Some(location)) = (Key::from_text(text), self.shared.view.location(text))
-            {
-                each(key, location);
+    /// Calls `each` with the next keys and their locations. Returns whether those were the last. The commit log must be empty.
+    fn walk_step(&self, walk: &mut KeyWalk, mut each: impl FnMut(Key, RecordLocation)) -> Result<bool, CommitError> {
+        let (view, began) = (&self.shared.view, Instant::now());
+        let mut step = || -> rusqlite::Result<bool> {
+            let mut statement = self
+                .connection
+                .prepare_cached("SELECT key FROM keys WHERE key > ? ORDER BY key")?;
+            let mut found = statement.query([&walk.after])?;
+            for visited in 1.. {
+                let Some(row) = found.next()? else { break };
+                walk.after = row.get(0)?;
+                walk.sum.change(&walk.after, false, true);
+                if let (Some(key), Some(location)) = (Key::from_text(&walk.after), view.location(&walk.after)) {
+                    each(key, location);
+                }
+                if visited == VISITED_AT_ONCE || began.elapsed() > TIME_SLICE {
+                    return Ok(false);
+                }
             }
-        })?;
-        Ok(sum.verify(self.node.key_sum)?)
+            // A sweep verifies the table at its own end.
+            if Arc::ptr_eq(&walk.placement, &self.placement) && self.placement.stale().is_none() {
+                walk.sum.verify(self.node.key_sum)?;
+            }
+            Ok(true)
+        };
+        step()
+            .map_err(HeapError::from)
+            .inspect_err(|error| view.check_error(error))
+            .map_err(not_written)
     }
 }

@@ -7,7 +7,7 @@ use service::Shutdown;
 
 use crate::storage::Store;
 use crate::storage::commit_log::replay;
-use crate::storage::database::checksums::{KeySum, Table, sum_keys};
+use crate::storage::database::checksums::Table;
 use crate::storage::database::open;
 use crate::storage::error::{StoreError, damaged};
 use crate::storage::heap::{self, HeapError};
@@ -77,7 +77,7 @@ impl Writer {
 }
 
 fn check_large_tables(snapshot: &RecordSnapshot<'_>) -> Result<(), HeapError> {
-    let (connection, unapplied) = (snapshot.connection(), snapshot.unapplied());
+    let connection = snapshot.connection();
     // Cached pages would hide the damage of their files.
     connection.execute_batch("PRAGMA shrink_memory")?;
     // This compares the indexes with table `keys`, and so covers its other columns.
@@ -86,12 +86,5 @@ fn check_large_tables(snapshot: &RecordSnapshot<'_>) -> Result<(), HeapError> {
         return Err(damaged(verdict).into());
     }
     heap::verify_manifest(connection)?;
-    let mut logged = KeySum::default();
-    let rows = sum_keys(connection, |key| {
-        logged.change(key, unapplied.records().contains_key(key), false)
-    })?;
-    for (key, pending) in unapplied.records() {
-        logged.change(key.as_text(), false, pending.stored.is_some());
-    }
-    Ok(rows.plus(logged).verify(unapplied.node.key_sum)?)
+    snapshot.verify_keys()
 }

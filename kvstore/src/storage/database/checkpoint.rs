@@ -223,7 +223,8 @@ impl Checkpoints {
         }
     }
 
-    fn is_busy(&self) -> bool {
+    /// Whether the thread is making a checkpoint.
+    pub(crate) fn is_busy(&self) -> bool {
         let busy = |thread: &Thread| thread.busy.load(Ordering::Acquire) && !thread.handle.is_finished();
         self.thread.as_ref().is_some_and(busy)
     }

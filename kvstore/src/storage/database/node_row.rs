@@ -4,11 +4,14 @@ use std::sync::Arc;
 
 use register::membership::{NodeStatus, Peer};
 use register::{Ballot, Epoch, HlcTime, Standing};
-use rusqlite::{Connection, Row, params};
+use rusqlite::{Connection, params};
 
 use super::checksums::{KeySum, Table};
 use super::rows::{ListedRow, ballot_from_sql, ballot_to_sql, unsigned};
 use crate::storage::error::damaged;
+
+/// The version of a database that has stored a [bar](NodeRow::bar). Its tables are those of version 7, whose releases would ignore the bar.
+pub(crate) const BARRED_VERSION: i32 = 8;
 
 /// The row of table `node`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,6 +26,9 @@ pub(crate) struct NodeRow {
     pub(crate) epoch: Option<Epoch>,
     /// No dropped record had a ballot above this.
     pub(crate) floor: Ballot,
+    /// The highest [bar](register::repair::refill::internal::with_bar) of another node's refill. The node's own refill replaces it with a
+    /// higher promise for each key, so the two share the column `filling_above`.
+    pub(crate) bar: Ballot,
     /// Number of the last change.
     pub(crate) commit: u64,
     /// The commit number found at the restart. It is reported instead of `commit` while the standing is [`Standing::Returned`].
@@ -55,6 +61,7 @@ impl NodeRow {
             standing: Standing::Blank,
             epoch: None,
             floor: Ballot::ZERO,
+            bar: Ballot::ZERO,
             commit: 0,
             returned_commit: 0,
             clock: HlcTime::ZERO,
@@ -114,6 +121,9 @@ impl NodeRow {
         self.standing = status.standing;
         self.epoch = status.epoch;
         self.floor = status.floor;
+        if matches!(status.standing, Standing::Filling { .. }) {
+            self.bar = Ballot::ZERO;
+        }
         self.is_salvaged &= status.standing != Standing::Voting;
     }
 
@@ -147,6 +157,7 @@ impl NodeRow {
         let sql = "SELECT incarnation, floor, commit_number, clock, records, hints, generation, standing, filling_above, epoch, \
                    returned_commit, log_start, log_fresh, turn, key_sum, is_salvaged FROM node WHERE id = 0";
         connection.prepare_cached(sql)?.query_row([], |row| {
+            let (standing, bar) = standing_from_sql(row.get(7)?, ballot_from_sql(row, 8)?)?;
             Ok(Self {
                 incarnation: unsigned(row, 0)?,
                 floor: ballot_from_sql(row, 1)?,
@@ -155,7 +166,8 @@ impl NodeRow {
                 records: unsigned(row, 4)?,
                 hints: unsigned(row, 5)?,
                 generation: unsigned(row, 6)?,
-                standing: standing_from_sql(row, 7, 8)?,
+                standing,
+                bar,
                 epoch: row.get::<_, Option<i64>>(9)?.map(|epoch| Epoch(epoch.cast_unsigned())),
                 returned_commit: unsigned(row, 10)?,
                 log_start: unsigned(row, 11)?,
@@ -191,7 +203,11 @@ impl NodeRow {
         self.update(connection)?;
         let sql = "UPDATE node SET incarnation = ?, generation = ?, standing = ?, filling_above = ?, epoch = ?, returned_commit = ?, \
                    is_salvaged = ? WHERE id = 0";
-        let (standing, above) = standing_to_sql(self.standing);
+        let (standing, above) = standing_to_sql(self.standing, self.bar);
+        let version = || connection.pragma_query_value(None, "user_version", |row| row.get::<_, i32>(0));
+        if !self.bar.is_zero() && version()? < BARRED_VERSION {
+            connection.pragma_update(None, "user_version", BARRED_VERSION)?;
+        }
         let values = params![
             self.incarnation.cast_signed(),
             self.generation.cast_signed(),
@@ -210,23 +226,22 @@ const FILLING: i64 = 1;
 const VOTING: i64 = 2;
 const RETURNED: i64 = 3;
 
-fn standing_to_sql(standing: Standing) -> (i64, Ballot) {
+fn standing_to_sql(standing: Standing, bar: Ballot) -> (i64, Ballot) {
     match standing {
-        Standing::Blank => (BLANK, Ballot::ZERO),
+        Standing::Blank => (BLANK, bar),
         Standing::Filling { above } => (FILLING, above),
-        Standing::Voting => (VOTING, Ballot::ZERO),
-        Standing::Returned => (RETURNED, Ballot::ZERO),
+        Standing::Voting => (VOTING, bar),
+        Standing::Returned => (RETURNED, bar),
     }
 }
 
-fn standing_from_sql(row: &Row<'_>, standing: usize, above: usize) -> rusqlite::Result<Standing> {
-    match row.get::<_, i64>(standing)? {
-        BLANK => Ok(Standing::Blank),
-        FILLING => Ok(Standing::Filling {
-            above: ballot_from_sql(row, above)?,
-        }),
-        VOTING => Ok(Standing::Voting),
-        RETURNED => Ok(Standing::Returned),
+/// The standing and the bar.
+fn standing_from_sql(standing: i64, ballot: Ballot) -> rusqlite::Result<(Standing, Ballot)> {
+    match standing {
+        BLANK => Ok((Standing::Blank, ballot)),
+        FILLING => Ok((Standing::Filling { above: ballot }, Ballot::ZERO)),
+        VOTING => Ok((Standing::Voting, ballot)),
+        RETURNED => Ok((Standing::Returned, ballot)),
         other => Err(damaged(format!("{other} is not a valid node standing"))),
     }
 }

@@ -7,7 +7,8 @@ use super::node_row::NodeRow;
 
 /// `PRAGMA application_id` of our files: "DDKV".
 pub(crate) const APPLICATION_ID: i32 = 0x4444_4B56;
-/// `PRAGMA user_version`: the schema this code reads and writes. A change needs a new version and a tested migration.
+/// `PRAGMA user_version`: the schema of a new database. A change needs a tested migration, and a version above
+/// [`BARRED_VERSION`](super::node_row::BARRED_VERSION).
 pub(crate) const SCHEMA_VERSION: i32 = 7;
 /// The oldest schema that [`migrate`] takes: that of commit e4a77e0.
 pub(crate) const OLDEST_VERSION: i32 = 4;

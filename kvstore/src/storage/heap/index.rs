@@ -151,6 +151,12 @@ impl Default for Index {
 }
 
 impl Index {
+    /// The records that the largest index of at most so many bytes holds before it doubles. A hash table fills seven eighths of its slots.
+    pub(crate) fn capacity_within(bytes: u64) -> u64 {
+        let slots = bytes / (size_of::<(Fingerprint, IndexEntry)>() as u64 + 1);
+        (1 << slots.max(8).ilog2()) / 8 * 7
+    }
+
     /// The location of a key's record, if it has one. While the heap is being opened: if it has been found.
     pub(crate) fn get(&self, key: Fingerprint) -> Option<RecordLocation> {
         self.segments.location(
@@ -205,6 +211,7 @@ impl Index {
             Some(index_entry) => {
                 self.live_bytes += index_entry.location.bytes();
                 *self.live_bytes_in.entry(index_entry.location.segment()).or_default() += index_entry.location.bytes();
+                make_room(shard);
                 shard.insert(key, index_entry)
             }
             None => {
@@ -247,6 +254,15 @@ impl Index {
     }
 }
 
+/// Rebuilds a table without a free slot. Removed keys use up slots too, and the table itself would then double from half its capacity on.
+fn make_room(shard: &mut Shard) {
+    if shard.len() == shard.capacity() {
+        let rebuilt = Shard::with_capacity_and_hasher(shard.len() + shard.len() / 32 + 1, BuildHasherDefault::new());
+        let entries = std::mem::replace(shard, rebuilt);
+        shard.extend(entries);
+    }
+}
+
 #[expect(clippy::cast_possible_truncation, reason = "a remainder below SHARDS fits any usize")]
 fn shard(key: Fingerprint) -> usize {
     (key.second_hash() % SHARDS as u64) as usize
@@ -262,6 +278,18 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn an_index_keeps_its_size_while_keys_come_and_go() {
+        let (mut index, fingerprints) = (Index::default(), crate::storage::heap::Fingerprints::default());
+        let capacity = Index::capacity_within(33 << 14);
+        let (key, held) = (|number: u64| fingerprints.of(&number.to_string()), capacity * 88 / 100);
+        for number in 0..10 * capacity {
+            index.set(key(number), Some(IndexEntry::UNKNOWN));
+            index.set(key(number.wrapping_sub(held)), None);
+        }
+        assert!(index.shards.iter().map(|shard| shard.capacity() as u64).sum::<u64>() <= capacity);
+    }
 
     proptest! {
         #[test]

@@ -404,6 +404,10 @@ pub(crate) struct RecordLocation {
 }
 
 impl RecordLocation {
+    pub(crate) fn size_bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// The fingerprint of the key.
     pub(crate) fn fingerprint(&self) -> Fingerprint {
         self.key

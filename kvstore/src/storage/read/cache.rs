@@ -130,18 +130,6 @@ impl Cache {
         }
     }
 
-    /// Keeps only the records that `keep` accepts.
-    pub(crate) fn retain(&mut self, keep: impl Fn(&Stored) -> bool) {
-        let entries = self.entries.iter();
-        let dropped: Vec<Key> = entries
-            .filter(|(_, entry)| !keep(&entry.stored))
-            .map(|(key, _)| key.clone())
-            .collect();
-        for key in &dropped {
-            self.remove(key);
-        }
-    }
-
     /// Drops everything.
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
@@ -198,7 +186,6 @@ mod tests {
         Put(u8, usize),
         Get(u8),
         Remove(u8),
-        Retain(usize),
         Clear,
     }
 
@@ -207,7 +194,6 @@ mod tests {
             6 => (any::<u8>(), 0usize..3_000).prop_map(|(key, bytes)| Step::Put(key % 40, bytes)),
             3 => any::<u8>().prop_map(|key| Step::Get(key % 40)),
             2 => any::<u8>().prop_map(|key| Step::Remove(key % 40)),
-            1 => (0usize..3_000).prop_map(Step::Retain),
             1 => Just(Step::Clear),
         ];
         proptest::collection::vec(step, 0..200)
@@ -222,11 +208,6 @@ mod tests {
                     Step::Put(key, size) => cache.put(Key::data(&key.to_string()), stored(size)),
                     Step::Get(key) => { cache.get(&Key::data(&key.to_string())); }
                     Step::Remove(key) => cache.remove(&Key::data(&key.to_string())),
-                    Step::Retain(size) => {
-                        let small = |stored: &Stored| stored.record.size_bytes() <= size;
-                        cache.retain(small);
-                        prop_assert!(cache.entries.iter().all(|(_, entry)| small(&entry.stored)));
-                    }
                     Step::Clear => cache.clear(),
                 }
                 let sum: usize = cache.entries.iter().map(|(key, entry)| weight(key, &entry.stored)).sum();

@@ -14,6 +14,8 @@ pub(crate) struct SharedTree {
     tree: Mutex<MerkleTree>,
     /// Partitions whose hashes still include a damaged record that was replaced.
     outdated: Mutex<Option<Partitions>>,
+    /// Those that became so since the last rehash began.
+    newly_outdated: Mutex<Option<Partitions>>,
 }
 
 impl SharedTree {
@@ -21,6 +23,7 @@ impl SharedTree {
         Self {
             tree: Mutex::new(tree),
             outdated: Mutex::default(),
+            newly_outdated: Mutex::default(),
         }
     }
 
@@ -32,23 +35,20 @@ impl SharedTree {
         }
     }
 
-    /// Replaces the tree.
-    pub(crate) fn replace(&self, tree: MerkleTree) {
-        *lock(&self.tree) = tree;
-    }
-
     /// Replaces the tree by one in which no partition is outdated.
     pub(crate) fn reset(&self, tree: MerkleTree) {
-        self.replace(tree);
+        *lock(&self.tree) = tree;
         *lock(&self.outdated) = None;
     }
 
     /// Records that the hashes of this key's partition have to be recomputed.
     pub(crate) fn outdate(&self, key: &Key) {
-        lock(&self.outdated).get_or_insert_default().insert(partition_of(key));
+        for outdated in [&self.outdated, &self.newly_outdated] {
+            lock(outdated).get_or_insert_default().insert(partition_of(key));
+        }
     }
 
-    pub(crate) fn outdated(&self) -> Option<Partitions> {
+    fn outdated(&self) -> Option<Partitions> {
         lock(&self.outdated).clone()
     }
 
@@ -57,9 +57,18 @@ impl SharedTree {
         lock(&self.tree).clear(|partition| emptied.contains(partition));
     }
 
-    /// A copy of the tree (half a megabyte).
-    pub(crate) fn copy(&self) -> MerkleTree {
-        lock(&self.tree).clone()
+    /// The outdated partitions, if any, and a copy of the tree (half a megabyte) in which they are empty.
+    pub(crate) fn begin_rehash(&self) -> Option<(Partitions, MerkleTree)> {
+        let (outdated, mut tree) = (self.outdated()?, lock(&self.tree).clone());
+        *lock(&self.newly_outdated) = None;
+        tree.clear(|partition| outdated.contains(partition));
+        Some((outdated, tree))
+    }
+
+    /// Replaces the tree by that copy, once it has all keys.
+    pub(crate) fn end_rehash(&self, tree: MerkleTree) {
+        *lock(&self.tree) = tree;
+        *lock(&self.outdated) = lock(&self.newly_outdated).take();
     }
 
     /// The root of every partition, or the leaves of the given partitions, in their order. Those of `stale` partitions are zero.

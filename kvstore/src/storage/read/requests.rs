@@ -141,6 +141,7 @@ impl Store {
         let (node, placement, disk) = (self.view.unapplied().node, self.placement(), self.disk());
         let is_clear = node.hints == 0
             && disk.is_none_or(|disk| disk.state == DiskState::Ok)
+            && !self.memory().is_low()
             && self.damage() == DamageStatus::default()
             && placement.stale_partitions() == 0
             && matches!(self.view.look_up_key(&placement.successor_key()), Lookup::Missing);

@@ -13,7 +13,7 @@ const LARGE_VALUE_BYTES: usize = 4_096;
 
 /// The priority class of a change, from lowest to highest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Priority {
+pub(super) enum Priority {
     /// A new key or a longer value, from a client or from background repair. It never uses the reserve.
     Growth,
     /// Growth that a read needs. While another node is down this growth is unbounded, so it must leave space for the rest.
@@ -33,7 +33,7 @@ enum Priority {
 }
 
 impl Priority {
-    fn of(key: &Key, request: &Request, old: Option<&Record>, new: &Record) -> Self {
+    pub(super) fn of(key: &Key, request: &Request, old: Option<&Record>, new: &Record) -> Self {
         let (old_bytes, new_bytes) = (old.and_then(value_bytes), value_bytes(new));
         let version = |record: &Record| record.state.as_ref().map(|state| state.version);
         if key.is_ring() {
@@ -66,17 +66,19 @@ impl Priority {
     }
 }
 
-fn value_bytes(record: &Record) -> Option<usize> {
+pub(super) fn value_bytes(record: &Record) -> Option<usize> {
     record.state.as_ref()?.value.as_deref().map(str::len)
 }
 
 /// The rejection of a change for lack of space.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum DiskFull {
+pub(crate) enum NoRoom {
     #[error("the node's disk is full: new keys and longer values are rejected; delete keys or add space")]
     NoGrowth,
     #[error("the node's disk is full: too little of its reserve is left for this request; delete keys or add space")]
     ReserveSpent,
+    #[error("the node's memory is full: new keys are rejected; delete keys, or add memory or nodes")]
+    Memory,
 }
 
 /// The space for one batch.
@@ -101,7 +103,7 @@ impl Budget {
         request: &Request,
         old: Option<&Record>,
         new: &Record,
-    ) -> Result<(), DiskFull> {
+    ) -> Result<(), NoRoom> {
         let bytes = (new.size_bytes() + KEY_COPIES * key.as_text().len()) as u64;
         let (after, reserve) = (self.left.saturating_sub(bytes), self.usage.target);
         let priority = Priority::of(key, request, old, new);
@@ -122,8 +124,8 @@ impl Budget {
             return Ok(());
         }
         Err(match priority {
-            Priority::Growth => DiskFull::NoGrowth,
-            _ => DiskFull::ReserveSpent,
+            Priority::Growth => NoRoom::NoGrowth,
+            _ => NoRoom::ReserveSpent,
         })
     }
 }

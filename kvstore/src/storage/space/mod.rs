@@ -8,9 +8,13 @@
 //!   a restart has nothing to replay. Garbage is [reclaimed](crate::storage::space::reclaim) eagerly.
 //! - The disk is *full* when less than half a reserve is free beside the reserve. The [budget] then rejects growth.
 //!
+//! [`memory`] limits the number of records in a similar way.
+//!
 //! None of this affects durability: a change is acknowledged after its sync, and a rejected one has changed nothing.
 
 mod budget;
+mod growth;
+mod memory;
 mod reclaim;
 pub(super) mod reserve;
 mod usage;
@@ -26,6 +30,8 @@ use crate::internal::SIMULATED_DISK;
 use crate::storage::heap::folder_of;
 use crate::storage::metrics::StoreMetrics;
 pub(crate) use budget::Budget;
+pub(crate) use growth::DatabaseFile;
+pub(crate) use memory::{Memory, RecordBudget};
 use reserve::Reserve;
 use usage::Usage;
 

@@ -93,7 +93,7 @@ fn open(path: &Path) -> io::Result<File> {
 }
 
 /// Extends a file of this `length` by `bytes`, without writing them where the file system can do that.
-fn allocate(mut file: &File, length: u64, bytes: u64) -> io::Result<()> {
+pub(super) fn allocate(mut file: &File, length: u64, bytes: u64) -> io::Result<()> {
     if bytes == 0 {
         return Ok(());
     }

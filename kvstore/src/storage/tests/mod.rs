@@ -11,6 +11,7 @@ mod log;
 mod membership;
 mod migration;
 mod model;
+mod refill;
 mod serving;
 mod speed;
 mod sweep;

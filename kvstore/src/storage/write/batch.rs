@@ -6,8 +6,9 @@ use std::sync::Arc;
 use register::command::{self, Answer, Command};
 use register::failure::Failure;
 use register::message::{Reply, Request};
-use register::paxos::acceptor;
-use register::{Ballot, Key, RequestId, Standing};
+use register::paxos::acceptor::{self, Decision};
+use register::repair::refill::internal::{decide_copy, with_bar};
+use register::{Ballot, Key, Record, RequestId, Standing};
 
 use super::job::Origin;
 use crate::storage::cluster::placement::{Placement, STALE};
@@ -15,7 +16,7 @@ use crate::storage::database::node_row::NodeRow;
 use crate::storage::database::rows::{self, KeyChange, KeyRow, Stored};
 use crate::storage::error::StoreError;
 use crate::storage::read::view::{Damaged, View};
-use crate::storage::space::Budget;
+use crate::storage::space::{Budget, RecordBudget};
 
 use crate::clock::NodeClock;
 
@@ -41,6 +42,7 @@ pub(crate) struct Batch<'a> {
     view: &'a View,
     placement: &'a Placement,
     budget: Option<Budget>,
+    record_budget: RecordBudget,
 }
 
 impl<'a> Batch<'a> {
@@ -50,6 +52,7 @@ impl<'a> Batch<'a> {
         view: &'a View,
         placement: &'a Placement,
         budget: Option<Budget>,
+        record_budget: RecordBudget,
         requests: usize,
     ) -> Self {
         Self {
@@ -59,6 +62,7 @@ impl<'a> Batch<'a> {
             view,
             placement,
             budget,
+            record_budget,
         }
     }
 
@@ -77,13 +81,16 @@ impl<'a> Batch<'a> {
         }
         let change = change_of(&mut self.keys, self.view, key);
         let (record, floor) = (change.now.as_ref().map(|stored| &stored.record), self.node.floor);
-        let standing = match from {
-            Origin::Coordinator(_) => self.node.standing,
-            Origin::Local => Standing::Voting,
+        let standing = if from == Origin::Local {
+            Standing::Voting
+        } else {
+            self.node.standing
         };
-        let decision = match change.damage() {
-            Some(above) => self.placement.rules().decide_damaged(standing, above, floor, request),
-            None => self.placement.rules().decide(standing, record, floor, request),
+        let rules = with_bar(self.placement.rules(), self.node.bar);
+        let decision = match (change.damage(), from) {
+            (Some(above), _) => rules.decide_damaged(standing, above, floor, request),
+            (None, Origin::Refill { incarnation, .. }) => copy(&self.node, record, incarnation, request),
+            (None, _) => rules.decide(standing, record, floor, request),
         };
         // The other nodes may still form a quorum, so no client would see this bug.
         if let Reply::Failed { reason } = &decision.reply
@@ -96,9 +103,11 @@ impl<'a> Batch<'a> {
             // A client of the node's own API chooses its timestamp, and may use it again with the right fence.
             _ if matches!((from, &decision.reply), (Origin::Local, Reply::Fenced { .. })) => {}
             acceptor::Change::Put(new) => {
-                if let Some(budget) = &mut self.budget
-                    && let Err(full) = budget.spend(key, request, record, &new)
-                {
+                let disk = self
+                    .budget
+                    .as_mut()
+                    .map_or(Ok(()), |budget| budget.spend(key, request, record, &new));
+                if let Err(full) = disk.and_then(|()| self.record_budget.spend(key, request, record, &new)) {
                     return Reply::Failed {
                         reason: full.to_string(),
                     };
@@ -169,6 +178,23 @@ impl<'a> Batch<'a> {
         Err(StoreError::Failed {
             reason: "no ballot was high enough".to_owned(),
         })
+    }
+}
+
+/// Decides a copy of the refill with this incarnation.
+fn copy(node: &NodeRow, record: Option<&Record>, incarnation: u64, request: &Request) -> Decision {
+    if let Request::Copy { ballot, state } = request
+        && let Some(change) = decide_copy(&node.status(&[]), record, incarnation, *ballot, state)
+    {
+        return Decision {
+            reply: Reply::Installed,
+            change,
+        };
+    }
+    let reason = Failure::NotRefilled.reason().to_owned();
+    Decision {
+        reply: Reply::Failed { reason },
+        change: acceptor::Change::Nothing,
     }
 }
 

@@ -60,6 +60,9 @@ impl Writer {
             let accepted = change.now.as_ref().map(|now| now.record.accepted);
             (key, change.was_accepted, accepted.unwrap_or_default())
         }));
+        for (key, change) in &key_changes {
+            self.repair.follow(key, change);
+        }
         // After the view, so that a watcher that learns of a change and reads the key finds it.
         self.shared.feed.append(accepted, self.node.commit);
         let records = key_changes.iter().filter_map(|(_, change)| change.now.as_deref());
@@ -67,6 +70,32 @@ impl Writer {
         self.shared.expiries.committed(expiries_ms);
         self.shared.metrics.set_cache(self.shared.view.cache_size());
         Ok(())
+    }
+
+    /// Commits changes that are no news for the feed, sorted by key, in a transaction of their own.
+    pub(crate) fn commit_changes(
+        &mut self,
+        commit: u64,
+        key_changes: Vec<(Key, KeyChange)>,
+    ) -> Result<(), CommitError> {
+        if key_changes.is_empty() {
+            return Ok(());
+        }
+        let (mut node, accepted) = (self.node, Vec::new());
+        node.commit = commit;
+        self.begin().map_err(|error| not_written(error.into()))?;
+        let result = self.monitored(|writer| writer.commit(node, Changes { key_changes, accepted }));
+        self.roll_back();
+        result
+    }
+
+    /// Commits the node's row. The log is emptied with it, because a replay would restore the counters of its last entry.
+    pub(crate) fn commit_row(&mut self, mut node: NodeRow) -> Result<(), CommitError> {
+        node.clock = self.clock_upper_bound(&node);
+        self.begin().map_err(|error| not_written(error.into()))?;
+        self.monitored(|writer| {
+            writer.commit_to_heap_with(node, &[], |writer| Ok(node.update_all(&writer.connection)?))
+        })
     }
 
     /// Writes the encoded entry to the log, and a share of the older records into the heap.
@@ -197,8 +226,14 @@ impl Writer {
         let committed = written.map_err(not_written).and_then(|done| {
             // If a checkpoint has failed meanwhile, the transaction may have read outdated pages.
             self.check_writable()?;
+            if self.shared.space.is_tight() && !self.checkpoints.is_busy() {
+                self.database_file
+                    .extend(&self.shared.path, &self.connection)
+                    .map_err(not_written)?;
+            }
             self.commit_open().map(|()| done)
         });
+        self.database_file.end_transaction(committed.is_ok());
         match committed {
             Ok(done) => Ok((done, self.heap.commit())),
             Err(error) => {

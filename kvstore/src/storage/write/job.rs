@@ -10,10 +10,11 @@ use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Reply, Request};
 use register::reconfiguration::Adoption;
 use register::rollback::internal::Amendment;
-use register::{Epoch, Key, RequestId};
+use register::{Ballot, Epoch, Key, RequestId};
 use tokio::sync::oneshot;
 
 use crate::storage::cluster::placement::RingState;
+use crate::storage::cluster::sweep_state::SweepStep;
 use crate::storage::error::StoreError;
 use crate::storage::heap::{HeapError, Segment, SegmentHash};
 
@@ -22,6 +23,8 @@ use crate::storage::heap::{HeapError, Segment, SegmentHash};
 pub(crate) enum Origin {
     /// A coordinator under this epoch. The response depends on the node's standing.
     Coordinator(Epoch),
+    /// A coordinator that sends the copies of the refill with this incarnation.
+    Refill { epoch: Epoch, incarnation: u64 },
     /// This node's own KV API. It always works, because it acts on one replica, outside the cluster's guarantee.
     Local,
 }
@@ -50,7 +53,13 @@ pub(crate) enum Job {
         request: NodeRequest,
         amendment: Option<Amendment>,
         epoch: Epoch,
-        responder: oneshot::Sender<Result<(bool, NodeStatus), StoreError>>,
+        responder: oneshot::Sender<Result<Option<(bool, NodeStatus)>, StoreError>>,
+    },
+    /// Store the bar of another node's refill.
+    Bar {
+        bar: Ballot,
+        epoch: Epoch,
+        responder: oneshot::Sender<Result<NodeStatus, StoreError>>,
     },
     /// Adopt a ring document, if one is given, and return the state of the ring.
     Ring {
@@ -77,9 +86,10 @@ pub(crate) enum Job {
     Scrub {
         responder: oneshot::Sender<Result<SegmentsToScrub, StoreError>>,
     },
-    /// Do one step of the sweep, and return whether partitions are still stale.
+    /// Do one step of the sweep, and return the next one. Only a sender that has just verified table `keys` may end it.
     Sweep {
-        responder: oneshot::Sender<Result<bool, StoreError>>,
+        may_end: bool,
+        responder: oneshot::Sender<Result<SweepStep, StoreError>>,
     },
     /// Try a commit, to learn whether the disk works again.
     Probe {
@@ -113,9 +123,9 @@ impl Job {
             Self::Change { responder, .. } => drop(responder.send(Err(error()))),
             Self::Node { responder, .. } => drop(responder.send(Err(error()))),
             Self::Ring { responder, .. } => drop(responder.send(Err(error()))),
-            Self::Identity { responder, .. } | Self::SetAside { responder, .. } | Self::Sweep { responder } => {
-                drop(responder.send(Err(error())))
-            }
+            Self::Identity { responder, .. } | Self::SetAside { responder, .. } => drop(responder.send(Err(error()))),
+            Self::Bar { responder, .. } => drop(responder.send(Err(error()))),
+            Self::Sweep { responder, .. } => drop(responder.send(Err(error()))),
             Self::Scrub { responder } => drop(responder.send(Err(error()))),
             Self::Probe { responder } | Self::Abstain { responder, .. } => drop(responder.send(Err(error()))),
             Self::CheckSpace | Self::Stop => {}

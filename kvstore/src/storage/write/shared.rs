@@ -17,7 +17,7 @@ use crate::storage::read::expiry::Expiries;
 use crate::storage::read::feed::Feed;
 use crate::storage::read::merkle_tree::SharedTree;
 use crate::storage::read::view::View;
-use crate::storage::space::Space;
+use crate::storage::space::{Memory, Space};
 
 /// The parts of the writer that others share. They stay while its files are closed.
 pub(crate) struct Shared {
@@ -36,6 +36,7 @@ pub(crate) struct Shared {
     /// Starts the sweep.
     pub(crate) has_stale: Arc<Notify>,
     pub(crate) space: Space,
+    pub(crate) memory: Memory,
     /// The folders with damaged files.
     pub(crate) kept_folders: watch::Sender<Vec<String>>,
     /// The incarnation whose files are being set aside.

@@ -8,28 +8,31 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Instant;
 
-use register::Key;
 use register::membership::Peer;
 use rusqlite::Connection;
 
 use super::batch::Batch;
 use super::job::{CommitError, Job, Origin, PendingReply, not_written};
 use super::shared::Shared;
+use crate::storage::cluster::drops_state::Drops;
 use crate::storage::cluster::placement::Placement;
 use crate::storage::cluster::sweep_state::Sweep;
 use crate::storage::commit_log::CommitLog;
+use crate::storage::damage::repair_state::Repair;
 use crate::storage::database::checkpoint::Checkpoints;
 use crate::storage::database::files::OpenFiles;
 use crate::storage::database::node_row::NodeRow;
 use crate::storage::database::open;
 use crate::storage::error::StoreError;
 use crate::storage::heap::Heap;
+use crate::storage::space::DatabaseFile;
 
 /// The thread's state.
 pub(crate) struct Writer {
     pub(crate) shared: Box<Shared>,
     pub(crate) connection: Connection,
-    checkpoints: Checkpoints,
+    pub(super) checkpoints: Checkpoints,
+    pub(super) database_file: DatabaseFile,
     /// The end of the commit log.
     pub(super) log: CommitLog,
     pub(crate) heap: Heap,
@@ -40,9 +43,12 @@ pub(crate) struct Writer {
     /// The node's placement as committed.
     pub(crate) placement: Arc<Placement>,
     pub(crate) sweep: Sweep,
-    /// When the next [repair](crate::storage::damage) is due, and the last damaged key that was read again.
+    pub(crate) drops: Drops,
+    /// When a quiet node next looks for garbage to [reclaim](crate::storage::space::reclaim), and the commit number when it last did.
+    pub(crate) reclaim_at: (Instant, u64),
+    /// When the next [repair](crate::storage::damage) is due.
     pub(crate) repair_at: Instant,
-    pub(crate) retried: Option<Key>,
+    pub(crate) repair: Repair,
     pub(crate) open_files: OpenFiles,
     /// Set after a panic or a failed sync: the state in memory may differ from the disk.
     pub(super) may_differ_from_disk: bool,
@@ -61,12 +67,15 @@ impl Writer {
         Self {
             placement: shared.view.placement(),
             sweep: Sweep::default(),
+            drops: Drops::default(),
+            reclaim_at: (Instant::now(), node.commit),
             repair_at: Instant::now(),
-            retried: None,
+            repair: Repair::default(),
             open_files: OpenFiles::of(&shared.path),
             shared,
             connection,
             checkpoints,
+            database_file: DatabaseFile::default(),
             log: CommitLog::new(node.log_start),
             heap,
             node,
@@ -101,6 +110,8 @@ impl Writer {
                     self.checkpoints.truncate(&self.connection, &mut self.shared.space);
                     self.shared.space.refresh();
                 }
+            } else if checks_space {
+                self.reclaim_if_quiet();
             }
         }));
         if work.is_err() {
@@ -186,7 +197,11 @@ impl Writer {
                 }
                 Job::SetAside { request, responder } => drop(responder.send(Ok(self.decide_set_aside(request)))),
                 Job::Scrub { responder } => drop(responder.send(self.begin_scrub())),
-                Job::Sweep { responder } => sweeps.push(responder),
+                Job::Bar { bar, epoch, responder } => {
+                    self.process_keys(&mut of_keys, request_count);
+                    drop(responder.send(self.set_bar(bar, epoch)));
+                }
+                Job::Sweep { may_end, responder } => sweeps.push((may_end, responder)),
                 Job::CheckSpace => {}
                 #[cfg(test)]
                 Job::Sql { sql, responder } => {
@@ -202,8 +217,8 @@ impl Writer {
             }
         }
         self.process_keys(&mut of_keys, request_count);
-        for responder in sweeps {
-            drop(responder.send(self.sweep_step()));
+        for (may_end, responder) in sweeps {
+            drop(responder.send(self.sweep_step(may_end)));
         }
     }
 
@@ -217,6 +232,7 @@ impl Writer {
             &self.shared.view,
             &self.placement,
             self.shared.space.budget(),
+            self.shared.memory.budget(self.node.records),
             jobs.iter().map(Job::request_count).sum(),
         );
         let mut waiting = Vec::with_capacity(jobs.len());
@@ -229,7 +245,7 @@ impl Writer {
                     responder,
                 } => {
                     // The node may have taken another document while the job was queued.
-                    if let Origin::Coordinator(sender) = from
+                    if let Origin::Coordinator(sender) | Origin::Refill { epoch: sender, .. } = from
                         && let Err(error) = self.placement.compare(self.node.epoch, sender)
                     {
                         drop(responder.send(Err(error.into())));

@@ -2,6 +2,48 @@
 
 use std::fmt;
 
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::disk::DiskStatus;
+
+/// The header of a page of hints with the number of all hints on the node. Older nodes do not send it.
+pub const HINTS_HEADER: &str = "kv-hints";
+
+/// A node's budget of records. Its index keeps an entry for each one in memory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MemoryStatus {
+    /// The records that it holds, including deleted keys until they are collected.
+    pub records: u64,
+    /// With this many, it rejects new keys.
+    pub max_records: u64,
+}
+
+impl MemoryStatus {
+    /// Whether four fifths of the budget are spent.
+    #[must_use]
+    pub const fn is_low(self) -> bool {
+        self.records >= self.max_records - self.max_records / 5
+    }
+
+    /// Whether the node rejects new keys.
+    #[must_use]
+    pub const fn is_full(self) -> bool {
+        self.records >= self.max_records
+    }
+}
+
+/// The response to `POST /internal/disk`. Older coordinators read it as a [`DiskStatus`].
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub struct Capacity {
+    /// `None` if the file system reports no size.
+    #[serde(flatten)]
+    pub disk: Option<DiskStatus>,
+    /// Only while it [is low](MemoryStatus::is_low).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory: Option<MemoryStatus>,
+}
+
 /// One *run* of a node's change feed: the time from one opening of its database to the next.
 ///
 /// A node on restored files uses its commit numbers a second time. The run tells the two uses apart.

@@ -38,6 +38,8 @@ pub struct Hardware {
     pub read_time: Duration,
     pub sync_time: Duration,
     pub fails_syncs: bool,
+    /// A kvstore reads this at its start.
+    pub memory_bytes: u64,
     pub read_bytes: u64,
     pub written_bytes: u64,
 }
@@ -201,5 +203,12 @@ impl SimulatedDisk for Disk {
 
     fn volume(&self) -> (u64, u64) {
         (DISK_BYTES, DISK_BYTES)
+    }
+
+    fn memory_bytes(&self) -> u64 {
+        kernel(|kernel| {
+            let machine = kernel.process().machine;
+            kernel.machines[usize::from(machine.0)].memory_bytes
+        })
     }
 }

@@ -12,6 +12,7 @@ impl Machine {
             kernel.machines.push(Hardware {
                 read_time: Duration::from_micros(10),
                 sync_time: Duration::from_millis(1),
+                memory_bytes: 1 << 30,
                 ..Hardware::default()
             });
             Self(u8::try_from(kernel.machines.len() - 1).expect("at most 255 machines"))

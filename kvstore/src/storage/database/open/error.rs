@@ -4,7 +4,8 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::storage::database::schema::{OLDEST_VERSION, SCHEMA_VERSION};
+use crate::storage::database::node_row::BARRED_VERSION;
+use crate::storage::database::schema::OLDEST_VERSION;
 use crate::storage::error::{describe, is_io_out_of_space, is_sqlite_damage, is_sqlite_out_of_space};
 use crate::storage::heap::HeapError;
 
@@ -50,7 +51,7 @@ pub enum OpenError {
     },
     /// It was written by another version of this program.
     #[error(
-        "DB_FILE {path:?}: has schema version {found}, this program knows {OLDEST_VERSION} to {SCHEMA_VERSION}; use the program that wrote it"
+        "DB_FILE {path:?}: has schema version {found}, this program knows {OLDEST_VERSION} to {BARRED_VERSION}; use the program that wrote it"
     )]
     OtherSchema {
         /// The database file.

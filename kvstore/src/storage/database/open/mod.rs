@@ -22,7 +22,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavio
 
 use super::checksums::{Table, sum_keys};
 use super::files::finish_replacement;
-use super::node_row::{self, NodeRow};
+use super::node_row::{self, BARRED_VERSION, NodeRow};
 use super::rows;
 use super::schema::{self, APPLICATION_ID, OLDEST_VERSION, SCHEMA_VERSION};
 use crate::internal::is_simulated;
@@ -34,6 +34,9 @@ use crate::storage::read::disk::THREADS;
 use crate::storage::space;
 
 pub use error::OpenError;
+
+/// The versions that need no migration.
+const CURRENT_VERSIONS: [i32; 2] = [SCHEMA_VERSION, BARRED_VERSION];
 
 /// How long the integrity check at start may take. It covers only part of a large database. The start also reads the keys and ballots of
 /// all records to build the Merkle tree. The scrub checks the rest.
@@ -267,10 +270,13 @@ pub(crate) fn open_reader(path: &Path) -> rusqlite::Result<Connection> {
 
 /// Checks that the header of a database in use still names this program and this schema.
 pub(crate) fn check_header(connection: &Connection) -> rusqlite::Result<()> {
-    for (field, expected) in [("application_id", APPLICATION_ID), ("user_version", SCHEMA_VERSION)] {
+    for (field, expected) in [
+        ("application_id", &[APPLICATION_ID][..]),
+        ("user_version", &CURRENT_VERSIONS),
+    ] {
         let found: i32 = connection.pragma_query_value(None, field, |row| row.get(0))?;
-        if found != expected {
-            return Err(damaged(format!("{field} is {found}; expected {expected}")));
+        if !expected.contains(&found) {
+            return Err(damaged(format!("{field} is {found}; expected one of {expected:?}")));
         }
     }
     Ok(())
@@ -396,7 +402,7 @@ fn recognise(
         .map_err(sqlite)?;
     match (application, tables) {
         (0, 0) => Ok(Content::Nothing),
-        (APPLICATION_ID, 1..) if version == SCHEMA_VERSION => Ok(Content::CurrentSchema),
+        (APPLICATION_ID, 1..) if CURRENT_VERSIONS.contains(&version) => Ok(Content::CurrentSchema),
         (APPLICATION_ID, 1..) if (OLDEST_VERSION..SCHEMA_VERSION).contains(&version) => Ok(Content::OldSchema),
         (APPLICATION_ID, 1..) => Err(OpenError::OtherSchema {
             path: path.to_owned(),

@@ -85,7 +85,7 @@ fn another_programs_database_is_left_untouched() {
 
 #[test]
 fn other_schemas_are_rejected() {
-    for other in [OLDEST_VERSION - 1, SCHEMA_VERSION + 1] {
+    for other in [OLDEST_VERSION - 1, BARRED_VERSION + 1] {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("kv.db");
         open(&path, &Fingerprints::default(), 1, false)

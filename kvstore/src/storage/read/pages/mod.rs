@@ -4,6 +4,7 @@
 //! have them yet. No list has keys of stale partitions, and only [`List::Keys`] has the ring's own keys.
 
 mod key_range;
+pub(crate) mod refill;
 
 use std::collections::HashSet;
 use std::ops::{Bound, ControlFlow, Range};
@@ -19,6 +20,7 @@ use rusqlite::{Connection, OptionalExtension, Params};
 use super::view::View;
 use crate::storage::cluster::placement::Placement;
 use crate::storage::commit_log::Unapplied;
+use crate::storage::database::checksums::{KeySum, sum_keys};
 use crate::storage::database::node_row::NodeRow;
 use crate::storage::database::rows::{self, DAMAGED, Stored, unsigned};
 use crate::storage::error::damaged;
@@ -151,6 +153,16 @@ impl<'a> RecordSnapshot<'a> {
     /// The records whose rows in table `keys` may be missing or out of date.
     pub(crate) fn unapplied(&self) -> &Unapplied {
         &self.unapplied
+    }
+
+    /// Checks that table `keys` omits no key, and has no other. This reads all of it.
+    pub(crate) fn verify_keys(&self) -> Result<(), HeapError> {
+        let (pending, mut logged) = (self.unapplied.records(), KeySum::default());
+        let rows = sum_keys(self.keys, |key| logged.change(key, pending.contains_key(key), false))?;
+        for (key, pending) in pending {
+            logged.change(key.as_text(), false, pending.stored.is_some());
+        }
+        Ok(rows.plus(logged).verify(self.unapplied.node.key_sum)?)
     }
 
     /// Whether a key belongs to a partition whose records count.

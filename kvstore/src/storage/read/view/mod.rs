@@ -19,7 +19,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use register::damage::DamagedKey;
-use register::membership::DropRecords;
 use register::message::Request;
 use register::repair::merkle::leaf_of;
 use register::revalidation::{ChangeLog, Condition, Validation};
@@ -194,6 +193,11 @@ impl View {
         }
     }
 
+    /// The digest of a key's accepted state; 0 if there is none.
+    pub(crate) fn digest(&self, key: &Key) -> u64 {
+        self.lock().digest(key, &self.fingerprints)
+    }
+
     /// The record of a key, if the cache has it.
     pub(crate) fn cached(&self, key: &Key) -> Option<Arc<Stored>> {
         self.lock().cache.get(key)
@@ -324,21 +328,14 @@ impl View {
         inner.cache.evict_idle(Instant::now());
     }
 
-    /// Publishes a commit that changed the node's status and perhaps dropped records. All dropped records were in the heap.
-    pub(crate) fn publish_node(&self, node: NodeRow, heap_changes: &HeapChanges, drop: DropRecords) {
+    /// Publishes a commit that changed the node's status.
+    pub(crate) fn publish_node(&self, node: NodeRow, heap_changes: &HeapChanges) {
         let mut inner = self.lock();
-        if drop != DropRecords::None || node.epoch != inner.unapplied.node.epoch {
+        if (node.epoch, node.incarnation) != (inner.unapplied.node.epoch, inner.unapplied.node.incarnation) {
             inner.changes.record_all();
         }
         Arc::make_mut(&mut inner.unapplied).node = node;
         inner.heap.apply(heap_changes);
-        if drop != DropRecords::None {
-            let is_dropped = |stored: &Stored| drop.drops(stored.record.accepted, stored.record.promised);
-            inner.cache.retain(|stored| !is_dropped(stored));
-            let mut damaged = std::mem::take(&mut inner.heap.damaged);
-            damaged.retain(|key, _| inner.heap.index_entry(self.fingerprints.of(key.as_text())).is_some());
-            inner.heap.damaged = damaged;
-        }
         if let Standing::Filling { above } = node.standing {
             // The lost disk may have promised more than this one.
             inner

@@ -39,9 +39,12 @@ fn whatever_can_change_a_page_outdates_it() {
     assert!(!survives(&|| {
         view.report_damage(&key(0), &view.location(&range.prefix).unwrap());
     }));
-    let promises = DropRecords::Promises { up_to: Ballot::ZERO };
-    assert!(!survives(&|| view.publish_node(node(1), &none, promises)));
-    assert!(survives(&|| view.publish_node(node(1), &none, DropRecords::None)));
+    let refilled = NodeRow {
+        incarnation: 99,
+        ..node(1)
+    };
+    assert!(!survives(&|| view.publish_node(refilled, &none)));
+    assert!(survives(&|| view.publish_node(refilled, &none)));
     assert!(!survives(&|| view.publish_placement(
         node(1),
         view.placement(),

@@ -467,3 +467,31 @@ proptest! {
         });
     }
 }
+
+#[tokio::test]
+async fn writes_between_the_steps_of_a_repair_keep_the_hashes_right() {
+    let bench = uncached();
+    filled(&bench).await.close().await;
+    let store = bench.open().await;
+    for number in [7, 33] {
+        replace(&segments(&bench.path()), &format!("new-{number:03}"), "bad");
+    }
+    all(&store).await;
+    let mut time = store.damaged_keys(None, 1).0[0].above.time.to_bits() + 1;
+    for number in [7, 33] {
+        assert_eq!(one(&store, &key(number), install(time)).await, Reply::Installed);
+    }
+    let deadline = Instant::now() + TIMEOUT;
+    while store.hashes(None) != store.hashes(None) {
+        assert!(Instant::now() < deadline);
+        store.check_space();
+        time += 1;
+        for key in [key(7), key(20), key(33), Key::data(&format!("a{}", time % 16))] {
+            one(&store, &key, accept(time, "1")).await;
+        }
+    }
+    assert!(store.damage().found <= 2, "the database was not taken for damaged");
+    let hashes = store.hashes(None);
+    store.close().await;
+    assert!(bench.open().await.hashes(None) == hashes);
+}

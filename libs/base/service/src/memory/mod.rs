@@ -36,6 +36,16 @@ pub fn limit_bytes() -> usize {
     process::limit_bytes()
 }
 
+/// Shared with kvstore, and no part of the public API.
+#[doc(hidden)]
+pub mod internal {
+    /// The memory beyond which this process would be killed: `SERVICE_MEMORY`, or else that of its cgroup, or else of the machine.
+    #[must_use]
+    pub fn hard_limit_bytes() -> usize {
+        super::process::hard_limit_bytes()
+    }
+}
+
 /// Whether this process is above its high-water mark.
 #[must_use]
 pub fn is_short() -> bool {

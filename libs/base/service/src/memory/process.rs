@@ -55,7 +55,10 @@ fn parse_size(text: &str) -> Option<usize> {
 pub(super) fn limit_bytes() -> usize {
     static LIMIT: LazyLock<usize> = LazyLock::new(|| {
         let configured = configured_limit().inspect_err(|error| tracing::warn!(%error, "ignoring a setting"));
-        configured.ok().flatten().unwrap_or_else(|| system_limit(read))
+        configured
+            .ok()
+            .flatten()
+            .unwrap_or_else(|| system_limit(read, PROCESSES_PER_MACHINE))
     });
     *LIMIT
 }
@@ -64,8 +67,16 @@ fn read(path: &Path) -> Option<String> {
     std::fs::read_to_string(path).ok()
 }
 
-/// The lowest limit of the process's cgroup and its ancestors, or else a share of the machine.
-fn system_limit(read: impl Fn(&Path) -> Option<String>) -> usize {
+/// Like [`limit_bytes`], but the whole machine if nothing limits the process.
+pub(super) fn hard_limit_bytes() -> usize {
+    configured_limit()
+        .ok()
+        .flatten()
+        .unwrap_or_else(|| system_limit(read, 1))
+}
+
+/// The lowest limit of the process's cgroup and its ancestors, or else its share of a machine with so many `processes`.
+fn system_limit(read: impl Fn(&Path) -> Option<String>, processes: usize) -> usize {
     let machine_kib = read(Path::new("/proc/meminfo")).and_then(|text| field_kib(&text, "MemTotal:"));
     let machine_bytes = machine_kib.unwrap_or(ASSUMED_MACHINE_KIB).saturating_mul(1024);
     let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
@@ -84,7 +95,7 @@ fn system_limit(read: impl Fn(&Path) -> Option<String>) -> usize {
     });
     // Version 1 shows "unlimited" as a huge number.
     let limit = limits.filter(|bytes| *bytes < machine_bytes).min();
-    limit.unwrap_or(machine_bytes / PROCESSES_PER_MACHINE)
+    limit.unwrap_or(machine_bytes / processes)
 }
 
 /// The latest sample of the resident memory.
@@ -152,12 +163,16 @@ mod tests {
                 2048,
             ),
         ] {
-            let limit = system_limit(|path| match path.to_str()? {
+            let read = |path: &Path| match path.to_str()? {
                 "/proc/meminfo" => Some("MemTotal:   8 kB\n".to_owned()),
                 "/proc/self/cgroup" => Some(groups.to_owned()),
                 path => (path.strip_prefix("/sys/fs/cgroup/")? == file).then(|| content.to_owned()),
-            });
-            assert_eq!(limit, expected, "{groups} {content}");
+            };
+            assert_eq!(
+                system_limit(read, PROCESSES_PER_MACHINE),
+                expected,
+                "{groups} {content}"
+            );
         }
     }
 
