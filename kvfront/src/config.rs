@@ -81,7 +81,7 @@ pub struct Config {
         help_heading = "Background repair")]
     pub hint_flush_sec: f64,
 
-    /// Keys per second for anti-entropy, rebalancing and refilling a lost disk
+    /// Keys per second for anti-entropy, rebalancing and refilling a lost disk; a refill copies unchanged keys 32 times as fast
     #[arg(long, env = "REPAIR_KEYS_PER_SEC", default_value = "2000", value_name = "KEYS", value_parser = clap::value_parser!(u32).range(1..),
         help_heading = "Background repair")]
     pub repair_keys_per_sec: u32,

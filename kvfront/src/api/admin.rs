@@ -121,6 +121,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                 floor: status.floor.map(|f| f.to_string()),
                 hints_waiting: hints[node],
                 disk: coordinator.transport.disk(node),
+                memory: coordinator.transport.memory(node),
                 damage: coordinator.transport.damage(node),
                 queued,
                 home_partitions: home_partitions[node],
@@ -146,6 +147,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
         own: Some(OwnEngine {
             cluster_id: coordinator.transport.own_cluster().id().map(|id| id.to_string()),
             epoch: format!("{:016x}", ring.epoch().0),
+            quorum_share: coordinator.metrics.ring.quorum_share.get(),
             collection: reports.collection.snapshot(),
             repair: reports.repair.snapshot(),
             ring: RingSize {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use kv_api::internal::MemoryStatus;
 use kv_api::{DiskStatus, NodeDamage, RingPhase, RingStatus};
 use register::timing::Bottleneck;
 use schemars::JsonSchema;
@@ -50,6 +51,8 @@ pub(crate) struct OwnEngine {
     pub(crate) cluster_id: Option<String>,
     /// Identifies the ring. kvfronts and nodes of different rings reject each other.
     pub(crate) epoch: String,
+    /// The share of the keys that have a quorum, from 0 to 1.
+    pub(crate) quorum_share: f64,
     pub(crate) collection: CollectionCounts,
     pub(crate) repair: RepairCounts,
     pub(crate) ring: RingSize,
@@ -150,6 +153,10 @@ pub(crate) struct Node {
     pub(crate) hints_waiting: Option<usize>,
     /// The space on its disk; null if it has not told.
     pub(crate) disk: Option<DiskStatus>,
+    /// Its budget of records; missing unless that is nearly spent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "MemoryStatus")]
+    pub(crate) memory: Option<MemoryStatus>,
     /// The damage on its disk; missing if it has reported none.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "NodeDamage")]

@@ -16,11 +16,11 @@ use super::worker::{Worker, WorkerState};
 use crate::coordinator::Coordinator;
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
-/// While a disk is low or full, its state may soon decide whether writes are rejected.
+/// While a disk or the memory is low or full, its state may soon decide whether writes are rejected.
 const POLL_LOW_EVERY: Duration = Duration::from_millis(250);
 /// Promises are dropped at this age or later, so that few running operations have to start over.
 const PROMISE_AGE: Duration = Duration::from_secs(1);
-/// A node reads all its tombstones to find the promises. The pause afterwards is this many times as long as that took.
+/// A node verifies all its keys before it drops promises. The pause afterwards is this many times as long as that took.
 const DROP_PAUSE_FACTOR: u32 = 4;
 /// Polling waits this long for a node to drop its promises.
 const DROP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,13 +45,13 @@ impl DiskWatch {
         }
     }
 
-    /// A refill leaves a promise on a spare with a full disk for each key, and its reserve cannot hold them all. Raising the floor (a
+    /// A refill leaves a promise on a full spare for each key that it commits, which may exceed the reserve. Raising the floor (a
     /// promise for all keys without a record) replaces them. That is always safe, because the floor rejects every ballot that they did.
     async fn drop_promises(&mut self) {
         let (transport, began) = (&self.coordinator.transport, Instant::now());
         let (nodes, standing) = (0..transport.len(), |node| transport.status(node).0.standing);
         if let Some((_, floor)) = self.next_drop.take_if(|(due, _)| *due <= began) {
-            let is_full = |node: &usize| transport.is_disk_full(*node) && standing(*node) == Some(Standing::Voting);
+            let is_full = |node: &usize| transport.is_full(*node) && standing(*node) == Some(Standing::Voting);
             let raise = |node| async move {
                 let response = timeout(DROP_TIMEOUT, transport.call_node(node, NodeRequest::Raise { floor })).await;
                 if !matches!(response, Ok(Ok(_))) {
@@ -84,7 +84,8 @@ impl Worker for DiskWatch {
         join_all((0..transport.len()).map(|node| transport.refresh_disk(node))).await;
         self.beat.ok();
         let mut disks = (0..transport.len()).filter_map(|node| transport.disk(node));
-        let are_ok = disks.all(|disk| disk.state == DiskState::Ok);
+        let are_ok = disks.all(|disk| disk.state == DiskState::Ok)
+            && (0..transport.len()).all(|node| transport.memory(node).is_none());
         WorkerState::Idle(if are_ok { POLL_EVERY } else { POLL_LOW_EVERY })
     }
 
@@ -104,14 +105,14 @@ pub(super) async fn would_grow_full_home(
     let Some(value) = &state.value else { return false };
     let preference = coordinator.ring.preference(key);
     for &home in &preference.nodes[..preference.homes()] {
-        if !coordinator.transport.is_disk_full(home) {
+        if !coordinator.transport.is_full(home) {
             continue;
         }
         let Some(Reply::Holds(held)) = maintenance::request(coordinator, home, key, Request::Read).await else {
             return true;
         };
         let old_bytes = held.state.and_then(|old| Some(old.value?.len()));
-        if held.accepted < accepted && kv_api::is_growth(old_bytes, value.len()) {
+        if held.accepted < accepted && coordinator.transport.lacks_room(home, old_bytes, value.len()) {
             return true;
         }
     }

@@ -4,7 +4,8 @@
 //! still reaches a quorum. Once the home is back, this worker copies the record to it and removes it from the spare.
 //!
 //! Every `HINT_FLUSH_SEC`, and at once when a node comes back, each node's hints are listed oldest first, page by page, and run through
-//! `register`'s handoff. A pass is bounded; the next one resumes where it ended.
+//! `register`'s handoff. A pass is bounded; the next one resumes where it ended, and skips the [backlog](super::backlog) of a home
+//! that is still down.
 //!
 //! While the ring changes, nodes drop nothing, so hints are only counted.
 //!
@@ -15,7 +16,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use register::message::{List, PageRecord};
+use register::message::PageRecord;
 use register::reconfiguration::Stage;
 use register::repair::hinted_handoff::Handoff;
 use register::repair::maintenance::Ended;
@@ -25,6 +26,7 @@ use service::Heartbeat;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::backlog::{Backlog, Obstacle};
 use super::disks::would_grow_full_home;
 use super::maintenance;
 use super::membership::MEMBERSHIP_EVERY;
@@ -39,15 +41,8 @@ use crate::transport::{NodeError, check_voting};
 const PAGE_RECORDS: u32 = 256;
 /// Pages of one node in one pass; the next pass resumes after them.
 const PAGES_PER_PASS: usize = 64;
-/// While a node is down, a pass only counts its hints, but the pages carry their values. The pause is then this many times the pass.
+/// While a node is down or full, a pass delivers little, but its pages carry the values. The pause is then this many times the pass.
 const COUNTING_PAUSE_FACTOR: u32 = 4;
-
-/// The start of the next pass over a node, and the number of undelivered hints before it.
-#[derive(Debug, Clone, Copy, Default)]
-struct Cursor {
-    after_commit: u64,
-    left_before: usize,
-}
 
 /// See the [module](self).
 pub(super) struct HintedHandoff {
@@ -55,7 +50,7 @@ pub(super) struct HintedHandoff {
     /// Hints that each node held when last listed.
     waiting: Report<Vec<Option<usize>>>,
     every: Duration,
-    cursors: Vec<Cursor>,
+    backlogs: Vec<Backlog>,
     updates: watch::Receiver<()>,
     beat: Heartbeat,
     rest: Rest,
@@ -76,7 +71,7 @@ impl HintedHandoff {
             rest: Rest::new(coordinator.transport.all_clear()),
             waiting,
             every,
-            cursors: vec![Cursor::default(); coordinator.transport.len()],
+            backlogs: vec![Backlog::default(); coordinator.transport.len()],
             updates: coordinator.transport.updates(),
             beat,
             coordinator,
@@ -98,7 +93,8 @@ impl Worker for HintedHandoff {
         } else {
             self.beat.failed("waiting for the clocks of a quorum of nodes");
         }
-        let is_counting = (0..self.cursors.len()).any(|node| self.coordinator.transport.is_suspected(node));
+        let transport = &self.coordinator.transport;
+        let is_counting = (0..transport.len()).any(|node| transport.is_suspected(node) || transport.is_full(node));
         let pause = if is_counting {
             (began.elapsed() * COUNTING_PAUSE_FACTOR).min(MAX_REST)
         } else {
@@ -121,13 +117,13 @@ impl HintedHandoff {
     async fn flush_all(&mut self) {
         let mut failed = Vec::new();
         let ring = Arc::clone(&self.coordinator.ring);
-        for node in (0..self.cursors.len()).filter(|node| ring.is_in_settled(*node)) {
+        for node in (0..self.backlogs.len()).filter(|node| ring.is_in_settled(*node)) {
             if let Err(error) = self.flush_node(node).await {
                 failed.push(format!("{}: {error}", ring.backends()[node]));
             }
         }
-        // The pass counts as healthy as long as no more nodes failed than may be missing.
-        if failed.len() <= self.coordinator.ring.may_be_missing() {
+        // The pass counts as healthy as long as it has reached most nodes.
+        if 2 * failed.len() < self.backlogs.len() {
             self.beat.ok();
         } else {
             self.beat.failed(failed.join("; "));
@@ -135,13 +131,14 @@ impl HintedHandoff {
     }
 
     async fn flush_node(&mut self, node: usize) -> Result<(), NodeError> {
-        let (coordinator, cursor) = (&self.coordinator, &mut self.cursors[node]);
+        let (coordinator, backlog) = (&self.coordinator, &mut self.backlogs[node]);
         let backend = &coordinator.ring.backends()[node];
         if coordinator.transport.is_suspected(node) {
             return Err(NodeError::Suspected);
         }
         let mut pace = RepairPace::default();
-        // Until the end of the list, the hints after the current page are not counted. So the last count stands, unless it is too low.
+        backlog.begin_pass(&coordinator.transport, node);
+        // An older node does not count its hints. Until the end of its list the last count stands, unless that is too low.
         let publish = |counted: usize, is_complete: bool| {
             self.waiting.update(|waiting| {
                 let hints = counted.max(waiting[node].filter(|_| !is_complete).unwrap_or(0));
@@ -150,37 +147,34 @@ impl HintedHandoff {
             })
         };
         for _ in 0..PAGES_PER_PASS {
-            let list = List::Hints {
-                after_commit: cursor.after_commit,
-            };
-            let page = coordinator.transport.page(node, list, PAGE_RECORDS).await?;
-            if let Err(error) = check_voting(page.standing) {
-                // A node that does not vote may be running on an old copy of its disk.
-                *cursor = Cursor::default();
-                return Err(error.into());
+            let (page, total) = coordinator
+                .transport
+                .hint_page(node, backlog.after_commit(), PAGE_RECORDS)
+                .await?;
+            // A node that does not vote may be running on an old copy of its disk.
+            check_voting(page.standing)?;
+            let is_end = backlog.pass_page(&page);
+            publish(total.unwrap_or(page.records.len()), total.is_some());
+            let (mut jobs, mut delivered) = (Vec::new(), 0);
+            for record in page.records {
+                let (commit, bytes) = (record.commit, maintenance::size_of(&record.held));
+                match hand_over(coordinator, &self.beat, node, record) {
+                    Ok(job) => jobs.push((bytes, async move { (commit, job.await) })),
+                    Err(obstacle) => backlog.postpone(commit, obstacle),
+                }
             }
-            let last = page.records.iter().map(|record| record.commit).max();
-            let listed = cursor.left_before + page.records.len();
-            publish(listed, false);
-            let jobs = page.records.into_iter().filter_map(|record| {
-                Some((
-                    maintenance::size_of(&record.held),
-                    hand_over(coordinator, &self.beat, node, record)?,
-                ))
-            });
-            let jobs = jobs.collect();
-            let handed_over = maintenance::paced(&mut pace, jobs).await;
-            let left = listed - handed_over.iter().filter(|done| **done).count();
-            let end = page.end || last.is_none();
-            publish(left, end);
-            *cursor = match last {
-                Some(after_commit) if !end => Cursor {
-                    after_commit,
-                    left_before: left,
-                },
-                _ => Cursor::default(),
-            };
-            if end {
+            for (commit, is_delivered) in maintenance::paced(&mut pace, jobs).await {
+                if is_delivered {
+                    delivered += 1;
+                } else {
+                    backlog.postpone(commit, Obstacle::NextPass);
+                }
+            }
+            match total {
+                Some(total) => publish(total.saturating_sub(delivered), true),
+                None => publish(backlog.count(|_| true), is_end),
+            }
+            if is_end {
                 break;
             }
         }
@@ -194,26 +188,26 @@ fn hand_over(
     beat: &Heartbeat,
     node: usize,
     record: PageRecord,
-) -> Option<impl Future<Output = bool>> {
+) -> Result<impl Future<Output = bool>, Obstacle> {
     let PageRecord { key, held, .. } = record;
     let preference = Arc::clone(coordinator.ring.preference(&key));
     let (Some(rank), Some(state)) = (preference.rank_of(node), held.state) else {
         // The ring has changed since (another BACKENDS): such records are not hints any more, and reads still find them.
         tracing::debug!(?key, node, "found a hint that does not belong to this ring");
-        return None;
+        return Err(Obstacle::NextDocument);
     };
-    let homes_up = |preference: &Preference| {
-        preference.nodes[..preference.homes()]
-            .iter()
-            .all(|&home| !coordinator.transport.is_suspected(home))
-    };
-    if rank < preference.homes() || !homes_up(&preference) || coordinator.ring.stage() != Stage::Settled {
-        return None;
+    if rank < preference.homes() || coordinator.ring.stage() != Stage::Settled {
+        return Err(Obstacle::NextDocument);
     }
-    Some(async move {
+    let missing_home =
+        |preference: &Preference| Obstacle::among(&coordinator.transport, &preference.nodes[..preference.homes()]);
+    if let Some(home) = missing_home(&preference) {
+        return Err(home);
+    }
+    Ok(async move {
         // A home may have failed while this job waited for its turn.
-        let done =
-            homes_up(&preference) && hand_over_record(coordinator, &key, &preference, rank, held.accepted, state).await;
+        let done = missing_home(&preference).is_none()
+            && hand_over_record(coordinator, &key, &preference, rank, held.accepted, state).await;
         // A pass over many hints may take minutes, so report progress. Hints that still wait for their home are not progress.
         beat.ok();
         done
@@ -323,7 +317,7 @@ pub(crate) mod tests {
             };
             let tasks = Tasks::new(Shutdown::new());
             let beat = tasks.check("hint_flush", Duration::from_secs(60));
-            if let Some(job) = hand_over(&coordinator, &beat, spare, hint) {
+            if let Ok(job) = hand_over(&coordinator, &beat, spare, hint) {
                 job.await;
             }
             assert_eq!(tasks.readiness().is_ready(), running == 3, "{running} nodes run");

@@ -191,7 +191,7 @@ fn missing_votes(coordinator: &Coordinator, statuses: &[Option<NodeStatus>]) -> 
         .enumerate()
         .filter(|(node, _)| coordinator.ring.is_voter(*node));
     let missing: Vec<_> = voters.filter_map(why).collect();
-    let too_many = !coordinator.ring.has_quorums(|node| votes(statuses[node].as_ref()));
+    let too_many = !coordinator.ring.has_most_quorums(|node| votes(statuses[node].as_ref()));
     too_many.then(|| format!("too few nodes vote; {}", missing.join("; ")))
 }
 

@@ -16,11 +16,12 @@
 //! | [`disks`] | `disks` | learn which nodes are short of disk space |
 //! | [`rebalance`](crate::rebalance) | `ring_change` | drive a change of the ring, and clean up after it |
 //!
-//! Every kvfront does all of it, and several may do the same at the same time: no step needs a lock or a leader. Only a change of the
-//! ring has one driver, to save work. Each worker works under one ring document, and is replaced with the next. While the nodes
+//! Every kvfront does all of it, and several may do the same at the same time: no step needs a lock or a leader. Only a refill and a change of the
+//! ring have one driver, to save work. Each worker works under one ring document, and is replaced with the next. While the nodes
 //! report that all is clear, most workers [`rest`].
 
 mod anti_entropy;
+mod backlog;
 mod clock_check;
 pub(crate) mod damage;
 mod discovery;

@@ -1,4 +1,6 @@
 //! Checks whether a quorum is available. It updates `/ready` and the gauges, and distinguishes local clock skew from failing nodes.
+//!
+//! kvfront stays ready while most keys have a quorum, because a load balancer would otherwise take those away too.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +13,7 @@ use tokio::time::Instant;
 use super::rest::Rest;
 use super::worker::{Worker, WorkerState};
 use crate::coordinator::Coordinator;
+use crate::ring::MOST_KEYS;
 use crate::transport::NodeStatus;
 
 /// The interval between two quorum checks.
@@ -47,9 +50,12 @@ impl Worker for QuorumWatch {
     const IS_REQUIRED: bool = true;
 
     async fn work(&mut self) -> WorkerState {
-        match missing(&self.coordinator) {
+        let (is_serving, missing) = check(&self.coordinator);
+        if is_serving {
+            self.beat.ok();
+        }
+        match missing {
             None => {
-                self.beat.ok();
                 if self.is_logged {
                     tracing::info!("a quorum of nodes is available again");
                 }
@@ -77,8 +83,8 @@ impl Worker for QuorumWatch {
     }
 }
 
-/// Why there is no quorum, if there is none.
-fn missing(coordinator: &Coordinator) -> Option<String> {
+/// Whether most keys are served, and why some are not.
+fn check(coordinator: &Coordinator) -> (bool, Option<String>) {
     let statuses: Vec<_> = (0..coordinator.transport.len())
         .map(|node| coordinator.transport.status(node).0)
         .collect();
@@ -94,37 +100,49 @@ fn missing(coordinator: &Coordinator) -> Option<String> {
         let is_silent = status.suspected && !coordinator.transport.timing(node).is_disk_hung();
         coordinator.ring.is_voter(node) && (is_silent || status.standing != Some(Standing::Voting))
     };
-    if coordinator.ring.has_quorums(|node| !is_unavailable(node))
-        && coordinator.is_ready()
-        && coordinator.clocks.is_confirmed()
-    {
-        return None;
+    let share = coordinator.ring.quorum_share(|node| !is_unavailable(node));
+    coordinator.metrics.ring.quorum_share.set(share);
+    let is_serving = coordinator.is_ready() && coordinator.clocks.is_confirmed() && share > MOST_KEYS;
+    if is_serving && share >= 1.0 {
+        return (true, None);
     }
-    let names = coordinator.describe_nodes(is_unavailable);
+    let (cause, names) = (
+        cause(coordinator, &statuses),
+        coordinator.describe_nodes(is_unavailable),
+    );
+    let served =
+        (0.0 < share && share < 1.0).then(|| format!("{} % of the keys have a quorum; ", (100.0 * share).floor()));
+    (
+        is_serving,
+        Some(format!("{}{cause}; unavailable: {names}", served.unwrap_or_default())),
+    )
+}
+
+fn cause(coordinator: &Coordinator, statuses: &[NodeStatus]) -> String {
     if let Some(lost) = coordinator.transport.too_many_lost() {
-        return Some(format!(
-            "{lost} disks are lost or old, too many for a refill; start those nodes on their newest files, or else save the surviving nodes with `dronedispatch backup --from-nodes`; unavailable: {names}"
-        ));
+        return format!(
+            "{lost} disks are lost or old, too many for a refill; start those nodes on their newest files, or else save the surviving nodes with `dronedispatch backup --from-nodes`"
+        );
     }
     let clock_error = match coordinator.transport.clock_error() {
         Some(error) => Some(error.to_string()),
-        None => own_clock_error(&statuses, coordinator.ring.may_be_missing()),
+        None => own_clock_error(statuses, (statuses.len() - 1) / 2),
     };
-    Some(match clock_error {
-        Some(clock) => format!("{clock}; waiting for a quorum of nodes; unavailable: {names}"),
-        None => format!("waiting for a quorum of nodes; unavailable: {names}"),
-    })
+    match clock_error {
+        Some(clock) => format!("{clock}; waiting for a quorum of nodes"),
+        None => "waiting for a quorum of nodes".to_owned(),
+    }
 }
 
-/// Blames this machine's clock, if more nodes than may be missing differ from it in the same direction.
-fn own_clock_error(statuses: &[NodeStatus], may_be_missing: usize) -> Option<String> {
+/// Blames this machine's clock, if more than a `minority` of the nodes differ from it in the same direction.
+fn own_clock_error(statuses: &[NodeStatus], minority: usize) -> Option<String> {
     let skewed = statuses.iter().filter(|status| status.is_skewed);
     let mut ahead_ms: Vec<i64> = skewed.filter_map(|status| status.clock_ahead_ms).collect();
     ahead_ms.cold_sort();
     let median_ms = *ahead_ms.get(ahead_ms.len() / 2)?;
     let same_direction = ahead_ms.iter().filter(|ms| ms.signum() == median_ms.signum()).count();
     let direction = if median_ms > 0 { "behind" } else { "ahead of" };
-    (same_direction > may_be_missing).then(|| {
+    (same_direction > minority).then(|| {
         let (by_ms, nodes) = (median_ms.unsigned_abs(), statuses.len());
         format!("this machine's clock is {by_ms} ms {direction} the clocks of {same_direction} of {nodes} nodes")
     })

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use crate::coordinator::Coordinator;
 
-/// How long suspected nodes are waited for, once the others have responded and are a quorum. Without this limit one unresponsive node would
+/// How long suspected nodes are waited for, once the others have responded and serve most keys. Without this limit one unresponsive node would
 /// delay each step of a newcomer's admission by a whole timeout.
 const SUSPECTED_WAIT: Duration = Duration::from_millis(100);
 
@@ -24,7 +24,7 @@ pub(super) async fn query_all(coordinator: &Coordinator) -> Vec<ObservedNode> {
     let mut is_clear = ring.stage() == Stage::Settled && coordinator.is_ready();
     loop {
         let only_suspected = (0..nodes).all(|node| !is_pending[node] || coordinator.transport.is_suspected(node));
-        let next = if only_suspected && ring.has_quorums(|node| votes(statuses[node].as_ref())) {
+        let next = if only_suspected && ring.has_most_quorums(|node| votes(statuses[node].as_ref())) {
             timeout(SUSPECTED_WAIT, queries.next()).await.unwrap_or_default()
         } else {
             queries.next().await

@@ -4,7 +4,7 @@
 //! *tombstone*, which wins over older values like any other write. The tombstone can go only once no replica holds anything older.
 //!
 //! Every `COLLECT_EVERY_SEC`, each node's list of such records is read page by page. A pass is bounded, and the next one resumes where it
-//! ended.
+//! ended. It does not list the [backlog](super::backlog) again.
 //!
 //! - An expired value is settled, which commits its tombstone, but only if its node does not report it to [`super::expiry`].
 //! - A tombstone is kept for `TOMBSTONE_KEEP_SEC`, so that running operations can learn their outcome. Then it goes through
@@ -19,15 +19,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
+use register::Request;
 use register::message::{List, PageRecord, Reply};
 use register::reconfiguration::Stage;
 use register::repair::maintenance::Ended;
 use register::repair::tombstone_gc::{CollectTombstone, may_be_collected};
-use register::{Request, Standing};
 use schemars::JsonSchema;
 use serde::Serialize;
 use service::Heartbeat;
 
+use super::backlog::{Backlog, Obstacle};
 use super::maintenance;
 use super::report::Report;
 use super::worker::{Worker, WorkerState, jittered};
@@ -50,13 +51,13 @@ enum Visit {
     Tombstone,
     /// The promise has been dropped.
     Promise,
-    /// It is to be kept: too young, its fence must be remembered, or the ring is changing.
+    /// Its fence must be remembered.
     Kept,
-    /// It waits for a node that is down or does not vote.
-    Waiting,
-    /// Collection failed; the next pass retries it.
-    Failed,
+    /// It is too young, its collection has failed, a node is missing, or the ring is changing.
+    Waiting(Obstacle),
 }
+
+const RETRY: Visit = Visit::Waiting(Obstacle::NextPass);
 
 impl Visit {
     /// The metric label of a collected record.
@@ -65,7 +66,7 @@ impl Visit {
             Self::Expired => Some("expired"),
             Self::Tombstone => Some("tombstone"),
             Self::Promise => Some("promise"),
-            Self::Kept | Self::Waiting | Self::Failed => None,
+            Self::Kept | Self::Waiting(_) => None,
         }
     }
 }
@@ -88,8 +89,8 @@ pub(super) struct TombstoneGc {
     every: Duration,
     /// How long tombstones and promises are kept.
     keep: Duration,
-    /// By node, the commit at which the next pass resumes.
-    after_commits: Vec<u64>,
+    /// By node.
+    backlogs: Vec<Backlog>,
     beat: Heartbeat,
 }
 
@@ -106,7 +107,7 @@ impl TombstoneGc {
             counts,
             every,
             keep,
-            after_commits: vec![0; coordinator.transport.len()],
+            backlogs: vec![Backlog::default(); coordinator.transport.len()],
             beat,
             coordinator,
         }
@@ -134,7 +135,7 @@ impl TombstoneGc {
     async fn collect_all(&mut self) {
         let (mut failed, mut counts) = (Vec::new(), CollectionCounts::default());
         let ring = Arc::clone(&self.coordinator.ring);
-        for node in (0..self.after_commits.len()).filter(|node| ring.is_in_settled(*node)) {
+        for node in (0..self.backlogs.len()).filter(|node| ring.is_in_settled(*node)) {
             self.beat.ok();
             if let Err(error) = self.collect_from(node, &mut counts).await {
                 failed.push(format!("{}: {error}", self.coordinator.ring.backends()[node]));
@@ -142,7 +143,7 @@ impl TombstoneGc {
         }
         self.counts.update(|last| *last = counts);
         self.coordinator.metrics.collection_waits(counts.waiting);
-        if failed.len() > self.coordinator.ring.may_be_missing() {
+        if 2 * failed.len() >= self.backlogs.len() {
             self.beat.failed(failed.join("; "));
         } else {
             self.beat.ok();
@@ -150,14 +151,19 @@ impl TombstoneGc {
     }
 
     async fn collect_from(&mut self, node: usize, counts: &mut CollectionCounts) -> Result<(), NodeError> {
-        let (coordinator, after_commit) = (&self.coordinator, &mut self.after_commits[node]);
+        let (coordinator, backlog) = (&self.coordinator, &mut self.backlogs[node]);
         if coordinator.transport.is_suspected(node) {
             return Err(NodeError::Suspected);
         }
+        backlog.begin_pass(&coordinator.transport, node);
         for _ in 0..PAGES_PER_PASS {
             let lists_values = !coordinator.transport.reports_expiry(node);
+            if lists_values {
+                // A value expires without moving in the list.
+                backlog.postpone(0, Obstacle::NextPass);
+            }
             let list = List::Ended {
-                after_commit: *after_commit,
+                after_commit: backlog.after_commit(),
                 expired_at_ms: if lists_values {
                     coordinator.clocks.now_unix_ms()
                 } else {
@@ -166,30 +172,30 @@ impl TombstoneGc {
             };
             let page = coordinator.transport.page(node, list, PAGE_RECORDS).await?;
             check_voting(page.standing)?;
-            let last = page.records.iter().map(|record| record.commit).max();
+            let is_end = backlog.pass_page(&page);
             let (keep, beat) = (self.keep, &self.beat);
-            let visits: Vec<Visit> = stream::iter(page.records)
+            let visits: Vec<(u64, Visit)> = stream::iter(page.records)
                 .map(|record| async move {
-                    let visit = visit(coordinator, keep, node, record).await;
+                    let visit = (record.commit, visit(coordinator, keep, node, record).await);
                     beat.ok();
                     visit
                 })
-                .buffer_unordered(PARALLEL_RECORDS)
+                .buffered(PARALLEL_RECORDS)
                 .collect()
                 .await;
-            for label in visits.iter().filter_map(|visit| visit.label()) {
-                counts.collected += 1;
-                coordinator.metrics.collected(label);
-            }
-            counts.waiting += visits.iter().filter(|visit| **visit == Visit::Waiting).count();
-            match last {
-                Some(last) if !page.end => *after_commit = last,
-                _ => {
-                    *after_commit = 0;
-                    return Ok(());
+            for (commit, visit) in visits {
+                if let Some(label) = visit.label() {
+                    counts.collected += 1;
+                    coordinator.metrics.collected(label);
+                } else if let Visit::Waiting(obstacle) = visit {
+                    backlog.postpone(commit, obstacle);
                 }
             }
+            if is_end {
+                break;
+            }
         }
+        counts.waiting += backlog.count(|obstacle| matches!(obstacle, Obstacle::Node(_)));
         Ok(())
     }
 }
@@ -200,33 +206,34 @@ async fn visit(coordinator: &Arc<Coordinator>, keep: Duration, node: usize, reco
     let keep_ms = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
     let is_young = |made: register::Ballot| made.time.unix_ms().saturating_add(keep_ms) > now_ms;
     let preference = Arc::clone(coordinator.ring.preference(&key));
-    let is_changing = coordinator.ring.stage() != Stage::Settled;
+    let too_early = |made| match coordinator.ring.stage() {
+        Stage::Settled => is_young(made).then_some(Obstacle::NextPass),
+        _ => Some(Obstacle::NextDocument),
+    };
     let Some(state) = held.state else {
-        if is_changing || is_young(held.promised) {
-            return Visit::Kept;
+        if let Some(obstacle) = too_early(held.promised) {
+            return Visit::Waiting(obstacle);
         }
         let collect = Request::Collect { ballot: held.promised };
         return match maintenance::request(coordinator, node, &key, collect).await {
             Some(Reply::Forgotten) => Visit::Promise,
-            _ => Visit::Failed,
+            _ => RETRY,
         };
     };
     if state.is_expired(now_ms) {
         return if maintenance::settle(coordinator, &key, state.size_bytes()).await {
             Visit::Expired
         } else {
-            Visit::Failed
+            RETRY
         };
     }
-    if is_changing || is_young(held.accepted) || !may_be_collected(&key, held.accepted, &state) {
+    if !may_be_collected(&key, held.accepted, &state) {
         return Visit::Kept;
     }
-    let is_available = |node: &usize| {
-        let status = coordinator.transport.status(*node).0;
-        !status.suspected && status.standing == Some(Standing::Voting)
-    };
-    if !preference.nodes.iter().all(is_available) {
-        return Visit::Waiting;
+    if let Some(obstacle) =
+        too_early(held.accepted).or_else(|| Obstacle::among(&coordinator.transport, &preference.nodes))
+    {
+        return Visit::Waiting(obstacle);
     }
     match maintenance::run(
         coordinator,
@@ -237,11 +244,11 @@ async fn visit(coordinator: &Arc<Coordinator>, keep: Duration, node: usize, reco
     .await
     {
         Ended::Done(true) => Visit::Tombstone,
-        Ended::Done(false) => Visit::Failed,
+        Ended::Done(false) => RETRY,
         // The tombstone that is made now is collected when it is old enough.
         Ended::Settle => {
             maintenance::settle(coordinator, &key, 0).await;
-            Visit::Failed
+            RETRY
         }
     }
 }

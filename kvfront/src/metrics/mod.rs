@@ -408,8 +408,8 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
         self.hints_handed_over.inc();
     }
 
-    pub(crate) fn key_filled(&self) {
-        self.keys_filled.inc();
+    pub(crate) fn keys_filled(&self, keys: u64) {
+        self.keys_filled.inc_by(keys);
     }
 
     pub(crate) fn collected(&self, kind: &'static str) {

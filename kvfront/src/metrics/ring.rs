@@ -1,5 +1,7 @@
 //! The gauges of the ring and of its change.
 
+use std::sync::atomic::AtomicU64;
+
 use prometheus_client::metrics::gauge::Gauge;
 use register::reconfiguration::{Document, Stage};
 use service::metrics::Metrics;
@@ -11,6 +13,7 @@ pub(crate) struct RingMetrics {
     phase: Gauge,
     changing: Gauge,
     may_be_missing: Gauge,
+    pub(crate) quorum_share: Gauge<f64, AtomicU64>,
     keys_copied: Gauge,
     keys_left: Gauge,
     cleaning_up: Gauge,
@@ -25,6 +28,11 @@ impl RingMetrics {
             may_be_missing: metrics.register(
                 "ring_may_be_missing",
                 "Nodes of the settled ring that may be down while every key has a quorum",
+                Gauge::default(),
+            ),
+            quorum_share: metrics.register(
+                "ring_quorum_share",
+                "Share of the keys that have a quorum, from 0 to 1",
                 Gauge::default(),
             ),
             keys_copied: metrics.register(

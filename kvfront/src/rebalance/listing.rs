@@ -103,6 +103,7 @@ impl Source {
         let KeyPage {
             readable: page,
             damaged,
+            ..
         } = page;
         if page.records.len() >= self.page_records as usize && started.elapsed() < QUICK_PAGE {
             self.page_records = (2 * self.page_records).min(MAX_PAGE_RECORDS);

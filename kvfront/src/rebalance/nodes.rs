@@ -36,7 +36,7 @@ pub(crate) fn role(ring: &Ring, node: usize) -> NodeRole {
 pub(super) fn is_bypassed(coordinator: &Coordinator, node: usize) -> bool {
     match role(&coordinator.ring, node) {
         NodeRole::Joining => false,
-        NodeRole::Member => coordinator.transport.is_disk_full(node),
+        NodeRole::Member => coordinator.transport.is_full(node),
         NodeRole::Leaving => true,
     }
 }

@@ -36,6 +36,9 @@ pub use self::consistent_hashing::VNODES_PER_NODE;
 pub(crate) use self::newest::EmbeddedSettings;
 pub use self::newest::NewestRing;
 
+/// A kvfront is of use while more than this share of the keys has a quorum.
+pub(crate) const MOST_KEYS: f64 = 0.5;
+
 /// The preference list of a partition. While the ring changes, it has the nodes of both lists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Preference {
@@ -237,6 +240,25 @@ impl Ring {
     #[must_use]
     pub fn has_quorums(&self, is_available: impl Fn(usize) -> bool) -> bool {
         self.voting().all(|circle| circle.has_quorums(&is_available))
+    }
+
+    /// The share of the partitions whose lists have a quorum among these nodes, from 0 to 1.
+    #[expect(clippy::cast_precision_loss, reason = "there are few partitions")]
+    pub(crate) fn quorum_share(&self, is_available: impl Fn(usize) -> bool) -> f64 {
+        if self.has_quorums(&is_available) {
+            return 1.0;
+        }
+        let available: Vec<bool> = (0..self.backends.len()).map(is_available).collect();
+        let served = self
+            .table
+            .chunk_by(Arc::ptr_eq)
+            .filter(|run| run[0].is_quorum(|node| available[node]));
+        served.map(<[_]>::len).sum::<usize>() as f64 / PARTITIONS as f64
+    }
+
+    /// Whether most keys have a quorum among these nodes.
+    pub(crate) fn has_most_quorums(&self, is_available: impl Fn(usize) -> bool) -> bool {
+        self.quorum_share(is_available) > MOST_KEYS
     }
 
     fn voting(&self) -> impl Iterator<Item = &Circle> {

@@ -49,8 +49,13 @@ use crate::transport::ScanPage;
 pub(crate) const PARALLEL_READS: usize = 32;
 /// Most rounds in one call. After a long run of deleted keys, the call returns fewer items than requested, and a `next`.
 pub(crate) const ROUNDS_MAX: usize = 16;
-/// Over a link that needs short pages, a call begins no round after this long, so that its client gets a part before it times out.
-const SLOW_LINK_TIME: Duration = Duration::from_secs(1);
+/// A round lists so many more keys for each deleted one that its call has met, up to a limit.
+const PAGE_GROWTH: usize = 3;
+const EXTRA_KEYS_MAX: usize = 6_000;
+/// Pages grow only after such a round, or a node with a slow disk would soon be suspected.
+const QUICK_ROUND: Duration = Duration::from_millis(50);
+/// Among deleted keys, or over a link that needs short pages, a call begins no round after this long. Its client gets a part in time.
+const LAST_ROUND_AFTER: Duration = Duration::from_secs(1);
 /// Unresolved keys after which a call begins no further round. While a node is down, reading one writes it to a spare, so [`ROUNDS_MAX`]
 /// rounds of deleted keys would outlast the client's timeout.
 const READS_MAX: usize = 256;
@@ -67,13 +72,15 @@ pub(crate) async fn scan(
     limit: usize,
 ) -> Result<Bytes, OpError> {
     let mut items = Items::new(limit);
-    let (mut reads, began) = (0, Instant::now());
+    let (mut reads, mut deleted, began) = (0, 0, Instant::now());
     for round in 0..ROUNDS_MAX {
-        let wanted = limit - items.count;
-        let key = (range.clone(), wanted);
+        let (wanted, round_began) = (limit - items.count, Instant::now());
+        // Pages grow with the deleted keys so far, so that a long run of them takes few rounds.
+        let listed = wanted + (PAGE_GROWTH * deleted).min(EXTRA_KEYS_MAX);
+        let key = (range.clone(), listed);
         let cached = cache.get(&key);
         let cached_pages = cached.as_ref().map(|cached| &cached.pages[..]).unwrap_or_default();
-        let (coordinator, Round { pages, earlier }) = round::pages(coordinators, &range, wanted, cached_pages).await?;
+        let (coordinator, Round { pages, earlier }) = round::pages(coordinators, &range, listed, cached_pages).await?;
         cache.count(&pages);
         let cached = cached.filter(|_| earlier.is_empty());
         let now_unix_ms = coordinator.clocks.now_unix_ms();
@@ -95,10 +102,13 @@ pub(crate) async fn scan(
                 resolve(preference, copies, |node| records[node].is_some(), now_unix_ms)
             })
         });
+        if round_began.elapsed() < QUICK_ROUND {
+            deleted += merged.iter().filter(|(_, found)| *found == Resolution::Absent).count();
+        }
         let full_at = add_items(&coordinator, &merged, &mut items, &mut reads).await?;
         range.after = full_at.or(bound).map(|key| name_of(key).to_owned());
         let has_short_pages = |node| coordinator.transport.scan_limit(node) < limit;
-        let is_late = began.elapsed() > SLOW_LINK_TIME && (0..pages.len()).any(has_short_pages);
+        let is_late = began.elapsed() > LAST_ROUND_AFTER && (listed > wanted || (0..pages.len()).any(has_short_pages));
         if full_at.is_some() || bound.is_none() || reads >= READS_MAX || is_late {
             let body = items.end(range.after.as_deref());
             let body = match &mut entry {
@@ -113,7 +123,7 @@ pub(crate) async fn scan(
     Ok(items.end(range.after.as_deref()).into())
 }
 
-/// Adds the values of merged keys, and counts the unresolved ones in `reads`. Returns the key that filled the response, if any.
+/// Adds the values of merged keys, and counts the unresolved ones in `reads`. Returns the key at which the response ends early, if any.
 async fn add_items<'a>(
     coordinator: &Coordinator,
     merged: &[(&'a str, Resolution<'a>)],
@@ -139,7 +149,7 @@ async fn add_items<'a>(
                 }
             }
         }
-        if items.is_full() {
+        if items.is_full() || read.as_slice().is_empty() && *reads >= READS_MAX + items.limit {
             return Ok(Some(key));
         }
     }

@@ -5,7 +5,9 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
+use http::HeaderMap;
 use kv_api::AllClear;
+use kv_api::internal::{Capacity, HINTS_HEADER};
 use register::damage::LIST_DAMAGED;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{
@@ -27,7 +29,7 @@ use super::post_error::PostError;
 use super::send_queue::lock;
 use crate::clocks::millis;
 
-/// The timeout for lists for which the node may have to visit all its records.
+/// The timeout of calls for which the node may have to visit all its records.
 const LONG_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time that a page should take on a slow link.
 const PAGE_TARGET_MS: u64 = 500;
@@ -51,6 +53,9 @@ pub(super) trait NodeResponse: Sized {
     fn read(body: Bytes) -> Result<Self, postcard::Error>;
     fn clock(&self) -> HlcTime;
 
+    /// Adds what newer nodes send beside the body.
+    fn read_headers(&mut self, _: &HeaderMap) {}
+
     /// The node's status, if this responds to a membership request.
     fn status(&self) -> Option<&NodeStatus> {
         None
@@ -70,6 +75,8 @@ pub(crate) struct KeyPage {
     pub(crate) readable: PageReply,
     /// The keys in its range whose records the node cannot read. They are not absent.
     pub(crate) damaged: Vec<Key>,
+    /// See [`HINTS_HEADER`].
+    hints: Option<usize>,
 }
 
 impl KeyPage {
@@ -88,7 +95,17 @@ impl NodeResponse for KeyPage {
         } else {
             postcard::from_bytes(rest)?
         };
-        Ok(Self { readable, damaged })
+        Ok(Self {
+            readable,
+            damaged,
+            hints: None,
+        })
+    }
+
+    fn read_headers(&mut self, headers: &HeaderMap) {
+        self.hints = headers
+            .get(HINTS_HEADER)
+            .and_then(|count| count.to_str().ok()?.parse().ok());
     }
 
     fn clock(&self) -> HlcTime {
@@ -135,6 +152,19 @@ impl Transport {
     pub(crate) async fn key_page(&self, node: usize, list: List, limit: u32) -> Result<KeyPage, CallError> {
         self.page_at(&format!("/internal/page?{LIST_DAMAGED}"), node, list, limit)
             .await
+    }
+
+    /// A page of a node's hints, and the number of all of them, unless the node is of an older release.
+    pub(crate) async fn hint_page(
+        &self,
+        node: usize,
+        after_commit: u64,
+        limit: u32,
+    ) -> Result<(PageReply, Option<usize>), CallError> {
+        let page = self
+            .page_at("/internal/page", node, List::Hints { after_commit }, limit)
+            .await?;
+        Ok((page.readable, page.hints))
     }
 
     async fn page_at(&self, path: &str, node: usize, list: List, limit: u32) -> Result<KeyPage, CallError> {
@@ -218,7 +248,10 @@ impl Transport {
             has_proposal: false,
         };
         self.nodes[node].ring_calls.record(reply, asked_at);
-        self.nodes[node].disk.set(all_clear.disk);
+        self.nodes[node].disk.set(Capacity {
+            disk: all_clear.disk,
+            memory: None,
+        });
         Ok((status, true))
     }
 
@@ -273,14 +306,20 @@ impl Node {
         path: &str,
         request: NodeRequest,
     ) -> Result<(NodeEnvelopeReply, Option<AllClear>), PostError> {
-        let commits = request != NodeRequest::Status;
+        // These verify and drop records in many steps, so their time says nothing about a write.
+        let is_long = matches!(request, NodeRequest::Raise { .. } | NodeRequest::Vote { .. });
+        let commits = request != NodeRequest::Status && !is_long;
         let envelope = NodeEnvelope {
             clock: self.clocks.tick(),
             sender: self.clocks.incarnation(),
             epoch,
             request,
         };
-        let timeouts = Timeouts::exchange(Access::Write);
+        let timeouts = if is_long {
+            Timeouts::long(LONG_CALL_TIMEOUT)
+        } else {
+            Timeouts::exchange(Access::Write)
+        };
         let Timed::<(NodeEnvelopeReply, _)> { reply, bytes, took } = self
             .call(&self.background_calls, epoch, "node", path, &envelope, timeouts)
             .await?;
@@ -382,7 +421,8 @@ impl Node {
                 .await?
                 .into_parts();
             let (bytes, took) = (body.len(), sent_at.elapsed());
-            let reply = R::read(body).map_err(unreadable)?;
+            let mut reply = R::read(body).map_err(unreadable)?;
+            reply.read_headers(&head.headers);
             self.observe(reply.clock())?;
             match reply.status() {
                 // Never discarded, because the refill begins with it.

@@ -1,8 +1,9 @@
-//! The space on a node's disk. It has a call of its own, because older releases reject a postcard message with further fields.
+//! A node's disk space and memory. They have a call of their own, because older releases reject a postcard message with further fields.
 
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use kv_api::internal::{Capacity, MemoryStatus};
 use kv_api::{DiskState, DiskStatus};
 
 use super::Transport;
@@ -11,12 +12,16 @@ use super::node::KnownDisk;
 use super::send_queue::lock;
 
 impl KnownDisk {
-    pub(super) fn set(&self, status: Option<DiskStatus>) {
+    pub(super) fn set(&self, status: Capacity) {
         let mut known = lock(&self.status);
         *known = status;
-        let is_full = status.is_some_and(|status| status.state == DiskState::Full);
+        let is_full = has_full_disk(status) || status.memory.is_some_and(MemoryStatus::is_full);
         self.is_full.store(is_full, Ordering::Relaxed);
     }
+}
+
+fn has_full_disk(status: Capacity) -> bool {
+    status.disk.is_some_and(|disk| disk.state == DiskState::Full)
 }
 
 impl Transport {
@@ -32,17 +37,34 @@ impl Transport {
         node.disk.set(
             response
                 .ok()
-                .and_then(|response| serde_json::from_slice(response.body()).ok()),
+                .and_then(|response| serde_json::from_slice(response.body()).ok())
+                .unwrap_or_default(),
         );
     }
 
     /// The last disk status; `None` if that request failed, as it always does with an older release.
     pub(crate) fn disk(&self, node: usize) -> Option<DiskStatus> {
-        *lock(&self.nodes[node].disk.status)
+        lock(&self.nodes[node].disk.status).disk
     }
 
-    /// Whether the node last reported that it rejects growth.
-    pub(crate) fn is_disk_full(&self, node: usize) -> bool {
+    /// The node's budget of records, while that is low.
+    pub(crate) fn memory(&self, node: usize) -> Option<MemoryStatus> {
+        lock(&self.nodes[node].disk.status).memory
+    }
+
+    /// Whether the node last reported that it rejects new keys, for lack of disk space or of memory.
+    pub(crate) fn is_full(&self, node: usize) -> bool {
         self.nodes[node].disk.is_full.load(Ordering::Relaxed)
+    }
+
+    /// Whether it rejects longer values too.
+    pub(crate) fn is_disk_full(&self, node: usize) -> bool {
+        has_full_disk(*lock(&self.nodes[node].disk.status))
+    }
+
+    /// Whether the node has no room for a value of `new_bytes`, in place of one of `old_bytes` or of none.
+    pub(crate) fn lacks_room(&self, node: usize, old_bytes: Option<usize>, new_bytes: usize) -> bool {
+        self.is_full(node)
+            && (old_bytes.is_none() || self.is_disk_full(node) && kv_api::is_growth(old_bytes, new_bytes))
     }
 }

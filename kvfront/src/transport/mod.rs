@@ -9,7 +9,7 @@
 //! cost more than a second lane gains. Only large values have a lane of their own.
 //!
 //! - A Paxos message passes through `send_queue`, `exchange`, `node` and `connection`.
-//! - Other requests: `calls`, `scan`, `ring_call`, `clock`, `damage`, `disk`, and the long polls `changes` and `expired`.
+//! - Other requests: `calls`, `scan`, `ring_call`, `clock`, `damage`, `disk`, `refill`, and the long polls `changes` and `expired`.
 //! - `link`: a node's measured speed and its timeouts. `health`: failure detection. `congestion` and `downlink`: full links.
 //! - `identity`: checks that a URL leads to the right node.
 //! - `pool`: the tasks of each node. `rejection`: a node's error responses.
@@ -32,6 +32,7 @@ mod link;
 mod node;
 mod pool;
 mod post_error;
+mod refill;
 mod rejection;
 mod ring_call;
 mod rollback;
@@ -48,7 +49,7 @@ use register::message::RingReply;
 use register::paxos::proposer::Limits;
 use register::reconfiguration::Adoption;
 use register::timing::{QUEUE_WAIT_MS, WRITE_QUEUE_WAIT_MS};
-use register::{Epoch, Key, Request};
+use register::{Epoch, Key, Request, Standing};
 use service::Shutdown;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -276,6 +277,12 @@ impl Transport {
     #[must_use]
     pub fn is_suspected(&self, node: usize) -> bool {
         self.nodes[node].health.is_suspected()
+    }
+
+    /// Whether a node responds and votes.
+    pub(crate) fn is_available(&self, node: usize) -> bool {
+        let status = self.nodes[node].health.status();
+        !status.suspected && status.standing == Some(Standing::Voting)
     }
 
     /// True while messages to and from a node fail because the clocks are too far apart.

@@ -72,10 +72,10 @@ impl MessageKind {
     }
 }
 
-/// The disk status that a node last reported.
+/// The disk space and the memory that a node last reported.
 #[derive(Debug, Default)]
 pub(super) struct KnownDisk {
-    pub(super) status: Mutex<Option<kv_api::DiskStatus>>,
+    pub(super) status: Mutex<kv_api::internal::Capacity>,
     /// Every write reads this, so it is outside the lock.
     pub(super) is_full: AtomicBool,
 }
@@ -363,11 +363,13 @@ impl Node {
                 PostError::rejected(format!("the node rejects this kvfront: {detail}")).final_if(is_final)
             }
             // Every copy of the message gets these.
+            StatusCode::NOT_FOUND => {
+                PostError::Unsupported(format!("the node rejected the request with {status}: {detail}"))
+            }
             StatusCode::BAD_REQUEST
             | StatusCode::UNAUTHORIZED
             | StatusCode::FORBIDDEN
             | StatusCode::PAYLOAD_TOO_LARGE
-            | StatusCode::NOT_FOUND
             | StatusCode::METHOD_NOT_ALLOWED => {
                 PostError::rejected(format!("the node rejected the request with {status}: {detail}"))
             }

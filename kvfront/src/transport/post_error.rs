@@ -24,6 +24,9 @@ pub(super) enum PostError {
     /// The node rejected the request before processing it.
     #[error("{reason}")]
     Rejected { reason: String, is_final: bool },
+    /// The node is of a release without this route.
+    #[error("{0}")]
+    Unsupported(String),
     /// The node rejected it, and this kvfront has a newer ring document by now. The node is healthy.
     #[error("the ring has changed")]
     Outdated { is_final: bool },
@@ -51,7 +54,7 @@ impl PostError {
         match self {
             _ if is_final => self,
             Self::Unsent(reason) => Self::Sent(reason),
-            Self::Rejected { reason, .. } => Self::Rejected { reason, is_final },
+            Self::Rejected { reason, .. } | Self::Unsupported(reason) => Self::Rejected { reason, is_final },
             Self::Outdated { .. } => Self::Outdated { is_final },
             Self::Sent(_) | Self::TimedOut(_) | Self::TooLarge { .. } => self,
         }
@@ -60,14 +63,17 @@ impl PostError {
     /// False when the request certainly has no effect, even if it arrives twice.
     pub(super) const fn may_take_effect(&self) -> bool {
         match self {
-            Self::Unsent(_) => false,
+            Self::Unsent(_) | Self::Unsupported(_) => false,
             Self::Rejected { is_final, .. } | Self::Outdated { is_final } => !*is_final,
             Self::Sent(_) | Self::TimedOut(_) | Self::TooLarge { .. } => true,
         }
     }
 
     pub(super) const fn is_rejection(&self) -> bool {
-        matches!(self, Self::Rejected { .. } | Self::Outdated { .. })
+        matches!(
+            self,
+            Self::Rejected { .. } | Self::Unsupported(_) | Self::Outdated { .. }
+        )
     }
 }
 

@@ -207,9 +207,18 @@ impl Feeds {
         responds && status.standing == Some(Standing::Voting)
     }
 
-    /// Whether a quorum of every key's list is readable.
+    /// The names of the nodes that are not readable.
+    pub(super) fn unreadable(&self) -> Vec<Arc<str>> {
+        let nodes = self.coordinator.ring.backends().iter().enumerate();
+        nodes
+            .filter(|(node, _)| !self.is_readable(*node))
+            .map(|(_, backend)| Arc::clone(&backend.name))
+            .collect()
+    }
+
+    /// Whether most keys have a readable quorum.
     pub(super) fn has_quorums(&self) -> bool {
-        self.coordinator.ring.has_quorums(|node| self.is_readable(node))
+        self.coordinator.ring.has_most_quorums(|node| self.is_readable(node))
     }
 
     /// A node with this floor and clock has collected no tombstone that it accepted after the returned time. The floor alone would give a
@@ -218,7 +227,7 @@ impl Feeds {
         if floor.is_zero() {
             return HlcTime::ZERO;
         }
-        let keep_ms = u64::try_from(self.tombstone_keep.as_millis()).unwrap_or(u64::MAX);
+        let keep_ms = crate::clocks::millis(self.tombstone_keep);
         let ballot_ms = floor.time.unix_ms().min(clock.unix_ms().saturating_sub(keep_ms));
         HlcTime::from_unix_ms(ballot_ms + ACCEPTED_WITHIN_MS).min(clock)
     }

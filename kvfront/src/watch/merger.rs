@@ -459,7 +459,7 @@ impl Merger {
     }
 
     /// A version of the key up to this may have been chosen without having been reported since.
-    fn undecided_bound_of(&self, key: &Key) -> HlcTime {
+    pub(super) fn undecided_bound_of(&self, key: &Key) -> HlcTime {
         if self.undecided_up_to.is_empty() {
             return self.all_undecided_up_to;
         }

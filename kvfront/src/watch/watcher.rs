@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use register::message::{AcceptedChange, Held};
 use register::paxos::proposer::Outcome;
-use register::{HlcTime, Key};
+use register::{Ballot, HlcTime, Key};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::{JoinError, JoinSet, yield_now};
 use tokio::time::{Instant, sleep_until};
@@ -137,6 +137,8 @@ pub(super) struct Watcher {
     resolving: usize,
     /// When a node with a new incarnation is listed to fill a hole, records accepted before this time are ignored.
     since: HlcTime,
+    /// The nodes that could not be read when it began. One of them may hold an older write that a refill completes by copying it.
+    unseen: Vec<Arc<str>>,
     /// Reported before the next delivery.
     gap: Option<(Gap, Box<Position>)>,
     /// The last step filled its sink. Nothing more is consumed until the rest is delivered.
@@ -152,6 +154,7 @@ impl Watcher {
 
     fn with(subscription: Subscription, merger: Merger, since: HlcTime) -> Self {
         Self {
+            unseen: subscription.feeds.unreadable(),
             sources: subscription.feeds.tails.iter().map(|_| Source::default()).collect(),
             subscription,
             entered: Instant::now(),
@@ -170,6 +173,7 @@ impl Watcher {
         let Subscription { feeds, prefix, wake } = &self.subscription;
         let mut fork = Self {
             gap: self.gap.clone(),
+            unseen: self.unseen.clone(),
             is_draining: self.is_draining,
             ..Self::with(feeds.subscribe(prefix, wake), self.merger.clone(), self.since)
         };
@@ -185,6 +189,8 @@ impl Watcher {
         let is_absorbed = Arc::ptr_eq(feeds, other.feeds()) && self.merger.absorb(&other.merger, started_ms, finished);
         if is_absorbed {
             self.since = self.since.max(other.since);
+            self.unseen.retain(|name| !other.unseen.contains(name));
+            self.unseen.extend_from_slice(&other.unseen);
         }
         is_absorbed
     }
@@ -507,7 +513,7 @@ impl Watcher {
             let Some(state) = &record.held.state else { continue };
             let in_hole = match before_hole {
                 Some(cursor) if cursor.incarnation == page.readable.incarnation => record.commit > cursor.commit,
-                _ => record.held.accepted.time >= self.since,
+                _ => record.held.accepted.time >= self.since || self.may_be_completed(node, &record.key, state.version),
             };
             if in_hole {
                 changes.push(AcceptedChange {
@@ -537,6 +543,13 @@ impl Watcher {
         self.merger.hole_listed(now_ms, node, collected_up_to);
     }
 
+    /// Whether a copy on this refilled node may have completed an older write that the clients have not seen.
+    fn may_be_completed(&self, node: usize, key: &Key, version: Ballot) -> bool {
+        let list = self.feeds().coordinator.ring.preference(key);
+        let is_unseen_source = |rank: usize| list.nodes[rank] != node && self.unseen.contains(&list.names[rank]);
+        version.time <= self.merger.undecided_bound_of(key) || (0..list.homes()).any(is_unseen_source)
+    }
+
     fn begin_resolving(&mut self) {
         let now_ms = self.now_ms();
         let room = MAX_RESOLUTIONS - self.resolving;
@@ -562,6 +575,7 @@ impl Watcher {
         for source in &mut self.sources {
             source.hole += 1;
         }
+        self.unseen = self.feeds().unreadable();
         self.merger.reset_after_gap(&cursors);
         self.gap = Some((gap, Box::new(self.merger.position())));
     }

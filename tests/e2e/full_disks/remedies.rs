@@ -6,6 +6,8 @@ use std::process::Command;
 use reqwest::Method;
 use serde_json::{Value, json};
 use test_support::speed::HUNG_AFTER;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 
 use super::{Scene, key, run, value};
 use crate::process::{Process, dronedispatch, wait_until};
@@ -84,6 +86,40 @@ impl Scene {
     }
 }
 
+/// The URL of a proxy behind which a node lacks `/internal/refill`, like one of 0.1.1. Its refill then commits every key again.
+async fn without_copies(url: &str) -> String {
+    let (listener, node) = (
+        TcpListener::bind("127.0.0.1:0").await.expect("a free port"),
+        url.replace("http://", ""),
+    );
+    let proxy = format!("http://{}", listener.local_addr().expect("an address"));
+    let forward = async |mut front: TcpStream, node: String| -> std::io::Result<()> {
+        let mut node = TcpStream::connect(node).await?;
+        front.set_nodelay(true).and(node.set_nodelay(true))?;
+        let ((mut from_front, mut to_front), (mut from_node, mut to_node)) = (front.split(), node.split());
+        let requests = async {
+            let mut buffer = vec![0; 64 << 10];
+            while let length @ 1.. = from_front.read(&mut buffer).await? {
+                if buffer[..length].starts_with(b"POST /internal/refill") {
+                    buffer["POST /internal/".len()] = b'x';
+                }
+                to_node.write_all(&buffer[..length]).await?;
+            }
+            Ok(())
+        };
+        tokio::select! {
+            ended = requests => ended,
+            ended = tokio::io::copy(&mut from_node, &mut to_front) => ended.map(drop),
+        }
+    };
+    tokio::spawn(async move {
+        while let Ok((front, _)) = listener.accept().await {
+            tokio::spawn(forward(front, node.clone()));
+        }
+    });
+    proxy
+}
+
 #[tokio::test]
 #[ignore = "needs a mount namespace"]
 async fn the_ring_changes_around_a_full_node() {
@@ -140,7 +176,7 @@ async fn full_nodes_refill_a_larger_disk() {
     scene.put_all(KEYS..KEYS + 20).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a mount namespace"]
 async fn a_refill_needs_more_promises_than_a_reserve_holds() {
     let test = "remedies::a_refill_needs_more_promises_than_a_reserve_holds";
@@ -149,7 +185,12 @@ async fn a_refill_needs_more_promises_than_a_reserve_holds() {
     };
     // Whenever promises fill a reserve, the refill waits until they are collected.
     let collect_soon = [("TOMBSTONE_KEEP_SEC", "1"), ("COLLECT_EVERY_SEC", "0.5")];
-    scene.kv.front = scene.kv.front.another_with(&collect_soon);
+    let [a, b, c] = [0, 1, 2].map(|node| scene.kv.stores[node].url());
+    let backends = format!("a={},b={b},c={c}", without_copies(&a).await);
+    scene.kv.front = scene
+        .kv
+        .front
+        .another_with(&[&collect_soon[..], &[("BACKENDS", &backends)]].concat());
     scene.kv.ready().await;
     // A promise stores its key three times, and each spare gives about 600.
     let puts: Vec<_> = (0..1_800)

@@ -20,15 +20,22 @@ enum Step {
     Store(usize),
     Front(usize),
     ChangeRing,
+    /// A store starts on an empty disk, with the old program or the new one.
+    Wipe {
+        store: usize,
+        is_old: bool,
+    },
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 #[ignore = "by hand: scripts/upgrade-check builds the earlier release"]
 async fn programs_are_replaced_one_by_one() {
-    use Step::{ChangeRing, Front, Store};
+    use Step::{ChangeRing, Front, Store, Wipe};
     let _turn = busy_turn().await;
     upgrade(1, &[Store(0), Store(1), Store(2), Front(0), Front(1)]).await;
     upgrade(2, &[Front(0), Front(1), Store(0), Store(1), Store(2)]).await;
+    let [old, new] = [(1, true), (0, false)].map(|(store, is_old)| Wipe { store, is_old });
+    upgrade(4, &[Front(0), new, old, Store(1), Store(2), new, Front(1)]).await;
     upgrade(
         3,
         &[
@@ -49,7 +56,7 @@ async fn programs_are_replaced_one_by_one() {
 
 async fn upgrade(seed: u64, steps: &[Step]) {
     let old = PathBuf::from(std::env::var_os(OLD_PROGRAMS).expect(OLD_PROGRAMS));
-    let mut scene = Scene::on(Cluster::start_from(old, &[]).await, "upgrade", seed).await;
+    let mut scene = Scene::on(Cluster::start_from(old.clone(), &[]).await, "upgrade", seed).await;
     let mut rng = StdRng::seed_from_u64(seed);
     scene.cluster.start_spare_stores(ALL_STORES).await;
     scene.recovers().await;
@@ -60,6 +67,11 @@ async fn upgrade(seed: u64, steps: &[Step]) {
         match *step {
             Step::Store(store) => scene.cluster.start_store(store),
             Step::Front(front) => scene.cluster.start_front(fronts.remove(front)),
+            Step::Wipe { store, is_old } => {
+                scene.cluster.programs = if is_old { old.clone() } else { built_programs() };
+                scene.cluster.replace_disk(store).await;
+                scene.cluster.programs = built_programs();
+            }
             Step::ChangeRing => {
                 Change::random(Ring::of(&scene.cluster).await, &mut rng)
                     .begin(&scene.cluster, 0)

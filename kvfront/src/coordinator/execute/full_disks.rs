@@ -1,4 +1,4 @@
-//! Rejects growth before it is sent, if full disks leave no quorum for it.
+//! Rejects growth before it is sent, if full disks or memories leave no quorum for it.
 //!
 //! The nodes enforce the same rule. But a write that has been sent ends only at its deadline, with an unknown outcome, and completing one
 //! that a minority has accepted uses up the reserves of the others.
@@ -15,17 +15,22 @@ use crate::model::deadline::Deadline;
 impl Coordinator {
     /// Whether the command writes a value, and too few of the key's nodes have space for a longer one.
     pub(super) fn may_lack_space(&self, key: &Key, command: &Command) -> bool {
-        let is_full = |node| self.transport.is_disk_full(node);
+        let is_full = |node| self.transport.is_full(node);
         let is_exempt = |bytes| kv_api::is_access_record(key.name(), bytes);
-        if !key.is_data() || value_bytes(command).is_none_or(is_exempt) || !(0..self.transport.len()).any(is_full) {
-            return false;
-        }
+        key.is_data()
+            && !value_bytes(command).is_none_or(is_exempt)
+            && (0..self.transport.len()).any(is_full)
+            && self.needs_one_of(key, is_full)
+    }
+
+    /// Whether the key has no quorum without these nodes.
+    fn needs_one_of(&self, key: &Key, is_full: impl Fn(usize) -> bool) -> bool {
         let preference = self.ring.preference(key);
-        preference.voters().iter().copied().any(is_full)
+        preference.voters().iter().copied().any(&is_full)
             && !preference.is_quorum(|node| !is_full(node) && !self.transport.is_suspected(node))
     }
 
-    /// Reads the key, and gives the reason for rejecting the command unless it replaces a value that is at least as long.
+    /// Reads the key, and gives the reason for rejecting the command unless a quorum has room for replacing that value.
     pub(super) async fn reject_growth(&self, key: &Key, command: &Command, deadline: Deadline) -> Option<String> {
         let retry = retry_of(None, &self.clocks);
         let read = self.running(
@@ -45,17 +50,30 @@ impl Coordinator {
             // The nodes decide.
             _ => return None,
         };
-        let voters = self.ring.preference(key).voters().iter();
-        let full = voters.filter(|node| self.transport.is_disk_full(**node));
-        let mut names: Vec<&str> = full.map(|node| &*self.ring.backends()[*node].name).collect();
-        if names.is_empty() || !kv_api::is_growth(old_bytes, value_bytes(command)?) {
+        let new_bytes = value_bytes(command)?;
+        let lacks_room = |node| self.transport.lacks_room(node, old_bytes, new_bytes);
+        if !self.needs_one_of(key, lacks_room) {
             return None;
         }
-        names.cold_sort();
-        Some(format!(
-            "the disk is full on {}: new keys and longer values are rejected; delete keys or add space",
-            names.join(", ")
-        ))
+        let describe = |is_disk: bool, part: &str, advice: &str| {
+            let voters = self.ring.preference(key).voters().iter();
+            let full = voters.filter(|node| lacks_room(**node) && self.transport.is_disk_full(**node) == is_disk);
+            let mut names: Vec<&str> = full.map(|node| &*self.ring.backends()[*node].name).collect();
+            names.cold_sort();
+            (!names.is_empty()).then(|| format!("the {part} is full on {}: {advice}", names.join(", ")))
+        };
+        describe(
+            true,
+            "disk",
+            "new keys and longer values are rejected; delete keys or add space",
+        )
+        .or_else(|| {
+            describe(
+                false,
+                "memory",
+                "new keys are rejected; delete keys, or add memory or nodes",
+            )
+        })
     }
 }
 

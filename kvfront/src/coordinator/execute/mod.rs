@@ -11,8 +11,8 @@ mod expiry;
 mod full_disks;
 mod readiness;
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use register::command::Command;
@@ -47,6 +47,8 @@ pub struct Coordinator {
     pub metrics: Arc<CoordinatorMetrics>,
     limits: Limits,
     read_repair: bool,
+    /// When the clocks of most nodes were first known.
+    most_known_at: OnceLock<Instant>,
     // These three are shared by the coordinators of all documents.
     slots: Arc<Slots>,
     serving: Arc<AtomicBool>,
@@ -77,6 +79,7 @@ impl Coordinator {
             metrics,
             limits,
             read_repair,
+            most_known_at: OnceLock::new(),
             slots: Arc::new(Slots::new(max_concurrent_ops)),
             serving: Arc::default(),
             key_queues: Arc::default(),
@@ -94,6 +97,7 @@ impl Coordinator {
             metrics: Arc::clone(&self.metrics),
             limits: self.limits,
             read_repair: self.read_repair,
+            most_known_at: OnceLock::new(),
             slots: Arc::clone(&self.slots),
             serving: Arc::clone(&self.serving),
             key_queues: Arc::clone(&self.key_queues),

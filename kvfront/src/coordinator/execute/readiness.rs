@@ -1,22 +1,33 @@
 //! Readiness: a request may start once it has operation slots and the nodes' clocks are known.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::{Coordinator, NotStarted};
 use crate::model::deadline::Deadline;
 
+/// How long a starting kvfront that knows most nodes waits for the others, which may be starting too.
+const WAIT_FOR_ALL: Duration = Duration::from_secs(2);
+
 impl Coordinator {
     /// True once the clocks of a quorum of every preference list are known. A new ballot is then above all acknowledged ones.
+    ///
+    /// Nodes that stay down must not stop the keys of the others, so most nodes are enough after a moment. A ballot that is too low for
+    /// the rest is rejected by their quorums, as one of another kvfront would be.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         if self.serving.load(Ordering::Relaxed) {
             return true;
         }
         let transport = self.transport.latest();
-        let enough = self.clocks.is_confirmed() && transport.ring().has_quorums(|node| transport.is_clock_known(node));
+        let (ring, is_known) = (transport.ring(), |node| transport.is_clock_known(node));
+        let voters = || (0..transport.len()).filter(|&node| ring.is_voter(node));
+        let are_most_known = 2 * voters().filter(|&node| is_known(node)).count() > voters().count();
+        let has_waited = || self.most_known_at.get_or_init(Instant::now).elapsed() >= WAIT_FOR_ALL;
+        let enough = self.clocks.is_confirmed() && (ring.has_quorums(is_known) || are_most_known && has_waited());
         if enough {
             let voters = (0..transport.len()).filter(|&node| transport.is_clock_known(node));
             let voters = voters.filter_map(|node| transport.status(node).0.incarnation);
@@ -53,7 +64,7 @@ impl Coordinator {
         let (mut updates, max_wait) = (self.transport.updates(), deadline.max_wait());
         // `updates` fires when a node votes for the first time.
         let is_ready = timeout(max_wait, updates.wait_for(|()| self.is_ready())).await.is_ok();
-        if is_ready {
+        if is_ready || self.is_ready() {
             return Ok(());
         }
         let coordinator = self.latest();

@@ -1,9 +1,14 @@
 //! Scripted histories. Unlike a seed, each keeps its meaning when the servers change.
 
+mod backlogs;
+mod bulk;
 mod clocks;
 mod deadlines;
 mod hardware;
+mod large_rings;
+mod memory;
 mod old_files;
+mod refills;
 mod repair;
 mod reservations;
 mod scans;

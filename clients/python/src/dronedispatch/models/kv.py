@@ -418,6 +418,15 @@ class LockStatus(TypedDict):
     """The holder's `owner`, if it gave one."""
 
 
+class MemoryStatus(TypedDict):
+    """A node's budget of records. Its index keeps an entry for each one in memory."""
+
+    max_records: int
+    """With this many, it rejects new keys."""
+    records: int
+    """The records that it holds, including deleted keys until they are collected."""
+
+
 Role: TypeAlias = str
 
 
@@ -437,7 +446,7 @@ class Filling(TypedDict):
     failed: int
     """Keys that could not be copied so far."""
     keys: int
-    """Keys copied in this pass. A key counts once for each node that holds it."""
+    """Keys that are done. Beside nodes of an older release, a key counts once for each node that holds it."""
     passes: int
     """Complete or interrupted passes before this one."""
 
@@ -895,6 +904,8 @@ class Node(TypedDict):
     incarnation: str | None
     """Changes when its database is replaced."""
     last_answer_ms_ago: int | None
+    memory: NotRequired[MemoryStatus]
+    """Its budget of records; missing unless that is nearly spent."""
     name: str
     """Its name in the ring, or else its URL."""
     queued: int
@@ -943,6 +954,8 @@ class Cluster(TypedDict):
     """How far a change of the ring has come."""
     quorum: int
     """Nodes that must respond."""
+    quorum_share: NotRequired[float]
+    """The share of the keys that have a quorum, from 0 to 1."""
     repair: NotRequired[Repair]
     """The last comparison of the replicas."""
     rf: int

@@ -1,0 +1,180 @@
+//! Copies the keys at rest to the node, in key order. [`register::repair::refill::internal`] has the rules.
+//!
+//! The node keeps the progress, so any kvfront can continue. The one that stored it last is the *driver*. The others wait only while the
+//! progress moves, so a driver that has died or is cut off holds nothing up.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use register::Key;
+use register::membership::{NodeRequest, NodeStatus, Peer};
+use register::repair::refill::internal::may_copy;
+use register::repair::refill::internal::messages::{Cursor, Listed, Progress, Step};
+use register::timing::RepairPace;
+use tokio::time::Instant;
+
+use super::error::RefillError;
+use super::pass::{Pass, SizedKey, send_to_all};
+use super::sources::{Found, Sources, sized_key};
+use crate::clocks::millis;
+
+/// A kvfront joins in once another's progress has stood still for this long.
+const TAKE_OVER_AFTER: Duration = Duration::from_secs(5);
+/// The most copies in one commit of the node.
+const BATCH_RECORDS: usize = 1_024;
+/// The most bytes of one, unless its first copy has more.
+const BATCH_BYTES: u64 = 1 << 20;
+/// So many copies count as one key of `REPAIR_KEYS_PER_SEC`. They write nothing on the nodes that serve the clients.
+const COPIES_PER_TOKEN: u32 = 32;
+
+/// Another kvfront's progress, and when this one first saw it.
+pub(super) struct OtherDriver {
+    incarnation: u64,
+    progress: Progress,
+    since: Instant,
+}
+
+impl Pass<'_> {
+    pub(super) async fn may_copy(&self) -> Result<bool, RefillError> {
+        let (ring, transport) = (&self.coordinator.ring, &self.coordinator.transport);
+        if !may_copy(ring.document()) || self.others.iter().any(|other| transport.needs_refill(*other)) {
+            return Ok(false);
+        }
+        let probe = |(node, backend)| async move {
+            transport
+                .can_copy(node)
+                .await
+                .map_err(|error| RefillError::of_peer(backend, error))
+        };
+        Ok(!try_join_all(ring.backends().iter().enumerate().map(probe))
+            .await?
+            .contains(&false))
+    }
+
+    /// Fills all keys but the ring's own. False if another kvfront drives.
+    pub(super) async fn copy(&self, other: &mut Option<OtherDriver>) -> Result<bool, RefillError> {
+        let driver = self.coordinator.clocks.incarnation();
+        let mut progress = self
+            .advance(
+                None,
+                Progress {
+                    driver,
+                    cursor: Cursor::START,
+                    keys: 0,
+                },
+            )
+            .await?;
+        if progress.driver != driver && !self.has_stalled(&progress, other) {
+            return Ok(false);
+        }
+        self.raise_floors().await?;
+        self.set_bars().await?;
+        let (mut sources, mut pace) = (Sources::new(self, &progress.cursor), RepairPace::default());
+        while progress.cursor != Cursor::End {
+            let Found {
+                at_rest,
+                mut unsettled,
+                reached,
+            } = sources.next().await?;
+            let keys = progress.keys + (at_rest.len() + unsettled.len()) as u64;
+            let mut left = &at_rest[..];
+            while !left.is_empty() {
+                left = self.send_batch(left, &mut pace, &mut unsettled).await?;
+            }
+            self.fill_each(unsettled).await?;
+            let next = Progress {
+                driver,
+                cursor: reached,
+                keys,
+            };
+            progress = self.advance(Some(progress), next.clone()).await?;
+            if progress != next {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn has_stalled(&self, progress: &Progress, other: &mut Option<OtherDriver>) -> bool {
+        other.take_if(|seen| (seen.incarnation, &seen.progress) != (self.incarnation, progress));
+        let seen = other.get_or_insert_with(|| OtherDriver {
+            incarnation: self.incarnation,
+            progress: progress.clone(),
+            since: Instant::now(),
+        });
+        seen.since.elapsed() >= TAKE_OVER_AFTER
+    }
+
+    async fn advance(&self, from: Option<Progress>, to: Progress) -> Result<Progress, RefillError> {
+        let step = Step::Advance {
+            incarnation: self.incarnation,
+            from,
+            to,
+        };
+        let stored: Option<Progress> = self.coordinator.transport.refill_step(self.node, step).await?;
+        let stored = stored.ok_or(RefillError::Restarted)?;
+        self.update(|shown| shown.keys = stored.keys);
+        Ok(stored)
+    }
+
+    /// Sets the bar on the others. All nodes record those commits before the first copy, so that no rollback removes a bar unnoticed.
+    async fn set_bars(&self) -> Result<(), RefillError> {
+        let backends = self.coordinator.ring.backends();
+        let set = |other: usize| async move {
+            let NodeStatus {
+                generation,
+                incarnation,
+                commit,
+                ..
+            } = self.ask(other, Step::Bar(self.above)).await?;
+            Ok::<_, RefillError>(Peer {
+                name: Arc::clone(&backends[other].name),
+                generation,
+                incarnation,
+                commit,
+            })
+        };
+        let barred = &try_join_all(self.others.iter().copied().map(set)).await?;
+        let record = |node: usize| async move {
+            let mut peers = barred.clone();
+            peers.retain(|peer| peer.name != backends[node].name);
+            send_to_all(self.coordinator, &[node], &NodeRequest::Remember { peers }).await
+        };
+        try_join_all((0..backends.len()).map(record)).await.map(drop)
+    }
+
+    /// Sends as many of the copies as the link carries in a moment, and returns the rest. Those that the node rejects are `unsettled`.
+    async fn send_batch<'c>(
+        &self,
+        copies: &'c [Listed],
+        pace: &mut RepairPace,
+        unsettled: &mut Vec<SizedKey>,
+    ) -> Result<&'c [Listed], RefillError> {
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        for copy in copies.iter().take(BATCH_RECORDS) {
+            if !records.is_empty() && bytes + copy.size_bytes() > pace.bytes().min(BATCH_BYTES) {
+                break;
+            }
+            let (ballot, state) = copy.accepted.clone().expect("keys without a state are not copied");
+            records.push((copy.key.clone(), ballot, state));
+            bytes += copy.size_bytes();
+        }
+        let (sent, rest) = copies.split_at(records.len());
+        let keys = u32::try_from(sent.len()).unwrap_or(u32::MAX);
+        self.throttle.acquire_many(keys, COPIES_PER_TOKEN, self.beat).await;
+        let (began, step) = (
+            Instant::now(),
+            Step::Copy {
+                incarnation: self.incarnation,
+                records,
+            },
+        );
+        let rejected: HashSet<Key> = self.coordinator.transport.refill_step(self.node, step).await?;
+        pace.record(bytes, millis(began.elapsed()));
+        self.count(sent.len().saturating_sub(rejected.len()) as u64);
+        unsettled.extend(sent.iter().filter(|copy| rejected.contains(&copy.key)).map(sized_key));
+        Ok(rest)
+    }
+}

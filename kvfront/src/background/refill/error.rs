@@ -1,0 +1,36 @@
+//! The reasons for which a pass of a refill ends early.
+
+use register::Key;
+use register::membership::NodeRequest;
+
+use crate::ring::Backend;
+use crate::transport::NodeError;
+
+/// The failure of one pass.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RefillError {
+    /// A failure of the node that is being filled.
+    #[error(transparent)]
+    Target(#[from] NodeError),
+    #[error("{peer}: {cause}")]
+    Peer { peer: Backend, cause: NodeError },
+    #[error("{peer} rejected the request: {request:?}")]
+    Rejected { peer: Backend, request: NodeRequest },
+    #[error("too many nodes have lost their disks: {}", .nodes.join(", "))]
+    TooManyLost { nodes: Vec<String> },
+    #[error("its refill was restarted in the meantime")]
+    Restarted,
+    #[error("it cannot abstain for keys whose other copies are damaged: {0}")]
+    CannotAbstain(NodeError),
+    #[error("{count} keys could not be filled")]
+    TooManyFailedKeys { count: usize },
+    #[error("{count} keys could not be filled, among them {first:?}")]
+    RetriesExhausted { count: usize, first: Key },
+}
+
+impl RefillError {
+    pub(super) fn of_peer(peer: &Backend, cause: NodeError) -> Self {
+        let peer = peer.clone();
+        Self::Peer { peer, cause }
+    }
+}

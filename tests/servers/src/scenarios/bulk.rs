@@ -1,0 +1,85 @@
+//! Helpers of the scenarios whose cost must not grow with the data.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::cluster::{Cluster, Files, Server};
+use crate::engine::child::Runner;
+use crate::engine::{eventually, ms, now, secs};
+
+/// Runs the calling test with a tenth of `size`, and with all of it. `SIMULATE_SCALE` multiplies both.
+pub fn at_two_sizes(size: u64, test: impl AsyncFnOnce(u64) + Send + 'static) {
+    let runner = Runner::new(test);
+    let scale = std::env::var("SIMULATE_SCALE").map_or(1, |scale| scale.parse().expect("SIMULATE_SCALE is a number"));
+    for size in [scale * size / 10, scale * size] {
+        // The size is the seed too.
+        match runner.run(size, std::env::var("LOG").ok().as_deref()) {
+            Ok(output) => println!("size {size}:\n{output}"),
+            Err(output) => panic!("size {size}:\n{output}"),
+        }
+    }
+}
+
+pub fn key(number: u64) -> String {
+    format!("k{number:06}")
+}
+
+pub fn put_of(bytes: u64) -> Value {
+    json!({"op": "put", "value": "x".repeat(bytes as usize)})
+}
+
+/// Applies an operation of a batch to each of these keys.
+pub async fn apply(front: &Server, keys: Range<u64>, op: &Value) {
+    let at_once = (1_000_000 / op.to_string().len()).clamp(1, 250);
+    for numbers in Vec::from_iter(keys).chunks(at_once) {
+        let ops = Value::from_iter(numbers.iter().map(|number| {
+            let mut op = op.clone();
+            op["key"] = key(*number).into();
+            op
+        }));
+        let response = front.request("POST /kv/batch", json!({"ops": ops})).await.ok().unwrap();
+        assert_eq!(
+            response["results"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .find(|result| result["ok"] != true),
+            None
+        );
+    }
+}
+
+pub fn restart_on(node: &Server, files: &Files) {
+    node.kill();
+    node.replace_files(files);
+    node.start();
+}
+
+/// Returns how long that took.
+pub async fn until_voting(node: &Server, limit: Duration) -> Duration {
+    let began = now();
+    sleep(ms(100)).await;
+    eventually("the node votes", limit, async || node.get("/ready/voting").await.ok()).await;
+    now() - began
+}
+
+pub async fn records(node: &Server) -> u64 {
+    node.get("/status").await.ok().unwrap()["records"].as_u64().unwrap()
+}
+
+/// The bytes that all servers have sent.
+pub fn traffic(cluster: &Cluster) -> u64 {
+    cluster
+        .servers()
+        .map(|server| server.machine.link(|link| link.sent_bytes))
+        .sum()
+}
+
+pub async fn traffic_per_sec(cluster: &Cluster, seconds: u64) -> u64 {
+    let before = traffic(cluster);
+    sleep(secs(seconds)).await;
+    (traffic(cluster) - before) / seconds
+}
