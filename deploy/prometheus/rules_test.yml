@@ -285,6 +285,20 @@ tests:
         exp_samples: [{ labels: '{alertname="DiskFull"}', value: 1 }]
       - { expr: 'count(ALERTS{alertname=~"Disk.*"})', eval_time: 17m, exp_samples: [] }
 
+  # So does a node's memory.
+  - interval: 1m
+    input_series:
+      - { series: "kvstore_records", values: "79x4 80x4 100x4 50x4" }
+      - { series: "kvstore_max_records", values: "100x19" }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertname=~"Memory.*", alertstate="firing"})'
+        eval_time: 8m
+        exp_samples: [{ labels: '{alertname="MemoryNearlyFull"}', value: 1 }]
+      - expr: 'count by (alertname) (ALERTS{alertname=~"Memory.*", alertstate="firing"})'
+        eval_time: 12m
+        exp_samples: [{ labels: '{alertname="MemoryFull"}', value: 1 }]
+      - { expr: 'count(ALERTS{alertname=~"Memory.*"})', eval_time: 17m, exp_samples: [] }
+
   # A node starts with a damaged key, which is rescued. Later it finds more damage, and repairs it at once.
   - interval: 1m
     input_series:

@@ -100,6 +100,20 @@ groups:
         annotations:
           summary: 'the disk of {{ $labels.instance }} is full'
           description: 'It rejects new keys and longer values. Delete keys or add space: docs/operations/operations.md, "A disk is full".'
+      - alert: MemoryNearlyFull
+        expr: 'kvstore_records / kvstore_max_records >= 0.8 < 1'
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} holds {{ $value | humanizePercentage }} of the records that fit into its memory'
+          description: 'Delete keys, or add memory or nodes: docs/operations/operations.md, "The memory is full".'
+      - alert: MemoryFull
+        expr: 'kvstore_records >= kvstore_max_records'
+        for: 0s
+        labels: { severity: page }
+        annotations:
+          summary: 'the memory of {{ $labels.instance }} is full'
+          description: 'It rejects new keys. Delete keys, or add memory or nodes: docs/operations/operations.md, "The memory is full".'
       # Not increase(): damage that is found during the start is already in the first sample.
       - alert: DamageFound
         expr: 'kvstore_damage_found_total > 0 unless kvstore_damage_found_total == min_over_time(kvstore_damage_found_total[1h]) == kvstore_damage_found_total offset 1h'

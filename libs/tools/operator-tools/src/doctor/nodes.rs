@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use http_client::Url;
+use kv_api::internal::MemoryStatus;
 use kv_api::{DiskState, DiskStatus, NodeDamage, NodeRole, RingPhase, RingStatus};
 use serde::Deserialize as _;
 use serde_json::Value;
@@ -61,6 +62,7 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
         }
         findings.extend(slowness);
         findings.extend(disk(node, name));
+        findings.extend(memory(node, name));
         findings.extend(damage(node, name));
         findings.extend(rollback(node, name));
         let ahead_ms = node["clock_ahead_ms"].as_i64().unwrap_or(0);
@@ -210,6 +212,20 @@ fn disk(node: &Value, name: &str) -> Option<Finding> {
     }
 }
 
+fn memory(node: &Value, name: &str) -> Option<Finding> {
+    let memory = MemoryStatus::deserialize(&node["memory"]).ok()?;
+    let found = format!(
+        "{name} holds {} records, and has memory for {}",
+        memory.records, memory.max_records
+    );
+    let advice = "delete keys, add nodes, or restart it with more memory (docs/operations/operations.md, \"The memory is full\")";
+    Some(if memory.is_full() {
+        Finding::ill("memory", format!("{found}, so it rejects new keys"), advice)
+    } else {
+        Finding::hint("memory", found, advice)
+    })
+}
+
 fn damage(node: &Value, name: &str) -> Vec<Finding> {
     let Ok(damage) = NodeDamage::deserialize(&node["damage"]) else {
         return Vec::new();
@@ -279,6 +295,16 @@ mod tests {
             let findings = examine(&json!({"nodes": [{"name": "a", "up": true, "disk": disk}]}));
             assert_eq!(findings[1].state, expected);
             assert!(findings[1].found.starts_with(text), "{}", findings[1].found);
+        }
+    }
+
+    #[test]
+    fn low_memory_is_a_hint_and_full_memory_a_fault() {
+        for (records, expected) in [(80, State::Hint), (100, State::Ill)] {
+            let memory = json!({"records": records, "max_records": 100});
+            let findings = examine(&json!({"nodes": [{"name": "a", "up": true, "memory": memory}]}));
+            assert_eq!(findings[1].state, expected);
+            assert!(findings[1].found.contains("has memory for 100"), "{findings:?}");
         }
     }
 
