@@ -2,6 +2,7 @@
 
 import argparse
 import asyncio
+import os
 import random
 import signal
 import statistics
@@ -20,19 +21,30 @@ VALUE = "x" * 254
 MIB = 1 << 20
 # A kvstore listens at once, but responds only after it has rebuilt its index.
 OPEN_SEC = 1_800
+# An odd factor permutes the numbers of 40 bits, and this one scatters their order.
+FACTORS = {"ascending": 1, "random": 0x9E3779B97F}
 
 
-def key_name(number: int) -> str:
-    return f"bench-{number:010}"
+def key_name(number: int, order: str) -> str:
+    return f"bench-{number * FACTORS[order] % (1 << 40):010x}"
 
 
-async def fill(client: Client, numbers: range) -> None:
+def usage(node: Program) -> tuple[int, float]:
+    """The bytes that it has written to the disk, and its seconds of CPU time."""
+    assert node.process
+    folder = Path(f"/proc/{node.process.pid}")
+    counters = dict(line.split(": ") for line in (folder / "io").read_text().splitlines())
+    user, system = (folder / "stat").read_text().rpartition(")")[2].split()[11:13]
+    return int(counters["write_bytes"]), (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+
+async def fill(client: Client, numbers: range, order: str) -> None:
     starts = iter(numbers[::BATCH_KEYS])
 
     async def write() -> None:
         for start in starts:
             batch = range(start, min(start + BATCH_KEYS, numbers.stop))
-            ops = [{"op": "put", "key": key_name(number), "value": VALUE} for number in batch]
+            ops = [{"op": "put", "key": key_name(number, order), "value": VALUE} for number in batch]
             for result in (await client.expect("POST", "/kv/batch", {"ops": ops}))["results"]:
                 if result["status"] != 200:
                     raise RuntimeError(f"a put failed: {result}")
@@ -40,11 +52,11 @@ async def fill(client: Client, numbers: range) -> None:
     await asyncio.gather(*(write() for _ in range(WRITERS)))
 
 
-async def median_get_ms(client: Client, keys: int) -> float:
+async def median_get_ms(client: Client, keys: int, order: str) -> float:
     times: list[float] = []
     for number in random.Random(keys).choices(range(keys), k=READS):
         began = time.monotonic()
-        item = await client.expect("GET", f"/kv/{key_name(number)}")
+        item = await client.expect("GET", f"/kv/{key_name(number, order)}")
         times.append(time.monotonic() - began)
         # A kvstore's own API wraps each value.
         if item["value"]["data"] != VALUE:
@@ -52,30 +64,30 @@ async def median_get_ms(client: Client, keys: int) -> float:
     return 1000 * statistics.median(times)
 
 
-async def measure(folder: Path, programs: Path, steps: list[int]) -> None:
+async def measure(folder: Path, programs: Path, steps: list[int], order: str) -> None:
     # Cancelling stops the kvstore and removes its data.
     if task := asyncio.current_task():
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             asyncio.get_running_loop().add_signal_handler(number, task.cancel)
     node = Program(programs / "kvstore", folder / "node.log", {"DB_FILE": str(folder / "node.db")})
-    print("| keys | puts/s | MiB in memory | MiB after a restart | MiB on disk | s to open | get, p50 ms |")
-    print("|---|---|---|---|---|---|---|")
     try:
         await node.start()
         for stored, keys in zip([0, *steps], steps, strict=False):
-            began = time.monotonic()
-            await fill(node.client, range(stored, keys))
+            began, before = time.monotonic(), usage(node)
+            await fill(node.client, range(stored, keys), order)
+            written, cpu_sec = ((new - old) / (keys - stored) for old, new in zip(before, usage(node), strict=True))
             puts_per_sec = (keys - stored) / (time.monotonic() - began)
             filled_mib = node.resident_mib()
             node.kill()
             began = time.monotonic()
             await node.start()
-            await node.client.expect("GET", f"/kv/{key_name(0)}", timeout_sec=OPEN_SEC)
+            await node.client.expect("GET", f"/kv/{key_name(0, order)}", timeout_sec=OPEN_SEC)
             open_sec = time.monotonic() - began
-            get_ms = await median_get_ms(node.client, keys)
+            get_ms = await median_get_ms(node.client, keys, order)
             disk_mib = sum(file.stat().st_size for file in folder.rglob("*") if file.is_file()) / MIB
             print(
-                f"| {keys:,} | {puts_per_sec:,.0f} | {filled_mib:,.0f} | {node.resident_mib():,.0f} "
+                f"| {keys:,} {order} | {puts_per_sec:,.0f} | {written / 1000:.1f} | {1e6 * cpu_sec:.0f} "
+                f"| {filled_mib:,.0f} | {node.resident_mib():,.0f} "
                 f"| {disk_mib:,.0f} | {open_sec:.1f} | {get_ms:.2f} |",
                 flush=True,
             )
@@ -95,9 +107,10 @@ def main() -> int:
     parser.add_argument(
         "--keys",
         type=key_counts,
-        default="1000000,10000000",
+        default="100000,1000000,10000000",
         help="keys after each step, comma-separated; a million take about 400 MB of disk [%(default)s]",
     )
+    parser.add_argument("--order", choices=FACTORS, help="the order of the keys [both]")
     parser.add_argument("--bin-dir", type=Path, required=True, help="the folder of kvstore [it is built]")
     parser.add_argument("--dir", type=Path, required=True, help="where the data goes [target]")
     options = parser.parse_args()
@@ -105,9 +118,15 @@ def main() -> int:
         parser.error(f"--bin-dir: there is no kvstore in {options.bin_dir.resolve()}")
     if not options.dir.is_dir():
         parser.error(f"--dir: {options.dir.resolve()} is not a folder")
+    print(
+        "| keys | puts/s | kB written per put | µs of CPU per put | MiB in memory | MiB after a restart "
+        "| MiB on disk | s to open | get, p50 ms |"
+    )
+    print("|---" * 9 + "|")
     try:
-        with tempfile.TemporaryDirectory(prefix="bench-node-", dir=options.dir) as folder:
-            asyncio.run(measure(Path(folder).resolve(), options.bin_dir, options.keys))
+        for order in [options.order] if options.order else FACTORS:
+            with tempfile.TemporaryDirectory(prefix="bench-node-", dir=options.dir) as folder:
+                asyncio.run(measure(Path(folder).resolve(), options.bin_dir, options.keys, order))
     except asyncio.CancelledError:
         print("interrupted; nothing was kept", file=sys.stderr)
         return 1

@@ -2,6 +2,7 @@
 
 import asyncio
 import itertools
+import random
 import signal
 import statistics
 import time
@@ -142,6 +143,32 @@ async def repair(target: Target, mbit_per_sec: int, lost_disk: bool) -> Result:
     watching = asyncio.create_task(watch())
     calls = await at_rate(5, itertools.takewhile(lambda _: not watching.done(), itertools.count()), put_and_get)
     return Result(f"{await watching}; {target.link.carried_mb():.0f} MB sent; put and get: {served(calls)}")
+
+
+async def large_refill(target: Target) -> Result:
+    # etcd takes up to 128 operations in a transaction.
+    keys, at_once, value = 1_000_000, 125, "x" * 254
+    starts, chance = iter(range(0, keys, at_once)), random.Random(1)
+
+    async def write() -> None:
+        for start in starts:
+            batch = [f"k{number}" for number in range(start, start + at_once)]
+            await wait_for("a batch is stored", START_SEC, partial(target.put_all, batch, value))
+
+    async def is_noticed() -> bool:
+        return await target.victim_state() != "up"
+
+    async def put_and_get(_: int) -> bool:
+        return await target.put(f"k{chance.randrange(keys)}", value) and await target.get(f"k{chance.randrange(keys)}")
+
+    await asyncio.gather(*(write() for _ in range(8)))
+    await target.lose_victims_disk()
+    await wait_for("the node is missed", START_SEC, is_noticed)
+    await target.start_store(target.victim)
+    waiting = asyncio.create_task(wait_for("the refill ends", REPAIR_MAX_SEC, partial(target.is_repaired, "k")))
+    calls = await at_rate(100, itertools.takewhile(lambda _: not waiting.done(), itertools.count()), put_and_get)
+    done = f"done in {await waiting:.0f} s, with {await target.victim_keys('k'):,} keys"
+    return Result(f"{done}; put and get: {served(calls)}, at most {1000 * max(call.sec for call in calls):.0f} ms")
 
 
 async def large_put(target: Target) -> Result:
@@ -293,6 +320,7 @@ ROWS = {
         for name, what, lost in [("refill", "refill", True), ("handoff", "hinted handoff", False)]
         for rate in (10, 25)
     },
+    "large-refill": Row("refill among a million keys of 256 bytes, 100 puts and gets a second", large_refill),
     "large-put": Row("put of 1 MB at 10 Mbit/s", large_put, link=True),
     "large-get": Row("get of 1 MB at 10 Mbit/s", large_get, link=True),
     "scan": Row("scan of 5 MB at 10 Mbit/s", scan, link=True),

@@ -39,6 +39,9 @@ class Target(Cluster, ABC):
     async def put(self, key: str, value: str, timeout_sec: float = TIMEOUT_SEC) -> bool: ...
 
     @abstractmethod
+    async def put_all(self, keys: list[str], value: str) -> bool: ...
+
+    @abstractmethod
     async def get(self, key: str) -> bool: ...
 
     @abstractmethod
@@ -103,6 +106,11 @@ class Ours(Target):
 
     async def put(self, key: str, value: str, timeout_sec: float = TIMEOUT_SEC) -> bool:
         return (await self.api.call("PUT", f"/kv/{key}", {"value": value}, timeout_sec)).status == 200
+
+    async def put_all(self, keys: list[str], value: str) -> bool:
+        ops = [{"op": "put", "key": key, "value": value} for key in keys]
+        response = await self.api.call("POST", "/kv/batch", {"ops": ops})
+        return has(response, "results") and all(result["status"] == 200 for result in response.body["results"])
 
     async def get(self, key: str) -> bool:
         return (await self.api.call("GET", f"/kv/{key}")).status == 200
@@ -201,6 +209,10 @@ class Etcd(Target):
     async def put(self, key: str, value: str, timeout_sec: float = TIMEOUT_SEC) -> bool:
         return (await self.client.call("POST", "/v3/kv/put", encoded(key=key, value=value), timeout_sec)).status == 200
 
+    async def put_all(self, keys: list[str], value: str) -> bool:
+        puts = [{"request_put": encoded(key=key, value=value)} for key in keys]
+        return has(await self.client.call("POST", "/v3/kv/txn", {"success": puts}), "succeeded")
+
     async def get(self, key: str) -> bool:
         return has(await self.client.call("POST", "/v3/kv/range", encoded(key=key)), "kvs")
 
@@ -236,7 +248,9 @@ class Etcd(Target):
         return await count_range(self.stores[self.victim].client, prefix, serializable=True, count_only=True)
 
     async def is_repaired(self, prefix: str) -> bool:
-        return 0 < await self.victim_keys(prefix) == await count_range(self.client, prefix, count_only=True)
+        # A member serves a linearizable read once it has caught up. Counting many keys would slow it down.
+        response = await self.stores[self.victim].client.call("POST", "/v3/kv/range", encoded(key=f"{prefix}0"), 1)
+        return has(response, "kvs")
 
 
 async def count_range(client: Client, prefix: str, **options: bool) -> int:
