@@ -183,7 +183,11 @@ impl KvParts {
             })
         };
         let mut found = look_up();
-        if found.is_err() {
+        if self.mirror.cannot_scan()
+            && let Ok(stored) = Box::pin(self.mirror.find_directly(id, sha256)).await
+        {
+            found = stored.ok_or_else(|| unauthorized(UNKNOWN_KEY));
+        } else if found.is_err() {
             // Another server may have made the key a moment ago.
             drop(Box::pin(self.mirror.catch_up()).await);
             found = look_up();

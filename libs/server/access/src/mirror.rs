@@ -5,7 +5,7 @@
 //! that a quorum was reached, which a quiet stream does not.
 //!
 //! Reading all records takes longer the more there are. While the copy lags, a credential's own records are read directly, so a
-//! revocation does not wait for the others.
+//! revocation does not wait for the others. So they are while scans fail, which takes only one key without a quorum.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
@@ -66,6 +66,8 @@ struct Snapshot {
     foreign: HashSet<String>,
     /// Unix seconds. The wall clock also counts the time that a machine was suspended.
     confirmed_at: u64,
+    /// The last read found the revision, and then its scan failed.
+    cannot_scan: bool,
 }
 
 /// The time of the last full scan, and the revision that was read before it.
@@ -102,6 +104,32 @@ impl Mirror {
             accepting(&entry.principal.id, key_sha256)?;
         }
         Some(Arc::clone(entry))
+    }
+
+    /// Whether the KV serves single keys, but no scans.
+    pub(crate) fn cannot_scan(&self) -> bool {
+        self.copy().cannot_scan
+    }
+
+    /// Like [`Self::find`], but from the KV itself.
+    pub(crate) async fn find_directly(&self, id: &str, sha256: &str) -> Result<Option<Arc<Entry>>, ApiError> {
+        let Some(entry) = self.read_accepting(id, sha256).await? else {
+            return Ok(None);
+        };
+        match &entry.record.key_sha256 {
+            Some(key_sha256) => Ok(self
+                .read_accepting(&entry.principal.id, key_sha256)
+                .await?
+                .and(Some(entry))),
+            None => Ok(Some(entry)),
+        }
+    }
+
+    async fn read_accepting(&self, id: &str, sha256: &str) -> Result<Option<Arc<Entry>>, ApiError> {
+        let read = timeout(DIRECT_READ_TIMEOUT, self.store.kv.get(&key_of(id))).await;
+        let read = read.map_err(|_| ApiError::unavailable("the key could not be read in time"))?;
+        let entry = read.map_err(unavailable)?.and_then(|item| self.entry(item));
+        Ok(entry.filter(|entry| entry.record.accepts(sha256, self.store.now())))
     }
 
     /// Whether the copy is behind although the KV responds.
@@ -171,14 +199,17 @@ impl Mirror {
 
     async fn read(&self, scanned: &mut LastScan) -> Result<(), KvError> {
         let now = self.store.now();
-        let revision = self
-            .store
-            .kv
-            .get::<IgnoredAny>(REVISION)
-            .await?
+        let set_cannot_scan = |to| self.copy.write().unwrap_or_else(PoisonError::into_inner).cannot_scan = to;
+        let revision = self.store.kv.get::<IgnoredAny>(REVISION).await;
+        let revision = revision
+            .inspect_err(|_| set_cannot_scan(false))?
             .map(|item| item.version);
         let is_current = matches!(scanned, Some((at, known)) if *known == revision && at.elapsed() < SCAN_EVERY);
-        let found = if is_current { None } else { Some(self.scan().await?) };
+        let found = if is_current {
+            None
+        } else {
+            Some(self.scan().await.inspect_err(|_| set_cannot_scan(true))?)
+        };
         let mut copy = self.copy.write().unwrap_or_else(PoisonError::into_inner);
         if let Some(found) = found {
             let count = found.foreign.len();
@@ -244,9 +275,11 @@ impl Mirror {
             loop {
                 let begun = Instant::now();
                 let result = self.read(&mut scanned).await;
-                match &result {
-                    Ok(()) => beat.ok(),
-                    Err(error) => beat.failed(error),
+                if result.is_ok() || self.cannot_scan() {
+                    beat.ok();
+                }
+                if let Err(error) = &result {
+                    beat.failed(error);
                 }
                 self.last_read.send_modify(|last| *last = (begun, result));
                 sleep(READ_GAP).await;

@@ -7,7 +7,7 @@ use axum::Router;
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use http_client::{Client, Method, Options};
-use kv_client::testing::FakeKv;
+use kv_client::testing::{Call, FakeKv, Fault};
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::{Value, json};
 use service::auth::{Right, SecurityArgs};
@@ -192,6 +192,26 @@ async fn a_revocation_does_not_wait_for_the_scan_of_other_records() {
         .await;
     }
     assert_eq!(server.status(&other).await, 200);
+}
+
+#[tokio::test]
+async fn a_server_that_cannot_scan_reads_each_key_and_sees_its_revocation() {
+    let kv = FakeKv::start().await;
+    let first = Installation::start(&kv, None).await;
+    let [id, key] = first.key(None).await;
+    let session = first.log_in(&key).await.unwrap();
+    kv.fail_next(Call::Scan, 10_000, Fault::Unavailable);
+    let server = Installation::start(&kv, None).await;
+    for expected in [200, 401] {
+        for credential in [&key, &session] {
+            eventually("it is checked", async || {
+                (server.status(credential).await == expected).then_some(())
+            })
+            .await;
+        }
+        kv.with(|store| store.remove(&crate::record::key_of(&id)));
+    }
+    assert!(server.tasks.readiness().is_ready());
 }
 
 #[tokio::test]
