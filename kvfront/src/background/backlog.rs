@@ -14,6 +14,8 @@ pub(super) enum Obstacle {
     NextPass,
     /// This node must respond and vote.
     Node(usize),
+    /// This node must take new keys again.
+    Room(usize),
     /// That has a worker of its own.
     NextDocument,
 }
@@ -58,15 +60,15 @@ impl Backlog {
             *self = Self::default();
         }
         self.files = (status.incarnation, status.commit, damage);
-        // Records that keep failing must not starve those behind them.
-        if std::mem::take(&mut self.has_reached_end) {
-            self.rewind(|obstacle| obstacle == Obstacle::NextPass);
-        }
-        self.rewind(|obstacle| matches!(obstacle, Obstacle::Node(node) if transport.is_available(node)));
-    }
-
-    fn rewind(&mut self, is_gone: impl Fn(Obstacle) -> bool) {
-        for (_, waiting) in self.waiting.extract_if(.., |obstacle, _| is_gone(*obstacle)) {
+        let has_reached_end = std::mem::take(&mut self.has_reached_end);
+        let is_gone = |obstacle: &Obstacle, _: &mut Waiting| match *obstacle {
+            // Records that keep failing must not starve those behind them.
+            Obstacle::NextPass => has_reached_end,
+            Obstacle::Node(node) => transport.is_available(node),
+            Obstacle::Room(node) => !transport.is_full(node),
+            Obstacle::NextDocument => false,
+        };
+        for (_, waiting) in self.waiting.extract_if(.., is_gone) {
             self.after_commit = self.after_commit.min(waiting.first_commit.saturating_sub(1));
         }
     }

@@ -10,6 +10,7 @@ use register::{Ballot, Key, Reply, Request, Standing, State};
 use service::Heartbeat;
 use tokio::time::{Instant, timeout};
 
+use super::backlog::Obstacle;
 use super::maintenance;
 use super::rest::{MAX_REST, Rest};
 use super::worker::{Worker, WorkerState};
@@ -94,27 +95,27 @@ impl Worker for DiskWatch {
     }
 }
 
-/// Whether a home of the key has a full disk and may need more space to store this state. One that has it already must not hold up a
+/// A home of the key that is full and may need more room to store this state. One that has it already must not hold up a
 /// handoff, or full nodes would wait for each other to free space.
-pub(super) async fn would_grow_full_home(
+pub(super) async fn full_home(
     coordinator: &Coordinator,
     key: &Key,
     accepted: Ballot,
     state: &State,
-) -> bool {
-    let Some(value) = &state.value else { return false };
+) -> Option<Obstacle> {
+    let value = state.value.as_ref()?;
     let preference = coordinator.ring.preference(key);
     for &home in &preference.nodes[..preference.homes()] {
         if !coordinator.transport.is_full(home) {
             continue;
         }
         let Some(Reply::Holds(held)) = maintenance::request(coordinator, home, key, Request::Read).await else {
-            return true;
+            return Some(Obstacle::NextPass);
         };
         let old_bytes = held.state.and_then(|old| Some(old.value?.len()));
         if held.accepted < accepted && coordinator.transport.lacks_room(home, old_bytes, value.len()) {
-            return true;
+            return Some(Obstacle::Room(home));
         }
     }
-    false
+    None
 }

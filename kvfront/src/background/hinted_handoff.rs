@@ -27,7 +27,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::backlog::{Backlog, Obstacle};
-use super::disks::would_grow_full_home;
+use super::disks::full_home;
 use super::maintenance;
 use super::membership::MEMBERSHIP_EVERY;
 use super::report::Report;
@@ -163,11 +163,10 @@ impl HintedHandoff {
                     Err(obstacle) => backlog.postpone(commit, obstacle),
                 }
             }
-            for (commit, is_delivered) in maintenance::paced(&mut pace, jobs).await {
-                if is_delivered {
-                    delivered += 1;
-                } else {
-                    backlog.postpone(commit, Obstacle::NextPass);
+            for (commit, result) in maintenance::paced(&mut pace, jobs).await {
+                match result {
+                    Ok(()) => delivered += 1,
+                    Err(obstacle) => backlog.postpone(commit, obstacle),
                 }
             }
             match total {
@@ -182,13 +181,13 @@ impl HintedHandoff {
     }
 }
 
-/// The job that delivers one hint, if its homes are up. It returns true once the spare has dropped the hint.
+/// The job that delivers one hint, if its homes are up. It succeeds once the spare has dropped the hint.
 fn hand_over(
     coordinator: &Arc<Coordinator>,
     beat: &Heartbeat,
     node: usize,
     record: PageRecord,
-) -> Result<impl Future<Output = bool>, Obstacle> {
+) -> Result<impl Future<Output = Result<(), Obstacle>>, Obstacle> {
     let PageRecord { key, held, .. } = record;
     let preference = Arc::clone(coordinator.ring.preference(&key));
     let (Some(rank), Some(state)) = (preference.rank_of(node), held.state) else {
@@ -206,8 +205,8 @@ fn hand_over(
     }
     Ok(async move {
         // A home may have failed while this job waited for its turn.
-        let done = missing_home(&preference).is_none()
-            && hand_over_record(coordinator, &key, &preference, rank, held.accepted, state).await;
+        missing_home(&preference).map_or(Ok(()), Err)?;
+        let done = deliver(coordinator, &key, &preference, rank, held.accepted, state).await;
         // A pass over many hints may take minutes, so report progress. Hints that still wait for their home are not progress.
         beat.ok();
         done
@@ -223,9 +222,22 @@ pub(crate) async fn hand_over_record(
     accepted: Ballot,
     state: State,
 ) -> bool {
+    deliver(coordinator, key, preference, rank, accepted, state)
+        .await
+        .is_ok()
+}
+
+async fn deliver(
+    coordinator: &Coordinator,
+    key: &Key,
+    preference: &Preference,
+    rank: usize,
+    accepted: Ballot,
+    state: State,
+) -> Result<(), Obstacle> {
     // A home with a full disk would reject the value, and settling the key would then store it in that node's reserve.
-    if would_grow_full_home(coordinator, key, accepted, &state).await {
-        return false;
+    if let Some(obstacle) = full_home(coordinator, key, accepted, &state).await {
+        return Err(obstacle);
     }
     let bytes = state.size_bytes();
     let hand_over = Handoff::new(accepted, state, preference.homes(), rank, preference.nodes.len());
@@ -233,13 +245,12 @@ pub(crate) async fn hand_over_record(
         Ended::Settle => {
             // Whatever the outcome, the next pass checks the key again.
             maintenance::settle(coordinator, key, bytes).await;
-            false
+            Err(Obstacle::NextPass)
         }
-        Ended::Done(forgotten) => {
-            if forgotten {
-                coordinator.metrics.hint_handed_over();
-            }
-            forgotten
+        Ended::Done(false) => Err(Obstacle::NextPass),
+        Ended::Done(true) => {
+            coordinator.metrics.hint_handed_over();
+            Ok(())
         }
     }
 }
@@ -318,7 +329,7 @@ pub(crate) mod tests {
             let tasks = Tasks::new(Shutdown::new());
             let beat = tasks.check("hint_flush", Duration::from_secs(60));
             if let Ok(job) = hand_over(&coordinator, &beat, spare, hint) {
-                job.await;
+                let _ = job.await;
             }
             assert_eq!(tasks.readiness().is_ready(), running == 3, "{running} nodes run");
         }

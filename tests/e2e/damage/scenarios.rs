@@ -89,6 +89,12 @@ async fn a_wiped_spare_is_refilled_around_a_damaged_key_which_waits_for_its_resc
     // This empties its cache, from which it would repair the record.
     cluster.stores[0].start_again();
     cluster.destroy(0, &[&key]);
+    // The refill of a spare reads no values, so something else has to meet the damage.
+    until_none(async || {
+        cluster.node_json(0, &format!("/kv/{key}")).await;
+        (cluster.damage(0).await["keys"] != 1).then(|| "the damage is not found".to_owned())
+    })
+    .await;
     cluster.stores[2].start_again();
     cluster.wait_for_vote(2).await;
 

@@ -34,7 +34,7 @@ const PAGE_RECORDS: u32 = 512;
 /// The most failed keys that are retried at the end of a pass. More of them indicate another problem.
 const FAILED_KEYS_MAX: usize = 1_024;
 /// The most retries of those keys.
-const FAILED_KEY_RETRIES: usize = 4;
+const FAILED_KEY_RETRIES: usize = 8;
 
 /// A key, and the bytes of its value.
 pub(super) type SizedKey = (Key, usize);
@@ -187,11 +187,15 @@ impl Pass<'_> {
 
     /// Fills these keys, and retries those that fail.
     pub(super) async fn fill_each(&self, mut failed_keys: Vec<SizedKey>) -> Result<(), RefillError> {
-        for _ in 0..FAILED_KEY_RETRIES {
+        for attempt in 0..FAILED_KEY_RETRIES {
             if failed_keys.is_empty() {
                 return Ok(());
             }
             self.beat.ok();
+            // A key that a client was just changing needs no pause.
+            if attempt > 1 {
+                sleep(RETRY_AFTER).await;
+            }
             let keys = std::mem::take(&mut failed_keys);
             self.fill_keys(&mut RepairPace::default(), keys, &mut failed_keys)
                 .await?;

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use cold::ColdSort;
 use register::damage::Abstain;
+use register::membership::DropRecords;
 use register::partition::partition_of;
 use register::{Ballot, Key, Standing};
 
@@ -24,7 +25,7 @@ const VISITED_AT_ONCE: usize = if cfg!(test) { 16 } else { 65_536 };
 const TIME_SLICE: Duration = Duration::from_millis(50);
 /// The pause after a step, as a multiple of the step's time.
 const PAUSE_FACTOR: u32 = 8;
-/// How long a stopping node goes on moving records out of damaged segments.
+/// After this long, a stopping node begins to move the records of no further damaged segment.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Writer {
@@ -48,7 +49,7 @@ impl Writer {
         self.check_names();
         let deadline = Instant::now() + STOP_TIMEOUT;
         while self.heap.segments().any(|(segment, ..)| segment.is_suspect())
-            && Instant::now() < deadline
+            && (Instant::now() < deadline || self.repair.drain.is_some())
             && self.drain_segment().is_ok()
         {}
     }
@@ -209,7 +210,12 @@ impl Writer {
         let (mut commit, mut key_changes) = (self.node.commit, Vec::new());
         for key in keys {
             let change = load_change(&self.shared.view, &key);
-            if change.was_accepted <= above {
+            // What this refill has brought may be the last intact copy.
+            let promised = change
+                .now
+                .as_ref()
+                .map_or(Ballot::ZERO, |stored| stored.record.promised);
+            if (DropRecords::Accepted { up_to: above }).drops(change.was_accepted, promised) {
                 commit += 1;
                 key_changes.push((key, change.replaced_by(Arc::new(Stored::placeholder(commit)))));
             }

@@ -74,11 +74,15 @@ impl RecordBudget {
         old: Option<&Record>,
         new: &Record,
     ) -> Result<(), NoRoom> {
+        // While another node is down, reads would otherwise take all the rest, with their promises and write-backs.
+        let has_room_for_reads = self.records < self.limits.for_new_keys.midpoint(self.limits.for_all);
         let fits = self.records < self.limits.for_new_keys
             || match Priority::of(key, request, old, new) {
                 // A promise or a tombstone would be collected, so a value in its place is a new key too.
                 Priority::Growth => old.and_then(value_bytes).is_some(),
+                Priority::WriteBack => old.is_some() || has_room_for_reads,
                 Priority::Access | Priority::Essential => true,
+                Priority::Promise if key.is_data() => has_room_for_reads,
                 _ => old.is_some() || self.records < self.limits.for_all,
             };
         self.records += u64::from(fits && old.is_none());
@@ -89,6 +93,26 @@ impl RecordBudget {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reads_leave_room_for_locks() {
+        let mut budget = Memory {
+            for_new_keys: 88,
+            for_all: 94,
+        }
+        .budget(88);
+        let ballot = register::Ballot::ZERO;
+        let mut granted = |key: Key| {
+            (0..9)
+                .filter(|_| {
+                    budget
+                        .spend(&key, &Request::Prepare { ballot }, None, &Record::empty(ballot))
+                        .is_ok()
+                })
+                .count()
+        };
+        assert_eq!((granted(Key::data("a")), granted(Key::lock("a"))), (3, 3));
+    }
 
     #[test]
     fn the_budget_ends_before_the_doubling_that_would_not_fit() {

@@ -128,6 +128,11 @@ async fn a_vote_that_is_interrupted_after_each_step_ends_and_keeps_only_the_copi
     };
     assert_eq!(store.store_copies(EPOCH, former, copies()).await.unwrap(), keys[..20]);
     assert_eq!(store.store_copies(EPOCH, incarnation, copies()).await.unwrap(), []);
+    let abstain = register::damage::Abstain {
+        incarnation,
+        keys: keys[..1].to_vec(),
+    };
+    store.abstain(EPOCH, abstain).await.unwrap();
     let vote = |responder| Job::Node {
         request: NodeRequest::Vote { incarnation, above },
         amendment: None,

@@ -6,6 +6,7 @@
 use std::rc::Rc;
 
 use register::Standing;
+use register::membership::DropRecords;
 use register::repair::refill::Refill;
 
 use crate::event::SimEvent;
@@ -78,7 +79,7 @@ impl World<'_> {
             .disk
             .record(key)
             .or(unreadable)
-            .is_some_and(|record| record.accepted > above);
+            .is_some_and(|record| !DropRecords::Accepted { up_to: above }.drops(record.accepted, record.promised));
         if !is_given && self.rules.abstains_for_unfilled_keys() {
             node.disk.mark_damaged(key, None);
         }

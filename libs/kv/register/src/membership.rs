@@ -29,9 +29,8 @@ use serde::{Deserialize, Serialize};
 
 #[doc(hidden)]
 pub use crate::compat::renamed::Seen;
-use crate::mutants::Mutant;
+use crate::mutants::{CopyMutant, Mutant};
 use crate::paxos::ballot::Ballot;
-use crate::repair::refill::internal::is_copy;
 
 /// Identifies a ring configuration: nodes, replication factor and key placement. Messages with another epoch are rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
@@ -473,4 +472,10 @@ fn raise_floor(floor: Ballot, up_to: Ballot) -> (Ballot, DropRecords) {
         return (floor, DropRecords::None);
     }
     (floor.max(up_to), DropRecords::Promises { up_to })
+}
+
+/// Rule: of the records below a refill's floor, only its copies stay, because earlier ones would bring deleted keys back. A copy has that
+/// floor as its promise, which is above all earlier promises.
+pub(crate) fn is_copy(accepted: Ballot, promised: Ballot, above: Ballot) -> bool {
+    !accepted.is_zero() && accepted < above && (promised == above || CopyMutant::EarlierRecordsKept.is_active())
 }

@@ -82,9 +82,9 @@ pub async fn lose_disk(world: &World, dice: &Dice, servers: &[Rc<Server>]) {
     node.replace_files(&files);
     node.start();
     notice(&node, "standing", "filling").await;
-    // Any point of the refill. It counts a key once for each node that has it.
+    // Any point of the refill.
     let cluster = world.cluster();
-    let keys = dice.below(world.plan.cold_keys * 2 * world.rf.get() / cluster.nodes.len()) as u64;
+    let keys = dice.below(world.plan.cold_keys * world.rf.get() / cluster.nodes.len()) as u64;
     let has_reached = |report: &Value| {
         let mut nodes = report["nodes"].as_array().into_iter().flatten();
         nodes.any(|node| node["filling"]["keys"].as_u64() >= Some(keys))

@@ -75,6 +75,16 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
             ));
         }
     }
+    if let Some(share) = cluster["quorum_share"]
+        .as_f64()
+        .filter(|share| 0.0 < *share && *share < 1.0)
+    {
+        let found = format!(
+            "only {} % of the keys have a quorum; the others and all scans return 503",
+            (100.0 * share).floor()
+        );
+        findings.push(Finding::ill("cluster", found, "start the nodes that are down"));
+    }
     if findings.is_empty() {
         let waiting = cluster["hints_waiting"].as_u64().unwrap_or(0);
         findings.push(Finding::ok(
@@ -218,7 +228,8 @@ fn memory(node: &Value, name: &str) -> Option<Finding> {
         "{name} holds {} records, and has memory for {}",
         memory.records, memory.max_records
     );
-    let advice = "delete keys, add nodes, or restart it with more memory (docs/operations/operations.md, \"The memory is full\")";
+    let advice = "start any node that is down; then delete keys, add nodes, or restart it with twice the memory \
+        (docs/operations/operations.md, \"The memory is full\")";
     Some(if memory.is_full() {
         Finding::ill("memory", format!("{found}, so it rejects new keys"), advice)
     } else {
@@ -296,6 +307,12 @@ mod tests {
             assert_eq!(findings[1].state, expected);
             assert!(findings[1].found.starts_with(text), "{}", findings[1].found);
         }
+    }
+
+    #[test]
+    fn a_partial_outage_shows_its_share() {
+        let findings = examine(&json!({"nodes": [], "quorum_share": 0.975}));
+        assert!(findings[1].found.starts_with("only 97 % of the keys"), "{findings:?}");
     }
 
     #[test]

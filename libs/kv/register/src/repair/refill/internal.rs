@@ -11,7 +11,7 @@ pub mod messages;
 #[cfg(test)]
 mod tests;
 
-use crate::membership::{NodeStatus, Standing};
+use crate::membership::{NodeStatus, Standing, is_copy};
 use crate::mutants::CopyMutant;
 use crate::paxos::acceptor::Change;
 use crate::paxos::ballot::Ballot;
@@ -131,10 +131,4 @@ fn has_dropped_nothing(node: &NodeStatus, above: Ballot) -> bool {
 /// Rule: a copy replaces no newer state of this refill, which the node may have acknowledged.
 fn copy_is_newer(ballot: Ballot, accepted: Ballot) -> bool {
     ballot > accepted || CopyMutant::CopyOverNewer.is_active()
-}
-
-/// Rule: of the records below a refill's floor, only its copies stay, because earlier ones would bring deleted keys back. A copy has that
-/// floor as its promise, which is above all earlier promises.
-pub(crate) fn is_copy(accepted: Ballot, promised: Ballot, above: Ballot) -> bool {
-    !accepted.is_zero() && accepted < above && (promised == above || CopyMutant::EarlierRecordsKept.is_active())
 }
