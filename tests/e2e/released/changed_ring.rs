@@ -17,6 +17,8 @@ const KILLED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/identity
 const WITH_CHECKSUMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/format-7.tar.gz");
 /// The same with workflow database 10.
 const RELEASE_0_1_1: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/0.1.1.tar.gz");
+/// The same with distributor database 16, workflow database 11, and a request for a drone.
+const RELEASE_0_1_2: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/0.1.2.tar.gz");
 
 fn start(dir: &Path, manifest: &Value, data: &str, flags: &[&str]) -> Installation {
     let (clock, made_at) = (dir.join("clock"), manifest["made_at"].as_f64().expect("a time"));
@@ -61,6 +63,12 @@ async fn the_data_folder_of_0_1_1_opens_and_grows() {
     opens_and_grows(RELEASE_0_1_1).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: a change of the ring"]
+async fn the_data_folder_of_0_1_2_opens_and_grows() {
+    opens_and_grows(RELEASE_0_1_2).await;
+}
+
 async fn opens_and_grows(archive: &str) {
     let _turn = turn().await;
     let (dir, manifest) = unpack(archive);
@@ -78,6 +86,12 @@ async fn opens_and_grows(archive: &str) {
     for order in ["order", "open_order"].map(text) {
         assert_eq!(get(&system, &format!("/deliveries/{order}")).await["id"], order);
     }
+    let stopped = get(&system, &format!("/drones/{}", text("out_of_service"))).await;
+    assert!(stopped["out_of_service"].is_object(), "{stopped}");
+    if let Some(drone) = manifest.get("requested_drone") {
+        let request = get(&system, &format!("/deliveries/{}/assignment", text("open_order"))).await;
+        assert_eq!(&request["drone_id"], drone);
+    }
     system
         .reaches("", &format!("/api/v1/workflows/{}/status", text("loop")), "running")
         .await;
@@ -85,7 +99,7 @@ async fn opens_and_grows(archive: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn released_backups_restore() {
-    for archive in [STOPPED, KILLED, RELEASE_0_1_1] {
+    for archive in [STOPPED, KILLED, RELEASE_0_1_1, RELEASE_0_1_2] {
         backups_restore(archive).await;
     }
 }
