@@ -83,7 +83,7 @@ pub struct Config {
         help_heading = "Security")]
     pub trusted_proxies: Vec<IpNet>,
 
-    /// Global rate limit, requests per second; 0 = no limit
+    /// Global rate limit, requests per second; stops, drones' reports and all other requests each get this rate; 0 = no limit
     #[arg(long, env = "RL_GLOBAL_RATE", default_value = "0", value_parser = non_negative, value_name = "PER_SEC",
         help_heading = "Rate limits")]
     pub rl_global_rate: f64,
@@ -93,7 +93,7 @@ pub struct Config {
         help_heading = "Rate limits")]
     pub rl_global_burst: f64,
 
-    /// Rate limit per client address (and per key with SECURE=1), requests per second; 0 = no limit
+    /// Rate limit per client address (and per key with SECURE=1), requests per second, counted apart for stops, reports and all others; 0 = no limit
     #[arg(long, env = "RL_CLIENT_RATE", default_value = "0", value_parser = non_negative, value_name = "PER_SEC",
         help_heading = "Rate limits")]
     pub rl_client_rate: f64,

@@ -17,7 +17,7 @@ use trace::Tracer;
 
 use crate::admission::clients::{ConnectionLimit, Proxies};
 use crate::admission::permit::Permit;
-use crate::admission::rate_limit::{RateLimiter, Rejection, Scope};
+use crate::admission::rate_limit::{Kind, RateLimiter, Rejection, Scope};
 use crate::balancing::routes::Routes;
 use crate::error::ProxyError;
 use crate::http1::head::Framing;
@@ -89,11 +89,15 @@ impl Shared {
         now: Instant,
     ) -> Result<Option<Permit<'_>>, ProxyError> {
         if let (401, Credential::Key(_)) = (status, &entry.credential)
-            && let Err(rejection) = self.wrong_keys.check(entry.client, None, now)
+            && let Err(rejection) = self.wrong_keys.check(Kind::Other, entry.client, None, now)
         {
             let scope = Scope::WrongKeys;
             self.metrics.limited(scope);
             return Err(ProxyError::RateLimited(Rejection { scope, ..rejection }));
+        }
+        if (200..300).contains(&status) {
+            self.limiter
+                .count_success(Kind::of(&entry.method, &entry.path), entry.client, now);
         }
         let max = self.limits.streams;
         is_stream

@@ -14,6 +14,7 @@ use tokio::net::TcpStream;
 
 use crate::admission::clients::ConnectionLimitReached;
 use crate::admission::permit::Permit;
+use crate::admission::rate_limit::Kind;
 use crate::error::{BodyError, ProxyError};
 use crate::http1::head::Framing;
 use crate::http1::head::request::{self, Method, Origin, Request};
@@ -283,9 +284,15 @@ impl Connection {
         let worker = Rc::clone(&self.worker);
         let shared = &worker.shared;
         if !UNLIMITED_PATHS.contains(&&*self.entry.path) {
+            let kind = Kind::of(&self.entry.method, &self.entry.path);
             shared
                 .limiter
-                .check(self.entry.client, self.entry.credential.text(), self.entry.started)
+                .check(
+                    kind,
+                    self.entry.client,
+                    self.entry.credential.text(),
+                    self.entry.started,
+                )
                 .map_err(|rejection| {
                     shared.metrics.limited(rejection.scope);
                     ProxyError::RateLimited(rejection)

@@ -479,3 +479,26 @@ async fn paths_are_routed_by_the_longest_prefix() {
         "it does not depend on other services"
     );
 }
+
+#[tokio::test]
+async fn other_requests_use_up_neither_stops_nor_reports() {
+    for limit in ["--rl-global-rate", "--rl-client-rate"] {
+        let gateway = gateway().await;
+        let lb = Lb::start(&[gateway.addr], &[limit, "0.01"]).await;
+        for (method, path) in [
+            (reqwest::Method::POST, "/deliveries"),
+            (reqwest::Method::POST, "/drones/a/report"),
+            (reqwest::Method::PUT, "/fleet/out-of-service"),
+        ] {
+            for is_limited in [false, true] {
+                let response = lb
+                    .client
+                    .request(method.clone(), format!("{}{path}", lb.base))
+                    .send()
+                    .await
+                    .unwrap();
+                assert_eq!(response.status() == 429, is_limited, "{limit} {path}");
+            }
+        }
+    }
+}
