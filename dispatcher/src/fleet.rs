@@ -167,7 +167,9 @@ impl Change {
             Self::Withdraw { delivery_id, .. } if drone.has_confirmed(delivery_id, ParcelState::Loaded) => Ok(None),
             Self::Withdraw { delivery_id, home } => {
                 let free = drone.release(delivery_id)?;
-                match home.filter(|_| drone.recall.is_none()) {
+                // A newer recall may have chosen another charger.
+                let chosen = drone.recall.and_then(|recall| recall.charger);
+                match home.filter(|home| chosen.is_none_or(|chosen| chosen == *home)) {
                     Some(home) => free.sent_home(home).map(Some),
                     None => Ok(Some(free)),
                 }

@@ -59,7 +59,7 @@ pub const HOLD_OFF_SEC: f64 = 0.3;
 /// Assignments carried out concurrently. They share requests and commits, and should end within [`LOCK_TTL_SEC`].
 pub const ASSIGN_CONCURRENCY: usize = 100;
 
-/// Fewest assignments that share their requests. Together they take seven, and alone three each.
+/// Fewest assignments that share their requests. Together they take six, and alone three each.
 pub(crate) const STAGED_PAIRS_MIN: usize = 3;
 
 /// How often a change of a drone is tried again after losing the race against the simulator.
@@ -76,7 +76,7 @@ pub(crate) const SWAPPABLE_MAX: usize = 100;
 /// and must leave the KV's time to those.
 pub(crate) const PAUSE_PER_SWAP_SEC: f64 = 0.04;
 
-/// An order fails as out of range if a low battery ends a flight to its pickup, and it has had this many. Its `history` holds ten.
+/// An order fails as out of range once a low battery has ended this many flights to its pickup.
 pub const PICKUP_ATTEMPTS_MAX: usize = 8;
 
 /// How long a surplus of active drones must last before any retires, in seconds: bursts come in waves.

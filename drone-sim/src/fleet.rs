@@ -1,19 +1,23 @@
 //! Registration of the fleet's records.
 //!
 //! Promises:
-//! - `drone-1` … `drone-N` exist, and existing records stay as they are.
+//! - `drone-1` … `drone-N` exist, and existing records stay as they are. A drone that was stopped before its removal returns stopped.
 //! - `drones_index` names every drone, sorted by number, even if several processes register parts of the
 //!   fleet at the same time.
 //! - No drone is placed by the default grid while the KV has another city, or is getting one.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use city_store::{Follower, Origin};
+use domain::control::internal::{Stop, Stops};
 use domain::drone::{Drone, number_of};
 use domain::keys;
+use domain::keys::internal::STOP_PREFIX;
 use domain::zones::{DEFAULT_GRID_COLS, DEFAULT_GRID_ROWS, ZonesConfig};
 use kv_api::MAX_BATCH_OPS;
 use kv_client::{Kv, KvError, OpResult, op};
+use serde_json::Value;
 use service::Shutdown;
 use service::clock::unix_sec;
 
@@ -80,11 +84,20 @@ pub async fn await_city(kv: &Kv, city: &mut Follower, shutdown: &Shutdown) -> Re
 /// # Errors
 /// When the KV does not respond. The records created so far stay, and a repetition creates the rest.
 pub async fn register(kv: &Kv, numbers: &[u32], zones: &ZonesConfig) -> Result<usize, KvError> {
+    let stops = kv.scan_all::<Value>(STOP_PREFIX, MAX_RECORDS).await?.into_good();
+    let stops: HashMap<String, Stop> = stops
+        .filter_map(|found| Stop::of_key(&found.key, &found.value, found.version.0))
+        .collect();
     let mut created = 0;
     for chunk in numbers.chunks(MAX_BATCH_OPS) {
         let ops = chunk
             .iter()
             .map(|number| Drone::new(*number, zones))
+            .map(|drone| {
+                Stops::new(stops.get(&drone.id), None)
+                    .applied_to(&drone)
+                    .unwrap_or(drone)
+            })
             .map(|drone| op::cas(keys::drone(&drone.id), None, &drone))
             .collect::<Result<_, _>>()?;
         for result in kv.batch(ops, false).await? {
@@ -104,7 +117,7 @@ async fn complete_index(kv: &Kv, numbers: &[u32]) -> Result<(), KvError> {
             Ok(found) => found,
             // The value is not a list of ids. Its version is still needed to replace it.
             Err(KvError::Decode { .. }) => {
-                let any = kv.get::<serde_json::Value>(keys::DRONES_INDEX).await?;
+                let any = kv.get::<Value>(keys::DRONES_INDEX).await?;
                 any.map(|any| kv_client::Versioned {
                     value: Vec::new(),
                     version: any.version,
@@ -115,9 +128,7 @@ async fn complete_index(kv: &Kv, numbers: &[u32]) -> Result<(), KvError> {
         };
         // The records are read after the index. A process that creates drones after this read writes the
         // index later, so its write or this one fails and is repeated.
-        let records = kv
-            .scan_all::<serde_json::Value>(keys::DRONE_PREFIX, MAX_RECORDS)
-            .await?;
+        let records = kv.scan_all::<Value>(keys::DRONE_PREFIX, MAX_RECORDS).await?;
         let mut ids: Vec<String> = records
             .into_good()
             .filter_map(|record| keys::drone_id(&record.key).map(str::to_owned))

@@ -10,6 +10,7 @@ use axum::extract::State;
 use axum::response::Response;
 use bytes::Bytes;
 use domain::condition::Condition;
+use domain::control::OutOfService;
 use domain::drone::{Drone, number_of};
 use domain::keys::{self, DRONE_PREFIX};
 use domain::telemetry::{ERROR_FIELD, screen};
@@ -18,7 +19,7 @@ use kv_api::RawValue;
 use kv_client::{Kv, KvError, Versioned};
 use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use service::auth::{Principal, Right};
 use service::http::route::{Route, get};
 use service::http::{ApiError, Path};
@@ -97,6 +98,18 @@ impl ZonedDrone {
             zone,
             telemetry_error,
             last_report,
+        }
+    }
+
+    /// A drone that has no record, with its stop if it has one.
+    pub(crate) fn removed(id: &str, stop: Option<&OutOfService>) -> Self {
+        let mut record = Map::from_iter([("id".to_owned(), id.into())]);
+        record.extend(stop.map(|stop| ("out_of_service".to_owned(), json!(stop))));
+        Self {
+            record,
+            zone: None,
+            telemetry_error: None,
+            last_report: LastReport::default(),
         }
     }
 

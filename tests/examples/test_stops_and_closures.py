@@ -100,3 +100,23 @@ def test_a_short_closure_of_the_depot_is_waited_for_there(town: Town, chargers: 
     town.set_zones()
     town.system.call("PUT", "/drones/b/out-of-service", {})
     hovering.fly_until(lambda: all(order()["status"] == "delivered" for order in orders))
+
+
+def test_a_stop_outlasts_an_earlier_recall_and_the_removal_of_its_drone(town: Town) -> None:
+    drone, call = Drone(town, "a", place=2), town.system.call
+    report(drone, landed=True)
+    call("PUT", "/drones/a/out-of-service", {})
+    call("POST", "/drones/a/recall", {})
+    call("PUT", "/fleet/out-of-service", {})
+    assert report(drone, landed=True)["waypoints"] == []
+    call("DELETE", "/fleet/out-of-service")
+    assert request("DELETE", f"{town.system.lb}/drones/a").status == 204
+    order = town.order(2, 10)
+
+    def waits() -> bool:
+        assert report(drone, landed=True)["action"] == "stay"
+        return bool(order().get("waits_for") == "no light drone in service")
+
+    assert wait_for(waits, WAIT_SEC, 0.05), order()
+    call("DELETE", "/drones/a/out-of-service")
+    drone.fly_until(lambda: order()["status"] == "delivered")

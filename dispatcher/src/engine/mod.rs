@@ -90,7 +90,7 @@ impl Engine {
         self.refresh.fleet(state, notifications.drones).await?;
         let orders = schedule::with_due(state, &mut self.scheduled, notifications.orders);
         self.refresh.orders(state, &mut self.scheduled, orders).await?;
-        control::follow_fleet_stop(state).await?;
+        control::follow_stops(state).await?;
         if !schedule::set_aside(state, &mut self.scheduled).await? || !screen::run(state).await? {
             return Ok(RoundReport { again: true });
         }
@@ -115,11 +115,8 @@ impl Engine {
         let mut plan = state.parts.policy.plan(&snapshot, &state.parts.rules);
         let mut waking = scale::plan(state, &snapshot, &mut plan);
         let mut charging = self.charge.plan(state, &snapshot, &mut plan);
-        let mut outlooks = self.outlooks.plan(state, &snapshot, &plan);
+        let outlooks = (self.outlooks.is_due(snapshot.now)).then(|| requested.outlooks(state, &snapshot, &plan));
         requested.plan(state, &snapshot, &mut plan, &mut waking, &mut charging);
-        if let Some(outlooks) = &mut outlooks {
-            requested.add_outlooks(state, &snapshot, outlooks);
-        }
         let (taken_back, assignments, promised) = (plan.taken_back, plan.assignments, plan.promised);
         let fell_back = plan.fell_back;
 

@@ -63,6 +63,8 @@ impl World {
     async fn round(&mut self) -> usize {
         let before = self.kv.count(Call::Scan);
         self.ticks.0.fetch_add(1, Ordering::Relaxed);
+        // The rare scan of the stops has no gate, and would fall into any round.
+        self.engine.state.stops.due.done(self.ticks.now_unix_sec());
         self.engine.prepare_gates(false);
         self.engine.round(Notifications::default()).await.unwrap();
         self.kv.count(Call::Scan) - before
@@ -83,7 +85,7 @@ async fn a_late_record_and_a_stop_that_affects_it_need_no_event() {
 
     world.kv.set(keys::FLEET_OUT_OF_SERVICE, &json!({}));
     world.round().await;
-    assert!(world.engine.state.fleet_stop.is_some());
+    assert!(world.engine.state.stops.fleet.is_some());
 }
 
 #[tokio::test]

@@ -180,6 +180,16 @@ impl<'a> Forecast<'a> {
         next
     }
 
+    /// The drone after a delivery, and after the charge that a critical battery then needs.
+    pub(crate) fn recharged_if_critical(mut self, zones: &ZonesConfig, rules: &Rules) -> Self {
+        if self.battery_pct <= rules.critical_battery_pct
+            && let Some((charger, _)) = zones.nearest_charge(self.at)
+        {
+            self.charge(charger, zones, rules);
+        }
+        self
+    }
+
     /// Lets the drone stand until `minute`, if it is free before.
     pub(crate) fn wait_until(&mut self, minute: f64) {
         if self.free_in_min < minute {

@@ -213,7 +213,7 @@ pub fn may_be_taken_back(order: &Delivery, drone: &Drone, now: f64, rules: &Rule
         && order.leg != Some(Leg::ToDestination)
         && !drone.is_frozen(now)
         && !is_at_pickup(drone, order, rules)
-        && AssignmentRequest::in_force(order).is_none()
+        && AssignmentRequest::of(order).is_none_or(|request| request.drone().is_none())
 }
 
 /// Whether `drone` is where `order` is picked up, or has confirmed that it has loaded the parcel.

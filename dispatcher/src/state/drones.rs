@@ -81,6 +81,9 @@ impl State {
             Change::SendHome { at, .. } => drone.pos.is_at_charge(*at),
             _ => false,
         };
+        if self.lacks_stop(drone) {
+            return change.steers() || matches!(change, Change::Withdraw { .. });
+        }
         change.steers() && (self.is_under_mission_rule(drone, self.now()) || (!stays && drone.is_grounded(&self.zones)))
     }
 

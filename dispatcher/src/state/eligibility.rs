@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-use domain::condition::internal::has_unreadable_hold;
+use domain::control::internal::Permission;
 use domain::delivery::Delivery;
 use domain::drone::{Drone, DroneStatus};
 use domain::energy::FULL_PCT;
@@ -15,9 +15,14 @@ use domain::mission::Action;
 use crate::state::State;
 
 impl State {
-    /// Whether an operator or an unreadable hold keeps `drone` from getting orders. The fleet's stop counts before its record shows it.
+    /// Whether an operator or an unreadable hold keeps `drone` from getting orders. A stop counts before its record shows it.
     pub(crate) fn withholds(&self, drone: &Drone) -> bool {
-        self.fleet_stop.is_some() || drone.is_withheld() || has_unreadable_hold(drone)
+        self.stops.of(drone).permission(drone) != Permission::TakeOffAndOrders
+    }
+
+    /// Whether the record of `drone` does not show a stop yet. No flight may be decided from such a record.
+    pub(crate) fn lacks_stop(&self, drone: &Drone) -> bool {
+        self.stops.of(drone).are_missing_from(drone)
     }
 
     /// Whether a change of the city has left a simulated drone behind. It needs no operator, because drone-sim relocates it.

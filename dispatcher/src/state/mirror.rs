@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use domain::delivery::internal::AssignmentRequest;
 use domain::delivery::{Delivery, DeliveryStatus, Leg};
 use domain::drone::{Drone, DroneStatus, DroneType};
 use domain::geo::Point;
@@ -42,6 +43,8 @@ pub(crate) enum Screening {
 #[derive(Debug)]
 pub(crate) struct Order {
     pub(crate) stored: Stored<Delivery>,
+    /// Its request for a drone. The steps read it here.
+    pub(crate) request: Option<AssignmentRequest>,
     /// When it was last read, Unix seconds.
     pub(crate) read_at: f64,
     pub(crate) screening: Screening,
@@ -61,6 +64,8 @@ pub(crate) struct Mirror {
     baselines: HashMap<String, (String, Point)>,
     /// How long each drone has been silent.
     pub(crate) silence: Silence,
+    /// Whether a drone has appeared, or has gained or lost a mark, since the stops were read. It may be a stopped one that has registered again.
+    pub(crate) has_new_marks: bool,
     /// See [`Self::changes`].
     changes: u64,
 }
@@ -82,12 +87,23 @@ impl Mirror {
         self.orders.insert(
             id,
             Box::new(Order {
+                request: AssignmentRequest::of(&stored.record),
                 stored,
                 read_at: now,
                 screening,
                 outlook_written_at,
             }),
         );
+    }
+
+    /// The latest request for a drone of `order`, in whatever state.
+    pub(crate) fn request_of(&self, order: &Delivery) -> Option<&AssignmentRequest> {
+        self.orders.get(&order.id)?.request.as_ref()
+    }
+
+    /// The only drone that may fly `order`, if a request names one.
+    pub(crate) fn requested_drone(&self, order: &Delivery) -> Option<&str> {
+        self.request_of(order)?.drone()
     }
 
     /// The zones have changed: orders have to be checked against them again, now or when they lose their drone.
@@ -105,6 +121,8 @@ impl Mirror {
         self.invalid.remove(&stored.record.id);
         self.silence.note(&stored.record);
         let known = self.drones.get(&stored.record.id);
+        let is_out = stored.record.is_out_by_itself();
+        self.has_new_marks |= known.is_none_or(|known| known.record.is_out_by_itself() != is_out);
         let state = |record: &Drone| (record.status, record.is_withheld());
         self.changes += u64::from(known.is_none_or(|known| state(&known.record) != state(&stored.record)));
         self.drones.insert(stored.record.id.clone(), stored);
@@ -156,9 +174,10 @@ impl Mirror {
             .map(|order| &order.stored.record)
     }
 
-    pub(crate) fn pending_by_type(&self) -> BTreeMap<DroneType, usize> {
+    /// The number of those waiting orders that are `wanted`.
+    pub(crate) fn pending_by_type(&self, wanted: impl Fn(&Delivery) -> bool) -> BTreeMap<DroneType, usize> {
         let mut counts = BTreeMap::new();
-        for order in self.pending() {
+        for order in self.pending().filter(|order| wanted(order)) {
             *counts.entry(order.drone_type()).or_default() += 1;
         }
         counts

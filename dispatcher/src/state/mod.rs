@@ -9,6 +9,7 @@ mod lost_parcels;
 pub(crate) mod mirror;
 pub(crate) mod orders;
 mod progress;
+mod stops;
 pub(crate) mod timer;
 pub(crate) mod watchdog;
 
@@ -16,7 +17,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use city_store::Follower;
-use domain::control::OutOfService;
 use domain::delivery::Delivery;
 use domain::events::{DeliveryEvent, DeliveryStatusChanged};
 use domain::zones::{DEFAULT_GRID_COLS, DEFAULT_GRID_ROWS, ROME, ZonesConfig};
@@ -31,6 +31,7 @@ use crate::metrics::DispatchMetrics;
 use crate::policy::Policy;
 use crate::rules::Rules;
 use crate::state::mirror::{Mirror, Stored};
+use crate::state::stops::KnownStops;
 use crate::state::timer::{LogLimiter, Timer};
 use crate::state::watchdog::Watchdog;
 use crate::store::{CitySource, Store};
@@ -64,8 +65,7 @@ pub(crate) struct State {
     pub(crate) mirror: Mirror,
     pub(crate) outdated: Outdated,
     pub(crate) watchdog: Watchdog,
-    /// The stop of the whole fleet, as this round has read it.
-    pub(crate) fleet_stop: Option<OutOfService>,
+    pub(crate) stops: KnownStops,
     /// `AUTO_ASSIGN=0`: an order gets a drone only by request.
     pub(crate) needs_requests: bool,
     pub(crate) log_limiter: LogLimiter,
@@ -95,7 +95,7 @@ impl State {
             watchdog: Watchdog::default(),
             zones_due: Timer::default(),
             outdated: Outdated::default(),
-            fleet_stop: None,
+            stops: KnownStops::default(),
             needs_requests: false,
             log_limiter: LogLimiter::default(),
             traces: Traces::default(),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use domain::delivery::internal::{aborted_pickups, with_aborted_pickup};
 use domain::delivery::{Delivery, DeliveryStatus, OpenEntry, REASON_OUT_OF_RANGE};
 use domain::drone::{Drone, DroneStatus};
 use domain::events::DeliveryEvent;
@@ -26,12 +27,11 @@ impl Transition {
     /// What becomes of a delivery that `drone` no longer holds. Where batteries drain faster than planned, an order at the limit of the
     /// range would be started and given back for ever.
     pub(crate) fn given_back(record: &Delivery, drone: Option<&Drone>, now: f64) -> Option<Self> {
-        let attempts = record
-            .history
-            .iter()
-            .filter(|entry| entry.status == DeliveryStatus::Assigned)
-            .count();
-        if !drone.is_some_and(ran_low) || record.is_on_board() || attempts < PICKUP_ATTEMPTS_MAX {
+        if !drone.is_some_and(ran_low) || record.is_on_board() {
+            return Self::drone_lost(record, now);
+        }
+        let record = &with_aborted_pickup(record.clone());
+        if aborted_pickups(record) < PICKUP_ATTEMPTS_MAX {
             return Self::drone_lost(record, now);
         }
         Some(Self {
@@ -239,7 +239,6 @@ impl State {
     }
 
     /// A drone that has taken off flies to a charger, so that it is not left in the air.
-    /// A recalled drone is only freed here, because the recall chooses its charger.
     pub(crate) fn withdrawal(&self, order: &Delivery, drone: &Drone, why: &'static str) -> DroneChange {
         let has_taken_off = order.status == DeliveryStatus::InFlight || self.mirror.has_moved(drone);
         let flies = has_taken_off && !drone.is_grounded(&self.zones);

@@ -7,12 +7,14 @@ use dispatcher::notifications::Notifications;
 use dispatcher::policy::Policy;
 use dispatcher::store::Store;
 use domain::control::OutOfService;
+use domain::control::requests::Ending;
 use domain::delivery::DeliveryStatus;
 use domain::drone::{Drone, DroneStatus, number_of};
 use domain::geo::Point;
 use domain::keys;
 use domain::parcel::{Confirmation, ParcelState};
 use kv_client::op;
+use serde_json::json;
 
 use crate::support::{CrashMode, LateKv, NEAR_A, NEAR_B, World, autoscale, delivered, in_flight, rules};
 
@@ -27,6 +29,14 @@ fn recall(world: &World, number: u32, charger: Option<Point>) {
 fn stop_fleet(world: &World) {
     let stop = OutOfService::renewed(None, None, true, world.now());
     world.kv.set(keys::FLEET_OUT_OF_SERVICE, &stop);
+}
+
+/// The stop of drone-1 as its key alone, as after the drone has registered again by itself.
+fn store_stop(world: &World) {
+    world.kv.set(
+        &keys::internal::stop("drone-1"),
+        &json!({"since": 1, "reason": "rotor"}),
+    );
 }
 
 async fn resume_fleet(world: &World) {
@@ -225,7 +235,7 @@ async fn during_an_assignment(policy: Policy, at: usize, act: fn(&World)) -> boo
 
 #[tokio::test]
 async fn no_race_with_an_assignment_leaves_such_a_drone_with_the_order() {
-    let acts: [fn(&World); 2] = [stop_fleet, |world| take_out(world, 1)];
+    let acts: [fn(&World); 3] = [stop_fleet, |world| take_out(world, 1), store_stop];
     for (policy, act) in Policy::value_variants()
         .iter()
         .flat_map(|policy| acts.map(|act| (*policy, act)))
@@ -273,4 +283,53 @@ async fn a_chosen_charger_that_is_out_of_reach_or_gone_is_replaced_by_the_neares
         let drone = world.drone(1);
         assert_eq!((drone.home(), drone.recall.unwrap().charger), (Some(near), None));
     }
+}
+
+#[tokio::test]
+async fn a_stored_stop_is_copied_into_each_new_record_until_any_gateway_resumes_the_drone() {
+    let mut world = World::new(1, rules());
+    store_stop(&world);
+    let id = world.order(NEAR_A, NEAR_B, 1.0);
+    for _ in 0..2 {
+        world.kv.set_drone(Drone::new(1, &world.zones));
+        assert!(!world.until(2.0, |world| world.status(&id).has_drone()).await);
+        assert_eq!(world.drone(1).out_of_service.unwrap().reason.unwrap(), "rotor");
+    }
+    // As a gateway of 0.1.2 does it.
+    world.edit_drone(1, |drone| drone.out_of_service = None);
+    assert!(world.until(60.0, delivered(&id)).await);
+    assert_eq!(world.kv.keys(keys::internal::STOP_PREFIX), [""; 0]);
+}
+
+#[tokio::test]
+async fn any_mark_but_false_and_null_is_a_stop() {
+    for (mark, flies) in [
+        (json!(true), false),
+        (json!("rotor"), false),
+        (json!(false), true),
+        (json!(null), true),
+    ] {
+        let mut world = World::new(1, rules());
+        let mut record = json!(world.drone(1));
+        record["out_of_service"] = mark;
+        world.kv.set("drone:drone-1", &record);
+        let id = world.order(NEAR_A, NEAR_B, 1.0);
+        assert_eq!(
+            world.until(2.0, |world| world.status(&id).has_drone()).await,
+            flies,
+            "{record}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_stopped_drone_lands_even_if_the_gateway_that_ended_its_order_did_not_free_it() {
+    let (mut world, id, number) = flying(Policy::Greedy, 1, true).await;
+    take_out(&world, number);
+    let ended = world
+        .delivery(&id)
+        .end(Ending::Failed, "ended", &"hail".parse().unwrap(), world.now());
+    world.kv.set(&keys::delivery(&id), &ended.unwrap());
+    world.kv.delete(&keys::open(&id));
+    assert!(world.until(30.0, |world| world.drone(number).at_charge).await);
 }

@@ -75,9 +75,9 @@ fn no_answer() -> KvError {
 }
 
 #[tokio::test]
-async fn a_hundred_assignments_take_seven_requests() {
+async fn a_hundred_assignments_take_six_requests() {
     let (world, _) = rush(200);
-    assert_eq!(round(&world, |_| Ok(())).await, 2 * 7);
+    assert_eq!(round(&world, |_| Ok(())).await, 2 * 6);
     assert_eq!((paired(&world), world.kv.locks_held()), ((200, 200), 0));
 }
 

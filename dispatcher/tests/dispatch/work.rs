@@ -91,6 +91,7 @@ async fn ten_idle_seconds() {
         ("get zones_config", 10),
         ("scan drone:", 50),
         ("scan open:", 50),
+        ("scan out_of_service:", 5),
     ];
     assert_eq!(beyond(&work(0, true).await, &Counts::new()), expected);
 }
@@ -104,6 +105,7 @@ async fn a_delivered_order() {
         ("delete open:", 1),
         ("get delivery:", 2),
         ("get drone:", 1),
+        ("get out_of_service:", 1),
         ("publish delivery_assigned", 1),
         ("publish delivery_completed", 1),
         ("publish delivery_in_flight", 1),

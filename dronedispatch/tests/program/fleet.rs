@@ -5,7 +5,7 @@ use domain::delivery::Delivery;
 use domain::drone::Drone;
 use domain::keys;
 use domain::zones::ZonesConfig;
-use kv_client::testing::FakeKv;
+use kv_client::testing::{Call, FakeKv, Fault};
 use serde_json::{Value, json};
 use service::Shutdown;
 use tokio::net::TcpListener;
@@ -81,6 +81,19 @@ async fn drones_and_the_fleet_go_out_of_service_and_back() {
     fleet.prints("resume --all", 0, "fleet: in service");
     fleet.prints("status", 0, "Z: rotor\n");
     assert_eq!(fleet.command("resume drone-1", 0), "drone-1: idle, in service\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stop_is_retried_and_is_listed_and_lifted_without_a_record() {
+    let fleet = Fleet::start().await;
+    fleet.kv.fail_next(Call::Put, 20, Fault::Unavailable);
+    fleet.prints("stop --all", 0, "retrying for up to 20 s");
+    fleet.prints("resume --all", 0, "fleet: in service");
+    fleet.command("stop drone-1 --reason rotor", 0);
+    fleet.kv.with(|store| store.remove("drone:drone-1"));
+    fleet.prints("status", 0, "drone-1: no record, out of service since 20");
+    assert_eq!(fleet.command("resume drone-1", 0), "drone-1: no record, in service\n");
+    assert_eq!(fleet.command("status", 0), "fleet: in service\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]

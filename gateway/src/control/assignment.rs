@@ -3,7 +3,7 @@
 //! The gateway only stores the request. The dispatcher decides whether the drone may fly the order.
 
 use axum::extract::State;
-use domain::delivery::internal::{AssignmentRequest, AssignmentState, WAITS_FOR_A_REQUEST};
+use domain::delivery::internal::{AssignmentRequest, AssignmentState};
 use domain::delivery::{Delivery, OpenEntry, TransitionError};
 use domain::keys;
 use http::StatusCode;
@@ -98,8 +98,7 @@ fn request_of(order: &Delivery) -> Result<AssignmentRequest, ApiError> {
     let none = || ApiError::not_found(format!("no drone was requested for delivery {}", order.id));
     let mut request = AssignmentRequest::of(order).ok_or_else(none)?;
     if request.state == AssignmentState::Waiting {
-        // The order keeps that reason until the dispatcher has seen the request.
-        request.detail = order.waits_for.clone().filter(|reason| reason != WAITS_FOR_A_REQUEST);
+        request.detail.clone_from(&order.waits_for);
     }
     Ok(request)
 }

@@ -87,8 +87,10 @@ pub(crate) fn fleet_routes() -> [Route<Arc<Control>>; 7] {
             .doc("takeDroneOutOfService", "Take a drone out of service")
             .description(
                 "An order that is not picked up waits again. A drone in the air still delivers its parcel. One on the \
-                 ground stays there until it is put back or recalled.",
+                 ground stays there until it is put back or recalled. The stop outlives the drone's record.",
             )
+            .returns(200, "Stopped")
+            .returns(202, "The stop is stored, but the record is not marked yet, so the drone may still take off. Repeat the request")
             .request::<OutOfServiceRequest>()
             .optional_body(),
         of_drone(delete(drone, Right::Operate, out_of_service::put_drone_back))
@@ -102,7 +104,7 @@ pub(crate) fn fleet_routes() -> [Route<Arc<Control>>; 7] {
             .optional_body(),
         of_drone(delete(recall, Right::Operate, recall::cancel_recall)).doc("cancelRecall", "Cancel a drone's recall"),
         get(fleet, Right::View, out_of_service::show_fleet)
-            .doc("getFleetService", "Get whether the fleet is out of service"),
+            .doc("getFleetService", "Get whether the fleet is out of service, and the stops of removed drones"),
         put(fleet, Right::Operate, out_of_service::take_fleet_out)
             .effect(Effect::Stop)
             .doc("takeFleetOutOfService", "Take the whole fleet out of service")

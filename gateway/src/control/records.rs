@@ -1,10 +1,10 @@
 //! Reads and changes drones' records, which their simulator or autopilot writes at the same time.
 
+use domain::control::internal::{Stops, have_same_marks};
 use domain::drone::Drone;
 use domain::keys;
 use kv_client::{KvError, Swap, Versioned};
-use serde::Serialize;
-use serde_json::{Map, Value};
+use serde_json::{Value, json};
 use service::http::ApiError;
 
 use super::Control;
@@ -12,12 +12,19 @@ use crate::drones::{ZonedDrone, no_drone};
 use crate::kv::error::api_error;
 use crate::kv::read::read;
 use crate::kv::retry::Budget;
+use crate::kv::stops::{Fields, StopKeys, with_fields};
 
-/// A drone's record as it is stored. It may have values that [`Drone`] rejects.
-pub(super) type Stored = Map<String, Value>;
+/// How often a write follows a lost race at once, before the record is read again after a pause.
+const RACES_MAX: usize = 5;
 
 /// Makes the next record from the present one. It runs again if another writer was faster.
-type Change<'a, T> = dyn Fn(&T) -> Result<T, ApiError> + Sync + 'a;
+type Change<'a> = dyn Fn(&Drone) -> Result<Drone, ApiError> + Sync + 'a;
+
+/// The same in place, for a record that may be invalid.
+type Edit<'a> = dyn Fn(&mut Fields, Stops<'_>) -> Result<(), ApiError> + Sync + 'a;
+
+/// A drone's record after an edit, `None` if it has none, and its stops before that.
+pub(super) type Edited = (Option<Versioned<Fields>>, StopKeys);
 
 /// Repeats a write that is safe to repeat, until it succeeds or the request's time is up.
 pub(super) async fn retried<T, Fut>(attempt: impl FnMut() -> Fut) -> Result<T, ApiError>
@@ -40,62 +47,72 @@ where
 /// 404, 409 if the record is not valid, 503.
 pub(super) async fn get(control: &Control, id: &str) -> Result<Drone, ApiError> {
     let key = keys::drone(id);
-    let found = read(|| control.kv.get::<Stored>(&key)).await?;
+    let found = read(|| control.kv.get::<Fields>(&key)).await?;
     parse(id, &found.ok_or_else(no_drone)?.value)
 }
 
-/// Changes a valid record.
+/// Changes a valid record, after marking it with the stops that are in force.
 ///
 /// # Errors
 /// 404, 409 if the record is not valid, those of `change`, 503.
-pub(super) async fn update(control: &Control, id: &str, change: &Change<'_, Drone>) -> Result<ZonedDrone, ApiError> {
-    update_stored(control, id, &|stored| match value_of(&change(&parse(id, stored)?)?)? {
-        Value::Object(next) => Ok(next),
-        _ => Err(ApiError::internal("a drone's record is not a JSON object")),
-    })
-    .await
+pub(super) async fn update(control: &Control, id: &str, change: &Change<'_>) -> Result<ZonedDrone, ApiError> {
+    let edit_valid = |stored: &mut Fields, stops: Stops<'_>| {
+        stops.apply_to_fields(stored);
+        let Value::Object(next) = json!(change(&parse(id, stored)?)?) else {
+            return Err(ApiError::internal("a drone's record is not a JSON object"));
+        };
+        *stored = next;
+        Ok(())
+    };
+    let (stored, _) = edit(control, id, &edit_valid).await?;
+    Ok(control.drones.with_zone(stored.ok_or_else(no_drone)?))
 }
 
 /// Changes a record, whether or not it is valid.
 ///
 /// # Errors
-/// 404, those of `change`, 503.
-pub(super) async fn update_stored(
-    control: &Control,
-    id: &str,
-    change: &Change<'_, Stored>,
-) -> Result<ZonedDrone, ApiError> {
-    let stored = retried(|| attempt(control, id, change)).await??;
-    Ok(control.drones.with_zone(stored))
-}
-
-pub(super) fn value_of(record: &impl Serialize) -> Result<Value, ApiError> {
-    serde_json::to_value(record).map_err(|error| ApiError::internal(format!("a record cannot be written: {error}")))
+/// Those of `edit`, 503.
+pub(super) async fn edit(control: &Control, id: &str, edit: &Edit<'_>) -> Result<Edited, ApiError> {
+    retried(|| attempt(control, id, edit)).await?
 }
 
 /// The inner error is final; after the outer one a retry may succeed.
-async fn attempt(
-    control: &Control,
-    id: &str,
-    change: &Change<'_, Stored>,
-) -> Result<Result<Versioned<Stored>, ApiError>, KvError> {
-    let key = keys::drone(id);
-    let Some(found) = control.kv.get::<Stored>(&key).await? else {
-        return Ok(Err(no_drone()));
-    };
-    let value = match change(&found.value) {
-        Ok(next) if next != found.value => next,
-        unchanged_or_rejected => return Ok(unchanged_or_rejected.map(|_| found)),
-    };
-    match control.kv.cas_version(&key, Some(&found.version), &value, None).await? {
-        Swap::Done(version) => Ok(Ok(Versioned { key, value, version })),
-        _ => Err(KvError::Unavailable {
-            detail: format!("drone {id} keeps changing"),
-        }),
+async fn attempt(control: &Control, id: &str, edit: &Edit<'_>) -> Result<Result<Edited, ApiError>, KvError> {
+    let (mut found, keys) = StopKeys::read_with_record(&control.kv, id).await?;
+    let mut first = None;
+    for _ in 0..RACES_MAX {
+        let Some(Versioned {
+            key,
+            value: stored,
+            version,
+        }) = found
+        else {
+            return Ok(Ok((None, keys)));
+        };
+        if !have_same_marks(first.get_or_insert_with(|| stored.clone()), &stored) {
+            break;
+        }
+        let mut value = stored.clone();
+        if let Err(rejected) = edit(&mut value, keys.stops()) {
+            return Ok(Err(rejected));
+        }
+        let swap = if value == stored {
+            Swap::Done(version)
+        } else {
+            control.kv.cas_version(&key, Some(&version), &value, None).await?
+        };
+        match swap {
+            Swap::Done(version) => return Ok(Ok((Some(Versioned { key, value, version }), keys))),
+            // A report has to read before it writes. Writing from the returned record takes half that time.
+            refused => found = refused.found(&key)?.map(with_fields),
+        }
     }
+    Err(KvError::Unavailable {
+        detail: format!("drone {id} keeps changing"),
+    })
 }
 
-fn parse(id: &str, stored: &Stored) -> Result<Drone, ApiError> {
+fn parse(id: &str, stored: &Fields) -> Result<Drone, ApiError> {
     Drone::from_fields(id, stored)
         .map_err(|error| ApiError::conflict(format!("drone {id}: its record is not valid ({error})")))
 }

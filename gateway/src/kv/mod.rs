@@ -8,3 +8,4 @@ pub(crate) mod error;
 pub(crate) mod quorum;
 pub(crate) mod read;
 pub(crate) mod retry;
+pub(crate) mod stops;

@@ -21,6 +21,7 @@ use super::notifications::Message;
 use super::traces::context_of;
 use crate::kv::error::{api_error, outcome_unknown};
 use crate::kv::retry::Budget;
+use crate::kv::stops::StopKeys;
 
 /// How many times the update of a drone's record is tried. Races are common: the simulator writes it several
 /// times a second.
@@ -140,11 +141,15 @@ async fn close_record(
 async fn free_drone(orders: &Orders, drone_id: &str, delivery_id: &str) -> Result<(), KvError> {
     let key = keys::drone(drone_id);
     for _ in 0..DRONE_ATTEMPTS_MAX {
-        let Some(found) = orders.kv.get::<Drone>(&key).await? else {
+        let (Some(found), stop_keys) = StopKeys::read_with_record(&orders.kv, drone_id).await? else {
             return Ok(());
         };
+        let Ok(drone) = Drone::from_fields(drone_id, &found.value) else {
+            return Ok(());
+        };
+        let drone = stop_keys.stops().applied_to(&drone).unwrap_or(drone);
         // The drone does not have this delivery: nothing to free.
-        let Ok(idle) = found.value.relieved(delivery_id, &orders.zones.known(), orders.now()) else {
+        let Ok(idle) = drone.relieved(delivery_id, &orders.zones.known(), orders.now()) else {
             return Ok(());
         };
         if orders

@@ -1,9 +1,10 @@
 //! Stores a report, and responds with the drone's goal.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use domain::chargers;
-use domain::control::OutOfService;
+use domain::control::internal::depends_on_stops;
 use domain::delivery::Delivery;
 use domain::drone::{Drone, DroneStatus};
 use domain::jump::{Jump, JumpFilter};
@@ -28,6 +29,7 @@ use crate::clock::Clock;
 use crate::config::Config;
 use crate::kv::error::api_error;
 use crate::kv::retry::Budget;
+use crate::kv::stops::StopKeys;
 use crate::zones::Zones;
 
 /// What became of a confirmation.
@@ -135,8 +137,10 @@ impl Reports {
         self.zones.wait_until_read().await?;
         let zones = self.zones.in_force((self.clock)());
         report.check_exchanged(&zones.bounds)?;
+        let has_tried = AtomicBool::new(false);
         let attempt = || async {
-            match self.store(id, report, &zones).await {
+            let is_retry = has_tried.swap(true, Ordering::Relaxed);
+            match self.store(id, report, &zones, is_retry).await {
                 Ok(stored) => Ok(Ok(stored)),
                 Err(Failure::Final(error)) => Ok(Err(error)),
                 Err(Failure::Kv(error)) => Err(error),
@@ -166,7 +170,13 @@ impl Reports {
         })
     }
 
-    async fn store(&self, id: &str, report: &Report, zones: &Arc<ZonesConfig>) -> Result<Stored, Failure> {
+    async fn store(
+        &self,
+        id: &str,
+        report: &Report,
+        zones: &Arc<ZonesConfig>,
+        is_retry: bool,
+    ) -> Result<Stored, Failure> {
         let key = keys::drone(id);
         let found = self.kv.get::<Box<RawValue>>(&key).await?;
         if found.is_none() {
@@ -185,7 +195,11 @@ impl Reports {
             Some(confirmation) => Some(self.confirm(&mut drone, confirmation).await?),
             None => None,
         };
-        let drone = self.follow_fleet_stop(drone, zones).await?;
+        // A stop holds from its response on, even if the record lacks it. After a lost race, a stop may be trying to mark the record.
+        if found.is_none() || is_retry || depends_on_stops(&drone, zones) {
+            let keys = StopKeys::read(&self.kv, id).await?;
+            drone = keys.stops().applied_to(&drone).unwrap_or(drone);
+        }
         let (rule, city) = (self.rule, Arc::clone(zones));
         let (drone, decision) = off_thread(move || {
             let decision = rule.decide(&drone, order.as_ref(), &city, now);
@@ -207,23 +221,6 @@ impl Reports {
             jump,
             verdict,
         })
-    }
-
-    /// Applies a stop of the fleet to a drone on the ground. The stop takes effect with its response, before the dispatcher has
-    /// marked the drones.
-    async fn follow_fleet_stop(&self, drone: Drone, zones: &ZonesConfig) -> Result<Drone, KvError> {
-        // In a large fleet most reports come from drones that rest at a charger. A stop changes nothing for them, so they skip the read.
-        let rests = zones
-            .charge_points()
-            .any(|at| drone.pos.is_at_charge(at) && !zones.no_fly.closes(at))
-            && matches!(drone.status, DroneStatus::Idle | DroneStatus::Inactive)
-            && drone.wait_at().is_none()
-            && !drone.keeps_parcel();
-        if rests || !drone.marked(Some(OutOfService::default())).is_on_ground(zones) {
-            return Ok(drone);
-        }
-        let found = self.kv.get::<Value>(keys::FLEET_OUT_OF_SERVICE).await?;
-        Ok(drone.under_fleet_stop(found.map(|found| OutOfService::of_fleet(found.value)).as_ref()))
     }
 
     /// Checks the confirmation, and puts a new one into the record.

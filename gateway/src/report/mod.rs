@@ -48,7 +48,7 @@ pub(crate) fn routes() -> Routes<Arc<Reports>> {
     let remove = delete("/drones/{id}", Right::Operate, remove)
         .doc("deleteDrone", "Delete a drone that has no order")
         .description(
-            "A drone that reports again is registered again, and the simulator recreates the drones of its pool.",
+            "A drone that reports again is registered again, and the simulator recreates the drones of its pool. A stop stays in force.",
         )
         .example("id", "my-drone")
         .empty(204, "Deleted")

@@ -1,4 +1,4 @@
-//! Deletes a drone's record, valid or not, unless it flies an order.
+//! Deletes a drone's record, valid or not, unless it flies an order. Its stop stays in force.
 
 use domain::condition::Condition;
 use domain::keys;
@@ -10,6 +10,7 @@ use service::http::ApiError;
 use crate::drones::no_drone;
 use crate::kv::error::api_error;
 use crate::kv::retry::Budget;
+use crate::kv::stops::StopKeys;
 
 /// # Errors
 /// 404, 409 while it has an order, 503.
@@ -22,22 +23,26 @@ pub(super) async fn remove(kv: &Kv, id: &str) -> Result<(), ApiError> {
 
 /// The inner error is final; after the outer one a retry may succeed.
 async fn attempt(kv: &Kv, id: &str) -> Result<Result<(), ApiError>, KvError> {
-    let key = keys::drone(id);
-    let Some(found) = kv.get::<Box<RawValue>>(&key).await? else {
+    let (Some(found), stop_keys) = StopKeys::read_with_record(kv, id).await? else {
         return Ok(Err(no_drone()));
     };
-    let record: Value = serde_json::from_str(found.value.get()).unwrap_or_default();
-    if let Some(order) = record["current_delivery"]
-        .as_str()
-        .or_else(|| Condition::of(record.as_object()?).delivery_id())
+    let record = found.value;
+    if let Some(order) =
+        (record.get("current_delivery").and_then(Value::as_str)).or_else(|| Condition::of(&record).delivery_id())
         && kv_api::check_key(&keys::open(order)).is_ok()
         && kv.get::<Box<RawValue>>(&keys::open(order)).await?.is_some()
     {
         let detail = format!("drone {id:?} has the open delivery {order:?}; cancel or end it first");
         return Ok(Err(ApiError::conflict(detail)));
     }
+    // From now on the key alone says whether it is stopped. The dispatcher and older gateways stop a drone by its mark alone.
+    match stop_keys.stops().own_mark(&record) {
+        Some(mark) if stop_keys.own.as_ref().is_some_and(|own| own.mark == mark) => {}
+        Some(mark) => drop(kv.put(&keys::internal::stop(id), &mark).await?),
+        None => stop_keys.delete_own(kv, id).await?,
+    }
     // With the version, an order that is assigned at this moment keeps its drone.
-    if kv.delete_version(&key, &found.version).await? {
+    if kv.delete_version(&found.key, &found.version).await? {
         return Ok(Ok(()));
     }
     Err(KvError::Unavailable {

@@ -53,11 +53,11 @@ async fn send(world: &World, method: Method, path: &str, body: Value) -> (u16, V
     status_and_json(request.send().await.unwrap()).await
 }
 
-async fn put(world: &World, path: &str, body: Value) -> (u16, Value) {
+pub(crate) async fn put(world: &World, path: &str, body: Value) -> (u16, Value) {
     send(world, Method::PUT, path, body).await
 }
 
-async fn post(world: &World, path: &str, body: Value) -> (u16, Value) {
+pub(crate) async fn post(world: &World, path: &str, body: Value) -> (u16, Value) {
     send(world, Method::POST, path, body).await
 }
 
@@ -80,11 +80,16 @@ async fn a_request_for_a_drone_is_made_read_changed_and_withdrawn() {
     let first = name("drone-1").await;
     assert_eq!((first.0, &first.1["state"]), (200, &json!("waiting")));
     assert_eq!(name("drone-1").await.1["revision"], 1);
-    assert_eq!(name("drone-2").await.1["revision"], 2);
+    let explain = || {
+        let mut order: Delivery = world.kv.record(&keys::delivery(&id)).unwrap();
+        order.waits_for = Some("the requested drone is busy".to_owned());
+        world.kv.set(&keys::delivery(&id), &order);
+    };
+    explain();
+    let (_, changed) = name("drone-2").await;
+    assert_eq!((&changed["revision"], changed.get("detail")), (&json!(2), None));
 
-    let mut order: Delivery = world.kv.record(&keys::delivery(&id)).unwrap();
-    order.waits_for = Some("the requested drone is busy".to_owned());
-    world.kv.set(&keys::delivery(&id), &order);
+    explain();
     let (_, read) = world.get(&path).await;
     assert_eq!(
         [&read["drone_id"], &read["detail"]],
@@ -115,8 +120,25 @@ async fn a_drone_is_requested_only_for_an_order_that_is_not_picked_up() {
     );
 }
 
+#[tokio::test]
+async fn releasing_names_the_drone_that_still_has_the_order() {
+    let world = with_drone().await;
+    world.kv.set("drone:drone-2", &Drone::new(2, &rome()));
+    let id = flying(&world, false).await;
+    let path = format!("/deliveries/{id}/assignment");
+    assert_eq!(
+        put(&world, &path, json!({"drone_id": "drone-2"})).await.1["releasing"],
+        "drone-1"
+    );
+    let order: Delivery = world.kv.record(&keys::delivery(&id)).unwrap();
+    world.kv.set(&keys::delivery(&id), &order.at_origin(1.0).unwrap());
+    let (_, late) = world.get(&path).await;
+    assert_eq!((&late["reason"], late.get("releasing")), (&json!("picked_up"), None));
+    assert_rejected(world.delete(&path).await, 409, "the parcel is on board");
+}
+
 #[track_caller]
-fn assert_rejected((status, body): (u16, Value), expected: u16, words: &str) {
+pub(crate) fn assert_rejected((status, body): (u16, Value), expected: u16, words: &str) {
     assert!(
         status == expected && body["detail"].as_str().unwrap().contains(words),
         "{status} {body}"

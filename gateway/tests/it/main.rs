@@ -16,5 +16,6 @@ mod reads;
 mod references;
 mod reports;
 mod scenarios;
+mod stops;
 mod work;
 mod world;

@@ -1,6 +1,6 @@
 //! Gives an order to a drone, while other dispatchers and gateways may be writing the same records.
 //!
-//! 1. Lock the delivery and the drone, and read both again.
+//! 1. Lock the delivery and the drone, and read both again, with the drone's stop.
 //! 2. CAS the drone idle → busy, then the delivery pending → assigned. If the second fails, undo the first.
 //! 3. Release the locks in every case.
 //!
@@ -9,6 +9,7 @@
 
 use std::sync::Arc;
 
+use domain::control::internal::{Stop, Stops};
 use domain::delivery::internal::AssignmentRequest;
 use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::Drone;
@@ -124,8 +125,11 @@ impl Context<'_> {
         let mut ops: Vec<BatchOp> = locks.iter().map(|name| self.lock(name)).collect();
         ops.push(op::get(keys::delivery(&pair.delivery_id)));
         ops.push(op::get(keys::drone(&pair.drone_id)));
-        // The batch is ordered, so both reads happen under both locks.
-        let results = match self.store.batch(ops, true).await {
+        // A stopped drone may have registered again since the plan. This read comes last, because an absent key ends the batch.
+        let stop_key = Some(keys::internal::stop(&pair.drone_id)).filter(|key| kv_api::check_key(key).is_ok());
+        ops.extend(stop_key.map(op::get));
+        // The batch is ordered, so the reads happen under both locks.
+        let mut results = match self.store.batch(ops, true).await {
             Ok(results) => results,
             // A lock may have been taken although its token never arrived. It expires by its TTL.
             Err(error) => {
@@ -141,7 +145,8 @@ impl Context<'_> {
             })
             .collect();
         let attempt = if tokens.len() == locks.len() {
-            self.under_locks(pair, step, results, span).await
+            self.under_locks(pair, step, results.split_off(locks.len().min(results.len())), span)
+                .await
         } else {
             let failed = results.into_iter().find_map(|result| match result {
                 OpResult::Failed(error) => Some(error),
@@ -175,13 +180,20 @@ impl Context<'_> {
         }
     }
 
-    /// The part under both locks: `results` ends with the two reads.
-    async fn under_locks(&self, pair: &Assignment, step: Step, mut results: Vec<OpResult>, span: &Span) -> Attempt {
+    /// The part under both locks: `reads` are those of the delivery, the drone and its stop.
+    async fn under_locks(&self, pair: &Assignment, step: Step, reads: Vec<OpResult>, span: &Span) -> Attempt {
         let is_valid = |drone: &Stored<Drone>| drone.record.has_valid_telemetry();
-        let drone = read::<Drone>(results.pop()).map(|drone| drone.filter(is_valid));
-        let delivery = read::<Delivery>(results.pop());
+        let mut reads = reads.into_iter();
+        let delivery = read::<Delivery>(reads.next());
+        let drone = read::<Drone>(reads.next()).map(|drone| drone.filter(is_valid));
+        let stop = match reads.next() {
+            Some(OpResult::Got(found)) => found.map(|found| Stop::of_drone(&found.value, found.version.0)),
+            Some(OpResult::Failed(error)) => return Attempt::failed(error),
+            _ => None,
+        };
+        let is_stopped = |drone: &Stored<Drone>| Stops::new(stop.as_ref(), None).are_missing_from(&drone.record);
         match (delivery, drone) {
-            (Ok(Some(delivery)), Ok(Some(drone))) => match step {
+            (Ok(Some(delivery)), Ok(Some(drone))) if !is_stopped(&drone) => match step {
                 // Boxed, because these futures are large and several run at once.
                 Step::TakeBack => Box::pin(self.take_back(pair, delivery, drone, span)).await,
                 _ => Box::pin(self.give(pair, delivery, drone, step, span)).await,
@@ -207,8 +219,7 @@ impl Context<'_> {
         // A give-back skips the fitness check: the drone was fit when it first took the order.
         let is_fit = fit.is_ok() || step == Step::GiveBack;
         // The request may be newer than the plan.
-        let request = AssignmentRequest::in_force(&delivery.record);
-        let is_wanted = request.map_or(!self.needs_requests, |request| request.drone_id == pair.drone_id);
+        let is_wanted = AssignmentRequest::admits(&delivery.record, &pair.drone_id, !self.needs_requests);
         let (true, Ok(busy), Ok(mut assigned)) = (
             is_fit && is_wanted,
             drone.record.take(&pair.delivery_id),

@@ -1,7 +1,7 @@
-//! Merges the KV calls of concurrent attempts, so that a hundred assignments take seven requests instead of three hundred.
+//! Merges the KV calls of concurrent attempts, so that a hundred assignments take six requests instead of three hundred.
 //!
 //! A *stage* is one unordered batch with the next operation of every attempt. An attempt sends an operation of an ordered call only after
-//! the previous one has succeeded, so it sees the same results as with a request of its own.
+//! the previous one has succeeded, so it sees the same results as with a request of its own. Only consecutive reads share a stage.
 
 use std::sync::Arc;
 
@@ -81,11 +81,11 @@ impl Store for Staged {
             return self.in_next_stage(ops).await;
         }
         let mut results: Vec<OpResult> = Vec::with_capacity(ops.len());
-        for op in ops {
-            if results.last().is_none_or(OpResult::is_done) {
-                results.extend(self.in_next_stage(vec![op]).await?);
+        for ops in ops.chunk_by(|a, b| matches!((a, b), (BatchOp::Get { .. }, BatchOp::Get { .. }))) {
+            if results.iter().all(OpResult::is_done) {
+                results.extend(self.in_next_stage(ops.to_vec()).await?);
             } else {
-                results.push(OpResult::NotRun);
+                results.extend(ops.iter().map(|_| OpResult::NotRun));
             }
         }
         Ok(results)

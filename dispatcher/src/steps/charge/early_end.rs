@@ -5,7 +5,8 @@
 
 use std::collections::HashMap;
 
-use domain::delivery::{Delivery, DeliveryStatus};
+use domain::delivery::Delivery;
+use domain::delivery::internal::aborted_pickups;
 use domain::drone::{Drone, DroneStatus};
 
 use super::on_demand::{HELPED_MAX, Reservation};
@@ -133,12 +134,7 @@ pub(super) fn amend(plan: &mut Plan<'_>, pairs: Vec<Assignment>, snapshot: &Snap
     plan.assignments.extend(pairs);
 }
 
-/// A drone may have run low on its way to this order, and the bare minimum of battery would only repeat that.
+/// A drone has run low on its way to this order, and the bare minimum of battery would only repeat that.
 fn was_given_back(order: &Delivery) -> bool {
-    order
-        .history
-        .iter()
-        .filter(|entry| entry.status == DeliveryStatus::Assigned)
-        .count()
-        > order.swaps as usize + usize::from(order.status.has_drone())
+    aborted_pickups(order) > 0
 }

@@ -1,4 +1,4 @@
-//! Carries out what operators decide: the stop of the whole fleet, drones that are out of service, and recalls.
+//! Carries out what operators decide: stops and recalls.
 //!
 //! A mark on one drone cannot race with an assignment, because both are a CAS of its record. The stop of the fleet is another key, so a
 //! dispatcher that has not read it yet can still assign an order. Such an order is never flown: each round reads the stop after the
@@ -6,40 +6,87 @@
 
 pub mod rule;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use cold::ColdCollect;
-use domain::condition::internal::has_unreadable_hold;
-use domain::control::OutOfService;
+use domain::control::internal::{Stop, drones_have_same_marks};
 use domain::delivery::Delivery;
 use domain::drone::Drone;
 use domain::keys;
-use kv_client::{KvError, OpResult, op};
+use domain::keys::internal::STOP_PREFIX;
+use kv_client::{KvError, OpResult, Version, op};
 use serde_json::Value;
 
-use crate::fleet::{Change, DroneChange};
+use crate::limits::{FLEET_PAGE, MIRROR_DRONES_MAX};
 use crate::state::State;
 
-/// Reads the stop of the fleet, and copies it into the drones' records, or removes it from them.
-pub(crate) async fn follow_fleet_stop(state: &mut State) -> Result<(), KvError> {
-    let mut results = state.batch(vec![op::get(keys::FLEET_OUT_OF_SERVICE)]).await?;
-    let found = results.pop().map(OpResult::into_got::<Value>).transpose()?.flatten();
-    let stop = found.map(|found| OutOfService::of_fleet(found.value));
-    match (&state.fleet_stop, &stop) {
-        (None, Some(stop)) => tracing::info!(reason = stop.reason, "the fleet is out of service"),
+/// Seconds between two scans of the single drones' stops while no mark changes. Only a stop that got 202 waits for that.
+const STOPS_EVERY_SEC: f64 = 2.0;
+
+/// Reads the stops, and copies them into the drones' records, or removes them from there.
+pub(crate) async fn follow_stops(state: &mut State) -> Result<(), KvError> {
+    let (own, fleet) = (read_own_stops(state).await?, read_fleet_stop(state).await?);
+    match (&state.stops.fleet, &fleet) {
+        (None, Some(stop)) => tracing::info!(reason = stop.mark.reason, "the fleet is out of service"),
         (Some(_), None) => tracing::info!("the fleet is back in service"),
         _ => {}
     }
-    state.fleet_stop = stop;
+    state.stops.fleet = fleet;
+    if let Some(own) = own {
+        (state.stops.own, state.mirror.has_new_marks) = (own, false);
+        state.stops.due.done(state.parts.clock.now_unix_sec());
+        delete_obsolete_keys(state).await?;
+    }
     let drones = state.mirror.drones.values().map(|stored| &stored.record);
-    let changes = drones
-        .filter(|drone| !drone.follows_fleet(state.fleet_stop.as_ref()))
-        .map(|drone| {
-            let stop = state.fleet_stop.clone();
-            DroneChange::new(drone, Change::FollowFleet { stop }, "the fleet's stop has changed")
-        })
-        .collect();
-    state.change_drones(changes).await.map(drop)
+    let outdated = drones.filter(|drone| state.stops.of(drone).applied_to(drone).is_some());
+    let edits = outdated.map(|drone| (drone.id.clone(), drone.clone())).collect();
+    // If an operator has acted since the keys were read, they are outdated. The next round reads them again.
+    let apply = |state: &State, drone: &Drone, planned: &Drone| {
+        (state.stops.of(drone).applied_to(drone)).filter(|_| drones_have_same_marks(drone, planned))
+    };
+    state.edit_drones("follow_fleet", edits, apply).await
+}
+
+async fn read_fleet_stop(state: &State) -> Result<Option<Stop>, KvError> {
+    let mut results = state.batch(vec![op::get(keys::FLEET_OUT_OF_SERVICE)]).await?;
+    let found = results.pop().map(OpResult::into_got::<Value>).transpose()?.flatten();
+    Ok(found.map(|found| Stop::of_fleet(found.value, found.version.0)))
+}
+
+/// The stops of single drones; `None` while the known ones will do. None is copied into a record that was read later than itself.
+async fn read_own_stops(state: &State) -> Result<Option<HashMap<String, Stop>>, KvError> {
+    let is_missing = |id: &String| (state.mirror.drones.get(id)).is_some_and(|stored| state.lacks_stop(&stored.record));
+    let is_due = state.mirror.has_new_marks || state.stops.due.is_due(state.now(), STOPS_EVERY_SEC);
+    if !is_due && !state.stops.own.keys().any(is_missing) {
+        return Ok(None);
+    }
+    let (mut stops, mut after) = (HashMap::new(), None);
+    loop {
+        let page = state
+            .parts
+            .store
+            .scan(STOP_PREFIX, after.as_deref(), FLEET_PAGE)
+            .await?;
+        stops.extend(page.items.into_iter().filter_map(|item| match item {
+            Ok(found) => Stop::of_key(&found.key, &found.value, found.version.0),
+            Err(bad) => Stop::of_key(&bad.key, &Value::Null, bad.version?.0),
+        }));
+        after = page.next;
+        if after.is_none() || stops.len() >= MIRROR_DRONES_MAX {
+            return Ok(Some(stops));
+        }
+    }
+}
+
+/// Deletes the keys that a resume has left behind. After a restore, such a key would count as a new stop.
+async fn delete_obsolete_keys(state: &State) -> Result<(), KvError> {
+    let obsolete = state.stops.own.iter().filter(|(id, _)| {
+        let drone = state.mirror.drones.get(*id).map(|stored| &stored.record);
+        drone.is_some_and(|drone| state.stops.of(drone).is_own_key_obsolete(drone))
+    });
+    let deletes =
+        obsolete.map(|(id, stop)| op::delete_version(keys::internal::stop(id), &Version(stop.version.clone())));
+    state.batch(deletes.collect()).await.map(drop)
 }
 
 /// Takes the orders that are not picked up from withheld drones, and sends these drones where they belong.
@@ -47,7 +94,7 @@ pub(crate) async fn stand_down(state: &mut State) -> Result<(), KvError> {
     withdraw_orders(state).await?;
     let drones = state.mirror.drones.values().map(|stored| &stored.record);
     let changes = drones
-        .filter(|drone| drone.is_withheld() || has_unreadable_hold(drone))
+        .filter(|drone| state.withholds(drone))
         .filter_map(|drone| rule::plan(drone, &state.zones, &state.parts.rules))
         .collect();
     state.change_drones(changes).await.map(drop)

@@ -117,8 +117,8 @@ fn corrections<'a>(state: &State, drones: impl Iterator<Item = &'a Stored<Drone>
             has_returned_parcel: decision.has_returned_parcel(),
         })
     };
-    // A drone whose record lacks the fleet's stop must not resume. The next round marks it.
-    let current = drones.filter(|stored| stored.record.follows_fleet(state.fleet_stop.as_ref()));
+    // A drone whose record lacks a stop must not resume. The next round marks it.
+    let current = drones.filter(|stored| !state.lacks_stop(&stored.record));
     current
         .filter(|stored| stored.record.order_id().is_some() || !state.awaits_relocation(&stored.record, now))
         .filter_map(|stored| correction(&stored.record))

@@ -5,13 +5,14 @@ pub mod rule;
 
 use std::collections::HashMap;
 
-use domain::delivery::internal::{AssignmentRequest, WAITS_FOR_A_REQUEST};
+use domain::delivery::internal::AssignmentState;
 use domain::delivery::{Delivery, DeliveryStatus, Outlook};
 use domain::drone::Drone;
 use domain::energy::FULL_PCT;
 use kv_client::KvError;
 
 use crate::limits::{OUTLOOK_AFTER_SEC, OUTLOOK_EVERY_SEC, OUTLOOK_ORDERS_MAX, OUTLOOK_WRITES_MAX};
+use crate::policy::forecast::Forecast;
 use crate::policy::{Plan, Snapshot};
 use crate::state::State;
 use crate::state::mirror::Screening;
@@ -27,19 +28,6 @@ pub(crate) struct Outlooks {
 impl Outlooks {
     pub(crate) fn is_due(&self, now: f64) -> bool {
         self.due.is_due(now, OUTLOOK_EVERY_SEC)
-    }
-
-    /// The outlooks of the orders that `plan` leaves waiting, by id; `None` until an update is due.
-    pub(crate) fn plan(
-        &self,
-        state: &State,
-        snapshot: &Snapshot<'_>,
-        plan: &Plan<'_>,
-    ) -> Option<HashMap<String, Outlook>> {
-        self.is_due(snapshot.now).then(|| match state.fleet_stop {
-            Some(_) => control::rule::outlooks_while_stopped(&snapshot.pending),
-            None => with_absent_drones(state, snapshot, rule::waiting(snapshot, plan, &state.parts.rules)),
-        })
     }
 
     /// Writes the outlooks that have changed enough, at most [`OUTLOOK_WRITES_MAX`], the least recently written first. An outlook is not a
@@ -106,6 +94,23 @@ impl Outlooks {
     }
 }
 
+/// The outlooks of the orders that `plan` leaves waiting, by id. `free_later` are the requested drones, which `snapshot` lacks.
+pub(crate) fn of_automatic_orders<'a>(
+    state: &State,
+    snapshot: &Snapshot<'a>,
+    plan: &Plan<'_>,
+    free_later: Vec<Forecast<'a>>,
+) -> HashMap<String, Outlook> {
+    if state.stops.fleet.is_some() {
+        return control::rule::outlooks_while_stopped(&snapshot.pending);
+    }
+    with_absent_drones(
+        state,
+        snapshot,
+        rule::waiting_with(snapshot, plan, free_later, &state.parts.rules),
+    )
+}
+
 /// Corrects the reasons of orders that wait because of drones that no forecast has: parked ones, and those that are held up.
 fn with_absent_drones(
     state: &State,
@@ -157,14 +162,16 @@ fn with_absent_drones(
 
 /// The outlook of an order that could be flown, but that no plan has a drone for.
 pub(crate) fn without_drone(state: &State, order: &Delivery) -> Outlook {
-    if state.fleet_stop.is_some() {
-        control::rule::stopped()
-    } else if AssignmentRequest::in_force(order).is_some() {
-        rule::without_times("the requested drone is held up")
-    } else if state.needs_requests {
-        rule::without_times(WAITS_FOR_A_REQUEST)
-    } else {
-        rule::queued(order)
+    if state.stops.fleet.is_some() {
+        return control::rule::stopped();
+    }
+    match state.mirror.request_of(order) {
+        Some(request) if request.drone().is_some() => rule::without_times("the requested drone is held up"),
+        _ if !state.needs_requests => rule::queued(order),
+        Some(request) if request.state == AssignmentState::Rejected => {
+            rule::without_times("automatic assignment is off, and the request for a drone was rejected")
+        }
+        _ => rule::without_times("automatic assignment is off, and no drone is requested"),
     }
 }
 
@@ -173,7 +180,7 @@ pub(crate) fn without_forecast(state: &State, order: &Delivery) -> Option<Transi
     let outlook = match state.mirror.orders.get(&order.id)?.screening {
         Screening::Blocked => rule::blocked(),
         // The queue of its drone has the reason.
-        _ if AssignmentRequest::in_force(order).is_some() => return None,
+        _ if state.mirror.requested_drone(order).is_some() => return None,
         _ => without_drone(state, order),
     };
     (order.waits_for != outlook.waits_for).then(|| Transition {

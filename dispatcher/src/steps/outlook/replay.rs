@@ -68,13 +68,9 @@ pub(super) fn replay<'a>(
             } else if let Some(own) = own {
                 let order = ahead.pending.remove(own);
                 starts.push((order, index, drone.clone()));
-                *drone = drone.at_origin(order, snapshot, rules);
-                drone.fly(order.destination, zones, rules);
-                if drone.battery_pct <= rules.critical_battery_pct
-                    && let Some((charger, _)) = zones.nearest_charge(drone.at)
-                {
-                    drone.charge(charger, zones, rules);
-                }
+                let mut flying = drone.at_origin(order, snapshot, rules);
+                flying.fly(order.destination, zones, rules);
+                *drone = flying.recharged_if_critical(zones, rules);
             }
         }
         minute = fleet

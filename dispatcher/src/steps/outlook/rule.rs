@@ -102,7 +102,19 @@ pub fn scheduled(order: &Delivery, zones: &ZonesConfig, rules: &Rules) -> Outloo
 /// The outlook of waiting orders, by id: those the plan leaves waiting, at most [`OUTLOOK_ORDERS_MAX`].
 #[must_use]
 pub fn waiting(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> HashMap<String, Outlook> {
-    let mut schedule = Schedule::new(snapshot, rules);
+    waiting_with(snapshot, plan, Vec::new(), rules)
+}
+
+/// As [`waiting`], with further drones that become free after their requests.
+pub(super) fn waiting_with<'a>(
+    snapshot: &Snapshot<'a>,
+    plan: &Plan<'_>,
+    free_later: Vec<Forecast<'a>>,
+    rules: &Rules,
+) -> HashMap<String, Outlook> {
+    // One of these may be sooner than a drone that the plan has promised.
+    let is_plan_complete = plan.unserved.is_empty() && free_later.is_empty();
+    let mut schedule = Schedule::new(snapshot, free_later, rules);
     let orders: HashMap<&str, &Delivery> = (snapshot.pending.iter())
         .map(|order| (order.id.as_str(), *order))
         .collect();
@@ -129,7 +141,7 @@ pub fn waiting(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> HashM
         .copied()
         .take(OUTLOOK_ORDERS_MAX.saturating_sub(promised.len()));
     let mut found = HashMap::new();
-    if rules.pools_classes && !plan.unserved.is_empty() {
+    if rules.pools_classes && !is_plan_complete {
         let open = promised
             .iter()
             .map(|(order, _)| *order)
@@ -154,6 +166,14 @@ pub fn waiting(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> HashM
     found
 }
 
+/// Why an order waits for a drone that others have requested.
+pub(crate) fn behind_requests(order: &Delivery) -> String {
+    format!(
+        "no {} drone free; requested orders are ahead",
+        order.drone_type().name()
+    )
+}
+
 fn next_in(order: &Delivery, free_in_sec: f64) -> String {
     let class = order.drone_type().name();
     // Round up, because the estimate is not more precise than this.
@@ -170,21 +190,26 @@ struct Schedule<'a> {
     rules: &'a Rules,
     /// As each drone will be after what it was given so far.
     fleet: Vec<Forecast<'a>>,
+    /// The drones from this place on serve requests first.
+    first_requested: usize,
     places: HashMap<&'a str, usize>,
     /// One drone for each pair of a class and a nearest charger.
     bases: OnceCell<Vec<Forecast<'a>>>,
 }
 
 impl<'a> Schedule<'a> {
-    fn new(snapshot: &'a Snapshot<'a>, rules: &'a Rules) -> Self {
+    fn new(snapshot: &'a Snapshot<'a>, free_later: Vec<Forecast<'a>>, rules: &'a Rules) -> Self {
         let chargers = Chargers::new(&snapshot.drones, snapshot.zones, rules);
-        let fleet = Forecast::of_fleet(snapshot, &chargers, rules);
+        let mut fleet = Forecast::of_fleet(snapshot, &chargers, rules);
+        let first_requested = fleet.len();
+        fleet.extend(free_later);
         let places = fleet
             .iter()
             .zip(0..)
             .map(|(forecast, place)| (forecast.record.id.as_str(), place));
         Self {
             places: places.collect(),
+            first_requested,
             bases: OnceCell::new(),
             snapshot,
             rules,
@@ -306,6 +331,9 @@ impl<'a> Schedule<'a> {
     fn why_not_now(&self, order: &Delivery, drone: usize) -> String {
         let (forecast, rules) = (&self.fleet[drone], self.rules);
         let class = order.drone_type().name();
+        if drone >= self.first_requested {
+            return behind_requests(order);
+        }
         if !forecast.is_free() {
             // A charge may end early for this order.
             let flight_min =

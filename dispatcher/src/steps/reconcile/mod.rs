@@ -17,6 +17,7 @@ use std::collections::HashMap;
 
 use cold::ColdSort;
 use domain::delivery::Delivery;
+use domain::drone::Drone;
 use domain::events::DeliveryEvent;
 use domain::keys;
 use kv_client::{KvError, OpResult, op};
@@ -117,6 +118,7 @@ async fn repair_all(state: &mut State, overdue: Vec<Suspect>, now: f64) -> Resul
     }
     let mut results = state.batch(ops).await?.into_iter();
     let mut changes = Vec::new();
+    let mut relieved = Vec::new();
     let mut transitions = Vec::new();
     for suspect in overdue {
         let (Some(drone), Some(delivery)) = (results.next(), results.next()) else {
@@ -140,8 +142,7 @@ async fn repair_all(state: &mut State, overdue: Vec<Suspect>, now: f64) -> Resul
             drone.map(|stored| &stored.record),
             delivery.as_ref().map(|stored| &stored.record),
             &suspect,
-            &state.zones,
-            &state.parts.rules,
+            state,
         );
         let open = delivery.as_ref().is_some_and(|stored| stored.record.status.is_open());
         if open
@@ -174,6 +175,15 @@ async fn repair_all(state: &mut State, overdue: Vec<Suspect>, now: f64) -> Resul
                     why,
                 });
             }
+            (Repair::Relieve, Some(record)) => {
+                tracing::warn!(
+                    drone = suspect.drone_id,
+                    delivery = record.id,
+                    "freed the drone of an ended order"
+                );
+                state.parts.metrics.repair("release");
+                relieved.push((suspect.drone_id, record.id));
+            }
             (Repair::Assign, Some(record)) => {
                 if let Ok(next) = record.assign(&suspect.drone_id, now) {
                     tracing::warn!(
@@ -195,9 +205,13 @@ async fn repair_all(state: &mut State, overdue: Vec<Suspect>, now: f64) -> Resul
                     transitions.push(transition);
                 }
             }
-            (Repair::Assign | Repair::DroneLost, None) => {}
+            (Repair::Relieve | Repair::Assign | Repair::DroneLost, None) => {}
         }
     }
     state.change_drones(changes).await?;
+    let relieve = |state: &State, drone: &Drone, id: &String| {
+        (drone.relieved(id, &state.zones, state.now()).ok()).filter(|_| !state.lacks_stop(drone))
+    };
+    state.edit_drones("release", relieved, relieve).await?;
     state.change_deliveries(transitions).await.map(drop)
 }

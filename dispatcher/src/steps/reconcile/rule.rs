@@ -1,6 +1,6 @@
 //! Which repair settles a contradiction between a drone's record and an order's. [`super`] has the table of cases.
 
-use domain::delivery::internal::{AssignmentRequest, AssignmentState};
+use domain::delivery::internal::AssignmentRequest;
 use domain::delivery::{Delivery, DeliveryStatus, Leg};
 use domain::drone::{Drone, DroneStatus};
 use domain::energy::FULL_PCT;
@@ -10,6 +10,7 @@ use domain::zones::ZonesConfig;
 use crate::fleet::Change;
 use crate::reach::can_carry_on;
 use crate::rules::Rules;
+use crate::state::State;
 use crate::state::mirror::holds;
 
 /// A drone and a delivery that contradict each other.
@@ -37,6 +38,8 @@ pub(super) enum Repair {
     None,
     /// Change the drone.
     Drone(Change, &'static str),
+    /// Free the drone of a delivery that was ended on request, as the gateway would have.
+    Relieve,
     /// Give the delivery to the drone that is already busy with it.
     Assign,
     /// Take the delivery from the drone.
@@ -44,13 +47,8 @@ pub(super) enum Repair {
 }
 
 /// What to do about a drone and a delivery, given what the KV holds of both now.
-pub(super) fn repair(
-    drone: Option<&Drone>,
-    delivery: Option<&Delivery>,
-    suspect: &Suspect,
-    zones: &ZonesConfig,
-    rules: &Rules,
-) -> Repair {
+pub(super) fn repair(drone: Option<&Drone>, delivery: Option<&Delivery>, suspect: &Suspect, state: &State) -> Repair {
+    let (zones, rules) = (&state.zones, &state.parts.rules);
     let Some(delivery_id) = &suspect.delivery_id else {
         return match drone {
             Some(drone) if !drone.is_consistent() => {
@@ -63,12 +61,15 @@ pub(super) fn repair(
     let names_drone = delivery
         .is_some_and(|delivery| delivery.status.has_drone() && delivery.drone_id.as_deref() == Some(&suspect.drone_id));
     // A half-made assignment must not outlast a later request or withdrawal.
-    let is_wanted = (delivery.and_then(AssignmentRequest::of))
-        .is_none_or(|request| request.state == AssignmentState::Waiting && request.drone_id == suspect.drone_id);
-    let may_keep = rules.trusts_drones && is_wanted && !drone.is_some_and(Drone::is_withheld);
+    let is_wanted =
+        delivery.is_some_and(|order| AssignmentRequest::admits(order, &suspect.drone_id, !state.needs_requests));
+    let may_keep = rules.trusts_drones && is_wanted && !drone.is_some_and(|drone| state.withholds(drone));
     match (drone_holds, names_drone, delivery) {
         (true, true, _) | (false, false, _) => Repair::None,
         (true, false, Some(delivery)) if delivery.status == DeliveryStatus::Pending && may_keep => Repair::Assign,
+        (true, false, Some(delivery)) if delivery.cancelled_at.is_some() || delivery.operator_note.is_some() => {
+            Repair::Relieve
+        }
         (true, false, _) => Repair::Drone(
             Change::Release {
                 delivery_id: delivery_id.clone(),

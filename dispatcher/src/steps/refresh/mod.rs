@@ -5,7 +5,7 @@ pub(crate) mod gates;
 use std::collections::{BTreeSet, HashMap};
 
 use domain::delivery::Delivery;
-use domain::delivery::internal::{AssignmentRequest, RevisedEntry};
+use domain::delivery::internal::RevisedEntry;
 use domain::events::internal::end_of;
 use domain::keys;
 use kv_client::{KvError, OpResult, Version, key_of, op};
@@ -282,7 +282,10 @@ impl Refresh {
 /// Whether the mirror has the order of `entry`, but not its latest request.
 fn is_behind(state: &State, entry: &SweptEntry) -> bool {
     state.mirror.orders.get(&entry.id).is_some_and(|order| {
-        AssignmentRequest::of(&order.stored.record).is_none_or(|request| request.revision < entry.revision)
+        order
+            .request
+            .as_ref()
+            .is_none_or(|request| request.revision < entry.revision)
     })
 }
 

@@ -105,7 +105,7 @@ async fn write_moves(state: &mut State, moves: Vec<Move>) -> Result<(), KvError>
         .collect();
     state
         .edit_drones("reposition", edits, |state, drone, planned: &Move| {
-            planned.apply(drone, &state.zones, &state.parts.rules)
+            (planned.apply(drone, &state.zones, &state.parts.rules)).filter(|_| !state.lacks_stop(drone))
         })
         .await
 }

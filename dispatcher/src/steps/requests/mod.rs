@@ -9,24 +9,44 @@ use std::collections::BTreeSet;
 
 use cold::ColdCollect;
 use domain::delivery::Delivery;
-use domain::delivery::internal::{AssignmentRequest, AssignmentState};
+use domain::delivery::internal::{AssignmentRejection, AssignmentRequest, AssignmentState};
 use domain::drone::Drone;
 use domain::keys;
 use kv_client::{KvError, OpResult, op};
 
+use self::obstacles::{following_fleet, obstacle};
 use crate::fleet::{Change, DroneChange};
 use crate::state::State;
+use crate::state::mirror::Order;
 use crate::state::orders::Transition;
 
 /// Rejections come first, so that an order keeps its drone if the requested one cannot fly it.
 pub(crate) async fn review(state: &mut State) -> Result<(), KvError> {
+    pause_timeouts(state).await?;
     reject(state).await?;
     release(state).await
 }
 
+/// A stop of the fleet does not count towards a timeout. That is stored, because a dispatcher may restart meanwhile.
+async fn pause_timeouts(state: &mut State) -> Result<(), KvError> {
+    let transitions = waiting(state).filter_map(|(order, request)| {
+        let record = &order.stored.record;
+        Some(Transition {
+            next: following_fleet(state, record, request)?.stored_in(record.clone()),
+            events: Vec::new(),
+        })
+    });
+    state.change_deliveries(transitions.collect()).await.map(drop)
+}
+
+fn waiting(state: &State) -> impl Iterator<Item = (&Order, &AssignmentRequest)> {
+    let requests = (state.mirror.orders.values()).filter_map(|order| Some((&**order, order.request.as_ref()?)));
+    requests.filter(|(_, request)| request.state == AssignmentState::Waiting)
+}
+
 /// A rejection is final, and an operator may have resumed the drone just before the request. So the drone is read again.
 async fn reject(state: &mut State) -> Result<(), KvError> {
-    let doubted = rejections(state).map(|(_, request)| request.drone_id);
+    let doubted = rejections(state).map(|(_, request, _)| request.drone_id.clone());
     let mut ids: BTreeSet<String> = doubted.cold_collect();
     if ids.is_empty() {
         return Ok(());
@@ -43,24 +63,20 @@ async fn reject(state: &mut State) -> Result<(), KvError> {
             _ => drop(ids.remove(id)),
         }
     }
-    let confirmed = rejections(state).filter(|(_, request)| ids.contains(&request.drone_id));
-    let transitions = confirmed.map(|(order, request)| {
-        tracing::info!(delivery = order.id, why = request.detail, "rejecting a request");
+    let confirmed = rejections(state).filter(|(_, request, _)| ids.contains(&request.drone_id));
+    let transitions = confirmed.map(|(order, request, (reason, detail))| {
+        tracing::info!(delivery = order.id, why = detail, "rejecting a request");
         Transition {
-            next: request.stored_in(order.clone()),
+            next: request.clone().reject(order, reason, detail),
             events: Vec::new(),
         }
     });
     state.change_deliveries(transitions.collect()).await.map(drop)
 }
 
-fn rejections(state: &State) -> impl Iterator<Item = (&Delivery, AssignmentRequest)> {
-    state.mirror.orders.values().filter_map(|order| {
-        let request = AssignmentRequest::of(&order.stored.record)?;
-        let waiting = Some(request).filter(|request| request.state == AssignmentState::Waiting)?;
-        let (reason, detail) = obstacles::obstacle(state, order, &waiting)?;
-        Some((&order.stored.record, waiting.rejected(reason, detail)))
-    })
+fn rejections(state: &State) -> impl Iterator<Item = (&Delivery, &AssignmentRequest, (AssignmentRejection, String))> {
+    waiting(state)
+        .filter_map(|(order, request)| Some((&order.stored.record, request, obstacle(state, order, request)?)))
 }
 
 /// As after a cancellation, the drone is free where it is.
@@ -82,8 +98,12 @@ async fn release(state: &mut State) -> Result<(), KvError> {
 
 /// A drone that an operator withholds is left to [`control`](crate::steps::control), which also lands it.
 fn releasable(state: &State) -> impl Iterator<Item = (&Delivery, &Drone)> {
-    let is_released =
-        |order: &Delivery| AssignmentRequest::of(order).is_some_and(|request| request.releasing.is_some());
+    let is_released = |order: &Delivery| {
+        state
+            .mirror
+            .request_of(order)
+            .is_some_and(|request| request.releasing.is_some())
+    };
     let flights = state.mirror.flights_of(is_released);
     flights
         .map(|(stored, drone)| (&stored.record, drone))

@@ -25,7 +25,8 @@ pub(super) fn obstacle(
         return Some((DroneUnavailable, format!("{id} has no valid record")));
     };
     let (class, needed) = (drone.kind, record.drone_type());
-    let changed_at = record.history.last().map_or(0.0, |entry| entry.at);
+    // Its pause may have lost a race.
+    let waited_sec = (following_fleet(state, record, request).as_ref().unwrap_or(request)).waited_sec(record, now);
     let (reason, what) = if !state.parts.rules.carries(class, needed) {
         let note = if class > needed { " under POLICY=greedy" } else { "" };
         let (class, needed) = (class.name(), needed.name());
@@ -37,12 +38,22 @@ pub(super) fn obstacle(
         (DroneUnavailable, what.to_owned())
     } else if order.screening != Screening::Blocked && is_out_of_range(state, drone, record, now) {
         (OutOfRange, "cannot fly it safely, even after charging".to_owned())
-    } else if now - request.requested_at.max(record.due_at()).max(changed_at) > WAIT_MAX_SEC {
+    } else if waited_sec > WAIT_MAX_SEC {
         (Timeout, format!("has not taken it within {WAIT_MAX_SEC} s"))
     } else {
         return None;
     };
     Some((reason, format!("{id} {what}")))
+}
+
+/// `request` with its timeout paused or running, as the fleet's stop demands; `None` if it is so already.
+pub(super) fn following_fleet(
+    state: &State,
+    order: &Delivery,
+    request: &AssignmentRequest,
+) -> Option<AssignmentRequest> {
+    let stopped_since = state.stops.fleet.as_ref().map(|stop| stop.mark.since);
+    request.following_fleet(order, stopped_since, state.now())
 }
 
 /// The stop of the whole fleet is not among these, because no other drone could fly either.

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, HashMap};
 
 use cold::ColdSort;
-use domain::delivery::internal::AssignmentRequest;
 use domain::delivery::{Delivery, Outlook};
 use domain::drone::{Drone, DroneStatus};
 
@@ -36,9 +35,13 @@ impl<'a> Queues<'a> {
     pub(crate) fn split_off(state: &State, snapshot: &mut Snapshot<'a>) -> Self {
         let mut queues = Self::default();
         for order in std::mem::take(&mut snapshot.pending) {
-            match AssignmentRequest::in_force(order) {
+            match state
+                .mirror
+                .request_of(order)
+                .filter(|request| request.drone().is_some())
+            {
                 Some(request) => {
-                    let queue = queues.by_drone.entry(request.drone_id).or_default();
+                    let queue = queues.by_drone.entry(request.drone_id.clone()).or_default();
                     queue.orders.push((request.requested_at, order));
                 }
                 None if state.needs_requests => queues.unrequested.push(order),
@@ -96,20 +99,35 @@ impl<'a> Queues<'a> {
         }
     }
 
-    /// Adds the outlooks of these orders to those of the rest of the snapshot.
-    pub(crate) fn add_outlooks(&self, state: &State, rest: &Snapshot<'a>, outlooks: &mut HashMap<String, Outlook>) {
-        let (zones, rules) = (rest.zones, &state.parts.rules);
-        let requested: Vec<&Drone> = self.by_drone.values().filter_map(|queue| queue.drone).collect();
+    /// The outlooks of these orders, and of those that `plan` leaves waiting in the rest of the snapshot.
+    pub(crate) fn outlooks(&self, state: &State, rest: &Snapshot<'a>, plan: &Plan<'a>) -> HashMap<String, Outlook> {
+        let (mut own, mut free_later) = (HashMap::new(), Vec::new());
+        self.forecast(state, rest, &mut own, &mut free_later);
+        let mut outlooks = outlook::of_automatic_orders(state, rest, plan, free_later);
+        let requested = || self.by_drone.values().filter_map(|queue| queue.drone);
         for order in &rest.pending {
             if let Some(outlook) = outlooks
                 .get_mut(&order.id)
                 .filter(|outlook| outlook.pickup_at.is_none())
-                && requested.iter().any(|drone| state.could_fly(drone, order))
+                && requested().any(|drone| state.could_fly(drone, order))
             {
-                let class = order.drone_type().name();
-                outlook.waits_for = Some(format!("no {class} drone free; requested orders are ahead"));
+                outlook.waits_for = Some(outlook::rule::behind_requests(order));
             }
         }
+        outlooks.extend(own);
+        outlooks
+    }
+
+    /// Collects the outlooks of these orders, and each requested drone as it will be after its last request.
+    fn forecast(
+        &self,
+        state: &State,
+        rest: &Snapshot<'a>,
+        outlooks: &mut HashMap<String, Outlook>,
+        free_later: &mut Vec<Forecast<'a>>,
+    ) {
+        let (zones, rules) = (rest.zones, &state.parts.rules);
+        let requested: Vec<&Drone> = self.by_drone.values().filter_map(|queue| queue.drone).collect();
         let unrequested = self.unrequested.iter();
         outlooks.extend(unrequested.map(|order| (order.id.clone(), outlook::without_drone(state, order))));
         let chargers = Chargers::new(&[rest.drones.as_slice(), &requested].concat(), zones, rules);
@@ -137,6 +155,7 @@ impl<'a> Queues<'a> {
                 };
                 outlooks.insert(order.id.clone(), outlook);
             }
+            free_later.extend(forecast.map(|drone| drone.recharged_if_critical(zones, rules)));
         }
     }
 }

@@ -23,7 +23,7 @@ impl Scale {
             return Ok(());
         };
         let now = state.now();
-        let pending = state.mirror.pending_by_type();
+        let pending = state.mirror.pending_by_type(|_| true);
         let mut changes = rule::plan_retire(&scalable(state), &pending, autoscale);
         // A heavier drone may have been woken for a lighter order.
         changes.retain(|change| {
@@ -46,8 +46,14 @@ impl Scale {
 
 /// Wakes drones if the active fleet is too small for the waiting orders, and all of them without autoscaling.
 pub(crate) async fn wake(state: &mut State) -> Result<(), KvError> {
+    // Another drone does not help a requested order, and would use up `DRONE_POOL_MAX`.
+    let pending = || {
+        state
+            .mirror
+            .pending_by_type(|order| state.mirror.requested_drone(order).is_none())
+    };
     let changes = match state.parts.rules.autoscale {
-        Some(autoscale) => rule::plan_wake(&scalable(state), &state.mirror.pending_by_type(), autoscale),
+        Some(autoscale) => rule::plan_wake(&scalable(state), &pending(), autoscale),
         None => wakeable(state)
             .map(|drone| DroneChange::new(drone, Change::Wake, "autoscaling is off"))
             .collect(),

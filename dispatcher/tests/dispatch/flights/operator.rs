@@ -8,6 +8,7 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
+use super::conduct::under_fleet_stop;
 use super::simulation::Simulation;
 use crate::support::World;
 
@@ -73,7 +74,7 @@ fn recall(sim: &Simulation, drone: &Drone, random: &mut StdRng) {
         .charge_point(random.random_range(0..zones.charge_points().len()))
         .unwrap();
     if drone.status != DroneStatus::Lost && world.rules.energy.may_send(drone, charger, zones) {
-        let recalled = drone.recalled(Some(charger), world.now());
+        let recalled = under_fleet_stop(drone.clone(), world).recalled(Some(charger), world.now());
         world.kv.set_drone(recalled.sent_home(charger).unwrap_or(recalled));
     }
 }
@@ -89,7 +90,7 @@ fn end_order(world: &World, drone: &Drone) {
     let Ok(ended) = ended else { return };
     world.kv.set(&keys::delivery(&order.id), &ended);
     world.kv.delete(&keys::open(&order.id));
-    if let Ok(idle) = drone.relieved(&order.id, &world.zones, now) {
+    if let Ok(idle) = under_fleet_stop(drone.clone(), world).relieved(&order.id, &world.zones, now) {
         world.kv.set_drone(idle);
     }
 }

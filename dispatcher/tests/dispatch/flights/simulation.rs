@@ -17,7 +17,7 @@ use drone_sim::motion::{Flight, Model};
 use drone_sim::schedule::Schedule;
 
 use super::breach::{Breach, Violation};
-use super::conduct::fleet_stop;
+use super::conduct::under_fleet_stop;
 use super::craft::{Craft, Link, Pilot, Response};
 use super::judge::Judge;
 use super::mutants::Mutant;
@@ -209,7 +209,7 @@ impl Simulation {
         basis.drone.battery = self.mutant.map_or(craft.battery, |mutant| mutant.battery(craft));
         let is_real = craft.pilot != Pilot::Simulated;
         if is_real && craft.is_landed {
-            basis.drone = basis.drone.under_fleet_stop(fleet_stop(&self.world).as_ref());
+            basis.drone = under_fleet_stop(basis.drone, &self.world);
         }
         if self.mutant == Some(Mutant::IgnoresFaults) {
             basis.drone = basis.drone.with_faults(&Faults::default());

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use async_trait::async_trait;
 use dispatcher::clock::Clock;
 use dispatcher::store::Store;
+use domain::control::internal::Stop;
 use domain::delivery::Delivery;
 use domain::drone::Drone;
 use domain::keys;
@@ -85,6 +86,17 @@ impl MemoryKv {
     pub(crate) fn set<T: Serialize>(&self, key: &str, value: &T) {
         let value = serde_json::to_value(value).unwrap();
         self.lock().write(key, value);
+    }
+
+    pub(crate) fn set_at_version<T: Serialize>(&self, key: &str, value: &T, version: u64) {
+        let value = serde_json::to_value(value).unwrap();
+        self.lock().entries.insert(key.to_owned(), (value, version));
+    }
+
+    /// The stop of the whole fleet.
+    pub(crate) fn fleet_stop(&self) -> Option<Stop> {
+        let found = self.lock().versioned(keys::FLEET_OUT_OF_SERVICE)?;
+        Some(Stop::of_fleet(found.value, found.version.0))
     }
 
     pub(crate) fn value(&self, key: &str) -> Option<Value> {

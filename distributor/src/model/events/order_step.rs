@@ -6,7 +6,7 @@ use domain::delivery::{DeliveryStatus, HistoryEntry, Leg};
 use expr::Json;
 
 /// What only the end of an order sets, and forecasts and requests, whose state may be newer than an earlier step.
-const OF_THE_NEWEST_STEP: [&str; 9] = [
+const OF_THE_NEWEST_STEP: [&str; 10] = [
     "delivered_at",
     "cancelled_at",
     "failed_at",
@@ -16,6 +16,7 @@ const OF_THE_NEWEST_STEP: [&str; 9] = [
     "delivery_eta",
     "waits_for",
     "assignment_request",
+    "aborted_pickups",
 ];
 
 /// The JSON of `record` at the entry `step` of its `history`. Unknown fields and the digits of numbers are kept.

@@ -551,6 +551,15 @@ async fn registration_keeps_existing_records_and_indexes_all_drones() {
 }
 
 #[tokio::test]
+async fn a_drone_that_was_stopped_before_its_removal_is_registered_stopped() {
+    let kv = FakeKv::start().await;
+    kv.set(&keys::internal::stop("drone-2"), &json!({"since": 1}));
+    fleet::register(&kv.client(), &[1, 2], &zones()).await.unwrap();
+    let is_stopped = |key| kv.record::<Drone>(key).unwrap().is_out_by_itself();
+    assert_eq!(["drone:drone-1", "drone:drone-2"].map(is_stopped), [false, true]);
+}
+
+#[tokio::test]
 async fn lost_records_are_registered_again_and_foreign_ones_left_alone() {
     let mut world = World::with(&[Drone::new(1, &zones()), Drone::new(2, &zones())]).await;
     world.kv.with(|store| store.remove("drone:drone-2"));

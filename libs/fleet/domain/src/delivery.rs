@@ -246,6 +246,8 @@ struct DeliveryExtra {
     chain: String,
     /// Present once an operator has named a drone for it.
     assignment_request: AssignmentRequest,
+    /// How often a low battery has ended a flight to its pick-up; absent if never.
+    aborted_pickups: u32,
 }
 
 /// When an open delivery will be picked up and delivered, and why it waits: a forecast on which nothing depends.

@@ -18,6 +18,7 @@ use serde_json::{Map, Value};
 
 pub use crate::class::DroneType;
 use crate::control::marks::{OutOfService, Recall};
+use crate::control::stops::Permission;
 use crate::energy::FULL_PCT;
 use crate::faults::Faults;
 use crate::geo::Point;
@@ -136,6 +137,7 @@ pub struct Drone {
     pub top_up: bool,
     /// Present while it is out of service: it gets no order, and autoscaling leaves it alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "OutOfService::deserialize_field")]
     #[schemars(with = "OutOfService")]
     pub out_of_service: Option<OutOfService>,
     /// Present from a recall until it arrives at the charger. It gets no order meanwhile.
@@ -414,7 +416,7 @@ impl Drone {
     /// [`DroneError::Status`] from any other status, [`DroneError::Withheld`] when it is out of service, is recalled, or has an old parcel
     /// or an unreadable hold.
     pub fn take(&self, delivery_id: &str) -> Result<Self, DroneError> {
-        if self.is_withheld() || self.has_old_parcel() || self.has_unreadable_hold() {
+        if self.permission() != Permission::TakeOffAndOrders || self.has_old_parcel() {
             return Err(DroneError::Withheld { id: self.id.clone() });
         }
         if !self.is_topping_up() {

@@ -66,6 +66,15 @@ pub const ORDER_INDEX_PROGRESS: &str = "gateway:index_progress";
 pub mod internal {
     /// Up to when the distributor has read the orders, in Unix seconds. Gateways keep the later ones.
     pub const ORDERS_READ: &str = "distributor:orders_read";
+
+    /// Prefix of the stops of single drones. It is outside [`super::DRONE_PREFIX`], so no drone may write there.
+    pub const STOP_PREFIX: &str = "out_of_service:";
+
+    /// Key that exists while the drone `id` is out of service by itself.
+    #[must_use]
+    pub fn stop(id: &str) -> String {
+        format!("{STOP_PREFIX}{id}")
+    }
 }
 
 /// Prefix of all stored alerts ([`crate::alert::Alert`]).

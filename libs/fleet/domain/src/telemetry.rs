@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
+use crate::control::stops::show_marks;
 use crate::drone::Drone;
 use crate::energy::FULL_PCT;
 use crate::geo::Point;
@@ -174,6 +175,7 @@ pub fn valid_fields(fields: &Map<String, Value>) -> Map<String, Value> {
 #[must_use]
 pub fn screen(id: &str, mut fields: Map<String, Value>) -> Map<String, Value> {
     fields.remove(ERROR_FIELD);
+    show_marks(&mut fields);
     let Err(error) = Drone::from_fields(id, &fields) else {
         return fields;
     };

@@ -849,6 +849,14 @@ What a drone does instead of going on.
 """
 
 
+class UnmarkedStop(TypedDict):
+    """The stop of a drone that has no marked record."""
+
+    id: str
+    """The drone's id."""
+    out_of_service: OutOfService
+
+
 Weekday: TypeAlias = Literal["mon", "tue", "wed", "thu", "fri", "sat", "sun"]
 """A day of the week."""
 
@@ -932,14 +940,20 @@ class AlertList(TypedDict):
 class AssignmentRequest(TypedDict):
     """An operator's latest request for a certain drone, and its outcome."""
 
+    counted_from: NotRequired[float]
+    """After such a pause: the time from which its timeout counts, Unix seconds."""
     detail: NotRequired[str]
     """That reason, or why the request waits, as text for people."""
     drone_id: str
     """The requested drone."""
+    paused_at: NotRequired[float]
+    """Since when a stop of the fleet has paused its timeout, Unix seconds."""
     reason: NotRequired[AssignmentRejection]
     """Why the request, or its withdrawal, was not carried out."""
     releasing: NotRequired[str]
     """The drone from which the dispatcher still has to take the order."""
+    replaces: NotRequired[AssignmentState]
+    """The state of the earlier request that gave the order its present drone: `assigned` or `withdrawn`."""
     requested_at: float
     """When the drone was named, Unix seconds. A drone serves its oldest request first."""
     revision: int
@@ -1058,6 +1072,15 @@ class FleetService(TypedDict):
 
     out_of_service: OutOfService | None
     """Null while it is in service."""
+
+
+class FleetStops(TypedDict):
+    """What is out of service, beyond the marks in `GET /drones`."""
+
+    out_of_service: OutOfService | None
+    """Null while it is in service."""
+    unmarked: NotRequired[list[UnmarkedStop]]
+    """The stopped drones whose record does not show that, because they were removed or it is not marked yet."""
 
 
 class Goal(TypedDict):
@@ -1308,6 +1331,8 @@ class Trouble(TypedDict):
 class Delivery(TypedDict):
     """The record of a delivery."""
 
+    aborted_pickups: NotRequired[int]
+    """How often a low battery has ended a flight to its pick-up; absent if never."""
     assigned_at: NotRequired[float]
     """When a drone took it, Unix seconds. A swap to another drone keeps this time. Losing the drone before pick-up clears it."""
     assignment_request: NotRequired[AssignmentRequest]

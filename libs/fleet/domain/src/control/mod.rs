@@ -2,14 +2,23 @@
 //!
 //! The first two are marks on a drone's record, beside its status. [`Drone::take`] rejects a marked drone, and an assignment is a
 //! compare-and-swap of the same record, so the two cannot race. Where a drone flies still follows from `status`, `charge_at` and its order
-//! alone.
+//! alone. `stops` has the rule for what a drone may begin, and brings the stops from their keys into the record.
 
 pub(crate) mod marks;
 mod note;
 pub mod requests;
+pub(crate) mod stops;
+
+/// Shared by our own programs. Not a stable API.
+#[doc(hidden)]
+pub mod internal {
+    pub use super::stops::{Permission, Stop, Stops, drones_have_same_marks, have_same_marks};
+    pub use crate::mission::ground::depends_on_stops;
+}
 
 pub use self::marks::{OutOfService, Recall};
 use self::requests::{Ending, Note};
+use self::stops::{Permission, Stops};
 use crate::delivery::{Delivery, DeliveryStatus, TransitionError};
 use crate::drone::{Drone, DroneError, DroneStatus};
 use crate::geo::Point;
@@ -22,6 +31,11 @@ pub const REASON_ENDED_BY_OPERATOR: &str = "ended_by_operator";
 pub const REASON_DRONE_RECALLED: &str = "drone_recalled";
 
 impl Drone {
+    /// What it may begin, as far as its record shows.
+    pub(crate) fn permission(&self) -> Permission {
+        Stops::default().permission(self)
+    }
+
     /// Whether an operator keeps it from getting orders: it is out of service or recalled.
     #[must_use]
     pub const fn is_withheld(&self) -> bool {
@@ -60,7 +74,7 @@ impl Drone {
         self.is_out_by_itself() || self.out_of_service.as_ref() == stop
     }
 
-    /// The record with the mark of `stop`, the stop of the whole fleet, unless it has one of its own.
+    /// The record with the mark of `stop`, the stop of the whole fleet, unless it has one of its own. A recall stays as it is.
     #[must_use]
     pub fn under_fleet_stop(self, stop: Option<&OutOfService>) -> Self {
         if self.follows_fleet(stop) {
@@ -71,27 +85,43 @@ impl Drone {
     }
 
     /// The record after the delivery `delivery_id` was cancelled or ended. A stopped drone gets no next order, so one in the air is
-    /// recalled.
+    /// recalled. No operator has asked for that, so it does not lift the stop: a drone that has landed meanwhile stays there.
     ///
     /// # Errors
     /// Those of [`Self::release`].
     pub fn relieved(&self, delivery_id: &str, zones: &ZonesConfig, now: f64) -> Result<Self, DroneError> {
         let idle = self.release(delivery_id)?;
-        let is_left_in_air = self.out_of_service.is_some() && self.recall.is_none() && !self.is_on_ground(zones);
-        Ok(if is_left_in_air { idle.recalled(None, now) } else { idle })
+        let Some(stop) = self.out_of_service.as_ref().filter(|_| !self.is_on_ground(zones)) else {
+            return Ok(idle);
+        };
+        let (since, charger) = (now, None);
+        let recall = self.recall.unwrap_or_else(|| Recall { since, charger }.before(stop));
+        let nearest = zones.nearest_charge(self.pos).filter(|(_, km)| km.is_finite());
+        let home = recall.charger.or(nearest.map(|(at, _)| at)).filter(|_| !self.stranded);
+        let recalled = Self {
+            recall: Some(recall),
+            ..idle
+        };
+        // It turns at once. An idle drone would hover if the recall is cancelled, and a simulated one counts as landed.
+        home.map_or_else(|| Ok(recalled.clone()), |home| recalled.sent_home(home))
     }
 
     /// The record after a recall to `charger`, or to the nearest, even if it is stopped. It keeps its status until [`Self::sent_home`].
     #[must_use]
     pub fn recalled(&self, charger: Option<Point>, now: f64) -> Self {
-        let since = match &self.out_of_service {
-            Some(stop) if stop.overrides(self.recall) => now.max(stop.since),
-            _ => self.recall.map_or(now, |earlier| earlier.since),
+        let mut next = self.clone();
+        let mut recall = Recall {
+            since: self.recall.map_or(now, |earlier| earlier.since),
+            charger,
         };
-        Self {
-            recall: Some(Recall { since, charger }),
-            ..self.clone()
+        if let Some(stop) = next.out_of_service.as_mut().filter(|stop| stop.overrides(self.recall)) {
+            if stop.is_undated() {
+                stop.since = now;
+            }
+            recall = Recall { since: now, charger }.after(stop);
         }
+        next.recall = Some(recall);
+        next
     }
 
     /// idle or charging → charging at `charger`; inactive or retiring → retiring there, so that a parked drone is parked again.

@@ -2,6 +2,7 @@ use serde_json::json;
 
 use super::OutOfService;
 use super::requests::{ChargerChoice, ChargerError, NOTE_MAX_CHARS, Note, NoteError};
+use super::stops::{Permission, Stop, Stops};
 use crate::city::Charger;
 use crate::drone::{Drone, DroneError, DroneStatus};
 use crate::geo::Point;
@@ -93,4 +94,47 @@ fn a_charger_is_found_by_name_or_position() {
         name("zone 3").find(&zones).unwrap_err().to_string(),
         r#"got "zone 3"; expected one of "Città", "Roof", "Roof", 41.84,12.5"#
     );
+}
+
+#[test]
+fn an_unreadable_mark_is_a_stop_that_only_a_new_recall_lifts() {
+    let zones = rome();
+    for mark in [
+        json!(true),
+        json!(0),
+        json!("rotor"),
+        json!([9, null, true]),
+        json!({"since": "today", "fleet": 1}),
+    ] {
+        let mut record = json!(Drone::new(1, &zones).recalled(None, 5.0));
+        record["out_of_service"] = mark;
+        let drone = Drone::from_record("drone-1", &record).unwrap();
+        assert!(drone.is_out_by_itself() && drone.is_grounded(&zones), "{record}");
+        assert!(!drone.recalled(None, 6.0).is_grounded(&zones), "{record}");
+    }
+}
+
+#[test]
+fn a_recall_and_a_stop_keep_their_order_whatever_the_value_of_the_fleets_key() {
+    let zones = rome();
+    for value in [json!(false), json!(null), json!({"since": 1e300}), json!({"since": -1})] {
+        let mut drone = Drone::new(1, &zones).recalled(None, 5.0);
+        for version in ["1", "2"] {
+            let stop = Stop::of_fleet(value.clone(), version.to_owned());
+            let stops = Stops::new(None, Some(&stop));
+            assert_eq!(stops.permission(&drone), Permission::Nothing, "{value}");
+            drone = stops.applied_to(&drone).unwrap();
+            // Older dispatchers would replace any other mark.
+            assert!(
+                drone.is_grounded(&zones) && drone.follows_fleet(Some(&stop.mark)),
+                "{value}"
+            );
+            drone = drone.recalled(None, 5.0);
+            assert_eq!(
+                (stops.permission(&drone), stops.applied_to(&drone)),
+                (Permission::TakeOff, None),
+                "{value}"
+            );
+        }
+    }
 }

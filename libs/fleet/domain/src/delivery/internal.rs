@@ -8,12 +8,25 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{Delivery, DeliveryStatus, OpenEntry, TransitionError};
-
-/// `waits_for` of an order that only a request can give a drone.
-pub const WAITS_FOR_A_REQUEST: &str = "automatic assignment is off, and no drone is requested";
+use super::{Delivery, DeliveryStatus, OpenEntry, Outlook, TransitionError, WAITS_FOR_ITS_TIME};
 
 const FIELD: &str = "assignment_request";
+const ABORTED_PICKUPS_FIELD: &str = "aborted_pickups";
+
+/// How often a low battery has ended a flight to the pick-up of `order`. Its history cannot tell, because operators and swaps end flights too.
+#[must_use]
+pub fn aborted_pickups(order: &Delivery) -> usize {
+    let count = order.extra.get(ABORTED_PICKUPS_FIELD);
+    count.and_then(|count| usize::deserialize(count).ok()).unwrap_or(0)
+}
+
+/// `order` with one more of [`aborted_pickups`].
+#[must_use]
+pub fn with_aborted_pickup(mut order: Delivery) -> Delivery {
+    let count = aborted_pickups(&order).saturating_add(1);
+    order.extra.insert(ABORTED_PICKUPS_FIELD.to_owned(), count.into());
+    order
+}
 
 /// An operator's latest request for a certain drone, and its outcome.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -31,6 +44,18 @@ pub struct AssignmentRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub releasing: Option<String>,
+    /// The state of the earlier request that gave the order its present drone: `assigned` or `withdrawn`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "AssignmentState")]
+    pub replaces: Option<AssignmentState>,
+    /// Since when a stop of the fleet has paused its timeout, Unix seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
+    pub paused_at: Option<f64>,
+    /// After such a pause: the time from which its timeout counts, Unix seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "f64")]
+    pub counted_from: Option<f64>,
     /// Why the request, or its withdrawal, was not carried out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "AssignmentRejection")]
@@ -96,10 +121,17 @@ impl AssignmentRequest {
         Some(Self::deserialize(order.extra.get(FIELD)?).ok()?.settled(order))
     }
 
-    /// The request of `order`, if it binds the order to its drone.
+    /// The drone that it binds the order to, unless it was rejected or withdrawn.
     #[must_use]
-    pub fn in_force(order: &Delivery) -> Option<Self> {
-        Self::of(order).filter(Self::is_in_force)
+    pub fn drone(&self) -> Option<&str> {
+        self.is_in_force().then_some(&self.drone_id)
+    }
+
+    /// Whether `order` may be given to `drone_id`. Without a request in force, that needs automatic assignment.
+    #[must_use]
+    pub fn admits(order: &Delivery, drone_id: &str, assigns_automatically: bool) -> bool {
+        let request = Self::of(order);
+        (request.as_ref().and_then(Self::drone)).map_or(assigns_automatically, |requested| requested == drone_id)
     }
 
     /// `order` with a request for `drone_id`, in place of any earlier one. A repeated request changes nothing.
@@ -108,8 +140,7 @@ impl AssignmentRequest {
     /// [`TransitionError`] once the order is picked up or has ended.
     pub fn make(order: &Delivery, drone_id: &str, now: f64) -> Result<Delivery, TransitionError> {
         let earlier = Self::of(order);
-        let is_same = |earlier: &Self| earlier.is_in_force() && earlier.drone_id == drone_id;
-        if earlier.as_ref().is_some_and(is_same) {
+        if earlier.as_ref().and_then(Self::drone) == Some(drone_id) {
             return Ok(order.clone());
         }
         order.require_open("request a drone")?;
@@ -118,15 +149,19 @@ impl AssignmentRequest {
             drone_id: drone_id.to_owned(),
             state: AssignmentState::Waiting,
             requested_at: now,
-            revision: earlier.map_or(1, |earlier| earlier.revision.saturating_add(1)),
+            revision: earlier.as_ref().map_or(1, |earlier| earlier.revision.saturating_add(1)),
             releasing: order.drone_id.clone().filter(|holder| holder != drone_id),
+            replaces: earlier.and_then(|earlier| earlier.state_for_holder()),
+            paused_at: None,
+            counted_from: None,
             reason: None,
             detail: None,
         };
-        Ok(request.stored_in(order.clone()))
+        Ok(request.changed_in(order))
     }
 
-    /// `order` with this request withdrawn. A repeated withdrawal changes nothing.
+    /// `order` with this request withdrawn. A repeated withdrawal changes nothing. After a rejection, the order keeps only a drone that
+    /// no request has given it.
     ///
     /// # Errors
     /// [`TransitionError`] once the order is picked up or has ended.
@@ -139,20 +174,52 @@ impl AssignmentRequest {
         let request = Self {
             state: AssignmentState::Withdrawn,
             revision: self.revision.saturating_add(1),
-            releasing: order.drone_id.clone().filter(|_| self.is_in_force()),
+            releasing: (order.drone_id.clone()).filter(|_| self.is_in_force() || self.replaces.is_some()),
+            replaces: None,
+            paused_at: None,
             reason: None,
             detail: None,
             ..self
         };
-        Ok(request.stored_in(order.clone()))
+        Ok(request.changed_in(order))
     }
 
-    /// This request, rejected. The order keeps the drone that it has.
+    /// `order` with this request rejected. It keeps the drone that it has, unless an earlier withdrawal is about to free that.
     #[must_use]
-    pub fn rejected(self, reason: AssignmentRejection, detail: String) -> Self {
+    pub fn reject(self, order: &Delivery, reason: AssignmentRejection, detail: String) -> Delivery {
+        self.rejected(reason, detail).changed_in(order)
+    }
+
+    /// How long it has waited, in seconds: since the order became due or last changed, and without stops of the fleet.
+    #[must_use]
+    pub fn waited_sec(&self, order: &Delivery, now: f64) -> f64 {
+        let changed_at = order.history.last().map(|entry| entry.at);
+        let starts = [Some(order.due_at()), changed_at, self.counted_from]
+            .into_iter()
+            .flatten();
+        (self.paused_at.unwrap_or(now) - starts.fold(self.requested_at, f64::max)).max(0.0)
+    }
+
+    /// This request once the fleet is stopped, since that time, or resumed; `None` if it is up to date.
+    #[must_use]
+    pub fn following_fleet(&self, order: &Delivery, stopped_since: Option<f64>, now: f64) -> Option<Self> {
+        let (paused_at, counted_from) = match (self.paused_at, stopped_since) {
+            (None, Some(since)) => (Some(since.min(now)), self.counted_from),
+            (Some(_), None) => (None, Some(now - self.waited_sec(order, now))),
+            _ => return None,
+        };
+        Some(Self {
+            paused_at,
+            counted_from,
+            ..self.clone()
+        })
+    }
+
+    fn rejected(self, reason: AssignmentRejection, detail: String) -> Self {
         Self {
             state: AssignmentState::Rejected,
-            releasing: None,
+            releasing: (self.releasing.clone()).filter(|_| self.replaces == Some(AssignmentState::Withdrawn)),
+            paused_at: None,
             reason: Some(reason),
             detail: Some(detail),
             ..self
@@ -176,6 +243,27 @@ impl AssignmentRequest {
         }
     }
 
+    /// `order` with this changed request, and without the estimates and the reason that the former one gave it.
+    fn changed_in(self, order: &Delivery) -> Delivery {
+        let is_outdated =
+            order.status == DeliveryStatus::Pending && order.waits_for.as_deref() != Some(WAITS_FOR_ITS_TIME);
+        let outlook = if is_outdated {
+            Outlook::default()
+        } else {
+            order.outlook()
+        };
+        self.stored_in(order.clone().expecting(outlook))
+    }
+
+    /// What operators have decided about the drone that has the order; `None` if no request gave it that.
+    fn state_for_holder(&self) -> Option<AssignmentState> {
+        match self.state {
+            AssignmentState::Assigned => Some(self.state),
+            AssignmentState::Withdrawn => self.releasing.as_ref().map(|_| self.state),
+            AssignmentState::Waiting | AssignmentState::Rejected => self.replaces,
+        }
+    }
+
     const fn is_in_force(&self) -> bool {
         matches!(self.state, AssignmentState::Waiting | AssignmentState::Assigned)
     }
@@ -186,6 +274,7 @@ impl AssignmentRequest {
         let holder = order.drone_id.as_deref();
         let is_picked_up = order.is_on_board() || order.picked_up_at.is_some();
         self.releasing.take_if(|drone| Some(drone.as_str()) != holder);
+        (self.replaces).take_if(|_| is_picked_up || !order.status.has_drone() || holder == Some(&self.drone_id));
         if let Some(drone) = self.releasing.take_if(|_| is_picked_up) {
             // A withdrawal that comes too late leaves the request carried out.
             self = self.rejected(PickedUp, format!("{drone} has picked up the parcel first"));

@@ -11,6 +11,8 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::trouble::{Action, Reason};
+use crate::control::marks::OutOfService;
+use crate::control::stops::Permission;
 use crate::drone::{Drone, DroneStatus};
 use crate::geo::Point;
 use crate::zones::ZonesConfig;
@@ -23,6 +25,19 @@ const FLIGHT_DRAIN_PCT: f64 = 1.5;
 
 /// A battery that gains this much from one report to the next was swapped, so the drone has landed. Percent.
 const SWAP_GAIN_PCT: f64 = 10.0;
+
+/// Whether a stop that the record lacks could change the goal of `drone`: it is on the ground, and does not rest at a charger. In a
+/// large fleet most reports come from drones that rest or fly, and those need not read the stops.
+#[must_use]
+pub fn depends_on_stops(drone: &Drone, zones: &ZonesConfig) -> bool {
+    let rests = zones
+        .charge_points()
+        .any(|at| drone.pos.is_at_charge(at) && !zones.no_fly.closes(at))
+        && matches!(drone.status, DroneStatus::Idle | DroneStatus::Inactive)
+        && drone.wait_at().is_none()
+        && !drone.keeps_parcel();
+    !rests && drone.marked(Some(OutOfService::default())).is_on_ground(zones)
+}
 
 impl Drone {
     /// Updates `parked_at` after a step or report that followed `before`: a drone on the ground remains there until it moves. The
@@ -61,14 +76,13 @@ impl Drone {
     /// Whether an operator's stop (`out_of_service`) or an unreadable hold keeps it on the ground. A later recall lifts only the stop.
     #[must_use]
     pub fn is_grounded(&self, zones: &ZonesConfig) -> bool {
-        let is_stopped = (self.out_of_service.as_ref()).is_some_and(|stop| stop.overrides(self.recall));
-        (is_stopped || self.has_unreadable_hold()) && self.is_on_ground(zones)
+        self.permission() == Permission::Nothing && self.is_on_ground(zones)
     }
 
     /// Whether its silence is expected: it is out of service, and is on the ground or was told to land.
     #[must_use]
     pub fn may_be_switched_off(&self) -> bool {
-        let is_stopped = (self.out_of_service.as_ref()).is_some_and(|stop| stop.overrides(self.recall));
+        let is_stopped = self.out_of_service.is_some() && self.permission() == Permission::Nothing;
         let is_parked = || self.at_charge || self.was_told_to_land() || (self.self_reporting && self.has_not_flown());
         is_stopped && self.landed().unwrap_or_else(is_parked)
     }

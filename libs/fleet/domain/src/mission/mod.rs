@@ -21,7 +21,7 @@
 
 mod decision;
 mod goal;
-mod ground;
+pub(crate) mod ground;
 mod record;
 mod reserve;
 mod rule;

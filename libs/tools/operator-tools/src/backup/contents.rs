@@ -26,8 +26,9 @@ const OWN_KEYS: [&str; 8] = [
     keys::FLEET_OUT_OF_SERVICE,
     keys::internal::ORDERS_READ,
 ];
-const OWN_PREFIXES: [&str; 4] = [
+const OWN_PREFIXES: [&str; 5] = [
     keys::DRONE_PREFIX,
+    keys::internal::STOP_PREFIX,
     keys::CHARGER_PREFIX,
     keys::DISPATCHER_PREFIX,
     keys::ZONES_GEOMETRY_PREFIX,

@@ -7,15 +7,17 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use clap::{Subcommand, ValueEnum};
-use domain::control::requests::{ChargerChoice, EndRequest, Ending, FleetService, Note, ParcelChoice, RecallRequest};
+use domain::control::OutOfService;
+use domain::control::requests::{ChargerChoice, EndRequest, Ending, Note, ParcelChoice, RecallRequest};
 use domain::geo::Point;
-use http_client::Method;
+use http_client::{Method, StatusCode};
 use kv_api::encode_key;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use service::auth::ClientArgs;
 use service::visible::visible_in_line;
+use tokio::time::{Instant, sleep};
 
 use self::report::{DroneState, Status};
 use crate::connection::{Connection, Effect, Lookup};
@@ -24,12 +26,16 @@ use crate::{ended, run, screen};
 
 /// How long a response may take. A recall makes several writes, each within two seconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
+/// No further attempt to stop begins later than this after the first.
+const STOP_RETRY_FOR: Duration = Duration::from_secs(20);
+/// The pause between two such attempts.
+const STOP_RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The path of the stop of the whole fleet.
 const FLEET: &str = "/fleet/out-of-service";
 
 /// Stop, resume or recall drones, or end an order after its pick-up
 ///
-/// See docs/fleet/fleet.md. Exit codes: 0 done; 1 rejected, or no response; 2 wrong arguments.
+/// See docs/fleet/fleet.md. A stop is retried for 20 s. Exit codes: 0 done; 1 rejected, not confirmed, or no response; 2 wrong arguments.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -158,11 +164,7 @@ async fn act(args: &Args) -> anyhow::Result<u8> {
     let api = api.with_timeout(RESPONSE_TIMEOUT).printing_warnings();
     match action {
         Action::Status => args.print(&status(&api).await?, report::status),
-        Action::Stop { target, reason } => {
-            // The gateway shortens an unusable reason, which must not prevent the stop.
-            let request = serde_json::json!({ "reason": reason });
-            args.print_service(target, &api.send::<Value>(Method::PUT, &target.path(), &request).await?)
-        }
+        Action::Stop { target, reason } => args.print_service(target, &stop(&api, target, reason.as_deref()).await?),
         Action::Resume { target } => args.print_service(target, &api.delete::<Value>(&target.path()).await?),
         Action::Recall {
             drone, cancel: true, ..
@@ -199,20 +201,58 @@ async fn act(args: &Args) -> anyhow::Result<u8> {
     }
 }
 
+/// Repeats the request until the stop is confirmed, is rejected for good, or the time is up.
+async fn stop(api: &Gateway, target: &Target, reason: Option<&str>) -> anyhow::Result<Value> {
+    // The gateway shortens an unusable reason, which must not prevent the stop.
+    let body = serde_json::json!({ "reason": reason });
+    let (until, mut last_complaint) = (Instant::now() + STOP_RETRY_FOR, String::new());
+    loop {
+        let error = match api
+            .request(Method::PUT, &target.path())
+            .json(&body)
+            .send_for_status()
+            .await
+        {
+            Ok((StatusCode::ACCEPTED, _)) => anyhow!("the stop is stored, but not confirmed"),
+            Ok((_, response)) => return Ok(response),
+            Err(error) => error,
+        };
+        if !is_transient(&error) || Instant::now() + STOP_RETRY_PAUSE >= until {
+            return Err(error);
+        }
+        let complaint = format!("retrying for up to {} s: {error}", STOP_RETRY_FOR.as_secs());
+        if complaint != last_complaint {
+            screen::complain(&complaint);
+            last_complaint = complaint;
+        }
+        sleep(STOP_RETRY_PAUSE).await;
+    }
+}
+
+/// Whether a retry may help.
+fn is_transient(error: &anyhow::Error) -> bool {
+    error
+        .downcast_ref::<Rejected>()
+        .is_none_or(|rejected| rejected.status == StatusCode::TOO_MANY_REQUESTS || rejected.status.is_server_error())
+}
+
 /// The stop of the fleet, and the drones that are withheld by themselves.
 async fn status(api: &Gateway) -> anyhow::Result<Status> {
     #[derive(Deserialize)]
     struct Drones {
         items: Vec<Value>,
     }
-    let fleet: FleetService = api.get(FLEET).await?;
+    #[derive(Deserialize)]
+    struct Fleet {
+        out_of_service: Option<OutOfService>,
+        #[serde(default)]
+        unmarked: Vec<DroneState>,
+    }
+    let fleet: Fleet = api.get(FLEET).await?;
     let Drones { items } = api.get("/drones").await?;
     // Drones write their records themselves, so one may be unreadable.
     let drones = items.iter().filter_map(|drone| DroneState::deserialize(drone).ok());
-    Ok(Status {
-        out_of_service: fleet.out_of_service,
-        drones: drones.filter(DroneState::is_withheld_by_itself).collect(),
-    })
+    Ok(Status::new(fleet.out_of_service, drones.collect(), fleet.unmarked))
 }
 
 /// Names the flag of a rejected field.

@@ -11,9 +11,27 @@ use service::visible::visible_in_line;
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Status {
     /// The stop of the whole fleet.
-    pub(super) out_of_service: Option<OutOfService>,
+    out_of_service: Option<OutOfService>,
     /// Those that are recalled, or out of service by themselves.
-    pub(super) drones: Vec<DroneState>,
+    drones: Vec<DroneState>,
+}
+
+impl Status {
+    /// From the fleet's stop, all `drones`, and the stops that none of their records shows.
+    pub(super) fn new(
+        out_of_service: Option<OutOfService>,
+        mut drones: Vec<DroneState>,
+        unmarked: Vec<DroneState>,
+    ) -> Self {
+        for stop in unmarked {
+            match drones.iter_mut().find(|drone| drone.id == stop.id) {
+                Some(drone) => drone.out_of_service = stop.out_of_service,
+                None => drones.push(stop),
+            }
+        }
+        drones.retain(DroneState::is_withheld_by_itself);
+        Self { out_of_service, drones }
+    }
 }
 
 /// The part of a drone's record that operators change. It can be read even if the drone's telemetry cannot.
@@ -21,6 +39,7 @@ pub(super) struct Status {
 #[serde(default)]
 pub(super) struct DroneState {
     id: String,
+    /// Empty for a drone without a record.
     status: String,
     current_delivery: Option<String>,
     charge_at: Option<Point>,
@@ -29,7 +48,7 @@ pub(super) struct DroneState {
 }
 
 impl DroneState {
-    pub(super) fn is_withheld_by_itself(&self) -> bool {
+    fn is_withheld_by_itself(&self) -> bool {
         self.recall.is_some() || self.out_of_service.as_ref().is_some_and(|mark| !mark.fleet)
     }
 }
@@ -45,7 +64,12 @@ pub(super) fn fleet(fleet: &FleetService) -> String {
 
 pub(super) fn drone(drone: &DroneState) -> String {
     let with_order = drone.current_delivery.as_ref().map(|id| format!(" with order {id}"));
-    let mut parts = vec![format!("{}{}", drone.status, with_order.unwrap_or_default())];
+    let status = if drone.status.is_empty() {
+        "no record"
+    } else {
+        &drone.status
+    };
+    let mut parts = vec![format!("{status}{}", with_order.unwrap_or_default())];
     if let Some(recall) = drone.recall {
         parts.push(match drone.charge_at.or(recall.charger) {
             Some(at) => format!("recalled to the charger at {:.5},{:.5}", at.lat, at.lon),

@@ -107,11 +107,22 @@ impl<'a> Request<'a> {
 
     /// Sends it once, and parses the response. Any status but a success is a [`Rejected`].
     pub(crate) async fn send<T: DeserializeOwned>(self) -> anyhow::Result<T> {
+        Ok(self.send_for_status().await?.1)
+    }
+
+    /// As [`Self::send`], with the status of the success.
+    pub(crate) async fn send_for_status<T: DeserializeOwned>(self) -> anyhow::Result<(StatusCode, T)> {
         let name = self.name.clone();
-        serde_json::from_slice(&self.bytes().await?).with_context(|| format!("the response to {name} cannot be read"))
+        let (status, body) = self.status_and_bytes().await?;
+        let body = serde_json::from_slice(&body).with_context(|| format!("the response to {name} cannot be read"))?;
+        Ok((status, body))
     }
 
     pub(super) async fn bytes(self) -> anyhow::Result<Vec<u8>> {
+        Ok(self.status_and_bytes().await?.1)
+    }
+
+    async fn status_and_bytes(self) -> anyhow::Result<(StatusCode, Vec<u8>)> {
         let no_response = |error: Error| {
             let is_unknown = !self.is_read && matches!(error, Error::Timeout | Error::Broken(_));
             let outcome = if is_unknown { UNKNOWN_OUTCOME } else { "" };
@@ -127,6 +138,6 @@ impl<'a> Request<'a> {
         if !status.is_success() {
             bail!(Rejected::new(self.name, status, &body));
         }
-        Ok(body)
+        Ok((status, body))
     }
 }
