@@ -29,6 +29,7 @@ mod reconcile;
 mod reposition;
 mod requests;
 mod scheduled;
+mod sequences;
 mod small_fleets;
 mod starvation;
 mod support;

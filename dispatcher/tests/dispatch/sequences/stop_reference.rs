@@ -1,0 +1,100 @@
+//! What docs/fleet/fleet.md promises about stops and recalls. It knows the order of the operator's requests, and no time or version.
+
+use super::craft::{Craft, LOW_BATTERY, Pilot};
+use super::{Verdict, require};
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Recall {
+    #[default]
+    None,
+    BeforeStop,
+    /// After the drone's own stop. Once the fleet is resumed, it may count again.
+    BeforeFleetStop,
+    Latest,
+}
+
+#[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
+pub(super) struct Reference {
+    pub(super) is_stopped: bool,
+    pub(super) is_fleet_stopped: bool,
+    pub(super) recall: Recall,
+    /// A stop has cost it its task in the air.
+    pub(super) must_reach_charger: bool,
+    /// It was lost, and no round has taken its order since.
+    pub(super) has_lost_order: bool,
+    /// A stop has come since the dispatcher's last round, and has not marked the record.
+    pub(super) has_unmarked_stop: bool,
+    /// Whether the dispatcher has had a round since the last change.
+    pub(super) is_dispatched: bool,
+}
+
+/// What is around a drone when it gets a goal.
+pub(super) struct Circumstances {
+    pub(super) has_parcel: bool,
+    pub(super) is_in_zone: bool,
+    pub(super) is_lost: bool,
+}
+
+impl Reference {
+    pub(super) const fn is_out_of_service(&self) -> bool {
+        self.is_stopped || self.is_fleet_stopped
+    }
+
+    pub(super) fn may_get_order(&self) -> bool {
+        !self.is_out_of_service() && self.recall == Recall::None
+    }
+
+    pub(super) fn note_stop(&mut self) {
+        self.is_stopped = true;
+        if self.recall != Recall::None {
+            self.recall = Recall::BeforeStop;
+        }
+    }
+
+    pub(super) fn note_fleet_stop(&mut self) {
+        (self.is_fleet_stopped, self.has_unmarked_stop) = (true, true);
+        if self.recall == Recall::Latest {
+            self.recall = Recall::BeforeFleetStop;
+        }
+    }
+
+    /// Judges a goal that has a route, or has none.
+    pub(super) fn judge(&self, craft: &Craft, flies: bool, now: &Circumstances) -> Verdict {
+        let is_held = match self.recall {
+            Recall::None | Recall::BeforeStop => self.is_out_of_service(),
+            Recall::BeforeFleetStop => self.is_fleet_stopped,
+            Recall::Latest => false,
+        };
+        if craft.is_landed && is_held {
+            let cannot_know = craft.pilot == Pilot::Simulated && self.has_unmarked_stop;
+            return require(!flies || cannot_know, "only a recall after the stop makes it take off");
+        }
+        if flies || now.is_lost || !craft.is_at_field() {
+            return Ok(());
+        }
+        let is_low = craft.battery <= LOW_BATTERY;
+        if craft.is_landed {
+            let may_start = (self.recall == Recall::Latest || !self.is_out_of_service())
+                && self.is_dispatched
+                && !now.is_in_zone
+                && !is_low;
+            require(
+                !(may_start && self.recall == Recall::Latest),
+                "a later recall starts it",
+            )?;
+            return require(!(may_start && now.has_parcel), "a drone in service delivers its parcel");
+        }
+        require(!now.has_parcel, "a drone in the air delivers its parcel")?;
+        // A simulated drone without a task is on the ground at once.
+        if craft.pilot != Pilot::Simulated {
+            require(!now.is_in_zone, "a drone in the air leaves a zone")?;
+            require(!is_low, "a drone that hovers with a low battery lands at a charger")?;
+        }
+        let is_due = self.must_reach_charger && self.is_dispatched;
+        require(
+            !is_due || craft.pilot == Pilot::Simulated && self.recall != Recall::None,
+            "a drone that a stop leaves without a task flies to a charger",
+        )
+    }
+}
