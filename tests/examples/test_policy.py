@@ -43,3 +43,31 @@ def test_it_flies_all_orders_and_goes_on_after_failures(tmp_path: Path, start: C
         last = place(1)
         system.call("POST", "/chaos/kvstore_a/stop")
         wait_until(last, "status", "delivered")
+
+
+def test_it_asks_for_no_rejected_drone_again(tmp_path: Path, start: Callable[..., Example]) -> None:
+    with running(tmp_path / "data", "policy", AUTO_ASSIGN="0", POLICY="greedy", TIME_SCALE="200") as system:
+        wait_for(lambda: system.call("GET", "/drones")["count"] >= 6, WAIT_SEC)
+        # Only two drones are left, and they are too heavy for `greedy`.
+        for drone in system.call("GET", "/drones")["items"]:
+            if drone["id"] not in ("drone-2", "drone-3"):
+                system.call("PUT", f"/drones/{drone['id']}/out-of-service", {})
+        policy = start("policy.py", system.lb)
+        light = system.call("POST", "/deliveries", ENDS | {"weight": 1})["id"]
+        policy.wait_for_line("rejected: drone-")
+        for _ in range(3):
+            heavy = system.call("POST", "/deliveries", ENDS | {"weight": 9})["id"]
+            assert wait_for(lambda id=heavy: system.call("GET", f"/deliveries/{id}")["status"] == "delivered", WAIT_SEC)
+        assert system.call("GET", f"/deliveries/{light}/assignment")["revision"] <= 2
+
+
+def test_it_exits_beside_automatic_assignment(tmp_path: Path, start: Callable[..., Example]) -> None:
+    with running(tmp_path / "data", "policy", TIME_SCALE="200") as system:
+        policy = start("policy.py", system.lb)
+
+        def has_exited() -> bool:
+            system.call("POST", "/deliveries", ENDS | {"weight": 1})
+            return policy.process.poll() is not None
+
+        assert wait_for(has_exited, WAIT_SEC, 0.5)
+        policy.wait_for_line("AUTO_ASSIGN=0")
