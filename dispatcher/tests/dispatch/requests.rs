@@ -191,7 +191,8 @@ async fn a_request_waits_for_an_hour_without_the_stops_of_the_fleet() {
 
 #[tokio::test]
 async fn a_drone_that_is_unavailable_or_of_another_class_is_rejected() {
-    let cases: [(fn(&mut Drone), _, &str); 6] = [
+    type Edit = fn(&mut Drone);
+    let cases: [(Edit, _, &str); 6] = [
         (|drone| drone.status = DroneStatus::Lost, DroneUnavailable, "is lost"),
         (
             |drone| (drone.pos, drone.battery, drone.stranded, drone.self_reporting) = (NEAR_B, 0.1, true, true),

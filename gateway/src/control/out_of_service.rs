@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 
 use axum::extract::{Request, State};
+use domain::condition::clear_on_resume;
 use domain::control::OutOfService;
 use domain::control::internal::{Stop, Stops};
 use domain::control::requests::{FleetService, Note};
@@ -122,6 +123,7 @@ pub(super) async fn put_drone_back(
     detached(async move {
         let resume = |stored: &mut Fields, stops: Stops<'_>| {
             stops.resume(stored);
+            clear_on_resume(stored);
             Ok(())
         };
         let (stored, keys) = records::edit(&control, &id, &resume).await?;

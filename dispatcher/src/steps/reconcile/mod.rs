@@ -17,6 +17,7 @@ use std::collections::HashMap;
 
 use cold::ColdSort;
 use domain::delivery::Delivery;
+use domain::delivery::internal::AssignmentRequest;
 use domain::drone::Drone;
 use domain::events::DeliveryEvent;
 use domain::keys;
@@ -138,11 +139,18 @@ async fn repair_all(state: &mut State, overdue: Vec<Suspect>, now: f64) -> Resul
         let delivery = delivery
             .filter(|_| suspect.delivery_key().is_some())
             .and_then(|found| parse::<Delivery>(found).ok());
+        // A half-made assignment must not outlast a later stop, request or withdrawal.
+        let may_assign = drone.zip(delivery.as_ref()).is_some_and(|(drone, order)| {
+            !state.withholds(&drone.record)
+                && AssignmentRequest::admits(&order.record, &suspect.drone_id, !state.needs_requests)
+        });
         let repair = repair(
             drone.map(|stored| &stored.record),
             delivery.as_ref().map(|stored| &stored.record),
             &suspect,
-            state,
+            may_assign,
+            &state.zones,
+            &state.parts.rules,
         );
         let open = delivery.as_ref().is_some_and(|stored| stored.record.status.is_open());
         if open

@@ -1,6 +1,5 @@
 //! Which repair settles a contradiction between a drone's record and an order's. [`super`] has the table of cases.
 
-use domain::delivery::internal::AssignmentRequest;
 use domain::delivery::{Delivery, DeliveryStatus, Leg};
 use domain::drone::{Drone, DroneStatus};
 use domain::energy::FULL_PCT;
@@ -10,7 +9,6 @@ use domain::zones::ZonesConfig;
 use crate::fleet::Change;
 use crate::reach::can_carry_on;
 use crate::rules::Rules;
-use crate::state::State;
 use crate::state::mirror::holds;
 
 /// A drone and a delivery that contradict each other.
@@ -46,9 +44,15 @@ pub(super) enum Repair {
     DroneLost,
 }
 
-/// What to do about a drone and a delivery, given what the KV holds of both now.
-pub(super) fn repair(drone: Option<&Drone>, delivery: Option<&Delivery>, suspect: &Suspect, state: &State) -> Repair {
-    let (zones, rules) = (&state.zones, &state.parts.rules);
+/// What to do about a drone and a delivery, given what the KV holds of both now. `may_assign`: whether operators allow this pair.
+pub(super) fn repair(
+    drone: Option<&Drone>,
+    delivery: Option<&Delivery>,
+    suspect: &Suspect,
+    may_assign: bool,
+    zones: &ZonesConfig,
+    rules: &Rules,
+) -> Repair {
     let Some(delivery_id) = &suspect.delivery_id else {
         return match drone {
             Some(drone) if !drone.is_consistent() => {
@@ -60,10 +64,7 @@ pub(super) fn repair(drone: Option<&Drone>, delivery: Option<&Delivery>, suspect
     let drone_holds = drone.is_some_and(|drone| holds(drone, delivery_id));
     let names_drone = delivery
         .is_some_and(|delivery| delivery.status.has_drone() && delivery.drone_id.as_deref() == Some(&suspect.drone_id));
-    // A half-made assignment must not outlast a later request or withdrawal.
-    let is_wanted =
-        delivery.is_some_and(|order| AssignmentRequest::admits(order, &suspect.drone_id, !state.needs_requests));
-    let may_keep = rules.trusts_drones && is_wanted && !drone.is_some_and(|drone| state.withholds(drone));
+    let may_keep = rules.trusts_drones && may_assign;
     match (drone_holds, names_drone, delivery) {
         (true, true, _) | (false, false, _) => Repair::None,
         (true, false, Some(delivery)) if delivery.status == DeliveryStatus::Pending && may_keep => Repair::Assign,

@@ -18,7 +18,6 @@ use serde_json::{Map, Value};
 
 pub use crate::class::DroneType;
 use crate::control::marks::{OutOfService, Recall};
-use crate::control::stops::Permission;
 use crate::energy::FULL_PCT;
 use crate::faults::Faults;
 use crate::geo::Point;
@@ -416,7 +415,7 @@ impl Drone {
     /// [`DroneError::Status`] from any other status, [`DroneError::Withheld`] when it is out of service, is recalled, or has an old parcel
     /// or an unreadable hold.
     pub fn take(&self, delivery_id: &str) -> Result<Self, DroneError> {
-        if self.permission() != Permission::TakeOffAndOrders || self.has_old_parcel() {
+        if !self.may_get_orders() || self.has_old_parcel() {
             return Err(DroneError::Withheld { id: self.id.clone() });
         }
         if !self.is_topping_up() {

@@ -31,9 +31,14 @@ pub const REASON_ENDED_BY_OPERATOR: &str = "ended_by_operator";
 pub const REASON_DRONE_RECALLED: &str = "drone_recalled";
 
 impl Drone {
-    /// What it may begin, as far as its record shows.
-    pub(crate) fn permission(&self) -> Permission {
-        Stops::default().permission(self)
+    /// Whether its record permits a take-off.
+    pub(crate) fn may_take_off(&self) -> bool {
+        Stops::default().permission(self) != Permission::Nothing
+    }
+
+    /// Whether its record permits an order.
+    pub(crate) fn may_get_orders(&self) -> bool {
+        Stops::default().permission(self) == Permission::TakeOffAndOrders
     }
 
     /// Whether an operator keeps it from getting orders: it is out of service or recalled.

@@ -137,7 +137,6 @@ impl<'a> Stops<'a> {
         let marks = self.settle(Marks::of_fields(fields), fields);
         let fleet = self.fleet.map(|stop| stop.mark.clone());
         marks.replaced(fleet, false).store_in(fields);
-        crate::condition::clear_on_resume(fields);
     }
 
     /// The drone's own stop, from its key and its record's `fields`, which are empty if it has no record.

@@ -12,7 +12,6 @@ use serde_json::json;
 
 use super::trouble::{Action, Reason};
 use crate::control::marks::OutOfService;
-use crate::control::stops::Permission;
 use crate::drone::{Drone, DroneStatus};
 use crate::geo::Point;
 use crate::zones::ZonesConfig;
@@ -76,13 +75,13 @@ impl Drone {
     /// Whether an operator's stop (`out_of_service`) or an unreadable hold keeps it on the ground. A later recall lifts only the stop.
     #[must_use]
     pub fn is_grounded(&self, zones: &ZonesConfig) -> bool {
-        self.permission() == Permission::Nothing && self.is_on_ground(zones)
+        !self.may_take_off() && self.is_on_ground(zones)
     }
 
     /// Whether its silence is expected: it is out of service, and is on the ground or was told to land.
     #[must_use]
     pub fn may_be_switched_off(&self) -> bool {
-        let is_stopped = self.out_of_service.is_some() && self.permission() == Permission::Nothing;
+        let is_stopped = self.out_of_service.is_some() && !self.may_take_off();
         let is_parked = || self.at_charge || self.was_told_to_land() || (self.self_reporting && self.has_not_flown());
         is_stopped && self.landed().unwrap_or_else(is_parked)
     }

@@ -6,7 +6,6 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::reserve::Reserve;
-use crate::control::stops::Permission;
 use crate::drone::{Drone, DroneStatus, WAIT_AT_FIELD};
 use crate::energy::EnergyModel;
 use crate::geo::Point;
@@ -40,7 +39,7 @@ impl Drone {
     /// Whether operators and airspace allow that. A place keeps as far from the zones as an open charger does, so that a small error of
     /// position is no violation.
     pub(super) fn is_cleared_for(&self, place: Point, zones: &ZonesConfig) -> bool {
-        self.permission() == Permission::TakeOffAndOrders
+        self.may_get_orders()
             && zones.no_fly.zone_of(self.pos).is_none()
             && zones.serves(place)
             && !zones.no_fly.closes(place)
