@@ -43,10 +43,20 @@ def is_at(pos: Point, place: Point) -> bool:
     return all(abs(pos[axis] - place[axis]) <= AT_CHARGE_DEG for axis in ("lat", "lon"))
 
 
+def is_stopped(drone: dict[str, Any]) -> bool:
+    """Whether it must not take off. Only a recall that is dated no earlier than the stop allows that."""
+    stop, recall = drone.get("out_of_service"), drone.get("recall")
+    if stop is None or stop is False:
+        return False
+    return not (recall and isinstance(stop, dict) and recall["since"] >= stop.get("since", math.inf))
+
+
 def goal(drone: dict[str, Any], pos: Point, chargers: list[Point]) -> Point | None:
     """Where the dispatcher wants the drone to be; None: where it is."""
     trouble = drone.get("trouble")
     if isinstance(trouble, dict) and trouble.get("action") == "hold":
+        return None
+    if is_stopped(drone) and any(is_at(pos, charger) for charger in chargers):  # where it is on the ground
         return None
     if drone["status"] == "busy":
         found = get("delivery:" + drone["current_delivery"])

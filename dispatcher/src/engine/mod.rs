@@ -90,7 +90,10 @@ impl Engine {
         self.refresh.fleet(state, notifications.drones).await?;
         let orders = schedule::with_due(state, &mut self.scheduled, notifications.orders);
         self.refresh.orders(state, &mut self.scheduled, orders).await?;
-        control::follow_stops(state).await?;
+        if control::follow_stops(state).await? {
+            // A drone in the KV follows its status, so that must change in this round too.
+            self.missions.make_due();
+        }
         if !schedule::set_aside(state, &mut self.scheduled).await? || !screen::run(state).await? {
             return Ok(RoundReport { again: true });
         }

@@ -333,3 +333,17 @@ async fn a_stopped_drone_lands_even_if_the_gateway_that_ended_its_order_did_not_
     world.kv.delete(&keys::open(&id));
     assert!(world.until(30.0, |world| world.drone(number).at_charge).await);
 }
+
+#[tokio::test]
+async fn the_round_that_marks_a_landed_drone_also_calls_off_its_recall() {
+    let mut world = World::new(1, rules());
+    world.step().await;
+    let (here, far) = (world.drone(1).pos, world.zones.zones[3].charge);
+    world.edit_drone(1, |drone| {
+        *drone = drone.recalled(Some(far), 4e9).sent_home(far).unwrap()
+    });
+    stop_fleet(&world);
+    world.clock.advance(0.2);
+    world.engine.round(Notifications::default()).await.unwrap();
+    assert_eq!(world.drone(1).charge_target(&world.zones), here);
+}

@@ -8,8 +8,9 @@ use std::collections::HashMap;
 use axum::extract::{Request, State};
 use domain::condition::clear_on_resume;
 use domain::control::OutOfService;
-use domain::control::internal::{Stop, Stops};
+use domain::control::internal::{Permission, Stop, Stops, held_on_ground};
 use domain::control::requests::{FleetService, Note};
+use domain::drone::Drone;
 use domain::keys::internal::STOP_PREFIX;
 use domain::keys::{self, FLEET_OUT_OF_SERVICE};
 use http::StatusCode;
@@ -19,17 +20,18 @@ use serde::Serialize;
 use serde_json::Value;
 use service::http::{ApiError, Json, Path, Warnings, detached};
 
-use super::{Control, Shared, body, records};
+use super::records::{self, Edit, Edited};
+use super::{Control, Shared, body};
 use crate::api::handler::{Id, Record, record};
 use crate::drones::{ZonedDrone, no_drone};
 use crate::kv::read::{get_all, read};
 use crate::kv::stops::{Fields, StopKeys};
 
-/// How many times a request's time for retries is spent on marking a record. The command waits for 15 s.
-const MARKINGS_MAX: usize = 3;
+/// How many times a request's time for retries is spent on changing a mark. The command waits for 15 s.
+const EDITS_MAX: usize = 3;
 
-/// Most stops of single drones that are listed: twice the largest fleet.
-const STOPS_MAX: usize = 10_000;
+/// Most stops or records that are scanned: twice the largest fleet.
+const SCANNED_MAX: usize = 10_000;
 
 /// What is out of service, beyond the marks in `GET /drones`.
 #[derive(Serialize, JsonSchema)]
@@ -102,17 +104,26 @@ async fn stop_drone(
 
 /// The marked record; `None` if the drone has none. A report that loses a race copies the stop itself, so the reports cannot keep winning.
 async fn mark_record(control: &Control, id: &str, mark: &OutOfService) -> Result<Option<Versioned<Fields>>, ApiError> {
+    let zones = control.zones.in_force(control.now());
     let stop = |stored: &mut Fields, stops: Stops<'_>| {
         stops.stop(stored, mark);
+        // A drone in the KV follows its status, which may still send it to a charger.
+        let drone = Drone::from_fields(id, stored).ok();
+        if let Some(held) = drone.and_then(|drone| held_on_ground(&drone, control.energy, &zones, control.now())) {
+            *stored = records::fields_of(&held)?;
+        }
         Ok(())
     };
-    let mut edited = records::edit(control, id, &stop).await;
-    for _ in 1..MARKINGS_MAX {
-        if edited.is_err() {
-            edited = records::edit(control, id, &stop).await;
+    Ok(edit_patiently(control, id, &stop).await?.0)
+}
+
+async fn edit_patiently(control: &Control, id: &str, edit: &Edit<'_>) -> Result<Edited, ApiError> {
+    for _ in 1..EDITS_MAX {
+        if let Ok(edited) = records::edit(control, id, edit).await {
+            return Ok(edited);
         }
     }
-    Ok(edited?.0)
+    records::edit(control, id, edit).await
 }
 
 pub(super) async fn put_drone_back(
@@ -126,7 +137,7 @@ pub(super) async fn put_drone_back(
             clear_on_resume(stored);
             Ok(())
         };
-        let (stored, keys) = records::edit(&control, &id, &resume).await?;
+        let (stored, keys) = edit_patiently(&control, &id, &resume).await?;
         let deleted = records::retried(|| keys.delete_own(&control.kv, &id)).await;
         let drone = match stored {
             // The record shows that the key is obsolete, so a dispatcher deletes one that is left.
@@ -156,9 +167,9 @@ pub(super) async fn show_fleet(State(control): Shared, warnings: Warnings) -> Re
 }
 
 async fn unmarked_stops(control: &Control, warnings: &Warnings) -> Result<Vec<UnmarkedStop>, KvError> {
-    let page = control.kv.scan_all::<Value>(STOP_PREFIX, STOPS_MAX).await?;
+    let page = control.kv.scan_all::<Value>(STOP_PREFIX, SCANNED_MAX).await?;
     if page.next.is_some() {
-        warnings.add(format!("unmarked covers only the first {STOPS_MAX} stopped drones"));
+        warnings.add(format!("unmarked covers only the first {SCANNED_MAX} stopped drones"));
     }
     let stops: Vec<(String, Stop)> = (page.into_good())
         .filter_map(|found| Stop::of_key(&found.key, &found.value, found.version.0))
@@ -191,11 +202,28 @@ pub(super) async fn take_fleet_out(State(control): Shared, request: Request) -> 
 
 pub(super) async fn put_fleet_back(State(control): Shared) -> Result<Json<FleetService>, ApiError> {
     detached(async move {
+        override_recalls(&control).await?;
         records::retried(|| control.kv.delete(FLEET_OUT_OF_SERVICE)).await?;
         tracing::info!("the fleet is put back in service");
         Ok(Json(FleetService { out_of_service: None }))
     })
     .await
+}
+
+/// Copies the fleet's stop into the records of recalled drones. If it ended before any program had done that, an earlier recall would
+/// still start a drone that is stopped by itself.
+async fn override_recalls(control: &Control) -> Result<(), ApiError> {
+    let mark = |stored: &mut Fields, stops: Stops<'_>| {
+        stops.apply_to_fields(stored);
+        Ok(())
+    };
+    let drones = read(|| control.kv.scan_all::<Drone>(keys::DRONE_PREFIX, SCANNED_MAX)).await?;
+    for drone in drones.into_good().map(|found| found.value) {
+        if drone.is_out_by_itself() && Stops::default().permission(&drone) == Permission::TakeOff {
+            records::edit(control, &drone.id, &mark).await?;
+        }
+    }
+    Ok(())
 }
 
 async fn stop_fleet(control: &Control, reason: Option<&Note>) -> Result<OutOfService, KvError> {

@@ -21,7 +21,7 @@ const RACES_MAX: usize = 5;
 type Change<'a> = dyn Fn(&Drone) -> Result<Drone, ApiError> + Sync + 'a;
 
 /// The same in place, for a record that may be invalid.
-type Edit<'a> = dyn Fn(&mut Fields, Stops<'_>) -> Result<(), ApiError> + Sync + 'a;
+pub(super) type Edit<'a> = dyn Fn(&mut Fields, Stops<'_>) -> Result<(), ApiError> + Sync + 'a;
 
 /// A drone's record after an edit, `None` if it has none, and its stops before that.
 pub(super) type Edited = (Option<Versioned<Fields>>, StopKeys);
@@ -58,10 +58,7 @@ pub(super) async fn get(control: &Control, id: &str) -> Result<Drone, ApiError> 
 pub(super) async fn update(control: &Control, id: &str, change: &Change<'_>) -> Result<ZonedDrone, ApiError> {
     let edit_valid = |stored: &mut Fields, stops: Stops<'_>| {
         stops.apply_to_fields(stored);
-        let Value::Object(next) = json!(change(&parse(id, stored)?)?) else {
-            return Err(ApiError::internal("a drone's record is not a JSON object"));
-        };
-        *stored = next;
+        *stored = fields_of(&change(&parse(id, stored)?)?)?;
         Ok(())
     };
     let (stored, _) = edit(control, id, &edit_valid).await?;
@@ -110,6 +107,13 @@ async fn attempt(control: &Control, id: &str, edit: &Edit<'_>) -> Result<Result<
     Err(KvError::Unavailable {
         detail: format!("drone {id} keeps changing"),
     })
+}
+
+pub(super) fn fields_of(drone: &Drone) -> Result<Fields, ApiError> {
+    match json!(drone) {
+        Value::Object(fields) => Ok(fields),
+        _ => Err(ApiError::internal("a drone's record is not a JSON object")),
+    }
 }
 
 fn parse(id: &str, stored: &Fields) -> Result<Drone, ApiError> {

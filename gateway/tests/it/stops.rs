@@ -67,6 +67,25 @@ async fn each_stop_overrides_the_recalls_before_it_and_none_after_it() {
 }
 
 #[tokio::test]
+async fn a_stop_of_the_fleet_overrides_a_recall_even_if_it_ends_before_any_program_has_seen_it() {
+    let world = with_landed_drone().await;
+    stop(&world, OUT).await;
+    recall(&world).await;
+    stop(&world, FLEET).await;
+    assert_eq!(world.delete(FLEET).await.0, 200);
+    assert!(!takes_off(&world).await);
+}
+
+#[tokio::test]
+async fn the_status_of_a_landed_drone_sends_it_nowhere_after_its_stop() {
+    let world = with_landed_drone().await;
+    recall(&world).await;
+    assert_eq!(world.kv.value("drone:a").unwrap()["status"], "charging");
+    stop(&world, OUT).await;
+    assert_eq!(world.kv.value("drone:a").unwrap()["status"], "idle");
+}
+
+#[tokio::test]
 async fn a_stop_outlives_the_record_even_if_it_was_only_a_mark() {
     for has_key in [true, false] {
         let world = with_landed_drone().await;

@@ -23,8 +23,9 @@ use crate::state::State;
 /// Seconds between two scans of the single drones' stops while no mark changes. Only a stop that got 202 waits for that.
 const STOPS_EVERY_SEC: f64 = 2.0;
 
-/// Reads the stops, and copies them into the drones' records, or removes them from there.
-pub(crate) async fn follow_stops(state: &mut State) -> Result<(), KvError> {
+/// Reads the stops, and copies them into the drones' records, or removes them from there. Returns whether any drone's stop is new or gone.
+pub(crate) async fn follow_stops(state: &mut State) -> Result<bool, KvError> {
+    let had_new_marks = state.mirror.has_new_marks;
     let (own, fleet) = (read_own_stops(state).await?, read_fleet_stop(state).await?);
     match (&state.stops.fleet, &fleet) {
         (None, Some(stop)) => tracing::info!(reason = stop.mark.reason, "the fleet is out of service"),
@@ -39,12 +40,14 @@ pub(crate) async fn follow_stops(state: &mut State) -> Result<(), KvError> {
     }
     let drones = state.mirror.drones.values().map(|stored| &stored.record);
     let outdated = drones.filter(|drone| state.stops.of(drone).applied_to(drone).is_some());
-    let edits = outdated.map(|drone| (drone.id.clone(), drone.clone())).collect();
+    let edits: Vec<_> = outdated.map(|drone| (drone.id.clone(), drone.clone())).collect();
     // If an operator has acted since the keys were read, they are outdated. The next round reads them again.
     let apply = |state: &State, drone: &Drone, planned: &Drone| {
         (state.stops.of(drone).applied_to(drone)).filter(|_| drones_have_same_marks(drone, planned))
     };
-    state.edit_drones("follow_fleet", edits, apply).await
+    let has_changed = had_new_marks || !edits.is_empty();
+    state.edit_drones("follow_fleet", edits, apply).await?;
+    Ok(has_changed)
 }
 
 async fn read_fleet_stop(state: &State) -> Result<Option<Stop>, KvError> {

@@ -43,6 +43,10 @@ struct Correction {
 }
 
 impl Missions {
+    pub(crate) fn make_due(&mut self) {
+        self.due.force();
+    }
+
     /// Checks every mission, marks and unmarks stranded drones, and clears zones that are about to apply.
     pub(crate) async fn run(&mut self, state: &mut State) -> Result<(), KvError> {
         let now = state.now();

@@ -8,8 +8,6 @@ pub(super) enum Recall {
     #[default]
     None,
     BeforeStop,
-    /// After the drone's own stop. Once the fleet is resumed, it may count again.
-    BeforeFleetStop,
     Latest,
 }
 
@@ -46,26 +44,14 @@ impl Reference {
     }
 
     pub(super) fn note_stop(&mut self) {
-        self.is_stopped = true;
-        if self.recall != Recall::None {
-            self.recall = Recall::BeforeStop;
-        }
-    }
-
-    pub(super) fn note_fleet_stop(&mut self) {
-        (self.is_fleet_stopped, self.has_unmarked_stop) = (true, true);
         if self.recall == Recall::Latest {
-            self.recall = Recall::BeforeFleetStop;
+            self.recall = Recall::BeforeStop;
         }
     }
 
     /// Judges a goal that has a route, or has none.
     pub(super) fn judge(&self, craft: &Craft, flies: bool, now: &Circumstances) -> Verdict {
-        let is_held = match self.recall {
-            Recall::None | Recall::BeforeStop => self.is_out_of_service(),
-            Recall::BeforeFleetStop => self.is_fleet_stopped,
-            Recall::Latest => false,
-        };
+        let is_held = self.is_out_of_service() && self.recall != Recall::Latest;
         if craft.is_landed && is_held {
             let cannot_know = craft.pilot == Pilot::Simulated && self.has_unmarked_stop;
             return require(!flies || cannot_know, "only a recall after the stop makes it take off");
@@ -75,10 +61,7 @@ impl Reference {
         }
         let is_low = craft.battery <= LOW_BATTERY;
         if craft.is_landed {
-            let may_start = (self.recall == Recall::Latest || !self.is_out_of_service())
-                && self.is_dispatched
-                && !now.is_in_zone
-                && !is_low;
+            let may_start = self.is_dispatched && !now.is_in_zone && !is_low;
             require(
                 !(may_start && self.recall == Recall::Latest),
                 "a later recall starts it",

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use dispatcher::policy::Policy;
 use dispatcher::silence::Silence;
 use domain::control::OutOfService;
-use domain::control::internal::{Stop, Stops, depends_on_stops};
+use domain::control::internal::{Permission, Stop, Stops, depends_on_stops, held_on_ground};
 use domain::control::requests::Ending;
 use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::{Drone, DroneStatus};
@@ -126,7 +126,7 @@ impl System {
         !self.craft.is_landed && self.record.as_ref().is_some_and(has_said_so)
     }
 
-    fn stop(&mut self, action: Action, now: f64) {
+    fn stop(&mut self, action: Action, world: &World, zones: &ZonesConfig, now: f64) {
         let mark = OutOfService::renewed(self.own_mark().as_ref(), None, false, now);
         if action == Action::StopByOldGateway {
             let Some(drone) = &mut self.record else { return };
@@ -138,7 +138,10 @@ impl System {
         }
         if action == Action::Stop {
             self.edit(|stops, fields| stops.stop(fields, &mark));
+            let held = |drone: Drone| held_on_ground(&drone, world.rules.energy, zones, now).unwrap_or(drone);
+            self.record = self.record.take().map(held);
         }
+        self.reference.is_stopped = true;
         self.reference.has_unmarked_stop |= action == Action::StopWithoutMark;
         self.reference.note_stop();
     }
@@ -146,7 +149,17 @@ impl System {
     fn stop_fleet(&mut self, now: f64) {
         let mark = OutOfService::renewed(self.fleet_key.as_ref().map(|key| &key.mark), None, true, now);
         self.fleet_key = Some(Stop::of_fleet(json!(mark), NEW.to_string()));
-        self.reference.note_fleet_stop();
+        (self.reference.is_fleet_stopped, self.reference.has_unmarked_stop) = (true, true);
+        self.reference.note_stop();
+    }
+
+    fn resume_fleet(&mut self) {
+        let is_lifted =
+            |drone: &Drone| drone.is_out_by_itself() && Stops::default().permission(drone) == Permission::TakeOff;
+        if self.record.as_ref().is_some_and(is_lifted) {
+            self.edit(|stops, fields| stops.apply_to_fields(fields));
+        }
+        (self.fleet_key, self.reference.is_fleet_stopped) = (None, false);
     }
 
     fn recall(&mut self, world: &World, zones: &ZonesConfig) {
@@ -430,7 +443,9 @@ impl Runner {
         let stop_time = world.now() - system.skew_sec;
         let was_dispatched = std::mem::replace(&mut system.reference.is_dispatched, action == Action::Round);
         match action {
-            Action::Stop | Action::StopWithoutMark | Action::StopByOldGateway => system.stop(action, stop_time),
+            Action::Stop | Action::StopWithoutMark | Action::StopByOldGateway => {
+                system.stop(action, world, zones, stop_time)
+            }
             Action::Resume => {
                 system.edit(|stops, fields| stops.resume(fields));
                 (system.own_key, system.reference.is_stopped) = (None, false);
@@ -441,7 +456,7 @@ impl Runner {
                 }
             }
             Action::StopFleet => system.stop_fleet(stop_time),
-            Action::ResumeFleet => (system.fleet_key, system.reference.is_fleet_stopped) = (None, false),
+            Action::ResumeFleet => system.resume_fleet(),
             Action::Recall => system.recall(world, zones),
             Action::CancelRecall => {
                 system.record = system.marked().map(|drone| drone.recall_cancelled());

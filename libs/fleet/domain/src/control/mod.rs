@@ -14,6 +14,7 @@ pub(crate) mod stops;
 pub mod internal {
     pub use super::stops::{Permission, Stop, Stops, drones_have_same_marks, have_same_marks};
     pub use crate::mission::ground::depends_on_stops;
+    pub use crate::mission::rule::stop::held_on_ground;
 }
 
 pub use self::marks::{OutOfService, Recall};

@@ -24,7 +24,7 @@ mod goal;
 pub(crate) mod ground;
 mod record;
 mod reserve;
-mod rule;
+pub(crate) mod rule;
 mod stopover;
 pub(crate) mod trouble;
 mod waiting;

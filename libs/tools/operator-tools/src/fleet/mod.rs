@@ -5,7 +5,7 @@ mod report;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::anyhow;
+use anyhow::{anyhow, bail};
 use clap::{Subcommand, ValueEnum};
 use domain::control::OutOfService;
 use domain::control::requests::{ChargerChoice, EndRequest, Ending, Note, ParcelChoice, RecallRequest};
@@ -210,11 +210,15 @@ async fn stop(api: &Gateway, target: &Target, reason: Option<&str>) -> anyhow::R
         let error = match api
             .request(Method::PUT, &target.path())
             .json(&body)
-            .send_for_status()
+            .send_for_status::<Value>()
             .await
         {
             Ok((StatusCode::ACCEPTED, _)) => anyhow!("the stop is stored, but not confirmed"),
-            Ok((_, response)) => return Ok(response),
+            Ok((_, response)) if response["out_of_service"].is_object() => return Ok(response),
+            Ok(_) => bail!(
+                "the response of {} shows no stop; expected a gateway or lb",
+                api.shown_url()
+            ),
             Err(error) => error,
         };
         if !is_transient(&error) || Instant::now() + STOP_RETRY_PAUSE >= until {

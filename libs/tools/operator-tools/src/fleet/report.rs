@@ -111,7 +111,12 @@ fn since_and_why(mark: &OutOfService) -> String {
     )]
     let since_ms = (mark.since as u64).saturating_mul(1_000);
     let reason = mark.reason.as_ref().map(|reason| format!(": {reason}"));
-    format!("since {}{}", text::time::show(since_ms), reason.unwrap_or_default())
+    let since = if since_ms == 0 {
+        "an unknown time".to_owned()
+    } else {
+        text::time::show(since_ms)
+    };
+    format!("since {since}{}", reason.unwrap_or_default())
 }
 
 /// Ids and reasons come from drones and other operators, so they cannot begin a new line.

@@ -1,9 +1,20 @@
 //! A drone that is out of service (*stopped*) and on the ground stays there. It may still load, unload and charge where it stands.
 
-use super::{Choice, Situation, task_of};
+use super::{Choice, Rule, Situation, task_of};
 use crate::delivery::Delivery;
+use crate::drone::Drone;
+use crate::energy::EnergyModel;
 use crate::mission::decision::Task;
 use crate::mission::trouble::{Action, Reason};
+use crate::zones::ZonesConfig;
+
+/// The record of a drone without an order that a stop keeps from flying to its charger; `None` for any other.
+#[must_use]
+pub fn held_on_ground(drone: &Drone, energy: EnergyModel, zones: &ZonesConfig, now: f64) -> Option<Drone> {
+    let is_held = drone.is_sent_to_charge() && drone.order_id().is_none() && drone.is_grounded(zones);
+    // Only an order has places at which it could have arrived.
+    is_held.then(|| Rule::new(energy, 0.0).decide(drone, None, zones, now).apply(drone))?
+}
 
 impl Situation<'_> {
     pub(super) fn stopped(&self, order: Option<&Delivery>) -> Choice {
