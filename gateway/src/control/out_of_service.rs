@@ -4,6 +4,7 @@
 //! a drone that reports invalid values must be stopped too.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use axum::extract::{Request, State};
 use domain::condition::clear_on_resume;
@@ -13,12 +14,14 @@ use domain::control::requests::{FleetService, Note};
 use domain::drone::Drone;
 use domain::keys::internal::STOP_PREFIX;
 use domain::keys::{self, FLEET_OUT_OF_SERVICE};
+use futures_util::{TryStreamExt, stream};
 use http::StatusCode;
 use kv_client::{KvError, Versioned};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 use service::http::{ApiError, Json, Path, Warnings, detached};
+use tokio::time::timeout;
 
 use super::records::{self, Edit, Edited};
 use super::{Control, Shared, body};
@@ -29,6 +32,12 @@ use crate::kv::stops::{Fields, StopKeys};
 
 /// How many times a request's time for retries is spent on changing a mark. The command waits for 15 s.
 const EDITS_MAX: usize = 3;
+
+/// How long a stop of the fleet, which is in force by then, delays its response to mark the recalled drones.
+const OVERRIDE_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// How many of their records are changed at a time.
+const CONCURRENT_EDITS: usize = 32;
 
 /// Most stops or records that are scanned: twice the largest fleet.
 const SCANNED_MAX: usize = 10_000;
@@ -104,17 +113,22 @@ async fn stop_drone(
 
 /// The marked record; `None` if the drone has none. A report that loses a race copies the stop itself, so the reports cannot keep winning.
 async fn mark_record(control: &Control, id: &str, mark: &OutOfService) -> Result<Option<Versioned<Fields>>, ApiError> {
-    let zones = control.zones.in_force(control.now());
     let stop = |stored: &mut Fields, stops: Stops<'_>| {
         stops.stop(stored, mark);
-        // A drone in the KV follows its status, which may still send it to a charger.
-        let drone = Drone::from_fields(id, stored).ok();
-        if let Some(held) = drone.and_then(|drone| held_on_ground(&drone, control.energy, &zones, control.now())) {
-            *stored = records::fields_of(&held)?;
-        }
-        Ok(())
+        call_off_flight(control, id, stored)
     };
     Ok(edit_patiently(control, id, &stop).await?.0)
+}
+
+/// A drone in the KV follows its status, which may still send it to a charger although it is stopped on the ground.
+fn call_off_flight(control: &Control, id: &str, stored: &mut Fields) -> Result<(), ApiError> {
+    let (now, drone) = (control.now(), Drone::from_fields(id, stored).ok());
+    if let Some(held) =
+        drone.and_then(|drone| held_on_ground(&drone, control.energy, &control.zones.in_force(now), now))
+    {
+        *stored = records::fields_of(&held)?;
+    }
+    Ok(())
 }
 
 async fn edit_patiently(control: &Control, id: &str, edit: &Edit<'_>) -> Result<Edited, ApiError> {
@@ -190,11 +204,18 @@ async fn unmarked_stops(control: &Control, warnings: &Warnings) -> Result<Vec<Un
     Ok(unmarked)
 }
 
-pub(super) async fn take_fleet_out(State(control): Shared, request: Request) -> Result<Json<FleetService>, ApiError> {
+pub(super) async fn take_fleet_out(
+    State(control): Shared,
+    warnings: Warnings,
+    request: Request,
+) -> Result<Json<FleetService>, ApiError> {
     let reason = body::stop_reason(request).await;
     detached(async move {
         let out_of_service = Some(records::retried(|| stop_fleet(&control, reason.as_ref())).await?);
         tracing::info!("the fleet is taken out of service");
+        if !matches!(timeout(OVERRIDE_TIMEOUT, override_recalls(&control)).await, Ok(Ok(()))) {
+            warnings.add("the records of recalled drones are not all marked yet; the dispatcher does that");
+        }
         Ok(Json(FleetService { out_of_service }))
     })
     .await
@@ -202,7 +223,6 @@ pub(super) async fn take_fleet_out(State(control): Shared, request: Request) -> 
 
 pub(super) async fn put_fleet_back(State(control): Shared) -> Result<Json<FleetService>, ApiError> {
     detached(async move {
-        override_recalls(&control).await?;
         records::retried(|| control.kv.delete(FLEET_OUT_OF_SERVICE)).await?;
         tracing::info!("the fleet is put back in service");
         Ok(Json(FleetService { out_of_service: None }))
@@ -210,20 +230,23 @@ pub(super) async fn put_fleet_back(State(control): Shared) -> Result<Json<FleetS
     .await
 }
 
-/// Copies the fleet's stop into the records of recalled drones. If it ended before any program had done that, an earlier recall would
-/// still start a drone that is stopped by itself.
+/// Copies the fleet's stop into the records of recalled drones, without waiting for the dispatcher. Their recalls are then overridden
+/// for drones that read only their record, and even if the stop ends before the dispatcher has seen it.
 async fn override_recalls(control: &Control) -> Result<(), ApiError> {
-    let mark = |stored: &mut Fields, stops: Stops<'_>| {
-        stops.apply_to_fields(stored);
-        Ok(())
-    };
     let drones = read(|| control.kv.scan_all::<Drone>(keys::DRONE_PREFIX, SCANNED_MAX)).await?;
-    for drone in drones.into_good().map(|found| found.value) {
-        if drone.is_out_by_itself() && Stops::default().permission(&drone) == Permission::TakeOff {
-            records::edit(control, &drone.id, &mark).await?;
-        }
-    }
-    Ok(())
+    let recalled = (drones.into_good().map(|found| found.value))
+        .filter(|drone| Stops::default().permission(drone) == Permission::TakeOff)
+        .map(|drone| Ok(drone.id));
+    let mark = |id: String| async move {
+        let edit = |stored: &mut Fields, stops: Stops<'_>| {
+            stops.apply_to_fields(stored);
+            call_off_flight(control, &id, stored)
+        };
+        records::edit(control, &id, &edit).await.map(drop)
+    };
+    stream::iter(recalled.collect::<Vec<_>>())
+        .try_for_each_concurrent(CONCURRENT_EDITS, mark)
+        .await
 }
 
 async fn stop_fleet(control: &Control, reason: Option<&Note>) -> Result<OutOfService, KvError> {

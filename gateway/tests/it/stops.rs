@@ -78,11 +78,13 @@ async fn a_stop_of_the_fleet_overrides_a_recall_even_if_it_ends_before_any_progr
 
 #[tokio::test]
 async fn the_status_of_a_landed_drone_sends_it_nowhere_after_its_stop() {
-    let world = with_landed_drone().await;
-    recall(&world).await;
-    assert_eq!(world.kv.value("drone:a").unwrap()["status"], "charging");
-    stop(&world, OUT).await;
-    assert_eq!(world.kv.value("drone:a").unwrap()["status"], "idle");
+    for path in [OUT, FLEET] {
+        let world = with_landed_drone().await;
+        recall(&world).await;
+        assert_eq!(world.kv.value("drone:a").unwrap()["status"], "charging");
+        stop(&world, path).await;
+        assert_eq!(world.kv.value("drone:a").unwrap()["status"], "idle", "{path}");
+    }
 }
 
 #[tokio::test]

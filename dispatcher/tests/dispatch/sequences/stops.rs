@@ -138,28 +138,30 @@ impl System {
         }
         if action == Action::Stop {
             self.edit(|stops, fields| stops.stop(fields, &mark));
-            let held = |drone: Drone| held_on_ground(&drone, world.rules.energy, zones, now).unwrap_or(drone);
-            self.record = self.record.take().map(held);
+            self.call_off_flight(world, zones);
         }
         self.reference.is_stopped = true;
         self.reference.has_unmarked_stop |= action == Action::StopWithoutMark;
         self.reference.note_stop();
     }
 
-    fn stop_fleet(&mut self, now: f64) {
+    fn stop_fleet(&mut self, world: &World, zones: &ZonesConfig, now: f64) {
         let mark = OutOfService::renewed(self.fleet_key.as_ref().map(|key| &key.mark), None, true, now);
         self.fleet_key = Some(Stop::of_fleet(json!(mark), NEW.to_string()));
-        (self.reference.is_fleet_stopped, self.reference.has_unmarked_stop) = (true, true);
+        let is_recalled = |drone: &Drone| Stops::default().permission(drone) == Permission::TakeOff;
+        if !self.is_old && self.record.as_ref().is_some_and(is_recalled) {
+            self.edit(|stops, fields| stops.apply_to_fields(fields));
+            self.call_off_flight(world, zones);
+        }
+        // A drone that is stopped or recalled needs no round of the dispatcher to learn of it.
+        self.reference.has_unmarked_stop |= self.reference.may_get_order();
+        self.reference.is_fleet_stopped = true;
         self.reference.note_stop();
     }
 
-    fn resume_fleet(&mut self) {
-        let is_lifted =
-            |drone: &Drone| drone.is_out_by_itself() && Stops::default().permission(drone) == Permission::TakeOff;
-        if self.record.as_ref().is_some_and(is_lifted) {
-            self.edit(|stops, fields| stops.apply_to_fields(fields));
-        }
-        (self.fleet_key, self.reference.is_fleet_stopped) = (None, false);
+    fn call_off_flight(&mut self, world: &World, zones: &ZonesConfig) {
+        let held = |drone: Drone| held_on_ground(&drone, world.rules.energy, zones, world.now()).unwrap_or(drone);
+        self.record = self.record.take().map(held);
     }
 
     fn recall(&mut self, world: &World, zones: &ZonesConfig) {
@@ -455,8 +457,8 @@ impl Runner {
                     (drone.out_of_service, system.reference.is_stopped) = (None, false);
                 }
             }
-            Action::StopFleet => system.stop_fleet(stop_time),
-            Action::ResumeFleet => system.resume_fleet(),
+            Action::StopFleet => system.stop_fleet(world, zones, stop_time),
+            Action::ResumeFleet => (system.fleet_key, system.reference.is_fleet_stopped) = (None, false),
             Action::Recall => system.recall(world, zones),
             Action::CancelRecall => {
                 system.record = system.marked().map(|drone| drone.recall_cancelled());
