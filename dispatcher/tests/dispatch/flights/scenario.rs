@@ -220,7 +220,13 @@ impl Scenario {
         ground::unload_old_parcels(&mut self.sim);
         for craft in &mut self.sim.crafts {
             craft.capacity_pct = FULL_PCT;
-            if craft.is_landed && self.sim.world.kv.drone(&craft.id).stranded {
+            let (drone, city) = (self.sim.world.kv.drone(&craft.id), &self.open_city);
+            // drone-sim moves its drone back if a detour has left it outside the area, without the battery for any charger.
+            let is_relocated = drone.is_of_simulator()
+                && drone.current_delivery.is_none()
+                && !city.bounds.contains(drone.pos)
+                && self.sim.world.rules.energy.strands(&drone, city);
+            if is_relocated || (craft.is_landed && drone.stranded) {
                 craft.recover(self.open_city.charge_point(0).unwrap());
             }
         }
