@@ -141,7 +141,7 @@ impl Sqlite {
             empties_log: Arc::clone(&empties_log),
             log_pages,
             readers: Arc::clone(&readers),
-            _lock: lock,
+            lock,
         };
         std::thread::Builder::new()
             .name("database".to_owned())
@@ -223,7 +223,7 @@ struct Writer {
     /// Length of the log after the last commit.
     log_pages: Arc<AtomicU32>,
     readers: Arc<Readers>,
-    _lock: File,
+    lock: File,
 }
 
 impl Writer {
@@ -252,7 +252,10 @@ impl Writer {
         let connection = self.take_connection()?;
         let idle = self.readers.idle.write().unwrap_or_else(PoisonError::into_inner);
         idle.lock().unwrap_or_else(PoisonError::into_inner).clear();
-        match sqlite::close_whole(connection) {
+        let closed = sqlite::close_whole(connection);
+        // A child process that is just being started shares the open file, so closing it would not end the lock at once.
+        drop(self.lock.unlock());
+        match closed {
             Ok(true) => Ok(()),
             Ok(false) => Err(DbError::Unavailable("another program is reading it".to_owned())),
             Err(error) => Err(db_error(&error)),
