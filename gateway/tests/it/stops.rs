@@ -21,7 +21,7 @@ fn at_charger() -> Value {
     landed_at(41.935, 12.4275)
 }
 
-/// A report from the ground, away from the chargers. Returns whether the drone is told to take off.
+/// A report from the ground, away from the chargers. Returns whether its goal has a route.
 async fn takes_off(world: &World) -> bool {
     let (status, response) = post(world, "/drones/a/report", landed_at(41.92, 12.45)).await;
     assert_eq!(status, 200, "{response}");

@@ -56,7 +56,7 @@ async fn read_fleet_stop(state: &State) -> Result<Option<Stop>, KvError> {
     Ok(found.map(|found| Stop::of_fleet(found.value, found.version.0)))
 }
 
-/// The stops of single drones; `None` while the known ones will do. None is copied into a record that was read later than itself.
+/// The stops of single drones; `None` while the known ones will do. A stop that a record lacks is read again before it is copied.
 async fn read_own_stops(state: &State) -> Result<Option<HashMap<String, Stop>>, KvError> {
     let is_missing = |id: &String| (state.mirror.drones.get(id)).is_some_and(|stored| state.lacks_stop(&stored.record));
     let is_due = state.mirror.has_new_marks || state.stops.due.is_due(state.now(), STOPS_EVERY_SEC);
