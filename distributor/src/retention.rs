@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clock::Timestamp;
@@ -32,6 +33,8 @@ const BATCH: u64 = 1_000;
 #[derive(Debug)]
 pub(crate) struct Policy {
     pub(crate) interest: Arc<Interest>,
+    /// Content that a sender wanted erased may still be in the files of the database.
+    pub(crate) has_traces: AtomicBool,
 }
 
 impl Retention for Policy {
@@ -42,11 +45,17 @@ impl Retention for Policy {
         "the database has reached KEEP_MAX_GB, and nothing in it has ended: nothing new is accepted";
 
     fn delete_batch(&self, tx: &mut dyn Transaction, now: Timestamp, limit: SizeLimit) -> Result<bool, DbError> {
-        delete_batch(tx, now, limit)
+        let (has_more, erased) = (delete_batch(tx, now, limit)?, erase_contents(tx, now)?);
+        self.has_traces.fetch_or(erased > 0, Ordering::Relaxed);
+        Ok(has_more || erased >= BATCH)
     }
 
-    /// Stops following the orders if the last open stream has expired.
-    async fn after_sweep(&self, _: &Database, _: Timestamp) -> Result<(), DbError> {
+    /// Removes those traces, and stops following the orders if the last open stream has expired.
+    async fn after_sweep(&self, db: &Database, _: Timestamp) -> Result<(), DbError> {
+        // A backup keeps it from succeeding. The next sweep tries again.
+        if self.has_traces.load(Ordering::Relaxed) && db.scrub().await.is_ok() {
+            self.has_traces.store(false, Ordering::Relaxed);
+        }
         self.interest.refresh().await
     }
 }
@@ -62,7 +71,7 @@ fn delete_batch(tx: &mut dyn Transaction, now: Timestamp, limit: SizeLimit) -> R
     };
     let events = retention::delete_stream_events(tx, events_before, BATCH)?;
     retention::delete_audit_entries(tx, now - AUDIT_LOG)?;
-    let distributions = delete_distributions(tx, now, limit)? + erase_contents(tx, now)?;
+    let distributions = delete_distributions(tx, now, limit)?;
     retention::delete_empty_batches(tx, now - BATCHES)?;
     if distributions > 0 {
         // Frees their entries too, and keeps deletions from outrunning the lists.
@@ -76,7 +85,9 @@ fn erase_contents(tx: &mut dyn Transaction, now: Timestamp) -> Result<u64, DbErr
     let due = retention::past_own_retention(tx, now, BATCH)?;
     for id in &due {
         privacy::erase_distribution(tx, id, now)?;
-        lists::note_change(tx, id)?;
+    }
+    if !due.is_empty() {
+        lists::apply(tx, due.iter())?;
     }
     Ok(due.len() as u64)
 }
@@ -96,7 +107,7 @@ fn delete_distributions(tx: &mut dyn Transaction, now: Timestamp, limit: SizeLim
         && let Some(((deadline, _), ended)) = oldest.pop_first()
         && (deadline < now || limit.is_exceeded(tx)?)
     {
-        retention::delete_distribution(tx, &ended.id)?;
+        retention::delete_distribution(tx, &ended.id, now)?;
         if oldest.values().all(|next| next.owner != ended.owner) {
             oldest.extend(retention::oldest_after(tx, &ended)?.into_iter().map(by_deadline));
         }
@@ -120,6 +131,7 @@ mod tests {
     async fn the_oldest_go_first_when_the_file_is_too_large() {
         let dir = tempfile::tempdir().unwrap();
         let db = Database::sqlite(&dir.path().join("a.db"), MIGRATIONS).await.unwrap();
+        let empty = db.read(|tx| tx.used_bytes()).await.unwrap().unwrap();
         let mut ids = Vec::new();
         for (at, owner) in [1, 2, 3].map(Timestamp::from_millis).into_iter().zip(["b", "a", "c"]) {
             let (owner, payload, chain) = (owner.into(), format!("\"{}\"", "x".repeat(300_000)), Chain::default());
@@ -141,7 +153,7 @@ mod tests {
             swept.await.unwrap()
         };
         assert_eq!(sweep_to(2_000_000).await, (ids.clone(), false));
-        assert_eq!(sweep_to(700_000).await, (ids[2..].to_vec(), false));
+        assert_eq!(sweep_to(empty + 450_000).await, (ids[2..].to_vec(), false));
         assert_eq!(sweep_to(0).await, (Vec::new(), true), "nothing is left to delete");
     }
 }

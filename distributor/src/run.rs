@@ -116,6 +116,7 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     });
     runtime.spawn_retention(retention::Policy {
         interest: Arc::clone(&interest),
+        has_traces: false.into(),
     });
     tasks.spawn("lists", OPTIONAL, |beat, shutdown| {
         lists::run(db.clone(), beat, shutdown)

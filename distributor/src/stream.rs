@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clock::Timestamp;
+use clock::{Clock, Timestamp};
 use db::{Database, DbError};
 use error::Result;
 use expr::Json;
@@ -16,6 +16,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 
 use crate::model::events::event::matches;
 use crate::model::events::generation::family_of;
+use crate::model::messages::gate::{Candidate, Exit};
 use crate::model::messages::webhook;
 use crate::model::reports::report::SOURCE_SERVICE;
 use crate::model::secrets::vault::Vault;
@@ -41,6 +42,7 @@ pub(crate) struct NumberedEvent {
     pub(crate) number: i64,
     /// A [`StreamEvent`](distributor_api::stream::StreamEvent) in one line.
     pub(crate) message: String,
+    expires_at: Option<Timestamp>,
 }
 
 impl NumberedEvent {
@@ -53,7 +55,11 @@ impl NumberedEvent {
         let message = format!(
             r#"{{"event_id":"{number}","timestamp":"{at}"{position},"data_type":{kind},"report_data":{payload},"routing":{routing},"metadata":{{"source_service":"{SOURCE_SERVICE}"}}}}"#
         );
-        Self { number, message }
+        Self {
+            number,
+            message,
+            expires_at: None,
+        }
     }
 
     /// Says that the events up to this number are missing.
@@ -215,8 +221,23 @@ pub(crate) struct Reader {
 
 impl Reader {
     /// The next event. None on shutdown, a database error or the suspension of its tenant; the client then reconnects.
-    pub(crate) async fn next(&mut self) -> Option<NumberedEvent> {
-        while self.waiting.is_empty() {
+    pub(crate) async fn next(&mut self, clock: &Clock) -> Option<NumberedEvent> {
+        loop {
+            // The other terms were applied when the event was stored. It can expire later, also while its reader is slow.
+            while let Some(event) = self.waiting.pop_front() {
+                let candidate = Candidate {
+                    expires_at: event.expires_at,
+                    ..Candidate::default()
+                };
+                let exit = self
+                    .feed
+                    .subscription
+                    .as_ref()
+                    .map_or(Exit::GeneralStream, |_| Exit::SubscriptionStream);
+                if candidate.admit(exit, clock.timestamp()).is_ok() {
+                    return Some(event);
+                }
+            }
             self.newest.borrow_and_update();
             let has_read = self.read_page().await;
             if !has_read
@@ -229,7 +250,6 @@ impl Reader {
                 }
             }
         }
-        self.waiting.pop_front()
     }
 
     /// Moves the cursor over the next page. False at the end of the feed.
@@ -256,7 +276,10 @@ impl Reader {
                     &row.routing,
                     &payload,
                 );
-                self.waiting.push_back(event);
+                self.waiting.push_back(NumberedEvent {
+                    expires_at: row.expires_at,
+                    ..event
+                });
             }
         }
         Ok(self.at != after)

@@ -18,6 +18,7 @@ use service::http::route::{delete, get, patch, post, put};
 use service::http::{Created, Effect, Json, Path, Query, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
+use super::distributions::replayed;
 use super::options::Registration;
 use super::read_only::EditedDestination;
 use super::warnings;
@@ -205,14 +206,15 @@ async fn replay(
     State(app): AppState,
     caller: Caller,
     Path(id): Path<DestinationId>,
+    warnings: Warnings,
     Json(failed): Json<ReplayPeriod>,
 ) -> Result<Json<Replayed>> {
     let period = period(("from", Some(&failed.from)), ("to", failed.to.as_deref()))?;
-    let replayed = app
+    let channels = app.channels.clone();
+    let replay = app
         .storage
-        .write(move |cx| control::replay_destination(cx, &caller, &id, &period));
-    let replayed = replayed.await?;
-    Ok(Json(Replayed { replayed }))
+        .write(move |cx| control::replay_destination(cx, &caller, &channels, &id, &period));
+    Ok(replayed(&replay.await?, &warnings))
 }
 
 async fn test(State(app): AppState, caller: Caller, Path(id): Path<DestinationId>) -> Result<Json<AcceptedTest>> {

@@ -19,7 +19,7 @@ use crate::model::bodies::{Annotations, Status};
 use crate::model::lists::{Kind, Selection};
 use crate::model::page::Page;
 use crate::model::tenants::caller::Caller;
-use crate::operations::control;
+use crate::operations::control::{self, Replay};
 use crate::store::{audit, batches, distributions, listings, totals};
 
 pub(super) fn routes() -> [AppRoute; 8] {
@@ -156,12 +156,21 @@ async fn replay(
     Path(id): Path<DistributionId>,
     warnings: Warnings,
 ) -> Result<Json<Replayed>> {
-    let (replayed, obstacles) = app
+    let channels = app.channels.clone();
+    let replay = app
         .storage
-        .write(move |cx| control::replay_distribution(cx, &caller, &id))
-        .await?;
-    for obstacle in obstacles {
+        .write(move |cx| control::replay_distribution(cx, &caller, &channels, &id));
+    Ok(replayed(&replay.await?, &warnings))
+}
+
+pub(super) fn replayed(replay: &Replay, warnings: &Warnings) -> Json<Replayed> {
+    if replay.skipped > 1 {
+        warnings.add(format!("{} deliveries were not replayed", replay.skipped));
+    }
+    for obstacle in &replay.obstacles {
         warnings.add(format!("a delivery was not replayed: {obstacle}"));
     }
-    Ok(Json(Replayed { replayed }))
+    Json(Replayed {
+        replayed: replay.replayed,
+    })
 }

@@ -66,9 +66,10 @@ async fn open(State(app): AppState, caller: Caller, Path(id): Path<DeliveryId>) 
 }
 
 async fn resend(State(app): AppState, caller: Caller, Path(id): Path<DeliveryId>) -> Result<Json<Message>> {
+    let channels = app.channels.clone();
     let message = app
         .storage
-        .write(move |cx| operations::messages::resend(cx, &caller, &id));
+        .write(move |cx| operations::messages::resend(cx, &caller, &channels, &id));
     message.await.map(Json)
 }
 

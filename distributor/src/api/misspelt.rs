@@ -5,9 +5,12 @@
 use std::collections::BTreeMap;
 
 use api_common::{nearest, restriction};
-use serde::de::IgnoredAny;
+use axum::extract::{FromRequest, Request};
+use schemars::JsonSchema;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
-use service::http::{ApiError, Warnings};
+use service::http::route::{Input, Route};
+use service::http::{ApiError, Json, Warnings};
 
 use crate::model::messages::metadata::Metadata;
 
@@ -111,7 +114,7 @@ pub(super) const SUBSCRIPTION: LimitingField = LimitingField {
     synonyms: &["subscription", "subscriber", "subscriberid", "targetsubscriber"],
     otherwise: "everybody who wants this type would get it",
 };
-pub(super) const EXPIRES_AT: LimitingField = LimitingField {
+const EXPIRES_AT: LimitingField = LimitingField {
     field: "expires_at",
     synonyms: &[],
     otherwise: "the message could be sent after that time; each message has its own, beside its payload",
@@ -126,6 +129,32 @@ pub(super) const OLD_SECRET_VALID_SEC: LimitingField = LimitingField {
     synonyms: &["graceperiod", "graceperiodsecond", "overlap", "expiresin"],
     otherwise: "the old secret would sign for 24 more hours",
 };
+
+/// The body of a request that takes terms. It has no misspelt or misplaced `expires_at`.
+#[derive(Debug)]
+pub(super) struct WithTerms<T>(pub(super) T);
+
+impl<T: JsonSchema> Input for WithTerms<T> {
+    fn describe<S>(route: Route<S>) -> Route<S> {
+        Json::<T>::describe(route)
+    }
+}
+
+impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequest<S> for WithTerms<T> {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
+        let body = Json::<T>::checked(request, |_, text, warnings| {
+            EXPIRES_AT.reject(warnings)?;
+            // This saves parsing a file twice.
+            if warnings.unknown_paths().is_empty() {
+                return Ok(());
+            }
+            EXPIRES_AT.reject_nested(&serde_json::from_slice(text).unwrap_or_default(), warnings)
+        });
+        Ok(Self(body.await?.0))
+    }
+}
 
 /// Rejects a change that names a tenant, as reading does. It would hit the row of the same name in the caller's own tenant.
 pub(super) fn reject_tenant(warnings: &Warnings) -> Result<(), ApiError> {
@@ -178,33 +207,37 @@ impl LimitingField {
         warnings.parameters(&[]);
         // Rejects a request whose unknown names are too many to be listed.
         warnings.reject_misspelt(&[])?;
-        self.reject_first(warnings, |path| self.is_meant_by(path))
+        let meant = warnings.unknown_paths().into_iter().find(|path| self.is_meant_by(path));
+        meant.map_or(Ok(()), |path| Err(self.rejection(path)))
     }
 
     /// Rejects a request that has this field inside an unknown one, whatever that is called.
     pub(super) fn reject_nested(self, body: &Value, warnings: &Warnings) -> Result<(), ApiError> {
-        self.reject_first(warnings, |path| {
-            self.is_in(path.split('.').fold(body, |part, name| &part[name]))
+        warnings.unknown_paths().into_iter().try_for_each(|path| {
+            let pointer = format!("/{}", path.replace(['.', '['], "/").replace(']', ""));
+            let inside = body.pointer(&pointer).and_then(|value| self.path_in(value));
+            inside.map_or(Ok(()), |inside| Err(self.rejection(format!("{path}{inside}"))))
         })
     }
 
-    fn is_in(self, value: &Value) -> bool {
+    /// The rest of the path to the first name inside `value` that resembles this field.
+    fn path_in(self, value: &Value) -> Option<String> {
         match value {
-            Value::Object(fields) => fields
-                .iter()
-                .any(|(name, value)| self.resembles(name) || self.is_in(value)),
-            Value::Array(items) => items.iter().any(|item| self.is_in(item)),
-            _ => false,
+            Value::Object(fields) => fields.iter().find_map(|(name, value)| {
+                let rest = self.resembles(name).then(String::new).or_else(|| self.path_in(value))?;
+                Some(format!(".{name}{rest}"))
+            }),
+            Value::Array(items) => {
+                (items.iter().enumerate()).find_map(|(index, item)| Some(format!("[{index}]{}", self.path_in(item)?)))
+            }
+            _ => None,
         }
     }
 
-    fn reject_first(self, warnings: &Warnings, is_meant: impl Fn(&str) -> bool) -> Result<(), ApiError> {
-        let Some(path) = warnings.unknown_paths().into_iter().find(|path| is_meant(path)) else {
-            return Ok(());
-        };
+    fn rejection(self, path: String) -> ApiError {
         let Self { field, otherwise, .. } = self;
         let detail = format!("{path:?} is unknown; did you mean {field:?}? Nothing was done, because {otherwise}");
-        Err(ApiError::malformed(detail).with_field(path))
+        ApiError::malformed(detail).with_field(path)
     }
 
     fn is_meant_by(self, path: &str) -> bool {

@@ -8,7 +8,6 @@ use axum::response::{IntoResponse, Response};
 use distributor_api::DistributionId;
 use distributor_api::report_file::{AcceptedFile, FILE_MAX_BYTES};
 use distributor_api::submission::{Acceptance, IdempotencyKey};
-use error::Error;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderMap, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -17,7 +16,7 @@ use service::http::route::{get, post};
 use service::http::{ApiError, Effect, Json, Path, Routes, Warnings};
 
 use super::app::{App, AppState, Result};
-use super::misspelt;
+use super::misspelt::{self, WithTerms};
 use super::submit::check_tenant_id;
 use crate::model::bodies::ReportFile;
 use crate::model::messages::submission::Idempotency;
@@ -25,7 +24,7 @@ use crate::model::reports::report_file::{BINARY_TYPE, File, download_url};
 use crate::model::stored::new_id;
 use crate::model::tenants::caller::Caller;
 use crate::operations;
-use crate::store::{deliveries, distributions, report_files};
+use crate::store::deliveries;
 
 /// Base64 adds a third. The rest is room for line breaks and the other fields.
 const BODY_MAX_BYTES: usize = FILE_MAX_BYTES / 2 * 3;
@@ -45,10 +44,10 @@ pub(super) fn routes() -> Routes<Arc<App>> {
         get("/reporting/files/{id}", Right::ReadOwn, download)
             .doc(
                 "downloadReportFile",
-                "Download a submitted file, or the orders of a report as CSV",
+                "Download a submitted file, the orders of a report as CSV, or a payload that streams withhold",
             )
             .content(200, BINARY_TYPE, "The file")
-            .errors(&[404]),
+            .errors(&[404, 409]),
     ];
     Routes::new()
         .group("reports", routes)
@@ -61,7 +60,7 @@ async fn submit(
     caller: Caller,
     warnings: Warnings,
     headers: HeaderMap,
-    Json(mut request): Json<ReportFile>,
+    WithTerms(mut request): WithTerms<ReportFile>,
 ) -> Result<(StatusCode, Json<AcceptedFile>)> {
     app.require_room()?;
     let is_published = request.subscription_id.is_none() && request.destinations.is_none();
@@ -69,7 +68,6 @@ async fn submit(
         misspelt::DESTINATIONS.reject(&warnings)?;
         misspelt::SUBSCRIPTION.reject(&warnings)?;
     }
-    misspelt::EXPIRES_AT.reject(&warnings)?;
     misspelt::check_metadata("", &request.added.metadata, &warnings)?;
     check_tenant_id(&principal, request.added.tenant_id.as_deref())?;
     let file = File::submitted(&request, &app.channels)?;
@@ -91,11 +89,11 @@ async fn submit(
     });
     let (delivery_ids, submitted) = stored.await?;
     submitted.warnings.iter().for_each(|warning| warnings.add(warning));
-    if delivery_ids.is_empty() {
+    if submitted.is_unrouted {
         warnings.add(if is_published {
             "the file is sent to nobody: no destination or REAL_TIME subscription wants its report_type, or a rule drops it; only a stream can show it"
         } else {
-            "the file is sent to nobody: the subscription has no usable address; only its stream can show it"
+            "the file is sent to nobody: the subscription has no usable address"
         });
     }
     let status = if submitted.is_new {
@@ -114,11 +112,9 @@ async fn submit(
 }
 
 async fn download(State(app): AppState, caller: Caller, Path(id): Path<DistributionId>) -> Result<Response> {
-    let file = app.storage.read(move |cx| {
-        let id = distributions::get(cx.tx, &caller.tenant, caller.creator, &id)?.id;
-        let file = report_files::find(cx.tx, cx.vault, &id)?;
-        file.ok_or_else(|| Error::not_found(format!("the distribution {id:?} has no file")))
-    });
+    let file = app
+        .storage
+        .read(move |cx| operations::report_files::download(cx, &caller, &id));
     let file = file.await?;
     let disposition = format!(
         "attachment; filename*=UTF-8''{}",

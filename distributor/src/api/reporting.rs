@@ -18,7 +18,8 @@ use service::http::route::{get, post};
 use service::http::{Accepted, Effect, Json, Path, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
-use super::{misspelt, warnings};
+use super::misspelt::{self, WithTerms};
+use super::warnings;
 use crate::model::bodies::{ReportRequest, Subscription};
 use crate::model::messages::submission::check_terms;
 use crate::model::reports::due::DAY;
@@ -99,10 +100,10 @@ async fn deliver(
     State(app): AppState,
     caller: Caller,
     warnings: Warnings,
-    Json(ReportRequest {
+    WithTerms(ReportRequest {
         released: request,
         added: terms,
-    }): Json<ReportRequest>,
+    }): WithTerms<ReportRequest>,
 ) -> Result<Accepted<AcceptedReport>> {
     app.require_room()?;
     misspelt::check_metadata("", &terms.metadata, &warnings)?;

@@ -188,7 +188,7 @@ fn wanted_upgrade(headers: &HeaderMap) -> Result<Option<String>> {
 /// Waits for the next event. `None`: a keep-alive is due. `Some(None)`: the stream has ended.
 async fn next(reader: &mut Reader, clock: &Clock) -> Option<Option<NumberedEvent>> {
     reader.renew(clock.timestamp()).await;
-    timeout(KEEP_ALIVE, reader.next()).await.ok()
+    timeout(KEEP_ALIVE, reader.next(clock)).await.ok()
 }
 
 /// Server-Sent Events.

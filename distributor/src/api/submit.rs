@@ -10,7 +10,8 @@ use service::http::route::post;
 use service::http::{Effect, Json, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
-use super::{misspelt, patterns, warnings};
+use super::misspelt::{self, WithTerms};
+use super::{patterns, warnings};
 use crate::model::bodies::{Batch, Submission};
 use crate::model::messages::submission::{self, Idempotency};
 use crate::model::stored::new_id;
@@ -18,7 +19,7 @@ use crate::model::tenants::caller::Caller;
 use crate::operations;
 use crate::operations::submit::{Submitted, SubmittedBatch};
 
-/// Why a submission has no destination. Streams are not counted as destinations.
+/// Why a submission has no receiver. The stream of all events does not count as one.
 const UNROUTED: &str =
     "no destination or subscription wants the data_type, or a rule drops it; only a stream can show it";
 
@@ -44,7 +45,7 @@ async fn submit(
     caller: Caller,
     warnings: Warnings,
     headers: HeaderMap,
-    Json(mut submission): Json<Submission>,
+    WithTerms(mut submission): WithTerms<Submission>,
 ) -> Result<(StatusCode, Json<AcceptedSubmission>)> {
     app.require_room()?;
     take_key(&headers, &mut submission.options.idempotency_key)?;
@@ -52,7 +53,6 @@ async fn submit(
         misspelt::DESTINATIONS.reject(&warnings)?;
         misspelt::SUBSCRIPTION.reject(&warnings)?;
     }
-    misspelt::EXPIRES_AT.reject(&warnings)?;
     submission::check(&submission, &app.channels)?;
     warnings::of_submission("", &submission, &warnings);
     misspelt::check_metadata("", &submission.added.metadata, &warnings)?;
@@ -80,7 +80,7 @@ async fn submit(
             .await?
     };
     submitted.warnings.iter().for_each(|warning| warnings.add(warning));
-    if submitted.deliveries == 0 {
+    if submitted.is_unrouted {
         warnings.add(format!("the submission is sent to nobody: {UNROUTED}"));
     }
     let accepted = AcceptedSubmission {
@@ -100,7 +100,7 @@ async fn submit_batch(
     caller: Caller,
     warnings: Warnings,
     headers: HeaderMap,
-    Json(mut batch): Json<Batch>,
+    WithTerms(mut batch): WithTerms<Batch>,
 ) -> Result<(StatusCode, Json<AcceptedBatch>)> {
     app.require_room()?;
     take_key(&headers, &mut batch.options.idempotency_key)?;
@@ -108,7 +108,6 @@ async fn submit_batch(
         misspelt::DESTINATIONS.reject(&warnings)?;
         misspelt::SUBSCRIPTION.reject(&warnings)?;
     }
-    misspelt::EXPIRES_AT.reject(&warnings)?;
     submission::check_batch(&mut batch, &app.channels)?;
     for (index, submission) in batch.distributions.iter().enumerate() {
         let prefix = format!("distributions[{index}].");

@@ -80,26 +80,8 @@ impl EndpointCheck for Channels {
             Protocol::MobilePush => push::check(self.http_for(creator), endpoint),
         }
     }
-}
 
-impl Channels {
-    /// The client that is limited to the addresses which this creator's receivers may have.
-    pub(crate) fn http_for(&self, creator: Creator) -> &Outbound {
-        if creator.is_customer() {
-            &self.customer_http
-        } else {
-            &self.http
-        }
-    }
-
-    /// Like [`Self::http_for`], but the client presents the configuration's certificate. None if there is no certificate.
-    pub(crate) fn certified_http(&self, configuration: &Configuration, creator: Creator) -> Result<Option<Outbound>> {
-        self.certified.get(self.http_for(creator), configuration, creator)
-    }
-
-    /// What the receiver of a message that requires encryption lacks for that.
-    pub(crate) fn lack_of_encryption(&self, message: &Message) -> Option<&'static str> {
-        let configuration = message.requires_encryption.then_some(&message.configuration)?;
+    fn lack_of_encryption(&self, configuration: &Configuration) -> Option<&'static str> {
         let all_use = |scheme: &str| {
             configuration
                 .distinct_endpoints()
@@ -120,6 +102,22 @@ impl Channels {
             Protocol::Sftp | Protocol::Email => return None,
         };
         (!is_encrypted).then_some(lack)
+    }
+}
+
+impl Channels {
+    /// The client that is limited to the addresses which this creator's receivers may have.
+    pub(crate) fn http_for(&self, creator: Creator) -> &Outbound {
+        if creator.is_customer() {
+            &self.customer_http
+        } else {
+            &self.http
+        }
+    }
+
+    /// Like [`Self::http_for`], but the client presents the configuration's certificate. None if there is no certificate.
+    pub(crate) fn certified_http(&self, configuration: &Configuration, creator: Creator) -> Result<Option<Outbound>> {
+        self.certified.get(self.http_for(creator), configuration, creator)
     }
 
     pub(crate) async fn send(&self, message: &Message, now: Timestamp) -> Result<Reply, Failure> {

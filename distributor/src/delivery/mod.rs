@@ -1,7 +1,6 @@
 //! Runs one attempt of a delivery, and records its result.
 
 mod failover;
-mod presented;
 mod verdict;
 
 use std::collections::BTreeMap;
@@ -21,16 +20,17 @@ use prometheus_client::metrics::family::Family;
 use service::metrics::Metrics;
 
 use self::verdict::{Verdict, classify, failed, redirect_warning};
-use crate::channels::{Channels, Failure, Message, excerpt, storable};
+use crate::channels::{Channels, Failure, Message, Presented, excerpt, storable};
 use crate::model::destinations::placement::Placement;
-use crate::model::destinations::transform::Transform;
+use crate::model::destinations::transform::{Transform, without_quotes};
+use crate::model::messages::gate::{Candidate, Exit, Form, Rejection};
 use crate::model::messages::webhook::Envelope;
 use crate::model::routing::diagnostics::Diagnostics;
 use crate::operations::completion::refresh;
 use crate::operations::{Context, Storage, callbacks, notices};
 use crate::store::deliveries::{self, Exchange};
 use crate::store::warnings::{self, Subject};
-use crate::store::{delivery_health, destinations};
+use crate::store::{delivery_health, destinations, report_files};
 
 /// How often one delivery checks whether its destination's maintenance is over. An update through the API resumes it at once.
 const MAINTENANCE_PAUSE: Duration = Duration::from_mins(1);
@@ -123,8 +123,9 @@ enum Loaded {
 
 /// Loads the delivery that has the job's id, and sends it.
 pub(crate) async fn attempt(storage: &Storage, channels: &Channels, job: &Job) -> Attempt {
-    let id = DeliveryId::new(&job.id);
-    let (mut message, max_retries, extended_at, mut diagnostics) = match storage.read(move |cx| load(cx, &id)).await {
+    let (id, known) = (DeliveryId::new(&job.id), channels.clone());
+    let loaded = storage.read(move |cx| load(cx, &known, &id)).await;
+    let (mut message, max_retries, extended_at, mut diagnostics) = match loaded {
         Ok(Loaded::Ready {
             message,
             max_retries,
@@ -150,11 +151,6 @@ pub(crate) async fn attempt(storage: &Storage, channels: &Channels, job: &Job) -
             return Attempt::unsent(failed(error.to_owned(), None));
         }
     };
-    if let Some(lack) = channels.lack_of_encryption(&message) {
-        return Attempt::unsent(dead(format!(
-            "encryption_required: it was not sent, because that needs {lack}"
-        )));
-    }
     let started_at = storage.clock.timestamp();
     let result = if message.configuration.endpoints.is_empty() {
         channels.send(&message, started_at).await
@@ -181,7 +177,7 @@ pub(crate) async fn attempt(storage: &Storage, channels: &Channels, job: &Job) -
     };
     let mut verdict = classify(&result, max_retries);
     if let Some(at) = extended_at {
-        verdict.make_final(started_at.since(at));
+        verdict.make_final(started_at.since(at), reply);
     }
     Attempt {
         verdict,
@@ -201,7 +197,7 @@ fn is_transient(error: &Error) -> bool {
     error.cause_as().is_some_and(DbError::is_transient)
 }
 
-fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
+fn load(cx: &mut Context<'_>, channels: &Channels, id: &DeliveryId) -> Result<Loaded> {
     destinations::prefetch_for_sending(cx.tx, id)?;
     let Some(mut delivery) = deliveries::outgoing(cx.tx, id)? else {
         return Ok(Loaded::Skipped(dead("the distribution was deleted")));
@@ -215,11 +211,8 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
         .map(|terms| cx.vault.open_json(terms))
         .transpose()?
         .unwrap_or_default();
-    // A replay, a suspension and the wait in a batch all extend the job's own expiry.
-    if terms.expiry().is_some_and(|at| at <= cx.now) {
-        return Ok(Loaded::Skipped(dead("its expires_at has passed")));
-    }
     let (mut transform, mut renamed) = (Transform::default(), BTreeMap::new());
+    let mut paused = None;
     let (configuration, secrets, creator) = match (&delivery.destination_id, &delivery.target) {
         (None, None) => return Err(Error::internal("the delivery has neither a destination nor a target")),
         (None, Some(target)) => {
@@ -232,24 +225,43 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
             };
             // A test shows whether an inactive destination can be switched on again.
             let is_probe = delivery.is_test && destination.status == DestinationStatus::Inactive;
-            if let Some(outcome) = outcome_of_status(destination.status).filter(|_| !is_probe) {
-                return Ok(Loaded::Skipped(outcome));
-            }
+            paused = outcome_of_status(destination.status).filter(|_| !is_probe);
             let secrets = destination.secrets(cx.vault, cx.now)?;
             let configuration = cx.vault.open(&destination.configuration)?;
             (transform, renamed) = (destination.transform.unwrap_or_default().0, destination.field_mapping.0);
             (configuration, secrets, destination.creator)
         }
     };
-    let presented = presented::load(cx, &delivery, configuration.protocol)?;
-    if let Some(why) = presented
-        .as_ref()
-        .and_then(|shown| presented::objection(shown, creator, &transform))
-    {
-        return Ok(Loaded::Misconfigured(why.into()));
+    let candidate = Candidate {
+        presentation: delivery.presentation.as_deref(),
+        has_file: delivery.has_file,
+        ..Candidate::new(&delivery.data_type, &terms)
+    };
+    let exit = Exit::Address {
+        configuration: &configuration,
+        creator,
+        masked_fields: &transform.masked_fields,
+        channels,
+    };
+    let form = match (candidate.admit(exit, cx.now), paused) {
+        // A replay, a suspension and the wait in a batch all extend the job's own expiry.
+        (Err(why @ Rejection::Expired(_)), _) | (Err(why @ Rejection::Unencrypted(_)), None) => {
+            return Ok(Loaded::Skipped(dead(why.to_string())));
+        }
+        (_, Some(outcome)) => return Ok(Loaded::Skipped(outcome)),
+        (Err(why), None) => return Ok(Loaded::Misconfigured(why.to_string())),
+        (Ok(form), None) => form,
+    };
+    let (mut payload, mut file) = (cx.vault.open_payload(delivery.payload)?, None);
+    if candidate.carries_file(configuration.protocol) {
+        file = report_files::find(cx.tx, cx.vault, &delivery.distribution_id)?;
     }
-    let payload = cx.vault.open_payload(delivery.payload)?;
-    let payload = presented::payload(payload, presented.as_deref(), configuration.protocol)?;
+    if let Some(file) = file.as_ref().filter(|_| configuration.protocol == Protocol::Rest) {
+        payload = file.added_to(&payload)?;
+    }
+    let presented = delivery
+        .presentation
+        .map(|db::Json(presentation)| Box::new(Presented { presentation, file }));
     let envelope = Envelope {
         kind: &delivery.data_type,
         at: delivery.created_at,
@@ -264,9 +276,9 @@ fn load(cx: &mut Context<'_>, id: &DeliveryId) -> Result<Loaded> {
         _ => Placement::default(),
     };
     let mut diagnostics = Diagnostics::default();
-    let rule_input = delivery.rule_input.filter(|_| !transform.masked_fields.is_empty());
+    let rule_input = delivery.rule_input.filter(|_| form != Form::Whole);
     let rule_input = rule_input.map(|input| cx.vault.open_json(input)).transpose()?;
-    let body = match transform.body(envelope, payload, rule_input, &renamed, &mut diagnostics) {
+    let body = match transform.body(&form, envelope, payload, rule_input, &renamed, &mut diagnostics) {
         Ok(body) => body,
         // The fault may be the sample's, so it does not count against the destination's health.
         Err(error) if delivery.is_test => return Ok(Loaded::Skipped(dead(storable(&error.to_string())))),
@@ -355,7 +367,7 @@ pub(crate) fn record(
         if status == DeliveryStatus::Success {
             delivery_health::count_success(cx.tx, destination, cx.now)?;
         } else if let Some(error) = outcome.error().filter(|_| sent.is_some() || attempt.is_misconfigured) {
-            delivery_health::count_failure(cx.tx, destination, error, cx.now)?;
+            delivery_health::count_failure(cx.tx, destination, without_quotes(error), cx.now)?;
         }
         if sent.and_then(|sent| sent.response_status) == Some(StatusCode::GONE.as_u16()) {
             // Resume the lane, so that its waiting deliveries fail now instead of one per pause.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use http::StatusCode;
 use jobs::internal::RECOVERY;
 use jobs::queue::{LaneHealth, Outcome};
 use outbound::Reply;
@@ -17,10 +18,13 @@ pub(super) struct Verdict {
 }
 
 impl Verdict {
-    /// Rules out a retry of the last attempt, unless the receiver may still be starting after the same downtime.
-    pub(super) fn make_final(&mut self, since_downtime: Duration) {
-        let may_be_starting = matches!(self.outcome, Outcome::Unavailable { .. }) && since_downtime < RECOVERY;
-        if let Some(error) = self.outcome.error().filter(|_| !may_be_starting) {
+    /// Rules out a retry of the last attempt, unless the receiver asks us to wait or may still be starting after the same downtime.
+    /// The job's new expiry limits that wait.
+    pub(super) fn make_final(&mut self, since_downtime: Duration, reply: Option<&Reply>) {
+        let is_throttled = reply.is_some_and(|reply| reply.status == StatusCode::TOO_MANY_REQUESTS);
+        let may_wait = matches!(self.outcome, Outcome::Unavailable { retry_after, .. }
+            if is_throttled || retry_after.is_some() || since_downtime < RECOVERY);
+        if let Some(error) = self.outcome.error().filter(|_| !may_wait) {
             let error = format!("it expired, and its last attempt failed: {error}");
             self.outcome = Outcome::Dead { error };
         }
@@ -124,7 +128,7 @@ pub(super) fn redirect_warning(reply: &Reply) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use http::header::RETRY_AFTER;
-    use http::{HeaderMap, HeaderValue, StatusCode};
+    use http::{HeaderMap, HeaderValue};
 
     use super::*;
 
@@ -164,6 +168,29 @@ mod tests {
                 }
                 Outcome::Later(_) => panic!("{status} is no result"),
             }
+        }
+    }
+
+    #[test]
+    fn a_receiver_that_asks_to_wait_does_not_use_up_the_last_attempt() {
+        let (early, late) = (Duration::ZERO, RECOVERY * 100);
+        for (status, has_retry_after, since_downtime, is_final) in [
+            (429, true, late, false),
+            (429, false, late, false),
+            (503, true, late, false),
+            (503, false, early, false),
+            (503, false, late, true),
+            (500, true, early, true),
+        ] {
+            let reply = Reply {
+                status: StatusCode::from_u16(status).unwrap(),
+                headers: HeaderMap::from_iter(has_retry_after.then_some((RETRY_AFTER, HeaderValue::from(1)))),
+                body: bytes::Bytes::new(),
+                took: Duration::ZERO,
+            };
+            let mut verdict = classify_reply(&reply, None);
+            verdict.make_final(since_downtime, Some(&reply));
+            assert_eq!(matches!(verdict.outcome, Outcome::Dead { .. }), is_final, "{status}");
         }
     }
 

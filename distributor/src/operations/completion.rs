@@ -1,4 +1,4 @@
-//! Keeps the status of a distribution up to date. Its first end sends its callback, announces its report and advances its batch.
+//! Keeps the status of a distribution up to date. Its first end sends its callback, announces its report and advances its batches.
 
 use distributor_api::destination::Protocol;
 use distributor_api::distribution::DistributionStatus;
@@ -12,6 +12,7 @@ use super::context::Context;
 use super::routing::Router;
 use crate::model::bodies::Annotations;
 use crate::model::destinations::configuration::Configuration;
+use crate::model::destinations::transform::without_quotes;
 use crate::model::events::event::{Event, REPORT_DISTRIBUTED};
 use crate::model::messages::distribution::{NewDistribution, Receiver, status_of};
 use crate::model::reports::report::{EventRouting, ReportData, ReportDistributed, ReportMetadata, SOURCE_SERVICE};
@@ -23,33 +24,51 @@ use crate::store::{batches, callback_secrets, deliveries, listings, subscription
 
 /// Recomputes a distribution's status. Call it after every change to its deliveries.
 pub(crate) fn refresh(cx: &mut Context<'_>, id: &DistributionId) -> Result<()> {
-    match refresh_alone(cx, id)? {
-        Some(batch) => advance_batch(cx, &batch),
-        None => Ok(()),
-    }
+    let batches = refresh_alone(cx, id)?;
+    advance_batches(cx, batches)
 }
 
-/// Like [`refresh`], but returns the batch to advance instead of advancing it.
-pub(super) fn refresh_alone(cx: &mut Context<'_>, id: &DistributionId) -> Result<Option<BatchId>> {
+/// Like [`refresh`], but returns the batches to advance instead of advancing them.
+pub(super) fn refresh_alone(cx: &mut Context<'_>, id: &DistributionId) -> Result<Vec<BatchId>> {
     let (statuses, watchers) = distributions::lock(cx.tx, id)?;
     let status = status_of(&statuses);
     distributions::set_status(cx.tx, id, status, cx.now)?;
-    let Some(watchers) = watchers.filter(|watchers| status.has_ended() && !watchers.is_notified) else {
-        return Ok(None);
+    let Some(watchers) = watchers.filter(|_| status.has_ended()) else {
+        return Ok(Vec::new());
     };
+    let mut batches = if watchers.is_repeated {
+        batches::repeating(cx.tx, id)?
+    } else {
+        Vec::new()
+    };
+    if !watchers.is_notified {
+        notify(cx, id, status, &watchers)?;
+        batches.extend(watchers.batch_id);
+    }
+    Ok(batches)
+}
+
+/// Reports the first end of a distribution.
+fn notify(cx: &mut Context<'_>, id: &DistributionId, status: DistributionStatus, watchers: &Watchers) -> Result<()> {
     // A report that has failed or was cancelled is announced when a replay delivers it.
     let delivered_report = watchers
         .subscription_id
         .as_ref()
         .filter(|_| status == DistributionStatus::Completed);
     if watchers.callback_url.is_none() && delivered_report.is_none() && watchers.batch_id.is_none() {
-        return Ok(None);
+        return Ok(());
     }
     distributions::mark_notified(cx.tx, id)?;
     if let Some(url) = &watchers.callback_url {
         let distribution = distributions::get(cx.tx, &watchers.owner, Creator::Staff, id)?;
-        let payload =
-            payload_json(&distribution.details(listings::deliveries(cx.tx, id, cx.now)?, Annotations::default()))?;
+        let mut deliveries = listings::deliveries(cx.tx, id, cx.now)?;
+        for error in deliveries
+            .iter_mut()
+            .filter_map(|delivery| delivery.error_message.as_mut())
+        {
+            *error = without_quotes(error).to_owned();
+        }
+        let payload = payload_json(&distribution.details(deliveries, Annotations::default()))?;
         // A file belongs to the customer who gets it, but its callback to the staff who sent it.
         let creator = if watchers.subscription_id.is_some() {
             Creator::Staff
@@ -64,25 +83,39 @@ pub(super) fn refresh_alone(cx: &mut Context<'_>, id: &DistributionId) -> Result
         send_callback(cx, id, url, callback)?;
     }
     if let Some(subscription_id) = delivered_report {
-        announce_report(cx, id, subscription_id, &watchers)?;
+        announce_report(cx, id, subscription_id, watchers)?;
     }
-    Ok(watchers.batch_id)
+    Ok(())
 }
 
-/// Starts the next distribution of a batch, or ends it. Called when it is submitted, and whenever one of its distributions ends.
-pub(super) fn advance_batch(cx: &mut Context<'_>, id: &BatchId) -> Result<()> {
+/// Advances batches, and then those that have repeated an item which one of them has cancelled.
+pub(super) fn advance_batches(cx: &mut Context<'_>, mut ids: Vec<BatchId>) -> Result<()> {
+    while let Some(id) = ids.pop() {
+        advance_batch(cx, &id, &mut ids)?;
+    }
+    Ok(())
+}
+
+/// Starts the next distribution of a batch, or ends it. Called when it is submitted, and whenever one of its items ends.
+///
+/// An item that an earlier request has stored counts with its status, but only that request starts or cancels it.
+fn advance_batch(cx: &mut Context<'_>, id: &BatchId, others: &mut Vec<BatchId>) -> Result<()> {
     let Some(batch) = batches::lock_open(cx.tx, id)? else {
         return Ok(());
     };
-    if batch.fails_fast && batches::has_failure(cx.tx, id)? {
-        for open in batches::open_distributions(cx.tx, id)? {
-            deliveries::cancel_waiting(cx.tx, &open, cx.now)?;
-            refresh_alone(cx, &open)?;
+    let mut items = batches::items(cx.tx, id)?;
+    // In a sequence, a failure counts when its turn has come.
+    let mut reached = items.iter().take_while(|item| !(batch.is_sequential && item.is_open));
+    if batch.fails_fast && reached.any(|item| item.status == DistributionStatus::Failed) {
+        for open in items.iter().filter(|item| item.is_open && item.is_own) {
+            deliveries::cancel_waiting(cx.tx, &open.id, cx.now)?;
+            others.extend(refresh_alone(cx, &open.id)?.into_iter().filter(|other| other != id));
         }
+        items = batches::items(cx.tx, id)?;
     }
-    if let Some(next) = batches::open_distributions(cx.tx, id)?.first() {
-        if batch.is_sequential {
-            deliveries::release(cx.tx, next, cx.now)?;
+    if let Some(next) = items.iter().find(|item| item.is_open) {
+        if batch.is_sequential && next.is_own {
+            deliveries::release(cx.tx, &next.id, cx.now)?;
         }
         return Ok(());
     }

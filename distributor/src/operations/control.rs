@@ -13,14 +13,18 @@ use serde_json::{Map, Value};
 
 use super::completion::refresh;
 use super::context::Context;
-use super::messages::obstacle;
+use super::obstacles::Obstacles;
+use crate::model::destinations::configuration::EndpointCheck;
 use crate::model::events::event::Event;
 use crate::model::events::sample;
 use crate::model::messages::distribution::{Address, NewDistribution, Receiver};
 use crate::model::tenants::caller::Caller;
 use crate::store::audit::Resource;
-use crate::store::deliveries::{self, FailedDelivery};
+use crate::store::deliveries::{self, Ended};
 use crate::store::{destinations, distributions};
+
+/// Most deliveries that one request replays. It keeps the transaction short.
+const REPLAY_MAX: usize = 1_000;
 
 /// Cancels the waiting deliveries of a distribution. Returns their number.
 pub(crate) fn cancel(cx: &mut Context<'_>, caller: &Caller, id: &DistributionId) -> Result<u64> {
@@ -41,66 +45,97 @@ pub(crate) fn cancel(cx: &mut Context<'_>, caller: &Caller, id: &DistributionId)
     Ok(cancelled)
 }
 
-/// Retries the failed deliveries of a distribution. Returns their number, and why others were left out.
+/// The failed deliveries that a request has found.
+#[derive(Debug, Default)]
+pub(crate) struct Replay {
+    admitted: Vec<Ended>,
+    pub(crate) replayed: u64,
+    pub(crate) skipped: u64,
+    /// The different reasons for the first of those.
+    pub(crate) obstacles: Vec<String>,
+}
+
+impl Replay {
+    const OBSTACLES_MAX: usize = 10;
+
+    fn add(&mut self, cx: &mut Context<'_>, obstacles: &mut Obstacles<'_>, mut delivery: Ended) -> Result<()> {
+        let Some(obstacle) = obstacles.of_message(cx, &mut delivery)? else {
+            self.admitted.push(delivery);
+            return Ok(());
+        };
+        self.skipped += 1;
+        if self.obstacles.len() < Self::OBSTACLES_MAX && !self.obstacles.contains(&obstacle) {
+            self.obstacles.push(obstacle);
+        }
+        Ok(())
+    }
+
+    /// Fails if all were skipped.
+    fn run(mut self, cx: &mut Context<'_>, owner: &TenantId) -> Result<Self> {
+        if let Some(obstacle) = self.obstacles.first().filter(|_| self.admitted.is_empty()) {
+            return Err(Error::conflict(obstacle));
+        }
+        self.replayed = replay(cx, owner, &self.admitted)?;
+        Ok(self)
+    }
+}
+
+/// Retries the failed deliveries of a distribution.
 pub(crate) fn replay_distribution(
     cx: &mut Context<'_>,
     caller: &Caller,
+    channels: &dyn EndpointCheck,
     id: &DistributionId,
-) -> Result<(u64, Vec<String>)> {
+) -> Result<Replay> {
     let id = &distributions::get(cx.tx, &caller.tenant, caller.creator, id)?.id;
-    let (mut failed, mut obstacles) = (Vec::new(), Vec::new());
-    for delivery in deliveries::failed_of(cx.tx, id)? {
-        let obstacle = match &delivery.destination_id {
-            Some(destination) => obstacle(cx, caller, destination, &delivery.destination_name)?,
-            None => None,
-        };
-        match obstacle {
-            Some(obstacle) => obstacles.push(obstacle),
-            None => failed.push(delivery),
-        }
-    }
+    let failed = deliveries::failed_of(cx.tx, id)?;
     if failed.is_empty() {
-        return Err(Error::conflict(
-            obstacles.first().map_or("no delivery has failed", String::as_str),
-        ));
+        return Err(Error::conflict("no delivery has failed"));
     }
-    if distributions::content(cx.tx, id)?.is_none() {
-        return Err(Error::conflict("the payload was erased, so it cannot be sent again"));
+    let (mut found, mut obstacles) = (Replay::default(), Obstacles::new(caller, channels));
+    for delivery in failed {
+        found.add(cx, &mut obstacles, delivery)?;
     }
-    if let Some(expiry) = distributions::terms(cx.tx, cx.vault, id)?
-        .expiry()
-        .filter(|at| *at <= cx.now)
-    {
-        return Err(Error::conflict(format!(
-            "its expires_at was {expiry}, so it cannot be sent again"
-        )));
-    }
-    Ok((replay(cx, &caller.tenant, &failed)?, obstacles))
+    found.run(cx, &caller.tenant)
 }
 
-/// Retries a destination's deliveries that failed in a period, such as an outage of the receiver. Returns their number.
+/// Retries a destination's deliveries that failed in a period, such as an outage of the receiver.
 pub(crate) fn replay_destination(
     cx: &mut Context<'_>,
     caller: &Caller,
+    channels: &dyn EndpointCheck,
     id: &DestinationId,
     period: &Range<Timestamp>,
-) -> Result<u64> {
+) -> Result<Replay> {
     let destination = destinations::lock(cx.tx, caller, id)?;
-    if let Some(obstacle) = obstacle(cx, caller, id, &destination.name)? {
+    let (mut found, mut obstacles) = (Replay::default(), Obstacles::new(caller, channels));
+    if let Some(obstacle) = obstacles.of_destination(cx, id, &destination.name)? {
         return Err(Error::conflict(obstacle));
     }
-    let failed = deliveries::failed_to(cx.tx, id, period)?;
-    let replayed = replay(cx, &caller.tenant, &failed)?;
+    // Skipped ones stay failed. If they counted towards the limit, no request would get past them.
+    let (mut rest, mut after) = (period.clone(), String::new());
+    while found.admitted.len() < REPLAY_MAX {
+        let page = deliveries::failed_to(cx.tx, id, &rest, &after)?;
+        let Some(last) = page.last() else { break };
+        (rest.start, after) = (last.completed_at.unwrap_or(rest.end), last.id.to_string());
+        for delivery in page {
+            found.add(cx, &mut obstacles, delivery)?;
+        }
+    }
+    found.admitted.truncate(REPLAY_MAX);
+    let found = found.run(cx, &caller.tenant)?;
     // Only staff see the entries about the single distributions.
-    if replayed > 0 && caller.creator.is_customer() {
+    if let replayed @ 1.. = found.replayed
+        && caller.creator.is_customer()
+    {
         let (resource, details) = (Resource::Destination(&destination), AuditDetails::Replay { replayed });
         cx.audit(&caller.tenant, AuditAction::Replay, resource, details)?;
     }
-    Ok(replayed)
+    Ok(found)
 }
 
 /// Retries deliveries under their old ids.
-fn replay(cx: &mut Context<'_>, owner: &TenantId, failed: &[FailedDelivery]) -> Result<u64> {
+fn replay(cx: &mut Context<'_>, owner: &TenantId, failed: &[Ended]) -> Result<u64> {
     let ids: Vec<_> = failed.iter().map(|delivery| delivery.id.as_str()).collect();
     let replayed: HashSet<_> = deliveries::replay(cx.tx, &ids, cx.now)?.into_iter().collect();
     let waiting = failed.iter().filter(|delivery| replayed.contains(delivery.id.as_str()));

@@ -1,14 +1,15 @@
 //! Opens a message, cancels it, and sends it again.
 
+use distributor_api::DeliveryId;
 use distributor_api::audit::{AuditAction, AuditDetails};
-use distributor_api::destination::DestinationStatus;
 use distributor_api::message::{Message, MessageDetails};
-use distributor_api::{DeliveryId, DestinationId};
 use error::{Error, Result};
 use serde_json::value::RawValue;
 
 use super::completion::refresh;
 use super::context::Context;
+use super::obstacles::Obstacles;
+use crate::model::destinations::configuration::EndpointCheck;
 use crate::model::tenants::caller::Caller;
 use crate::store::audit::Resource;
 use crate::store::{deliveries, destinations, distributions, messages};
@@ -26,7 +27,12 @@ pub(crate) fn open(cx: &mut Context<'_>, caller: &Caller, id: &DeliveryId) -> Re
 }
 
 /// Queues a message that has ended, under its old id. Returns its new state.
-pub(crate) fn resend(cx: &mut Context<'_>, caller: &Caller, id: &DeliveryId) -> Result<Message> {
+pub(crate) fn resend(
+    cx: &mut Context<'_>,
+    caller: &Caller,
+    channels: &dyn EndpointCheck,
+    id: &DeliveryId,
+) -> Result<Message> {
     let message = messages::get(cx.tx, caller, id, cx.now)?;
     if let Some(waiting) = &message.waiting {
         return Err(Error::conflict(format!(
@@ -34,13 +40,12 @@ pub(crate) fn resend(cx: &mut Context<'_>, caller: &Caller, id: &DeliveryId) -> 
             waiting.detail
         )));
     }
-    let route = messages::route(cx.tx, id)?;
-    let route = route.ok_or_else(|| Error::conflict("the message's payload was erased, so it cannot be sent again"))?;
+    let mut route = deliveries::ended(cx.tx, id)?;
+    if let Some(obstacle) = Obstacles::new(caller, channels).of_message(cx, &mut route)? {
+        return Err(Error::conflict(obstacle));
+    }
     let lane = match (&route.destination_id, &route.target) {
-        (Some(destination), _) => match obstacle(cx, caller, destination, &message.destination)? {
-            Some(obstacle) => return Err(Error::conflict(obstacle)),
-            None => destination.to_string(),
-        },
+        (Some(destination), _) => destination.to_string(),
         (None, Some(target)) => deliveries::inline_lane(&caller.tenant, &cx.vault.open(target)?.lane()),
         (None, None) => return Err(Error::internal("the delivery has neither a destination nor a target")),
     };
@@ -87,24 +92,4 @@ fn conclude(cx: &mut Context<'_>, caller: &Caller, message: &Message, action: Au
     cx.audit(&caller.tenant, action, resource, details)?;
     refresh(cx, &message.distribution_id)?;
     messages::get(cx.tx, caller, id, cx.now)
-}
-
-/// Why a message to this destination would fail at once if it were sent again, and what to do about it.
-pub(super) fn obstacle(
-    cx: &mut Context<'_>,
-    caller: &Caller,
-    id: &DestinationId,
-    name: &str,
-) -> Result<Option<String>> {
-    let destination = destinations::find(cx.tx, id)?.filter(|found| caller.creator.sees(found.creator));
-    Ok(match destination {
-        None => Some(format!(
-            "the destination {name:?} was deleted; register it again, and submit the payload to it as a new message"
-        )),
-        Some(found) if found.status == DestinationStatus::Inactive => Some(format!(
-            "the destination {:?} is inactive; set its status to active, then send again",
-            found.name
-        )),
-        Some(_) => None,
-    })
 }

@@ -4,7 +4,7 @@
 //! batches, reports and added rules find their own rows; the other operations run again.
 //!
 //! - `submit`: accepts submissions and batches; `routing`: finds the receivers of an event
-//! - `completion`: what follows when a distribution ends; `control`: cancels and replays
+//! - `completion`: what follows when a distribution ends; `control`: cancels and replays; `obstacles`: why not to send again
 //! - `configure`: stores destinations, rules and subscriptions; `reports`: sends a report
 //! - `change`, `delete`: change and delete those; `references`: what names a destination
 //! - `callbacks`: the secret that signs them; `privacy`: exports and erases
@@ -25,6 +25,7 @@ pub(crate) mod delete;
 pub(crate) mod expected;
 pub(crate) mod messages;
 pub(crate) mod notices;
+mod obstacles;
 pub(crate) mod privacy;
 pub(crate) mod progress;
 mod references;

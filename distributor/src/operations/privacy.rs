@@ -11,7 +11,7 @@ use super::context::Context;
 use crate::model::bodies::Export;
 use crate::model::extended::Extended;
 use crate::store::audit::Resource;
-use crate::store::{distributions, lists, privacy, warnings};
+use crate::store::{distributions, lists, privacy};
 
 /// Distributions that one transaction erases.
 pub(crate) const ERASED_MAX: usize = 1_000;
@@ -62,13 +62,10 @@ pub(crate) fn export(cx: &mut Context<'_>, owner: &TenantId, person: &Person) ->
 pub(crate) fn erase(cx: &mut Context<'_>, owner: &TenantId, person: &Person) -> Result<usize> {
     let mentions = privacy::mentions(cx.tx, owner, person, ERASED_MAX)?;
     for mention in &mentions {
-        privacy::erase_distribution(cx.tx, &mention.id, cx.now)?;
+        privacy::erase_open(cx.tx, &mention.id, cx.now)?;
         refresh(cx, &mention.id)?;
     }
-    privacy::erase_stream_events(cx.tx, owner, person)?;
-    // Any warning may quote one of the payloads.
-    warnings::clear(cx.tx, owner)?;
-    // The lists have copies of the references.
+    privacy::erase_events(cx.tx, owner, person)?;
     lists::apply(cx.tx, mentions.iter().map(|mention| &mention.id))?;
     let distributions = mentions.len();
     cx.audit(

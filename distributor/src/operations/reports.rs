@@ -12,8 +12,9 @@ use crate::model::messages::distribution::NewDistribution;
 use crate::model::messages::presentation::Source;
 use crate::model::messages::terms::Terms;
 use crate::model::reports::report::Report;
+use crate::model::routing::rule::Routing;
 use crate::model::routing::subscription::StoredSubscription;
-use crate::model::stored::payload_json;
+use crate::model::stored::{new_id, payload_json};
 use crate::store::{destinations, distributions, report_files, streams};
 
 /// Stores a report with its deliveries, once for each `key`. Returns its id.
@@ -29,17 +30,19 @@ pub(crate) fn send(
     if let Some(earlier) = distributions::find_by_key(cx.tx, &to.owner, key)? {
         return Ok(earlier.id);
     }
-    let payload = payload_json(report)?;
-    let event = Event::new(report.kind.name(), cx.now, &payload, to.creator, chain).on(terms);
+    let (id, payload) = (new_id(), payload_json(report)?);
+    let event = Event::new(report.kind.name(), cx.now, &payload, to.creator, chain).submitted(&id, terms);
     let registered = destinations::subscribers(cx.tx, &to.owner)?;
-    let mut receivers = route_to_subscription(cx, to, &event, &registered)?;
+    let mut routing = Routing::default();
+    route_to_subscription(cx, to, &event, &registered, &mut routing)?;
+    let mut receivers = routing.receivers;
     for presentation in receivers
         .iter_mut()
         .filter_map(|receiver| receiver.presentation.as_mut())
     {
         (presentation.source, presentation.all_tenants) = (Source::Report, report.all_tenants);
     }
-    if !terms.is_only_for_subscriptions() && streams::open_since(cx.tx, &to.owner, cx.now)?.is_some() {
+    if streams::open_since(cx.tx, &to.owner, cx.now)?.is_some() {
         streams::add(cx.tx, cx.vault, &to.owner, None, &event, cx.now)?;
     }
     let distribution = NewDistribution {
@@ -49,7 +52,7 @@ pub(crate) fn send(
         subscription_id: Some(&to.spec.subscription_id),
         ..NewDistribution::new(&to.owner, &event, cx.now)
     };
-    let id = distributions::insert(cx.tx, cx.vault, distribution, &receivers, cx.now)?;
+    distributions::insert(cx.tx, cx.vault, distribution, &receivers, cx.now)?;
     if let Some(table) = &report.table {
         report_files::insert(cx.tx, cx.vault, &id, table)?;
     }

@@ -77,26 +77,20 @@ impl Router {
         subscription: Option<&StoredSubscription>,
         targets: &[Target],
     ) -> Result<Routing> {
-        let receivers = match subscription {
-            // A customer whose subscription is named may read it in the stream.
-            Some(to) => route_to_subscription(
-                cx,
-                to,
-                &Event {
+        let mut routing = Routing::default();
+        match subscription {
+            Some(to) => {
+                // A customer whose subscription is named may read it in the stream.
+                let event = Event {
                     creator: to.creator,
                     ..*event
-                },
-                &self.destinations,
-            )?,
+                };
+                route_to_subscription(cx, to, &event, &self.destinations, &mut routing)?;
+            }
             None if targets.is_empty() => return self.route(cx, event),
-            None => submission::receivers(targets, &self.destinations, cx.vault)?,
-        };
-        let subscribers = subscription.iter().map(|to| to.spec.subscriber_id.clone()).collect();
-        Ok(Routing {
-            receivers,
-            subscribers,
-            ..Routing::default()
-        })
+            None => routing.receivers = submission::receivers(targets, &self.destinations, cx.vault)?,
+        }
+        Ok(routing)
     }
 
     /// Applies the rules to an event, and passes it to the stream and the subscriptions. The caller stores its distribution.
@@ -105,35 +99,30 @@ impl Router {
         if routing.is_dropped {
             return Ok(Routing::default());
         }
-        let replaced = routing
-            .payload
-            .as_deref()
-            .map(|after| Replacement::new(event.payload, after));
+        let payload = routing.payload.take();
+        let replaced = payload.as_deref().map(|after| Replacement::new(event.payload, after));
         let event = &Event {
-            payload: routing.payload.as_deref().unwrap_or(event.payload),
+            payload: payload.as_deref().unwrap_or(event.payload),
             ..*event
         };
+        if self.stream_since.is_some_and(|since| since <= event.at) {
+            streams::add(cx.tx, cx.vault, &self.owner, None, event, cx.now)?;
+        }
         if event.terms.is_only_for_subscriptions() {
             routing.receivers.clear();
         } else {
-            if self.stream_since.is_some_and(|since| since <= event.at) {
-                streams::add(cx.tx, cx.vault, &self.owner, None, event, cx.now)?;
-            }
             routing
                 .receivers
                 .splice(..0, self.subscribers(cx, event, replaced.as_ref())?);
         }
         for to in self.notify_listeners(cx, event, replaced.as_ref())? {
-            routing
-                .receivers
-                .extend(route_to_subscription(cx, to, event, &self.destinations)?);
-            routing.subscribers.push(to.spec.subscriber_id.clone());
+            route_to_subscription(cx, to, event, &self.destinations, &mut routing)?;
         }
         // A destination may be named in several places.
         let mut known = HashSet::new();
         let is_first = |receiver: &Receiver| receiver.destination_id().is_none_or(|id| known.insert(id.clone()));
         routing.receivers.retain(is_first);
-        Ok(routing)
+        Ok(Routing { payload, ..routing })
     }
 
     /// The destinations whose patterns and filter match the event.
@@ -236,20 +225,24 @@ impl Router {
     }
 }
 
-/// Adds an event to a subscription's stream, if it has one. Returns the receivers of its other channels.
+/// Adds an event to a subscription's stream, if it has one. `routing` gets the receivers of its other channels.
 pub(super) fn route_to_subscription(
     cx: &mut Context<'_>,
     stored: &StoredSubscription,
     event: &Event<'_>,
     registered: &[Subscriber],
-) -> Result<Vec<Receiver>> {
+    routing: &mut Routing,
+) -> Result<()> {
     if stored
         .channels(event.terms)
         .any(|channel| channel == Channel::DashboardNotification)
     {
         streams::add(cx.tx, cx.vault, &stored.owner, Some(stored), event, cx.now)?;
+        routing.is_streamed = true;
     }
     let (receivers, diagnostics) = stored.receivers(event.terms, registered, cx.vault)?;
     warnings::record(cx.tx, cx.vault, Subject::Subscription(&stored.id), &diagnostics, cx.now)?;
-    Ok(receivers)
+    routing.receivers.extend(receivers);
+    routing.subscribers.push(stored.spec.subscriber_id.clone());
+    Ok(())
 }

@@ -9,7 +9,7 @@ use distributor_api::tenant::Tenant;
 use distributor_api::{BatchId, DistributionId, Priority};
 use error::{Error, Result};
 
-use super::completion::{advance_batch, refresh, refresh_alone};
+use super::completion::{advance_batches, refresh, refresh_alone};
 use super::context::Context;
 use super::routing::Router;
 use crate::model::bodies::{Batch, Submission};
@@ -19,6 +19,7 @@ use crate::model::messages::submission::{Idempotency, in_item};
 use crate::model::messages::terms::Terms;
 use crate::model::routing::rule::Routing;
 use crate::model::routing::subscription::StoredSubscription;
+use crate::model::stored::new_id;
 use crate::model::tenants::caller::Caller;
 use crate::store::audit::Resource;
 use crate::store::batches::{self, BatchRow};
@@ -28,6 +29,8 @@ use crate::store::{distributions, subscriptions, tenants};
 pub(crate) struct Submitted {
     pub(crate) id: DistributionId,
     pub(crate) deliveries: usize,
+    /// Neither an address nor the stream of a subscription gets it.
+    pub(crate) is_unrouted: bool,
     /// False if the request repeats an earlier one.
     pub(crate) is_new: bool,
     pub(crate) warnings: Vec<String>,
@@ -56,6 +59,7 @@ impl Submitted {
         Ok(Some(Self {
             id: earlier.id,
             deliveries: earlier.deliveries,
+            is_unrouted: earlier.deliveries == 0 && !earlier.is_streamed,
             is_new: false,
             warnings: Vec::new(),
         }))
@@ -137,18 +141,20 @@ impl SubmittedBatch {
             .iter()
             .map(|item| distributions::find_submitted(cx.tx, &caller.tenant, &item.added));
         let named = named.collect::<Result<Vec<_>, _>>()?;
-        let newest = named.iter().flatten().filter_map(|item| item.batch_id.as_ref()).max();
-        let earlier = match (
-            batches::find(cx.tx, &caller.tenant, id, idempotency.key.as_deref())?,
-            newest,
-        ) {
-            (Some(earlier), _) if !is_same(&earlier) => return Err(Error::key_reused(earlier.id)),
-            (None, Some(newest)) if named.iter().all(Option::is_some) => {
-                batches::find(cx.tx, &caller.tenant, newest, None)?
+        let earlier = match batches::find(cx.tx, &caller.tenant, id, idempotency.key.as_deref())? {
+            Some(earlier) if !is_same(&earlier) => return Err(Error::key_reused(earlier.id)),
+            None if named.iter().all(Option::is_some) => {
+                // The same batch has stored the newest item, or else has repeated them all.
+                let newest = named.iter().flatten().filter_map(|item| item.batch_id.clone()).max();
+                let first = named.iter().flatten().next();
+                let repeating = first.map(|item| batches::repeating(cx.tx, &item.id)).transpose()?;
+                let ids = newest.into_iter().chain(repeating.into_iter().flatten());
+                let mut rows = ids.filter_map(|id| batches::find(cx.tx, &caller.tenant, &id, None).transpose());
+                rows.find(|row| row.as_ref().map_or(true, is_same)).transpose()?
             }
-            (found, _) => found,
+            found => found,
         };
-        let Some(BatchRow { id, .. }) = earlier.filter(is_same) else {
+        let Some(BatchRow { id, .. }) = earlier else {
             return Ok(None);
         };
         // An item with a `distribution_id` may belong to an even earlier request.
@@ -204,7 +210,11 @@ fn store_batch(
             .as_ref()
             .and_then(|own| Submitted::find(cx, caller, own, &submission.added).transpose());
         let submitted = earlier.unwrap_or_else(|| store(cx, caller, &router, submission, own.as_ref(), Some(&row)));
-        stored.push(submitted.map_err(in_item("distributions", index))?);
+        let submitted = submitted.map_err(in_item("distributions", index))?;
+        if !submitted.is_new {
+            batches::add_repeat(cx.tx, id, &submitted.id)?;
+        }
+        stored.push(submitted);
     }
     // Distributions without receivers end here, once the whole batch is stored.
     for unrouted in stored
@@ -213,7 +223,7 @@ fn store_batch(
     {
         refresh_alone(cx, &unrouted.id)?;
     }
-    advance_batch(cx, id)?;
+    advance_batches(cx, vec![id.clone()])?;
     Ok(stored)
 }
 
@@ -226,9 +236,10 @@ fn store(
     batch: Option<&BatchRow>,
 ) -> Result<Submitted> {
     let (options, terms, payload) = (&submission.options, &submission.added, submission.payload.get());
+    let id = new_id();
     let event = Event {
         tenant_id: submission.tenant_id.as_deref(),
-        ..Event::new(&submission.data_type, cx.now, payload, caller.creator, &caller.chain).on(terms)
+        ..Event::new(&submission.data_type, cx.now, payload, caller.creator, &caller.chain).submitted(&id, terms)
     };
     let subscription = addressed(cx, caller, terms.subscription_id.as_deref(), terms)?;
     let routing = router.route_to(cx, &event, subscription.as_ref(), submission.targets())?;
@@ -280,6 +291,7 @@ pub(super) fn accept(
     };
     let distribution = NewDistribution {
         priority: routing.priority.unwrap_or(distribution.priority),
+        is_streamed: routing.is_streamed,
         idempotency_key: idempotency.and_then(|own| own.key.as_deref()),
         body_hash: idempotency.map(|own| own.hash.as_str()),
         terms_hash: idempotency.and_then(|own| own.terms_hash.as_deref()),
@@ -290,6 +302,7 @@ pub(super) fn accept(
     Ok(Submitted {
         id,
         deliveries: destinations,
+        is_unrouted: destinations == 0 && !routing.is_streamed,
         is_new: true,
         warnings,
     })

@@ -5,7 +5,7 @@ use std::ops::Range;
 use api_common::TenantId;
 use api_common::chain::Chain;
 use clock::Timestamp;
-use db::{Json, Transaction, params, select};
+use db::{Json, Transaction, params, sql};
 use distributor_api::distribution::DeliveryStatus;
 use distributor_api::{Creator, DeliveryId, DestinationId, DistributionId, Priority};
 use jobs::{NewTask, ON_HOLD, queue};
@@ -21,8 +21,11 @@ use crate::model::secrets::vault::{Sealed, StoredJson, StoredPayload};
 use crate::model::stored::{new_id, null_as_default};
 use crate::model::task::Task;
 
-/// Most deliveries that one request replays. It keeps the transaction short.
-const REPLAY_MAX: u32 = 1_000;
+/// Failed deliveries that are read at a time. Each has its terms, which can be large.
+const PAGE: u32 = 200;
+/// Selects `has_file` for a delivery `d`.
+const HAS_FILE: &str =
+    "(SELECT count(*) FROM report_files AS f WHERE f.distribution_id = d.distribution_id) AS has_file";
 
 #[derive(Debug, Serialize)]
 struct NewDelivery<'a> {
@@ -95,6 +98,7 @@ fn job_priority(priority: Priority) -> jobs::Priority {
 pub(crate) struct Outgoing {
     pub(crate) distribution_id: DistributionId,
     pub(crate) presentation: Option<Json<Presentation>>,
+    pub(crate) has_file: bool,
     pub(crate) reached: Option<Json<Vec<String>>>,
     pub(crate) destination_id: Option<DestinationId>,
     pub(crate) target: Option<Sealed<Configuration>>,
@@ -121,13 +125,13 @@ pub(crate) struct Outgoing {
 
 pub(crate) fn outgoing(tx: &mut dyn Transaction, id: &DeliveryId) -> Result<Option<Outgoing>> {
     tx.query_opt(
-        "SELECT destination_id, target, d.creator, is_test, data_type, created_at, sequence, max_retries, chain, payload,
-             j.priority, order_id, d.distribution_id, presentation, reached, rule_input, terms, extended_at,
+        sql!("SELECT destination_id, target, d.creator, is_test, data_type, created_at, sequence, max_retries, chain, payload,
+             j.priority, order_id, d.distribution_id, presentation, reached, rule_input, terms, extended_at, {HAS_FILE},
              (SELECT suspended_at FROM tenant_settings WHERE tenant = j.owner) AS suspended_at
          FROM distribution_deliveries AS d
          JOIN distribution_jobs AS j ON j.id = d.distribution_id
          JOIN distribution_payloads AS p ON p.distribution_id = j.id
-         WHERE d.id = $1",
+         WHERE d.id = $1"),
         params![id],
     )
 }
@@ -284,38 +288,65 @@ pub(crate) fn release(tx: &mut dyn Transaction, of: &DistributionId, now: Timest
     Ok(())
 }
 
+/// What decides whether a delivery can be sent again.
 #[derive(Debug, Deserialize)]
-pub(crate) struct FailedDelivery {
+pub(crate) struct Ended {
     pub(crate) id: DeliveryId,
     pub(crate) distribution_id: DistributionId,
     pub(crate) destination_id: Option<DestinationId>,
     pub(crate) destination_name: String,
+    pub(crate) target: Option<Sealed<Configuration>>,
+    #[serde(with = "null_as_default")]
+    pub(crate) creator: Creator,
+    pub(crate) presentation: Option<Json<Presentation>>,
+    pub(crate) completed_at: Option<Timestamp>,
+    pub(crate) priority: Priority,
+    pub(crate) data_type: String,
+    pub(crate) has_file: bool,
+    pub(crate) is_erased: bool,
+    pub(crate) terms: Option<StoredJson<Terms>>,
 }
 
-pub(crate) fn failed_of(tx: &mut dyn Transaction, of: &DistributionId) -> Result<Vec<FailedDelivery>> {
-    tx.query_as(
-        select!(
-            FailedDelivery,
-            "FROM distribution_deliveries WHERE distribution_id = $1 AND status = $2"
-        ),
-        params![of, DeliveryStatus::Failed],
+fn ended_query() -> &'static str {
+    sql!(
+        "SELECT d.id, d.distribution_id, destination_id, destination_name, target, d.creator, presentation, d.completed_at, priority,
+             data_type, {HAS_FILE}, CASE WHEN p.distribution_id IS NULL THEN 1 ELSE 0 END AS is_erased, terms
+         FROM distribution_deliveries AS d JOIN distribution_jobs AS j ON j.id = d.distribution_id
+         LEFT JOIN distribution_payloads AS p ON p.distribution_id = j.id"
     )
 }
 
-/// The deliveries to a destination that failed in a period, at most [`REPLAY_MAX`]. Erased ones have no job, and are left out.
+pub(crate) fn ended(tx: &mut dyn Transaction, id: &DeliveryId) -> Result<Ended> {
+    tx.query_one(sql!("{} WHERE d.id = $1", ended_query()), params![id])
+}
+
+pub(crate) fn failed_of(tx: &mut dyn Transaction, of: &DistributionId) -> Result<Vec<Ended>> {
+    let query = sql!(
+        "{} WHERE d.distribution_id = $1 AND d.status = $2 ORDER BY d.id",
+        ended_query()
+    );
+    tx.query_as(query, params![of, DeliveryStatus::Failed])
+}
+
+/// A page of the deliveries to a destination that failed in a period, oldest first. Of those at its start, it has the ones whose
+/// ids follow `after`. Erased ones have no job, and are left out.
 pub(crate) fn failed_to(
     tx: &mut dyn Transaction,
     to: &DestinationId,
     period: &Range<Timestamp>,
-) -> Result<Vec<FailedDelivery>> {
+    after: &str,
+) -> Result<Vec<Ended>> {
     // The partial index applies only if the status is a literal.
-    let query = select!(
-        FailedDelivery,
-        "FROM distribution_deliveries WHERE destination_id = $1 AND status = 'failed' AND completed_at >= $2 AND completed_at < $3
-             AND EXISTS (SELECT 1 FROM jobs WHERE jobs.id = distribution_deliveries.id)
-         ORDER BY completed_at LIMIT $4"
+    let query = sql!(
+        "{} WHERE d.id IN (
+             SELECT id FROM distribution_deliveries AS failed
+             WHERE destination_id = $1 AND status = 'failed' AND completed_at >= $2 AND completed_at < $3
+                 AND (completed_at > $2 OR id > $4) AND EXISTS (SELECT 1 FROM jobs WHERE jobs.id = failed.id)
+             ORDER BY completed_at, id LIMIT {PAGE})
+         ORDER BY d.completed_at, d.id",
+        ended_query()
     );
-    tx.query_as(query, params![to, period.start, period.end, REPLAY_MAX])
+    tx.query_as(query, params![to, period.start, period.end, after])
 }
 
 /// Queues failed deliveries again. Returns their ids, without those for which another replay was faster.

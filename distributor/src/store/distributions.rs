@@ -84,9 +84,11 @@ pub(crate) struct Keyed {
     pub(crate) body_hash: Option<String>,
     pub(crate) terms_hash: Option<String>,
     pub(crate) deliveries: usize,
+    #[serde(with = "null_as_default")]
+    pub(crate) is_streamed: bool,
 }
 
-const KEYED: &str = "SELECT id, batch_id, body_hash, terms_hash,
+const KEYED: &str = "SELECT id, batch_id, body_hash, terms_hash, is_streamed,
         (SELECT count(*) FROM distribution_deliveries WHERE distribution_id = distribution_jobs.id) AS deliveries
     FROM distribution_jobs WHERE owner = $1";
 
@@ -126,6 +128,9 @@ pub(crate) struct Watchers {
     pub(crate) callback_url: Option<SealedText>,
     pub(crate) subscription_id: Option<String>,
     pub(crate) batch_id: Option<BatchId>,
+    /// Later batches have it as an item too.
+    #[serde(with = "null_as_default")]
+    pub(crate) is_repeated: bool,
     #[serde(with = "null_as_default")]
     pub(crate) creator: Creator,
     #[serde(with = "null_as_default")]

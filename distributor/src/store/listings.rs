@@ -10,7 +10,7 @@ use distributor_api::subscription::ReportDelivery;
 use distributor_api::{DeliveryId, DistributionId, LIMIT_MAX};
 use serde::Deserialize;
 
-use super::batches::BatchRow;
+use super::batches::{BatchRow, ITEMS};
 use super::creators::hidden_from;
 use super::lists::View;
 use super::lookup::{by_ids, id_list};
@@ -81,19 +81,19 @@ pub(crate) fn report_delivery(
     )
 }
 
-/// Selects [`DistributionSummary`] rows. It needs `GROUP BY j.id`.
+/// The columns of [`DistributionSummary`], from distributions `j` with their [`DELIVERIES`].
 const SUMMARIES: &str =
     "SELECT j.id AS distribution_id, tenant_id, j.status, data_type, created_at AS submitted_at, j.completed_at,
         count(d.id) AS destinations_count, count(*) FILTER (WHERE d.status = 'success') AS success_count,
-        count(*) FILTER (WHERE d.status = 'failed') AS failure_count
-    FROM distribution_jobs AS j LEFT JOIN distribution_deliveries AS d ON d.distribution_id = j.id";
+        count(*) FILTER (WHERE d.status = 'failed') AS failure_count";
+const DELIVERIES: &str = "LEFT JOIN distribution_deliveries AS d ON d.distribution_id = j.id";
 
 pub(crate) fn batch(tx: &mut dyn Transaction, batch: &BatchRow) -> Result<BatchDetails> {
     let distributions = tx.query_as(
-        sql!("{SUMMARIES} WHERE batch_id = $1 GROUP BY j.id ORDER BY j.id"),
+        sql!("{SUMMARIES} FROM {ITEMS} {DELIVERIES} GROUP BY place, j.id ORDER BY place"),
         params![batch.id],
     )?;
-    let average = "SELECT CAST(avg(completed_at - created_at) AS BIGINT) FROM distribution_jobs WHERE batch_id = $1";
+    let average = sql!("SELECT CAST(avg(completed_at - created_at) AS BIGINT) FROM {ITEMS}");
     let average_ms = tx.query_one(average, params![batch.id])?;
     Ok(batch_details(
         batch.id.clone(),
@@ -123,7 +123,10 @@ pub(crate) fn list(
     let ids: Vec<_> = positions.iter().map(|position| position.id.as_str()).collect();
     let rows = by_ids(
         tx,
-        sql!("{SUMMARIES} WHERE j.id IN ({}) GROUP BY j.id", id_list()),
+        sql!(
+            "{SUMMARIES} FROM distribution_jobs AS j {DELIVERIES} WHERE j.id IN ({}) GROUP BY j.id",
+            id_list()
+        ),
         &ids,
     )?;
     let mut distributions = rows

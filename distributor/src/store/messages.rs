@@ -6,7 +6,7 @@ use std::ops::Range;
 use clock::Timestamp;
 use db::{Transaction, params, sql};
 use distributor_api::message::{Message, MessageAttempt, MessageList};
-use distributor_api::{DeliveryId, DestinationId, LIMIT_MAX, Priority};
+use distributor_api::{DeliveryId, LIMIT_MAX};
 use error::Error;
 use serde::Deserialize;
 
@@ -14,10 +14,9 @@ use super::creators::hidden_from;
 use super::lists::View;
 use super::lookup::{by_ids, id_list};
 use super::{Result, waiting};
-use crate::model::destinations::configuration::Configuration;
 use crate::model::lists::{Position, Selection};
 use crate::model::messages::message::cursor;
-use crate::model::secrets::vault::{Sealed, StoredPayload, Vault};
+use crate::model::secrets::vault::{StoredPayload, Vault};
 use crate::model::tenants::caller::Caller;
 
 /// The `limit` newest messages of a selection between two positions.
@@ -98,22 +97,4 @@ pub(crate) fn attempts(tx: &mut dyn Transaction, vault: &Vault, id: &DeliveryId)
         })
     };
     rows.iter().rev().map(attempt).collect()
-}
-
-/// What is needed to queue a message again.
-#[derive(Debug, Deserialize)]
-pub(crate) struct Route {
-    pub(crate) destination_id: Option<DestinationId>,
-    pub(crate) target: Option<Sealed<Configuration>>,
-    pub(crate) priority: Priority,
-}
-
-/// None if its payload was erased.
-pub(crate) fn route(tx: &mut dyn Transaction, id: &DeliveryId) -> Result<Option<Route>> {
-    tx.query_opt(
-        "SELECT destination_id, target, priority
-         FROM distribution_deliveries AS d JOIN distribution_jobs AS j ON j.id = d.distribution_id
-         JOIN distribution_payloads AS p ON p.distribution_id = j.id WHERE d.id = $1",
-        params![id],
-    )
 }

@@ -51,6 +51,7 @@ pub(crate) const MIGRATIONS: db::Migrations = db::Migrations(&[
     include_str!("../../migrations/0014_rule_inputs.sql"),
     include_str!("../../migrations/0015_terms.sql"),
     include_str!("../../migrations/0016_last_attempts.sql"),
+    include_str!("../../migrations/0017_repeats_stream_terms.sql"),
 ]);
 
 /// Tables that have rows although nothing was registered or submitted. A restore may overwrite them.

@@ -1,4 +1,4 @@
-//! Finds and erases what is stored about a person.
+//! Finds what is stored about a person, and erases the content of distributions.
 
 use api_common::TenantId;
 use clock::Timestamp;
@@ -8,7 +8,7 @@ use distributor_api::distribution::DeliveryStatus;
 use distributor_api::privacy::Person;
 use serde::Deserialize;
 
-use super::{Result, deliveries, ordering};
+use super::{Result, lists, ordering, warnings};
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct Mention {
@@ -38,19 +38,19 @@ pub(crate) fn mentions(
     )
 }
 
-/// Deletes a distribution's payload, person, reference and responses, and cancels what has not arrived.
+/// Deletes a distribution's content and every copy of it, and cancels what has not arrived. A person's erasure, a sender's
+/// `retention_days` and a tenant's all do it here.
 pub(crate) fn erase_distribution(tx: &mut dyn Transaction, id: &DistributionId, now: Timestamp) -> Result<()> {
-    for delivery in deliveries::ids(tx, id)? {
-        // Deleting the job also keeps an attempt in flight from recording its response.
-        jobs::queue::delete(tx, &delivery)?;
-    }
+    // Deleting the job also keeps an attempt in flight from recording its response.
+    let jobs = "DELETE FROM jobs WHERE id IN (SELECT id FROM distribution_deliveries WHERE distribution_id = $1)";
+    tx.send(jobs, params![id])?;
     // An error may quote the payload, and a destination keeps a copy of its last one.
     tx.send(
         "UPDATE destinations SET last_error = 'the error was erased with its message' WHERE id IN (
              SELECT d.destination_id FROM distribution_deliveries AS d JOIN destinations AS t ON t.id = d.destination_id
-             WHERE d.distribution_id = $1 AND (t.last_error = d.error_message OR EXISTS (
+             WHERE d.distribution_id = $1 AND t.last_error_at <= coalesce(d.completed_at, $2) AND (t.last_error = d.error_message OR EXISTS (
                  SELECT 1 FROM distribution_attempts AS a WHERE a.delivery_id = d.id AND a.error_message = t.last_error)))",
-        params![id],
+        params![id, now],
     )?;
     tx.send(
         "UPDATE distribution_deliveries SET target = NULL, error_message = NULL, completed_at = coalesce(completed_at, $2),
@@ -61,16 +61,27 @@ pub(crate) fn erase_distribution(tx: &mut dyn Transaction, id: &DistributionId, 
     for statement in [
         "DELETE FROM distribution_payloads WHERE distribution_id = $1",
         "DELETE FROM report_files WHERE distribution_id = $1",
+        "DELETE FROM stream_events WHERE distribution_id = $1",
         "UPDATE distribution_attempts SET response_body = NULL, error_message = NULL
              WHERE delivery_id IN (SELECT id FROM distribution_deliveries WHERE distribution_id = $1)",
         "UPDATE distribution_jobs SET data_subject = NULL, reference = NULL, keep_ms = NULL WHERE id = $1",
     ] {
         tx.send(statement, params![id])?;
     }
+    warnings::clear_about(tx, id)?;
+    // The lists have a copy of the reference.
+    lists::note_change(tx, id)
+}
+
+/// Like [`erase_distribution`], for one that may not have ended. Messages that waited for it go on.
+pub(crate) fn erase_open(tx: &mut dyn Transaction, id: &DistributionId, now: Timestamp) -> Result<()> {
+    erase_distribution(tx, id, now)?;
     ordering::advance_after(tx, id, now)
 }
 
-pub(crate) fn erase_stream_events(tx: &mut dyn Transaction, owner: &TenantId, person: &Person) -> Result<()> {
+/// Erases the events about a person that have no distribution, because no address wanted them.
+pub(crate) fn erase_events(tx: &mut dyn Transaction, owner: &TenantId, person: &Person) -> Result<()> {
+    warnings::clear(tx, owner)?;
     let delete = "DELETE FROM stream_events WHERE owner = $1 AND data_subject = $2";
     tx.send(delete, params![owner, person.data_subject])
 }

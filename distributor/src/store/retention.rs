@@ -8,7 +8,7 @@ use db::{Transaction, params, sql};
 use distributor_api::DistributionId;
 use serde::Deserialize;
 
-use super::{Result, lists};
+use super::{Result, privacy};
 
 pub(crate) fn delete_attempts(tx: &mut dyn Transaction, before: Timestamp, limit: u64) -> Result<u64> {
     tx.execute(
@@ -111,24 +111,23 @@ pub(crate) fn past_own_retention(tx: &mut dyn Transaction, now: Timestamp, limit
 }
 
 /// Deletes a distribution with all that belongs to it.
-pub(crate) fn delete_distribution(tx: &mut dyn Transaction, id: &DistributionId) -> Result<()> {
-    for statement in [
-        "DELETE FROM jobs WHERE id IN (SELECT id FROM distribution_deliveries WHERE distribution_id = $1)",
+pub(crate) fn delete_distribution(tx: &mut dyn Transaction, id: &DistributionId, now: Timestamp) -> Result<()> {
+    privacy::erase_distribution(tx, id, now)?;
+    [
         "DELETE FROM distribution_attempts WHERE delivery_id IN (SELECT id FROM distribution_deliveries WHERE distribution_id = $1)",
         "DELETE FROM distribution_deliveries WHERE distribution_id = $1",
-        "DELETE FROM distribution_payloads WHERE distribution_id = $1",
-        "DELETE FROM report_files WHERE distribution_id = $1",
+        "DELETE FROM batch_repeats WHERE distribution_id = $1",
         "DELETE FROM distribution_jobs WHERE id = $1",
-    ] {
-        tx.send(statement, params![id])?;
-    }
-    lists::note_change(tx, id)
+    ]
+    .iter()
+    .try_for_each(|statement| tx.send(statement, params![id]))
 }
 
 pub(crate) fn delete_empty_batches(tx: &mut dyn Transaction, before: Timestamp) -> Result<()> {
     tx.send(
         "DELETE FROM distribution_batches WHERE created_at < $1
-             AND NOT EXISTS (SELECT 1 FROM distribution_jobs WHERE batch_id = distribution_batches.id)",
+             AND NOT EXISTS (SELECT 1 FROM distribution_jobs WHERE batch_id = distribution_batches.id)
+             AND NOT EXISTS (SELECT 1 FROM batch_repeats WHERE batch_id = distribution_batches.id)",
         params![before],
     )
 }

@@ -3,21 +3,21 @@
 use api_common::TenantId;
 use clock::Timestamp;
 use db::{Json, Transaction, params, select};
-use distributor_api::Creator;
+use distributor_api::{Creator, DistributionId};
 use serde::{Deserialize, Serialize};
 
 use super::Result;
 use super::creators::hidden_from;
 use crate::model::events::event::Event;
+use crate::model::messages::gate::{Candidate, Exit, Form};
 use crate::model::reports::report::EventRouting;
+use crate::model::reports::report_file::notice;
 use crate::model::routing::subscription::StoredSubscription;
 use crate::model::secrets::vault::{StoredPayload, Vault};
 use crate::model::stored::{new_id, null_as_default};
 use crate::model::task::SubscriptionKey;
 use crate::model::tenants::caller::Caller;
 
-/// Replaces a payload that must not be sent in clear. A proxy ends a reader's TLS, so we cannot tell whether it has any.
-const WITHHELD: &str = r#"{"encryption_required":true}"#;
 /// Most events that one transaction numbers.
 const NUMBERED_MAX: u32 = 1_000;
 /// A reader's page ends after this many events, or once it reaches this many bytes.
@@ -37,11 +37,14 @@ struct NewEvent<'a> {
     routing: Json<EventRouting<'a>>,
     payload: StoredPayload,
     data_subject: Option<&'a str>,
+    distribution_id: Option<&'a DistributionId>,
+    expires_at: Option<Timestamp>,
     #[serde(with = "null_as_default")]
     creator: Creator,
 }
 
-/// Adds an event to the feed of a subscription, or without one to the feed of all events.
+/// Adds an event to the feed of a subscription, or without one to the feed of all events. It is stored in the form in which it may
+/// leave, or not at all.
 pub(crate) fn add(
     tx: &mut dyn Transaction,
     vault: &Vault,
@@ -50,6 +53,13 @@ pub(crate) fn add(
     event: &Event<'_>,
     now: Timestamp,
 ) -> Result<()> {
+    let candidate = Candidate::new(event.kind, event.terms);
+    let exit = subscription.map_or(Exit::GeneralStream, |_| Exit::SubscriptionStream);
+    let payload = match candidate.admit(exit, now) {
+        Ok(Form::Whole) => event.payload,
+        Ok(_) => &notice(event.distribution_id),
+        Err(_) => return Ok(()),
+    };
     let row = NewEvent {
         id: new_id(),
         owner,
@@ -63,15 +73,22 @@ pub(crate) fn add(
             subscription.map(|subscription| &subscription.spec),
             event.terms,
         )),
-        payload: vault.seal_payload(if event.terms.requires_encryption() {
-            WITHHELD
-        } else {
-            event.payload
-        })?,
+        payload: vault.seal_payload(payload)?,
         data_subject: event.data_subject,
+        distribution_id: event.distribution_id,
+        expires_at: candidate.expires_at,
         creator: event.creator,
     };
     tx.insert("stream_events", &row)
+}
+
+/// Whether a stream that the reader may read has an event of this distribution.
+pub(crate) fn shows(tx: &mut dyn Transaction, reader: &Caller, id: &DistributionId) -> Result<bool> {
+    let query =
+        "SELECT 1 FROM stream_events WHERE distribution_id = $1 AND owner = $2 AND creator IS DISTINCT FROM $3 LIMIT 1";
+    Ok(!tx
+        .query(query, params![id, reader.tenant, hidden_from(reader.creator)])?
+        .is_empty())
 }
 
 /// When the feed of all events was opened. None if it is closed.
@@ -140,6 +157,7 @@ pub(crate) struct EventRow {
     pub(crate) data_type: String,
     pub(crate) happened_at: Timestamp,
     pub(crate) sequence: Option<u32>,
+    pub(crate) expires_at: Option<Timestamp>,
     /// JSON, like `payload`.
     pub(crate) routing: String,
     pub(crate) payload: StoredPayload,

@@ -2,8 +2,8 @@
 
 use api_common::TenantId;
 use clock::Timestamp;
-use db::{Transaction, columns, params};
-use distributor_api::DestinationId;
+use db::{Transaction, Value, columns, params};
+use distributor_api::{DestinationId, DistributionId};
 
 use super::Result;
 use crate::model::routing::diagnostics::{Diagnostics, WarningColumns};
@@ -54,16 +54,31 @@ pub(crate) fn record(
     } else {
         tracing::warn!(table, id, "a filter or template has warnings; its listing shows them");
     }
-    let update = format!("UPDATE {table} SET warnings = $2, warned_at = $3 WHERE id = $1");
+    let update = format!(
+        "UPDATE {table} SET warnings = $2, warned_at = $3, warned_since = CASE WHEN warnings IS NULL THEN $3 ELSE warned_since END
+         WHERE id = $1"
+    );
     tx.send(&update, params![id, vault.seal_json(&merged)?, now])
 }
 
 /// Deletes all warnings of `owner`.
-pub(crate) fn clear(tx: &mut dyn Transaction, owner: &TenantId) -> Result<()> {
-    for table in [DESTINATIONS, RULES, SUBSCRIPTIONS] {
-        let update =
-            format!("UPDATE {table} SET warnings = NULL, warned_at = NULL WHERE owner = $1 AND warnings IS NOT NULL");
-        tx.send(&update, params![owner])?;
-    }
-    Ok(())
+pub(super) fn clear(tx: &mut dyn Transaction, owner: &TenantId) -> Result<()> {
+    clear_where(tx, "owner = $1", params![owner])
+}
+
+/// Deletes the warnings that may quote a distribution: those of its owner's rows that had any by the time of its last attempt.
+pub(super) fn clear_about(tx: &mut dyn Transaction, id: &DistributionId) -> Result<()> {
+    let condition = "owner = (SELECT owner FROM distribution_jobs WHERE id = $1) AND warned_since <= (
+         SELECT max(used_at) FROM (SELECT created_at AS used_at FROM distribution_jobs WHERE id = $1
+             UNION ALL SELECT completed_at FROM distribution_deliveries WHERE distribution_id = $1) AS uses)";
+    clear_where(tx, condition, params![id])
+}
+
+fn clear_where(tx: &mut dyn Transaction, condition: &str, values: &[Value]) -> Result<()> {
+    [DESTINATIONS, RULES, SUBSCRIPTIONS].iter().try_for_each(|table| {
+        let update = format!(
+            "UPDATE {table} SET warnings = NULL, warned_at = NULL, warned_since = NULL WHERE warned_since IS NOT NULL AND {condition}"
+        );
+        tx.send(&update, values)
+    })
 }

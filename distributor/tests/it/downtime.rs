@@ -4,6 +4,7 @@ use reqwest::Method;
 use serde_json::json;
 use test_support::until;
 
+use super::options::patch;
 use super::receiver::Receiver;
 use super::service::Distributor;
 
@@ -34,6 +35,29 @@ async fn only_a_default_expiry_allows_a_last_attempt() {
         let shown = distributor.status(&id, status).await;
         assert_eq!(receiver.received().len(), attempts, "{shown}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(debug_assertions), ignore = "needs TEST_CLOCK_OFFSET_FILE")]
+async fn a_last_attempt_waits_while_its_receiver_throttles() {
+    let (mut distributor, receiver) = (Distributor::start().await, Receiver::start().await);
+    let path = format!(
+        "/destinations/{}",
+        distributor.register("shop", &receiver.url(), &[]).await.destination_id
+    );
+    patch(&distributor, &path, json!({ "status": "maintenance" })).await;
+    let id = distributor.submit("shop", json!(1), json!({})).await;
+    distributor.error_of(&id).await;
+    distributor.kill().await;
+    distributor.set_clock_ahead(100).await;
+    distributor.start_again().await;
+    let is_extended = async || distributor.count("distribution_deliveries WHERE extended_at > 0") == 1;
+    until("it is granted a last attempt", is_extended).await;
+    distributor.set_clock_ahead(101).await;
+    receiver.answer_with(&[429]);
+    patch(&distributor, &path, json!({ "status": "active" })).await;
+    distributor.status(&id, "completed").await;
+    assert_eq!(receiver.received().len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]

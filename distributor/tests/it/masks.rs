@@ -28,6 +28,7 @@ fn marked_order(id: &str) -> Value {
     (order["reference"], order["reason"]) = (json!("#1#"), json!("#2#"));
     (order["to"], order["lines"]) = (json!({ "name": "#3#" }), json!([{ "code": "#4#" }]));
     (order["drone_id"], order["history"][0]["drone_id"]) = (json!("#5#"), json!("#5#"));
+    order["assignment_request"] = json!({ "drone_id": "#5#", "releasing": "#5#", "detail": "#5# is lost" });
     order
 }
 

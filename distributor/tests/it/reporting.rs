@@ -67,10 +67,8 @@ impl Distributor {
 
     /// The status and body of a download.
     pub(crate) async fn download(&self, id: &str) -> (u16, Vec<u8>) {
-        let url = format!("http://{}/api/v1/reporting/files/{id}", self.address());
-        let client = reqwest::Client::builder().no_proxy().build().unwrap();
-        let response = client.get(url).send().await.unwrap();
-        (response.status().as_u16(), response.bytes().await.unwrap().into())
+        self.bytes(reqwest::Method::GET, &format!("/api/v1/reporting/files/{id}"))
+            .await
     }
 }
 

@@ -83,6 +83,21 @@ impl Distributor {
         self.dir.path().join(name)
     }
 
+    /// Sets its clock ahead by so many hours, and waits until it has noticed. Only a debug build does.
+    pub(crate) async fn set_clock_ahead(&self, hours: u64) {
+        let ahead = jiff::Timestamp::now() + std::time::Duration::from_hours(hours);
+        std::fs::write(self.file("next-clock"), (hours * 3_600_000).to_string()).unwrap();
+        std::fs::rename(self.file("next-clock"), self.file("clock")).unwrap();
+        if self.running.is_some() {
+            test_support::until("its clock is ahead", async || {
+                let change = json!({ "name": uuid::Uuid::now_v7().to_string() });
+                let now = self.call(Method::PATCH, "/tenants/clock", change).await.1["updated_at"].take();
+                now.as_str().unwrap().parse::<jiff::Timestamp>().unwrap().as_second() >= ahead.as_second()
+            })
+            .await;
+        }
+    }
+
     /// Runs a statement in its database, for states that the API cannot produce.
     pub(crate) fn execute(&self, sql: &str) {
         if let Some(url) = &self.postgres {
@@ -222,6 +237,13 @@ impl Distributor {
         let answer = request.send().await.unwrap();
         let status = answer.status().as_u16();
         (status, answer.json().await.unwrap())
+    }
+
+    /// A response that need not be JSON. `path` is absolute.
+    pub(crate) async fn bytes(&self, method: Method, path: &str) -> (u16, Vec<u8>) {
+        let response = self.client.request(method, format!("{}{path}", self.url));
+        let response = response.send().await.unwrap();
+        (response.status().as_u16(), response.bytes().await.unwrap().into())
     }
 
     /// Whether a text is in any of its files or, on PostgreSQL, in any row.

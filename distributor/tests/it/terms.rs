@@ -187,19 +187,16 @@ async fn retries_callback_and_expiry_work_outside_the_options() {
         assert!(end["status"] == "failed" && end["submitted_id"] == id, "{end}");
 
         distributor.execute("UPDATE distribution_payloads SET terms = replace(terms, '2999-', '2001-')");
-        let replay = format!("/distribution/{id}/replay");
-        assert_eq!(distributor.call(Method::POST, &replay, Value::Null).await.0, 409);
-        distributor
-            .post_ok(
-                &format!("/destinations/{destination}/replay"),
+        for (path, body) in [
+            (format!("/distribution/{id}/replay"), Value::Null),
+            (
+                format!("/destinations/{destination}/replay"),
                 json!({ "from": "2020-01-01" }),
-            )
-            .await;
-        distributor.status(id, "failed").await;
-        assert_eq!(
-            (&*distributor.error_of(id).await, shop.received().len()),
-            ("its expires_at has passed", 1)
-        );
+            ),
+        ] {
+            assert_eq!(distributor.call(Method::POST, &path, body).await.0, 409);
+        }
+        assert_eq!(shop.received().len(), 1);
     }
 }
 

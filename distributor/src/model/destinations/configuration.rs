@@ -27,6 +27,9 @@ const OWN_HEADERS: [&str; 5] = [
 pub(crate) trait EndpointCheck {
     /// Validates the address and the login that `creator` chose, without using them. An error names the field `endpoint`.
     fn check_endpoint(&self, configuration: &Configuration, creator: Creator) -> Result<()>;
+
+    /// What the address lacks to be encrypted, as far as that shows without connecting.
+    fn lack_of_encryption(&self, configuration: &Configuration) -> Option<&'static str>;
 }
 
 /// Where and how to send. It is stored as sealed JSON.

@@ -47,19 +47,37 @@ pub(crate) fn warning(path: &str) -> Option<String> {
     Some(format!("{path:?} {issue}"))
 }
 
-/// Adds the paths at which messages of the type `kind` repeat the masked fields of an order.
+/// Adds the paths at which our own messages of the type `kind` repeat masked fields. A sentence that may quote one is masked whole.
 pub(crate) fn with_copies(paths: &[String], kind: &str) -> Vec<String> {
+    const DETAIL: &str = "assignment_request.detail";
     let (mut all, report) = (paths.to_vec(), ReportType::from_name(kind));
+    let family = kind.split('_').next().unwrap_or_default();
     for field in paths.iter().filter_map(|path| path.strip_prefix(ROOT)) {
-        all.push(match (report, field) {
-            (Some(ReportType::Risk), "drone_id") => "data.lost_drones.*".to_owned(),
-            (Some(ReportType::Risk), _) => format!("data.orders.*.{field}"),
-            (Some(ReportType::Collected), _) => format!("data.events.*.{field}"),
-            (Some(ReportType::Compliance), "tenant") => "data.entries.tenant".to_owned(),
-            (Some(ReportType::Performance), "tenant") => "data.tenants".to_owned(),
-            (None, "drone_id") if kind.starts_with("delivery_") => "data.history.drone_id".to_owned(),
-            _ => continue,
-        });
+        let top = field.split('.').next().unwrap_or(field);
+        let copies: &[&str] = match (report, family, field) {
+            (Some(ReportType::Risk), _, "drone_id") => &["lost_drones.*"],
+            (Some(ReportType::Risk), ..) => &[&format!("orders.*.{field}")],
+            (Some(ReportType::Collected), ..) => &[&format!("events.*.{field}")],
+            (Some(ReportType::Compliance), _, "tenant") => &["entries.tenant"],
+            (Some(ReportType::Performance), _, "tenant") => &["tenants"],
+            (_, "delivery", "drone_id") => &[
+                "history.drone_id",
+                "assignment_request.drone_id",
+                "assignment_request.releasing",
+                DETAIL,
+            ],
+            (_, "delivery", _) if field.ends_with(".drone_id") => &[DETAIL],
+            // The alert of a lost parcel has the id of its order.
+            (_, "alert", "id" | "delivery_id") if matches!(kind, "alert_parcel_lost" | "alert_ended") => {
+                &["id", "delivery_id", "message"]
+            }
+            (_, "alert", _) if ["drone_id", "delivery_id", "position", "no_fly_zone", "detail"].contains(&top) => {
+                &["message"]
+            }
+            (_, "destination", "delivery_health" | "delivery_health.last_error") => &["message"],
+            _ => &[],
+        };
+        all.extend(copies.iter().map(|copy| format!("{ROOT}{copy}")));
     }
     all
 }
@@ -144,6 +162,31 @@ mod tests {
             check("masked_fields", &paths).unwrap();
             apply(&mut data, &paths);
             assert_eq!(data.to_string(), expected.replace('X', "\"********\""), "{path}");
+        }
+    }
+
+    #[test]
+    fn the_alert_of_a_lost_parcel_repeats_no_masked_value() {
+        let point = serde_json::json!({ "lat": 41.125, "lon": 12.5 });
+        let order = serde_json::json!({ "id": "#order#", "status": "failed", "reason": domain::delivery::REASON_DRONE_LOST,
+            "drone_id": "#drone#", "reference": "#reference#", "origin": point, "destination": point, "weight": 1, "timestamp": 0 });
+        let alert = domain::alert::Alert::of_lost_parcel(
+            &serde_json::from_value(order).unwrap(),
+            serde_json::from_value(point).unwrap(),
+        );
+        for kind in ["alert_parcel_lost", "alert_ended"] {
+            for (path, marker) in [
+                ("data.drone_id", "#drone#"),
+                ("data.id", "#order#"),
+                ("data.delivery_id", "#order#"),
+                ("data.reference", "#reference#"),
+                ("data.position.lat", "41.125"),
+            ] {
+                let mut data = Json::from_serialize(&alert).unwrap();
+                assert!(data.to_string().contains(marker));
+                apply(&mut data, &with_copies(&[path.to_owned()], kind));
+                assert!(!data.to_string().contains(marker), "{path}: {data}");
+            }
         }
     }
 

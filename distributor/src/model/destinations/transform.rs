@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::masked_fields;
 use crate::model::events::event::{Inputs, NAMES};
+use crate::model::messages::gate::Form;
 use crate::model::messages::webhook::{self, Envelope};
 use crate::model::routing::diagnostics::Diagnostics;
 use crate::model::routing::rule_input::RuleInput;
@@ -19,15 +20,23 @@ use crate::model::routing::rule_input::RuleInput;
 /// Longest template, in bytes of JSON.
 const TEMPLATE_MAX: usize = 16 * 1024;
 
+/// The error of a template, before its cause.
+const UNFILLED: &str = "the destination's template cannot be filled in";
+
 /// Why a message has no body for its destination.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TransformError {
     #[error("no fields of the payload can be masked: {0}")]
     Mask(serde_json::Error),
-    #[error("the destination's template cannot be filled in: {0}")]
+    #[error("{UNFILLED}: {0}")]
     Template(String),
     #[error("no fields of the payload can be renamed: {0}")]
     Rename(serde_json::Error),
+}
+
+/// A message's error, for places that outlast its erasure. The cause of a template's error may quote the payload.
+pub(crate) fn without_quotes(error: &str) -> &str {
+    if error.starts_with(UNFILLED) { UNFILLED } else { error }
 }
 
 /// The masks and the template of a destination, as they are stored. Its field mapping has a column of its own.
@@ -65,18 +74,20 @@ impl Transform {
         })
     }
 
-    /// Builds the body of a message. `diagnostics` gets the warnings of the template.
+    /// Builds the body of a message in the form that the gate allows. `diagnostics` gets the warnings of the template.
     pub(crate) fn body(
         &self,
+        form: &Form,
         envelope: Envelope<'_>,
         payload: String,
         rule_input: Option<RuleInput>,
         renamed: &BTreeMap<String, String>,
         diagnostics: &mut Diagnostics,
     ) -> Result<String, TransformError> {
-        let payload = self
-            .masked(envelope, payload, rule_input)
-            .map_err(TransformError::Mask)?;
+        let payload = match form {
+            Form::Masked(masks) => masked(masks, envelope, &payload, rule_input).map_err(TransformError::Mask)?,
+            _ => payload,
+        };
         let Some(template) = &self.template else {
             return webhook::body(envelope, &payload, renamed).map_err(TransformError::Rename);
         };
@@ -94,21 +105,22 @@ impl Transform {
         webhook::rename(&mut body, renamed);
         Ok(body.to_string())
     }
+}
 
-    /// Masks before and after the template of a rule.
-    fn masked(&self, envelope: Envelope<'_>, payload: String, input: Option<RuleInput>) -> serde_json::Result<String> {
-        if self.masked_fields.is_empty() {
-            return Ok(payload);
-        }
-        let masks = masked_fields::with_copies(&self.masked_fields, envelope.kind);
-        let mut data = match input {
-            Some(input) => input.render_masked(&masks, envelope)?,
-            None => payload.parse()?,
-        };
-        masked_fields::apply(&mut data, &masks);
-        if ReportType::from_name(envelope.kind).is_some_and(|kind| kind != ReportType::Generated) {
-            masked_fields::hide_quotes(&mut data);
-        }
-        Ok(data.to_string())
+/// Masks before and after the template of a rule.
+fn masked(
+    masks: &[String],
+    envelope: Envelope<'_>,
+    payload: &str,
+    input: Option<RuleInput>,
+) -> serde_json::Result<String> {
+    let mut data = match input {
+        Some(input) => input.render_masked(masks, envelope)?,
+        None => payload.parse()?,
+    };
+    masked_fields::apply(&mut data, masks);
+    if ReportType::from_name(envelope.kind).is_some_and(|kind| kind != ReportType::Generated) {
+        masked_fields::hide_quotes(&mut data);
     }
+    Ok(data.to_string())
 }

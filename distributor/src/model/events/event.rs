@@ -2,7 +2,7 @@
 
 use api_common::chain::Chain;
 use clock::Timestamp;
-use distributor_api::Creator;
+use distributor_api::{Creator, DistributionId};
 use expr::{Json, Values};
 
 use crate::model::messages::terms::{NO_TERMS, Terms};
@@ -25,6 +25,8 @@ pub(crate) struct Event<'a> {
     pub(crate) sequence: Option<u32>,
     /// JSON
     pub(crate) payload: &'a str,
+    /// Its distribution, if that has an id before the event is routed.
+    pub(crate) distribution_id: Option<&'a DistributionId>,
     /// The person it is about, if that is known.
     pub(crate) data_subject: Option<&'a str>,
     /// The order whose step it is.
@@ -48,6 +50,7 @@ impl<'a> Event<'a> {
             at,
             sequence: None,
             payload,
+            distribution_id: None,
             data_subject: None,
             order_id: None,
             alert_id: None,
@@ -58,10 +61,11 @@ impl<'a> Event<'a> {
         }
     }
 
-    /// The event as it was submitted on these terms.
-    pub(crate) fn on(self, terms: &'a Terms) -> Self {
+    /// The event as it was submitted on these terms, to be stored under `id`.
+    pub(crate) fn submitted(self, id: &'a DistributionId, terms: &'a Terms) -> Self {
         let (data_subject, tenant_id) = (terms.metadata.data_subject.as_deref(), terms.tenant_id.as_deref());
         Self {
+            distribution_id: Some(id),
             data_subject,
             tenant_id,
             terms,

@@ -71,6 +71,9 @@ pub(crate) struct NewDistribution<'a> {
     /// A test message also reaches an inactive destination.
     #[serde(with = "null_as_default")]
     pub(crate) is_test: bool,
+    /// The stream of a subscription has it, so it has a receiver even without deliveries.
+    #[serde(with = "null_as_default")]
+    pub(crate) is_streamed: bool,
     #[serde(with = "null_as_default")]
     pub(crate) creator: Creator,
     pub(crate) chain: Option<&'a Chain>,
@@ -95,7 +98,7 @@ impl<'a> NewDistribution<'a> {
     pub(crate) fn new(owner: &'a TenantId, event: &Event<'a>, now: Timestamp) -> Self {
         let (terms, latest) = (event.terms, now + Duration::from_secs(TIMEOUT_MAX_SEC.into()));
         Self {
-            id: new_id(),
+            id: event.distribution_id.cloned().unwrap_or_else(new_id),
             owner,
             tenant_id: event.tenant_id.unwrap_or(owner),
             status: DistributionStatus::Pending,
@@ -120,6 +123,7 @@ impl<'a> NewDistribution<'a> {
             order_id: event.order_id,
             reference: reference_of(event.payload),
             is_test: false,
+            is_streamed: false,
             creator: event.creator,
             chain: unless_default(event.chain),
             sequence: event.sequence,
@@ -300,7 +304,8 @@ pub(crate) fn batch_details(
         completed_distributions: count(DistributionStatus::Completed),
         failed_distributions: count(DistributionStatus::Failed),
         submitted_at,
-        completed_at: last_end.filter(|_| has_ended),
+        // A repeated item may have ended before the batch was submitted.
+        completed_at: last_end.filter(|_| has_ended).map(|end| end.max(submitted_at)),
         summary: BatchTotals {
             total_destinations: distributions.iter().map(|each| each.destinations_count).sum(),
             successful_destinations: distributions.iter().map(|each| each.success_count).sum(),

@@ -101,7 +101,8 @@ impl OrderTable {
         }
     }
 
-    pub(super) fn add(&mut self, order: &Order) {
+    /// What counts as late depends on the report.
+    pub(super) fn add(&mut self, order: &Order, is_late: bool) {
         if self.sheet.size_bytes() >= FILE_MAX_BYTES {
             self.left_out += 1;
             return;
@@ -120,7 +121,7 @@ impl OrderTable {
             time(order.failed_at),
             time(order.cancelled_at),
             time(order.deadline),
-            Some(order.is_late().to_string()),
+            Some(is_late.to_string()),
             minutes(order.assigned_at),
             minutes(order.delivered_at),
             order.drone_id.as_str().map(text),
@@ -159,10 +160,10 @@ mod tests {
             serde_json::from_value(order).unwrap(),
             OrderTable::new(&Presentation::plain()),
         );
-        table.add(&order);
-        table.add(&order);
+        table.add(&order, false);
+        table.add(&order, false);
         assert_eq!(table.warning(), None);
-        table.add(&order);
+        table.add(&order, false);
         assert!(table.warning().unwrap().contains("2 of 3 orders"));
     }
 }

@@ -101,6 +101,17 @@ pub(crate) fn download_url(id: &DistributionId) -> String {
     format!("/api/v1/reporting/files/{id}")
 }
 
+/// The JSON that a stream shows instead of a payload that requires encryption.
+pub(crate) fn notice(id: Option<&DistributionId>) -> String {
+    let (id, url) = (id.map(|id| id.as_str()), id.map(download_url));
+    let fields = [
+        ("encryption_required", true.into()),
+        ("report_id", id.into()),
+        ("download_url", url.into()),
+    ];
+    Json::object(fields).to_string()
+}
+
 /// The name becomes part of paths and headers.
 fn check_file_name(name: &str) -> Result<()> {
     // An override of the writing direction can show `fdp.exe` as `exe.pdf`.

@@ -151,11 +151,11 @@ impl<'a> Tally<'a> {
         self.collect(&order, record);
         if self.meets(order.history.last(), record) {
             self.judge(&order);
-            self.count(order);
+            self.count(&order);
         }
     }
 
-    fn count(&mut self, order: Order) {
+    fn count(&mut self, order: &Order) {
         let period = self.period.clone();
         let happened = |at: Option<f64>| at.is_some_and(|sec| period.contains(&timestamp(sec)));
         #[expect(clippy::cast_possible_truncation, reason = "minutes for people")]
@@ -172,7 +172,7 @@ impl<'a> Tally<'a> {
         self.minutes_to_a_drone.extend(minutes(order.assigned_at));
         self.minutes_to_the_customer.extend(minutes(order.delivered_at));
         if counts != OrderCounts::default() || happened(order.assigned_at) {
-            self.add_row(ReportType::Performance, &order);
+            self.add_row(ReportType::Performance, order, order.is_late());
             if let Some(tenants) = &mut self.tenants {
                 *tenants.entry(order.tenant().to_owned()).or_default() += counts;
             }
@@ -181,23 +181,24 @@ impl<'a> Tally<'a> {
         let is_overdue = order.status.is_open() && order.deadline.is_some_and(|at| timestamp(at) < period.end);
         if is_overdue || counts.failed + counts.cancelled + counts.late > 0 {
             self.at_risk += 1;
-            self.add_row(ReportType::Risk, &order);
+            let row = OrderAtRisk {
+                tenant: self.tenants.is_some().then(|| order.tenant().to_owned()),
+                id: order.id.clone(),
+                reference: order.reference.clone(),
+                status: order.status,
+                reason: order.reason.clone(),
+                late: is_overdue || counts.late > 0,
+            };
+            self.add_row(ReportType::Risk, order, row.late);
             if self.named.len() < NAMED_MAX {
-                self.named.push(OrderAtRisk {
-                    tenant: self.tenants.is_some().then(|| order.tenant().to_owned()),
-                    id: order.id,
-                    reference: order.reference,
-                    status: order.status,
-                    reason: order.reason,
-                    late: is_overdue || counts.late > 0,
-                });
+                self.named.push(row);
             }
         }
     }
 
-    fn add_row(&mut self, kind: ReportType, order: &Order) {
+    fn add_row(&mut self, kind: ReportType, order: &Order, is_late: bool) {
         if let Some(table) = self.tables.get_mut(&kind) {
-            table.add(order);
+            table.add(order, is_late);
         }
     }
 
@@ -228,7 +229,7 @@ impl<'a> Tally<'a> {
             }
         }
         if has_step {
-            self.add_row(ReportType::Collected, order);
+            self.add_row(ReportType::Collected, order, order.is_late());
         }
     }
 
@@ -400,6 +401,19 @@ mod tests {
         assert_eq!(tally(&filter, 900_000..1_500_000).risks(&[]).at_risk, 0);
         let nothing = Tally::new(&Spec::default(), &filter, millis(0..1), false).performance(&[]);
         assert_eq!(nothing.minutes_to_the_customer.p50, None);
+    }
+
+    #[test]
+    fn the_same_orders_are_late_in_the_json_and_the_csv_of_risks() {
+        let filter = Filter::default();
+        let mut tally = Tally::new(&Spec::default(), &filter, millis(900_000..3_000_000), false);
+        tally.list_orders(&[ReportType::Risk], &Presentation::plain());
+        orders().iter().for_each(|order| tally.add(order));
+        let in_json = Vec::from_iter(tally.risks(&[]).orders.iter().map(|order| order.late.to_string()));
+        let csv = String::from_utf8(tally.take_table(ReportType::Risk).unwrap()).unwrap();
+        let in_csv = Vec::from_iter(csv.lines().filter_map(|line| line.split(',').nth(10)));
+        assert_eq!(in_csv, ["late", "true", "false", "true"]);
+        assert_eq!(in_json, in_csv[1..]);
     }
 
     #[test]

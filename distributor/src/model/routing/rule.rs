@@ -70,6 +70,8 @@ pub(crate) struct Routing {
     pub(crate) rule_input: Option<RuleInput>,
     /// The subscribers whose subscriptions get it.
     pub(crate) subscribers: Vec<String>,
+    /// Whether one of those gets it in its stream.
+    pub(crate) is_streamed: bool,
 }
 
 /// A stored rule with its filter and template parsed.
