@@ -15,14 +15,13 @@ use jobs::queue::{self, settle, settle_with_lane};
 use jobs::{Job, LaneHealth, Next, Outcome, SettleError, Settled, TaskHandler};
 use outbound::Reply;
 use outbound::meaning::Meaning;
-use workflow_api::WorkflowId;
 use workflow_api::progress::ProgressBatch;
 
 use crate::callbacks::CallbackTokens;
 use crate::client::responses::{self, classify, classify_undo};
 use crate::client::{ServiceClient, ServiceRequest};
 use crate::engine::transition::LockedWorkflow;
-use crate::engine::{Engine, last_polls, late_calls, schedules, start};
+use crate::engine::{Engine, last_polls, late_calls, schedules, start, timeline};
 use crate::model::attempt::{AttemptResult, History, KEY_LIFETIME, NextAttempt, decide};
 use crate::model::children::messages::ChildEvent;
 use crate::model::event::{Event, Purpose};
@@ -140,7 +139,7 @@ impl TaskHandler for Worker {
     ) -> Recorded {
         let expired = Attempt::from(AttemptResult::Expired);
         let attempt = output.and_then(Option::as_ref).unwrap_or(&expired);
-        let (workflow, event) = match task {
+        let workflow = match task {
             Task::Call(call) if matches!(output, Some(None)) => {
                 return late_calls::record_withheld(&self.engine, tx, job, call, now);
             }
@@ -164,24 +163,12 @@ impl TaskHandler for Worker {
                 start::triggered(&self.engine, tx, task, now)?;
                 return Ok((settled, Next::default()));
             }
-            Task::Arrival(arrival) => {
-                let event = store::events::find(tx, &self.engine.vault, &arrival.owner, &arrival.name, &arrival.event)?;
-                let erased = Event::ArrivalErased(arrival.job);
-                (
-                    &arrival.workflow,
-                    event.map_or(erased, |event| Event::Arrived(arrival.job, event.data)),
-                )
-            }
-            Task::Timer(timer) | Task::Deadline(timer) => {
-                (&timer.workflow, timer.job.map_or(Event::TimedOut, Event::TimerFired))
-            }
-            Task::Order(task) => (&task.workflow, Event::Children(ChildEvent::Ordered(task.order))),
-            Task::Report(task) => (
-                &task.workflow,
-                Event::Children(ChildEvent::Reported(task.report.clone())),
-            ),
+            Task::Arrival(arrival) => &arrival.workflow,
+            Task::Timer(timer) | Task::Deadline(timer) => &timer.workflow,
+            Task::Order(task) => &task.workflow,
+            Task::Report(task) => &task.workflow,
         };
-        self.settle_with_events(tx, job, &Outcome::Done, workflow, vec![event], now)
+        timeline::record(&self.engine, tx, job, workflow, now)
     }
 
     fn after_downtime(&self, tx: &mut dyn Transaction, now: Timestamp) -> Result<bool, DbError> {
@@ -232,7 +219,11 @@ impl TaskHandler for Worker {
                 (&task.workflow, vec![abandoned(None), reported])
             }
         };
-        let (settled, _) = self.settle_with_events(tx, job, &dead, workflow, events, now)?;
+        let locked = LockedWorkflow::lock(&self.engine, tx, workflow)?;
+        let settled = settle(tx, job, &dead, now)?;
+        if let Some(workflow) = locked {
+            workflow.apply_events(tx, events, now)?;
+        }
         Ok(settled)
     }
 }
@@ -361,16 +352,25 @@ impl Worker {
         attempt: &Attempt,
         now: Timestamp,
     ) -> Recorded {
+        store::timeline::lock_root(tx, &call.workflow, now)?;
         // A success ends a call in any state of its workflow, so the job is settled in the round trip of the lock.
         store::workflows::prefetch_lock(tx, &call.workflow)?;
         let is_done = matches!(attempt.result, AttemptResult::Done(_)) && call.plan.job.purpose != Purpose::Poll;
         let done = is_done.then(|| settle(tx, job, &Outcome::Done, now)).transpose()?;
-        let Some(workflow) = LockedWorkflow::lock(&self.engine, tx, &call.workflow)? else {
+        let Some(workflow) = timeline::lock_after_root(&self.engine, tx, &call.workflow, now)? else {
             return Ok((
                 done.map_or_else(|| settle(tx, job, &Outcome::Done, now), Ok)?,
                 Next::default(),
             ));
         };
+        let woken = Next {
+            id: None,
+            has_others: workflow.had_due_jobs,
+        };
+        // An overdue timer may have cancelled a poll. Failing to settle it would roll that back.
+        if workflow.had_due_jobs && done.is_none() && store::timeline::find(tx, job)?.is_none() {
+            return Ok((Settled::Done, woken));
+        }
         let (key, state, result) = (call.plan.job, &workflow.row.state, &attempt.result);
         let history = History {
             failures: job.failures,
@@ -380,7 +380,7 @@ impl Worker {
         if *result == AttemptResult::Expired
             && let Some(again) = last_polls::extend(tx, job, &call.plan, now)?
         {
-            return Ok((settle(tx, job, &again, now)?, Next::default()));
+            return Ok((settle(tx, job, &again, now)?, woken));
         }
         let decide = |result| decide(&workflow.definition, state, &call.plan, history, result, now);
         let mut decision = decide(result);
@@ -388,7 +388,7 @@ impl Worker {
         if call.plan.is_safe_poll() && matches!(decision.next, NextAttempt::At(_)) {
             if last_polls::is_extended(job, &call.plan) {
                 decision = decide(&AttemptResult::Expired);
-            } else if workflow.is_overdue(tx, now)? {
+            } else if workflow.overdue_since(tx, now)?.is_some() {
                 // The timeout waits for polls that are due.
                 decision.next = NextAttempt::At(now + last_polls::GRACE_MAX);
             }
@@ -420,7 +420,7 @@ impl Worker {
             events.insert(0, Event::RetryRejected(key));
         }
         if events.is_empty() {
-            return Ok((settled, Next::default()));
+            return Ok((settled, woken));
         }
         if let AttemptResult::Done(result) = result
             && let Some(error) = responses::json_error(result)
@@ -439,36 +439,6 @@ impl Worker {
             *error = self.engine.vault.seal_payload(std::mem::take(error))?.into_column();
         }
         Ok(outcome)
-    }
-
-    /// Settles a job, and applies events to its workflow unless that has been deleted.
-    fn settle_with_events(
-        &self,
-        tx: &mut dyn Transaction,
-        job: &Job,
-        outcome: &Outcome,
-        workflow: &WorkflowId,
-        events: Vec<Event>,
-        now: Timestamp,
-    ) -> Recorded {
-        let locked = LockedWorkflow::lock(&self.engine, tx, workflow)?;
-        if events == [Event::TimedOut]
-            && let Some(later) = last_polls::postpone_timeout(&self.engine, tx, job, workflow, now)?
-        {
-            return Ok((settle(tx, job, &later, now)?, Next::default()));
-        }
-        // The timeout releases the event for a retry.
-        if let ([Event::Arrived(..)], Some(workflow)) = (&events[..], &locked)
-            && workflow.is_overdue(tx, now)?
-        {
-            let later = Outcome::Later((now + last_polls::CHECK_EVERY).as_millis());
-            return Ok((settle(tx, job, &later, now)?, Next::default()));
-        }
-        let settled = settle(tx, job, outcome, now)?;
-        match locked {
-            Some(workflow) => Ok((settled, workflow.apply_events(tx, events, now)?.next)),
-            None => Ok((settled, Next::default())),
-        }
     }
 }
 

@@ -7,7 +7,7 @@ use workflow_api::events::{Callback, CallbackReceipt, CallbackStatus, ReceiptSta
 use workflow_document::size::{INPUT_MAX, check_size};
 
 use super::app::{AppState, JsonResult, no_workflow};
-use crate::engine::transition::LockedWorkflow;
+use crate::engine::timeline;
 use crate::model::event::{CallResult, Event, JobKey, Purpose};
 use crate::store::workflows;
 
@@ -41,7 +41,7 @@ pub(super) async fn receive(
     };
     app.write(move |engine, tx, now| {
         let id = workflows::find_by_callback(tx, &prefix)?.unwrap_or_else(|| WorkflowId::new(&prefix));
-        let workflow = LockedWorkflow::lock(engine, tx, &id)?.ok_or_else(|| no_workflow(&id))?;
+        let workflow = timeline::lock(engine, tx, &id, now)?.ok_or_else(|| no_workflow(&id))?;
         let (step, purpose) = (workflow.definition.step(&step).ok_or_else(unknown)?, Purpose::Call);
         workflow.apply_events(
             tx,

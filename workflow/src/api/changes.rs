@@ -15,8 +15,8 @@ use workflow_document::definition::{Definition, Kind};
 use workflow_document::size::{INPUT_MAX, check_size};
 
 use super::app::{App, AppState, JsonResult, actor, no_workflow};
-use crate::engine::chains;
-use crate::engine::transition::{LockedWorkflow, Transition};
+use crate::engine::transition::Transition;
+use crate::engine::{chains, timeline};
 use crate::model::event::Event;
 use crate::store;
 
@@ -161,7 +161,7 @@ async fn change(
     let (owner, actor) = (TenantId::new(&principal.tenant), actor(principal));
     let workflow_id = id.clone();
     let applied = app.write(move |engine, tx, now| {
-        let workflow = LockedWorkflow::lock(engine, tx, &id)?.filter(|workflow| workflow.row.owner == owner);
+        let workflow = timeline::lock(engine, tx, &id, now)?.filter(|workflow| workflow.row.owner == owner);
         let mut workflow = workflow.ok_or_else(|| no_workflow(&id))?;
         workflow.actor.clone_from(&actor);
         if let Some(cause) = &cause {

@@ -22,6 +22,7 @@ use crate::model::state::State;
 use crate::store::chains::predates_tree_limits;
 use crate::store::children::{self, Siblings};
 use crate::store::queue::{OrderTask, ReportTask, Task};
+use crate::store::timeline;
 use crate::store::workflows::{self, WorkflowRow};
 
 /// A locked workflow while one of its commands is executed.
@@ -241,8 +242,7 @@ impl Family<'_> {
     /// Each order has a job of its own. Sharing one would deadlock with the child, which holds it while it writes its report.
     fn send_order(&self, tx: &mut dyn Transaction, workflow: WorkflowId, order: Order) -> Result<String> {
         let id = format!("{workflow}.order.{}.{}", order.turn, self.row.log_length);
-        Task::Order(db::Json(OrderTask { workflow, order })).enqueue(tx, &self.engine.vault, &id, self.now)?;
-        Ok(id)
+        self.send(tx, id, &Task::Order(db::Json(OrderTask { workflow, order })))
     }
 
     /// All reports of a child share one job, so that an earlier one cannot arrive after a later one.
@@ -255,7 +255,12 @@ impl Family<'_> {
             children::put_outcome(tx, vault, &state.id, result, &reason)?;
         }
         let (id, workflow) = (format!("{}.report", state.id), parent.workflow.clone());
-        Task::Report(db::Json(ReportTask { workflow, report })).enqueue(tx, vault, &id, self.now)?;
+        self.send(tx, id, &Task::Report(db::Json(ReportTask { workflow, report })))
+    }
+
+    fn send(&self, tx: &mut dyn Transaction, id: String, message: &Task) -> Result<String> {
+        message.enqueue(tx, &self.engine.vault, &id, self.now)?;
+        timeline::add(tx, &id, self.root(), self.row.state.due_at.unwrap_or(self.now))?;
         Ok(id)
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! A workflow consumes each event at most once.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use api_common::TenantId;
@@ -10,32 +11,67 @@ use api_common::checks::hash_of;
 use clock::Timestamp;
 use db::{DbError, Json, Transaction};
 use db_service::vault::Vault;
+use workflow_api::EventId;
 
 use crate::model::external::ExternalEvent;
 use crate::model::keys::Keys;
 use crate::model::start_request::StartPlan;
 use crate::model::state::State;
 use crate::store;
-use crate::store::events::{self, NewWait};
+use crate::store::events::{self, NewWait, WaitRow};
 use crate::store::queue::{ArrivalTask, StartTask, Task};
 
 /// An event stamped up to this long before a workflow started may still be meant for it.
 pub(crate) const CLOCK_SKEW_MAX: Duration = Duration::from_secs(1);
 
-/// Consumes the oldest matching event since a time, and returns its data. If there is none, registers the wait.
+/// Consumes the oldest matching event of a period, and returns its data. If there is none, registers the wait.
+///
+/// A step that starts late was due at `due_at`. An event that came after that takes its turn on the timeline.
 pub(super) fn begin_wait(
     tx: &mut dyn Transaction,
     vault: &Vault,
     wait: &NewWait<'_>,
-    since: Timestamp,
+    period: Range<Timestamp>,
+    due_at: Option<Timestamp>,
 ) -> Result<Option<expr::Json>, DbError> {
     events::lock_name(tx, wait.owner, wait.name, Some(wait.key).filter(|key| !key.is_empty()))?;
-    let Some(event) = events::oldest_match(tx, vault, wait, since - CLOCK_SKEW_MAX)? else {
+    let oldest = events::oldest_match(tx, vault, wait, period.start - CLOCK_SKEW_MAX)?;
+    let Some(event) = oldest.filter(|event| due_at.is_none() || event.created_at < period.end) else {
         events::insert_wait(tx, wait)?;
         return Ok(None);
     };
     events::consume(tx, wait.workflow_id, wait.name, &event.id)?;
-    Ok(Some(event.data))
+    if due_at.is_none_or(|at| event.created_at <= at) {
+        return Ok(Some(event.data));
+    }
+    let row = WaitRow {
+        job_id: wait.job_id.to_owned(),
+        workflow_id: wait.workflow_id.clone(),
+        job: Json(wait.job.0),
+    };
+    hand_over(tx, vault, row, wait.owner, wait.name, event.id, event.created_at)?;
+    Ok(None)
+}
+
+/// Replaces the job of a step's timeout with the arrival of an event that its workflow has consumed.
+fn hand_over(
+    tx: &mut dyn Transaction,
+    vault: &Vault,
+    wait: WaitRow,
+    owner: &TenantId,
+    name: &str,
+    event: EventId,
+    at: Timestamp,
+) -> Result<(), DbError> {
+    let arrival = ArrivalTask {
+        workflow: wait.workflow_id,
+        job: wait.job.0,
+        owner: owner.clone(),
+        name: name.to_owned(),
+        event,
+    };
+    Task::Arrival(Json(arrival)).enqueue(tx, vault, &wait.job_id, at)?;
+    store::timeline::move_to(tx, &wait.job_id, at)
 }
 
 /// Ends a step's wait. An event that was on its way to the step is released, so that a retry finds it.
@@ -59,19 +95,11 @@ pub(crate) fn publish(
     if !events::insert(tx, vault, owner, event, now)? {
         return Ok(false);
     }
-    for wait in events::waits_for(tx, owner, event)? {
+    for wait in events::waits_for(tx, owner, event, now)? {
         // Two steps of one workflow do not get the same event.
         if events::consume(tx, &wait.workflow_id, &event.name, &event.id)? {
             events::delete_wait(tx, &wait.job_id)?;
-            let arrival = ArrivalTask {
-                workflow: wait.workflow_id,
-                job: wait.job.0,
-                owner: owner.clone(),
-                name: event.name.clone(),
-                event: event.id.clone(),
-            };
-            // The same id replaces the step's timeout.
-            Task::Arrival(Json(arrival)).enqueue(tx, vault, &wait.job_id, now)?;
+            hand_over(tx, vault, wait, owner, &event.name, event.id.clone(), now)?;
         }
     }
     Ok(true)

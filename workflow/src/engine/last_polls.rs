@@ -14,7 +14,8 @@ use workflow_api::WorkflowId;
 use super::context::Engine;
 use crate::model::event::CallPlan;
 use crate::store::deadlines;
-use crate::store::queue::{find_call, find_progress};
+use crate::store::queue::find_call;
+use crate::store::timeline::Entry;
 
 /// The grace period is as long as this service was late, within these limits: after a downtime, others may still be starting.
 const GRACE_MIN: Duration = Duration::from_secs(5);
@@ -22,8 +23,8 @@ pub(crate) const GRACE_MAX: Duration = Duration::from_mins(15);
 /// How often a postponed timeout looks at its polls, and a postponed job at the timeout.
 pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(1);
 
-fn begin_grace(tx: &mut dyn Transaction, job: &Job, due_at: Timestamp, now: Timestamp) -> Result<(), DbError> {
-    queue::set_expiry(tx, &job.id, now + now.since(due_at).clamp(GRACE_MIN, GRACE_MAX))
+fn begin_grace(tx: &mut dyn Transaction, job_id: &str, due_at: Timestamp, now: Timestamp) -> Result<(), DbError> {
+    queue::set_expiry(tx, job_id, now + now.since(due_at).clamp(GRACE_MIN, GRACE_MAX))
 }
 
 /// The outcome of an expired call, if it gets another attempt.
@@ -36,7 +37,7 @@ pub(crate) fn extend(
     if !plan.is_safe_poll() || (is_extended(job, plan) && !was_missed(job.expires_at, now.as_millis())) {
         return Ok(None);
     }
-    begin_grace(tx, job, plan.expires_at, now)?;
+    begin_grace(tx, &job.id, plan.expires_at, now)?;
     Ok(Some(Outcome::Later(now.as_millis())))
 }
 
@@ -45,34 +46,29 @@ pub(crate) fn is_extended(job: &Job, plan: &CallPlan) -> bool {
     plan.is_safe_poll() && job.expires_at > plan.expires_at.as_millis()
 }
 
-/// The outcome of the job of a locked workflow's timeout, if it has to wait for last attempts, their results, or timers that may precede them.
-pub(crate) fn postpone_timeout(
+/// Whether the timeout of a locked workflow has to wait for last attempts, their results, or timers that may precede them.
+pub(super) fn postpones_timeout(
     engine: &Engine,
     tx: &mut dyn Transaction,
-    job: &Job,
+    timeout: &Entry,
     workflow: &WorkflowId,
     now: Timestamp,
-) -> Result<Option<Outcome>, DbError> {
-    let Some(timeout) = find_progress(tx, &job.id)? else {
-        return Ok(None);
-    };
-    let open = deadlines::open_jobs(tx, workflow, timeout.due_at, now)?;
-    let later = Outcome::Later((now + CHECK_EVERY).as_millis());
-    if job.expires_at != NEVER.as_millis() && !was_missed(job.expires_at, now.as_millis()) {
-        let waits = now.as_millis() < job.expires_at && open.iter().any(|job| job.is_unanswered || !job.is_call);
-        return Ok(waits.then_some(later));
+) -> Result<bool, DbError> {
+    let open = deadlines::open_jobs(tx, workflow, timeout.fires_at, now)?;
+    if timeout.expires_at != NEVER && !was_missed(timeout.expires_at.as_millis(), now.as_millis()) {
+        return Ok(now < timeout.expires_at && open.iter().any(|job| job.is_unanswered || !job.is_call));
     }
     let calls = || open.iter().filter(|job| job.is_call);
     for call in calls() {
         // Any other call must be withdrawn on time.
         if find_call(tx, &engine.vault, &call.id)?.is_some_and(|call| !call.plan.is_safe_poll()) {
-            return Ok(None);
+            return Ok(false);
         }
     }
     if open.is_empty() {
-        return Ok(None);
+        return Ok(false);
     }
     calls().try_for_each(|poll| deadlines::make_due(tx, &poll.id, now))?;
-    begin_grace(tx, job, timeout.due_at, now)?;
-    Ok(Some(later))
+    begin_grace(tx, &timeout.id, timeout.fires_at, now)?;
+    Ok(true)
 }

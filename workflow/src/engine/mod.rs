@@ -1,6 +1,7 @@
 //! Applies the rules of `model` to what `store` holds. Every function is part of its caller's transaction.
 //!
 //! - `transition`: applies events to a workflow, and executes the commands that follow; `notify`: reports what has changed
+//! - `timeline`: applies overdue timers in their order; `last_polls`, `late_calls`: what calls do when a time limit has passed
 //! - `start`: how workflows start; `chains`: the limits of workflows that start workflows; `definitions`: what may be started
 //! - `versions`: stores definitions; `dry_run`: how a workflow would begin; `unstarted`: its state until then
 //! - `children`: what parents and children ask of each other; `scopes`, `scope_cache`: what items read of their parent
@@ -26,6 +27,7 @@ pub(crate) mod schedules;
 mod scope_cache;
 mod scopes;
 pub(crate) mod start;
+pub(crate) mod timeline;
 pub(crate) mod transition;
 mod trees;
 pub(crate) mod trigger_log;

@@ -21,12 +21,12 @@ use super::progress;
 use super::{approvals, events, trees};
 use crate::model::apply::apply;
 use crate::model::attempt::KEY_LIFETIME;
-use crate::model::event::{Command, Event, JobKey};
+use crate::model::event::{Command, Event, JobKey, Purpose};
 use crate::model::log::Line;
-use crate::store::deadlines;
 use crate::store::events::NewWait;
 use crate::store::queue::{CallTask, Task, TimerTask, discard};
 use crate::store::workflows::{self, NewLogEntry, WorkflowRow};
+use crate::store::{deadlines, timeline};
 
 /// A workflow whose row this transaction has locked or inserted.
 #[derive(Debug)]
@@ -36,6 +36,8 @@ pub(crate) struct LockedWorkflow<'a> {
     pub(crate) definition: Arc<Definition>,
     /// The name of the key whose request causes the first event, for the log.
     pub(crate) actor: Option<String>,
+    /// The timeline had due jobs when it was locked. They may have changed its jobs, and a timeout may still be waiting.
+    pub(crate) had_due_jobs: bool,
     /// The jobs stored since the workflow was locked.
     next: Next,
 }
@@ -69,11 +71,12 @@ impl<'a> LockedWorkflow<'a> {
             row,
             definition,
             actor: None,
+            had_due_jobs: false,
             next: Next::default(),
         }
     }
 
-    /// Loads and locks a workflow of any owner.
+    /// Loads and locks a workflow of any owner. For an event that must not overtake a timer, use [`super::timeline::lock`].
     pub(crate) fn lock(engine: &'a Engine, tx: &mut dyn Transaction, id: &WorkflowId) -> Result<Option<Self>> {
         let Some(mut row) = workflows::lock(tx, &engine.vault, id, || engine.states().take(id))? else {
             return Ok(None);
@@ -95,7 +98,10 @@ impl<'a> LockedWorkflow<'a> {
     ) -> Result<Transition> {
         let mut before = Snapshot::new(&self.row.state);
         let mut events: VecDeque<Event> = events.into_iter().collect();
-        self.row.state.is_overdue = events.iter().any(Event::may_follow_timeout) && self.is_overdue(tx, now)?;
+        if self.had_due_jobs || events.iter().any(Event::may_follow_timeout) {
+            self.row.state.overdue_since = self.overdue_since(tx, now)?;
+        }
+        self.next.has_others |= self.had_due_jobs;
         while let Some(event) = events.pop_front() {
             let line = Line::about(&event);
             let had_completed = self.row.state.status == WorkflowStatus::Completed;
@@ -127,11 +133,21 @@ impl<'a> LockedWorkflow<'a> {
         })
     }
 
-    /// Whether its timeout or an ancestor's is about to be applied.
-    pub(crate) fn is_overdue(&self, tx: &mut dyn Transaction, now: Timestamp) -> Result<bool, DbError> {
-        let state = &self.row.state;
-        let may_be = state.parent.is_some() || state.started_at + self.definition.timeout <= now;
-        Ok(may_be && deadlines::is_overdue(tx, &state.id, now)?)
+    /// Its timeout or an ancestor's, if that is about to be applied.
+    pub(crate) fn overdue_since(&self, tx: &mut dyn Transaction, now: Timestamp) -> Result<Option<Timestamp>, DbError> {
+        if !self.may_be_overdue(now) {
+            return Ok(None);
+        }
+        deadlines::overdue_since(tx, &self.row.state.id, now)
+    }
+
+    fn may_be_overdue(&self, now: Timestamp) -> bool {
+        self.row.state.parent.is_some() || self.row.state.started_at + self.definition.timeout <= now
+    }
+
+    /// False saves a workflow that only makes calls a query for each.
+    pub(super) fn may_have_due_timer(&self, now: Timestamp) -> bool {
+        self.may_be_overdue(now) || self.row.state.has_waiting_step(&self.definition)
     }
 
     fn add_due_job(&mut self, id: String) {
@@ -174,6 +190,7 @@ impl<'a> LockedWorkflow<'a> {
                 if let Some(prefix) = state.derived_prefix.as_ref().filter(|_| plan.request.calls_back) {
                     workflows::set_callback_prefix(tx, &state.id, prefix)?;
                 }
+                let within = (plan.job.purpose == Purpose::Poll).then_some(plan.expires_at);
                 let call = CallTask {
                     workflow: state.id.clone(),
                     owner: owner.clone(),
@@ -182,6 +199,9 @@ impl<'a> LockedWorkflow<'a> {
                     derived_prefix: state.derived_prefix.clone(),
                 };
                 Task::Call(Json(call)).enqueue(tx, vault, &job_id, now)?;
+                if let Some(at) = within {
+                    timeline::add(tx, &job_id, state.root(), at)?;
+                }
                 self.add_due_job(job_id);
             }
             Command::Children(command) => {
@@ -204,10 +224,12 @@ impl<'a> LockedWorkflow<'a> {
             Command::Withdraw(job) => return Ok(queue::cancel(tx, &id_of(job))?.then_some(Event::Withdrawn(job))),
             Command::SetTimer(job, at) => {
                 Task::Timer(timer(Some(job))).enqueue(tx, vault, &id_of(job), at)?;
+                timeline::add(tx, &id_of(job), state.root(), at)?;
                 self.next.has_others = true;
             }
             Command::SetDeadline(at) => {
                 Task::Deadline(timer(None)).enqueue(tx, vault, &deadline_id(), at)?;
+                timeline::add(tx, &deadline_id(), state.root(), at)?;
                 self.next.has_others = true;
             }
             Command::ClearDeadline => discard(tx, &deadline_id())?,
@@ -219,7 +241,13 @@ impl<'a> LockedWorkflow<'a> {
             Command::Warn { step, text } => {
                 self.log(tx, Some(Line::new(LogEvent::Warning, Some(step), Some(&text))), now)?
             }
-            Command::Await { job, name, key, since } => {
+            Command::Await {
+                job,
+                name,
+                key,
+                since,
+                until,
+            } => {
                 let wait = NewWait {
                     job_id: &id_of(job),
                     workflow_id: &state.id,
@@ -228,7 +256,8 @@ impl<'a> LockedWorkflow<'a> {
                     name: &name,
                     key: &key.unwrap_or_default(),
                 };
-                return Ok(events::begin_wait(tx, vault, &wait, since)?.map(|data| Event::Arrived(job, data)));
+                return Ok(events::begin_wait(tx, vault, &wait, since..until, state.due_at)?
+                    .map(|data| Event::Arrived(job, data)));
             }
         }
         Ok(None)

@@ -236,7 +236,7 @@ impl Machine<'_> {
         if state.status != StepStatus::Running {
             return Err(Error::conflict(format!("this step is {}", state.status)));
         }
-        if self.state.is_overdue {
+        if self.state.overdue_since.is_some() {
             return Err(Error::conflict("the workflow's timeout has passed"));
         }
         let (run, purpose) = (state.run, Purpose::Timer);

@@ -150,12 +150,13 @@ pub(crate) enum Command {
     Withdraw(JobKey),
     /// Produce [`Event::TimerFired`] at this time.
     SetTimer(JobKey, Timestamp),
-    /// Wait for an external event that arrives, or has arrived, after `since`.
+    /// Wait for an external event that arrives, or has arrived, after `since`. It follows the timer that fires at `until`.
     Await {
         job: JobKey,
         name: String,
         key: Option<String>,
         since: Timestamp,
+        until: Timestamp,
     },
     /// Delete the job and its wait for an event, if any.
     DeleteJob(JobKey),

@@ -94,7 +94,7 @@ impl<'a> Machine<'a> {
 
     pub(super) fn end_step(&mut self, step: usize, status: StepStatus) {
         let state = &mut self.state.steps[step];
-        (state.status, state.ended_at) = (status, Some(self.now));
+        (state.status, state.ended_at, state.due_at) = (status, Some(self.now), self.state.due_at);
         (state.unclear_since, state.seeks_outcome, state.needs) = (None, false, None);
         self.values = None;
         if let Some(code) = state.server_error.take() {

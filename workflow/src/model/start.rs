@@ -34,6 +34,13 @@ impl Machine<'_> {
             return false;
         };
         let parents = &self.definition.steps[number].depends_on;
+        // A step is never due before its parents have ended.
+        if let Some(due_at) = &mut self.state.due_at {
+            let parents = parents.iter().map(|&parent| &self.state.steps[parent]);
+            *due_at = parents
+                .filter_map(|parent| parent.due_at.or(parent.ended_at))
+                .fold(*due_at, Ord::max);
+        }
         // A tolerated failure counts as completed.
         let counts = |&parent: &usize| match self.state.steps[parent].status {
             StepStatus::Failed => self.definition.steps[parent].may_fail,
@@ -56,8 +63,13 @@ impl Machine<'_> {
             self.end_step(number, StepStatus::Skipped);
             return Ok(());
         }
-        let is_safe_poll = matches!(&step.kind, Kind::Call(work) if work.until.is_some() && work.call.method == "GET");
-        if self.state.is_overdue && !is_safe_poll {
+        let due_at = self.state.due_at.unwrap_or(self.now);
+        // A call is made now. Other steps only let time pass, so they start if they were due in time.
+        let may_start = |timeout_at| match &step.kind {
+            Kind::Call(work) => work.until.is_some() && work.call.method == "GET",
+            _ => due_at < timeout_at,
+        };
+        if !self.state.overdue_since.is_none_or(may_start) {
             return Ok(());
         }
         let state = &mut self.state.steps[number];
@@ -68,26 +80,40 @@ impl Machine<'_> {
             run: state.run,
             purpose: Purpose::Timer,
         };
+        // `until - now()` has to count from the same time as the timer.
+        let (values_when_due, mut awaited) = (|| values.at(due_at.as_millis()), None);
         let fires_at = match &step.kind {
             Kind::Call(work) => return self.call(number, work, &values),
             Kind::ForEach(each) => return self.start_for_each(number, each, &values),
             Kind::Workflow(child) => return self.start_workflow(number, child, &values),
-            Kind::Wait(Time::After(duration)) => self.now + *duration,
-            Kind::Wait(Time::AfterComputed(template)) => self.now + self.duration(number, template, &values)?,
-            Kind::Wait(Time::At { at, .. }) => date("at", &self.line(number, "at", at, &values)?)?,
+            Kind::Wait(Time::After(duration)) => due_at + *duration,
+            Kind::Wait(Time::AfterComputed(template)) => {
+                due_at + self.duration(number, template, &values_when_due())?
+            }
+            Kind::Wait(Time::At { at, .. }) => {
+                due_at.max(date("at", &self.line(number, "at", at, &values_when_due())?)?)
+            }
             Kind::Event { name, key, timeout } => {
                 let name = self.line(number, "event", name, &values)?;
                 let key = key.as_ref().map(|key| self.line(number, "key", key, &values));
                 let (key, since) = (key.transpose()?, self.state.events_since(self.definition, number));
-                self.commands.push(Command::Await { job, name, key, since });
-                self.now + *timeout
+                let until = due_at + *timeout;
+                awaited = Some(Command::Await {
+                    job,
+                    name,
+                    key,
+                    since,
+                    until,
+                });
+                until
             }
             Kind::HumanTask { question, timeout, .. } => {
                 self.ask(number, question.as_ref(), &values)?;
-                self.now + *timeout
+                due_at + *timeout
             }
         };
         self.commands.push(Command::SetTimer(job, fires_at));
+        self.commands.extend(awaited);
         Ok(())
     }
 

@@ -45,9 +45,12 @@ pub(crate) struct State {
     /// It fails because its tree has reached a limit.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(crate) is_over_limit: bool,
-    /// Its timeout or an ancestor's is about to be applied, so only GET polls may start.
+    /// Its timeout or an ancestor's has passed at this time, and is about to be applied.
     #[serde(skip)]
-    pub(crate) is_overdue: bool,
+    pub(crate) overdue_since: Option<Timestamp>,
+    /// When the present event was due, if it is applied late. The timers that it starts count from then.
+    #[serde(skip)]
+    pub(crate) due_at: Option<Timestamp>,
     /// The final status once compensation has finished.
     pub(crate) ends_as: Option<WorkflowStatus>,
     /// Why it failed or was cancelled.
@@ -124,7 +127,8 @@ impl State {
             restarts: 0,
             counted_bytes: 0,
             is_over_limit: false,
-            is_overdue: false,
+            overdue_since: None,
+            due_at: None,
             ends_as: None,
             reason: None,
             possible_effects: PossibleEffects::default(),
@@ -231,6 +235,12 @@ impl State {
 
     pub(crate) fn ended_steps(&self) -> usize {
         self.steps.iter().filter(|step| step.status.has_ended()).count()
+    }
+
+    /// Whether a running step waits by design, or for its children.
+    pub(crate) fn has_waiting_step(&self, definition: &Definition) -> bool {
+        let summary = self.steps.summary(definition);
+        summary.running.len() > summary.working.len()
     }
 
     /// Whether all running steps wait by design: for a time, an event, a person or a polled condition.

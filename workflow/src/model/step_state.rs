@@ -26,6 +26,9 @@ pub(crate) struct StepState {
     pub(crate) started_at: Option<Timestamp>,
     #[serde(default, with = "clock::millis::option")]
     pub(crate) ended_at: Option<Timestamp>,
+    /// If it has ended late, as after a downtime: when it would have ended.
+    #[serde(skip_serializing_if = "Option::is_none", with = "clock::millis::option")]
+    pub(crate) due_at: Option<Timestamp>,
     #[serde(skip_serializing_if = "Json::is_null")]
     pub(crate) result: Json,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -2,7 +2,6 @@
 
 use clock::Timestamp;
 use db::{DbError, Transaction, params};
-use jobs::NEVER;
 use serde::Deserialize;
 use workflow_api::{WorkflowId, WorkflowStatus};
 
@@ -30,7 +29,7 @@ pub(crate) fn open_jobs(
              CASE WHEN due_at <= $2 OR is_retry = 1 THEN 1 ELSE 0 END AS is_unanswered
          FROM tree CROSS JOIN jobs
          WHERE jobs.id > tree.id AND jobs.id < substr(tree.id, 1, 35) || 'z' AND jobs.id LIKE tree.id || '%'
-             AND (kind IN ('call', 'order', 'report') OR (kind = 'wake' AND due_at <= $3)) AND state <> 'dead'",
+             AND (kind IN ('call', 'order', 'report') OR (kind = 'wake' AND fires_at <= $3)) AND state <> 'dead'",
         params![id, now, timeout_at],
     )
 }
@@ -42,13 +41,18 @@ pub(crate) fn make_due(tx: &mut dyn Transaction, job_id: &str, now: Timestamp) -
     )
 }
 
-/// Whether the timeout of a workflow or of an ancestor has passed, and is still to be applied. Only a postponed one has an expiry.
-pub(crate) fn is_overdue(tx: &mut dyn Transaction, id: &WorkflowId, now: Timestamp) -> Result<bool, DbError> {
+/// The earliest timeout of a workflow or of an ancestor that has passed, and is still to be applied.
+pub(crate) fn overdue_since(
+    tx: &mut dyn Transaction,
+    id: &WorkflowId,
+    now: Timestamp,
+) -> Result<Option<Timestamp>, DbError> {
     let sql = "WITH RECURSIVE line (id) AS (
              SELECT CAST($1 AS TEXT) UNION ALL SELECT (SELECT parent_id FROM workflows WHERE id = line.id) FROM line WHERE id IS NOT NULL)
-         SELECT 1 FROM line
-         WHERE (SELECT state <> 'dead' AND (due_at <= $2 OR expires_at < $3) FROM jobs WHERE id = line.id || '.deadline')";
-    Ok(!tx.query(sql, params![id, now, NEVER])?.is_empty())
+         SELECT min((SELECT fires_at FROM jobs WHERE id = line.id || '.deadline' AND state <> 'dead')) FROM line";
+    Ok(tx
+        .query_one::<Option<Timestamp>>(sql, params![id])?
+        .filter(|at| *at <= now))
 }
 
 /// Whether a workflow has stopped, or may be about to: it is overdue, or an order is on its way to it or to an ancestor.
@@ -60,5 +64,5 @@ pub(crate) fn may_stop(tx: &mut dyn Transaction, id: &WorkflowId, now: Timestamp
              AND jobs.kind = 'order' AND jobs.state <> 'dead'
          UNION ALL SELECT 1 FROM workflows WHERE id = $1 AND status = $2";
     // A stop passes through these states in this order, so it cannot slip between the queries.
-    Ok(is_overdue(tx, id, now)? || !tx.query(sql, params![id, WorkflowStatus::Compensating])?.is_empty())
+    Ok(overdue_since(tx, id, now)?.is_some() || !tx.query(sql, params![id, WorkflowStatus::Compensating])?.is_empty())
 }

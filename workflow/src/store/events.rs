@@ -18,15 +18,26 @@ pub(crate) struct EventRow<D = expr::Json> {
     pub(crate) id: EventId,
     pub(crate) key: String,
     pub(crate) data: D,
+    pub(crate) created_at: Timestamp,
 }
 
 type StoredEvent = EventRow<StoredJson<expr::Json>>;
 
 impl StoredEvent {
     fn open(self, vault: &Vault) -> Result<EventRow, DbError> {
-        let Self { id, key, data } = self;
+        let Self {
+            id,
+            key,
+            data,
+            created_at,
+        } = self;
         let data = vault.open_json(data)?;
-        Ok(EventRow { id, key, data })
+        Ok(EventRow {
+            id,
+            key,
+            data,
+            created_at,
+        })
     }
 }
 
@@ -140,16 +151,19 @@ pub(crate) fn delete_wait(tx: &mut dyn Transaction, job_id: &str) -> Result<(), 
     tx.send("DELETE FROM event_waits WHERE job_id = $1", params![job_id])
 }
 
+/// The steps that wait for an event. One whose timeout has passed does not, even if that has yet to be applied.
 pub(crate) fn waits_for(
     tx: &mut dyn Transaction,
     owner: &TenantId,
     event: &ExternalEvent,
+    now: Timestamp,
 ) -> Result<Vec<WaitRow>, DbError> {
     let sql = select!(
         WaitRow,
-        "FROM event_waits WHERE owner = $1 AND name = $2 AND (key = $3 OR key = '') ORDER BY job_id"
+        "FROM event_waits WHERE owner = $1 AND name = $2 AND (key = $3 OR key = '')
+             AND (SELECT fires_at <= $4 FROM jobs WHERE id = job_id) IS NOT TRUE ORDER BY job_id"
     );
-    tx.query_as(sql, params![owner, event.name, event.key])
+    tx.query_as(sql, params![owner, event.name, event.key, now])
 }
 
 /// Marks an event as consumed by a workflow. False if it already was.

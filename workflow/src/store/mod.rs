@@ -21,6 +21,7 @@ pub(crate) mod services;
 pub(crate) mod statistics;
 #[cfg(test)]
 pub(crate) mod testing;
+pub(crate) mod timeline;
 pub(crate) mod trigger_log;
 pub(crate) mod workflows;
 
@@ -39,4 +40,5 @@ pub(crate) const MIGRATIONS: Migrations = Migrations(&[
     include_str!("../../migrations/0009_restores_limits.sql"),
     include_str!("../../migrations/0010_warnings.sql"),
     include_str!("../../migrations/0011_needed_events.sql"),
+    include_str!("../../migrations/0012_timeline.sql"),
 ]);

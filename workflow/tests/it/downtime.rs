@@ -178,6 +178,32 @@ async fn no_call_approval_or_event_overtakes_a_timeout() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(not(debug_assertions), ignore = "needs TEST_CLOCK_OFFSET_FILE")]
+async fn overdue_timers_fire_in_their_order() {
+    let shop = Shop::start().await;
+    let mut workflows = Workflows::start(&shop).await;
+    let mut cases = Vec::new();
+    for (wait, path) in [("3h", "unpaid"), ("1h", "ship")].repeat(10) {
+        let steps = json!([
+            { "id": "paid", "type": "event_wait", "event": "paid", "timeout": "2h" },
+            { "id": "wait", "for_each": [1, 2], "steps": [{ "id": "item", "type": "wait", "for": wait }] },
+            { "id": "ship", "service": "shop", "action": path, "depends_on": ["paid", "wait"], "join": "any" },
+        ]);
+        let body = json!({ "name": "race", "steps": steps, "timeout": "30d" });
+        cases.push((workflows.start_workflow(body).await.workflow_id, path));
+    }
+    workflows.kill().await;
+    workflows.start_on_day(1).await;
+    for (id, path) in cases {
+        match path {
+            "unpaid" => workflows.wait_for_failure(&id, "did not come in time").await,
+            _ => drop(workflows.wait(&id, Completed).await),
+        }
+    }
+    assert_eq!((shop.requests("unpaid").len(), shop.requests("ship").len()), (0, 10));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(debug_assertions), ignore = "needs TEST_CLOCK_OFFSET_FILE")]
 async fn a_step_named_like_a_kind_of_job_is_retried() {
     let shop = Shop::start().await;
     let mut workflows = Workflows::start(&shop).await;

@@ -1,0 +1,184 @@
+//! Lets time pass in order: overdue timers fire by their times, and before anything that happens now.
+//!
+//! After a downtime, workers claim the timers of a workflow all at once. So each transaction that changes a workflow first applies
+//! what is due on its timeline, whoever has claimed that. A timer that follows a late one counts from when that was due, and so
+//! takes its place among the others.
+//!
+//! While all timers are on time, each workflow minds its own. Once one is late, or a workflow's timeout is due, the timeline is that of
+//! the whole tree, with the messages between parents and children. The lock of the root then lets one transaction at a time work on it.
+
+use clock::Timestamp;
+use db::Transaction;
+use error::Result;
+use jobs::queue::settle;
+use jobs::{Job, NEVER, Next, Outcome, SettleError, Settled};
+use workflow_api::WorkflowId;
+
+use super::context::Engine;
+use super::last_polls::{self, CHECK_EVERY};
+use super::transition::LockedWorkflow;
+use crate::model::children::messages::ChildEvent;
+use crate::model::event::Event;
+use crate::store::events;
+use crate::store::queue::Task;
+use crate::store::timeline::{self, Entry, LATE};
+
+/// Most jobs that one pass applies, so that others do not wait long. It is enough for all timers of one workflow.
+const PASS_MAX: usize = 2 * workflow_api::document::STEPS_MAX;
+
+/// Why a pass has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stop {
+    UpToDate,
+    /// The next job is a poll whose `within` has passed, or a timeout that waits for polls. Their last attempts come first.
+    Waiting,
+    Limit,
+}
+
+/// The work of one transaction on a timeline.
+struct CatchUp<'a> {
+    engine: &'a Engine,
+    now: Timestamp,
+    /// The workflow that the transaction is about, until something is applied to it.
+    workflow: Option<LockedWorkflow<'a>>,
+    next: Next,
+    has_found_any: bool,
+}
+
+/// Locks a workflow for an event that happens now, and applies what was due before.
+pub(crate) fn lock<'a>(
+    engine: &'a Engine,
+    tx: &mut dyn Transaction,
+    id: &WorkflowId,
+    now: Timestamp,
+) -> Result<Option<LockedWorkflow<'a>>> {
+    timeline::lock_root(tx, id, now)?;
+    lock_after_root(engine, tx, id, now)
+}
+
+/// Like [`lock`], after [`timeline::lock_root`]. Locking a child first could deadlock with a transaction that works on its tree.
+pub(crate) fn lock_after_root<'a>(
+    engine: &'a Engine,
+    tx: &mut dyn Transaction,
+    id: &WorkflowId,
+    now: Timestamp,
+) -> Result<Option<LockedWorkflow<'a>>> {
+    let (mut work, stop) = CatchUp::run(engine, tx, id, now)?;
+    let mut workflow = work.take_workflow(tx, id)?;
+    // The event cannot wait for the rest of a large tree, but it must not overtake the timers of its own workflow.
+    if let Some(root) = workflow
+        .as_ref()
+        .filter(|_| stop == Stop::Limit)
+        .map(|own| own.row.state.root().clone())
+    {
+        work.workflow = workflow;
+        work.pass(tx, &root, Some(id))?;
+        workflow = work.take_workflow(tx, id)?;
+    }
+    if let Some(workflow) = &mut workflow {
+        workflow.had_due_jobs = work.has_found_any;
+    }
+    Ok(workflow)
+}
+
+/// Records the job of a timer, a timeout, an arrival or a message for the workflow `id`.
+pub(crate) fn record(
+    engine: &Engine,
+    tx: &mut dyn Transaction,
+    job: &Job,
+    id: &WorkflowId,
+    now: Timestamp,
+) -> Result<(Settled, Next), SettleError> {
+    timeline::lock_root(tx, id, now)?;
+    let (mut work, stop) = CatchUp::run(engine, tx, id, now)?;
+    let Some(own) = timeline::find(tx, job)? else {
+        return Ok((Settled::Done, work.next));
+    };
+    let task = own.task(&engine.vault)?;
+    // Messages bring the results of last attempts, and a timeout decides by itself how long it waits for those.
+    let may_pass = stop == Stop::Waiting && !matches!(task, Task::Timer(_) | Task::Arrival(_));
+    if (stop == Stop::UpToDate || may_pass) && work.apply(tx, &own, task)? {
+        return Ok((Settled::Done, work.next));
+    }
+    let again_at = if stop == Stop::Limit { now } else { now + CHECK_EVERY };
+    Ok((settle(tx, job, &Outcome::Later(again_at.as_millis()), now)?, work.next))
+}
+
+impl<'a> CatchUp<'a> {
+    fn run(engine: &'a Engine, tx: &mut dyn Transaction, id: &WorkflowId, now: Timestamp) -> Result<(Self, Stop)> {
+        let workflow = LockedWorkflow::lock(engine, tx, id)?;
+        let timed = workflow.as_ref().filter(|workflow| workflow.may_have_due_timer(now));
+        let root = timed.map(|workflow| workflow.row.state.root().clone());
+        let mut work = Self {
+            engine,
+            now,
+            workflow,
+            next: Next::default(),
+            has_found_any: false,
+        };
+        let mut stop = Stop::UpToDate;
+        if let Some(root) = root
+            && let Some(first) = timeline::first_timer(tx, &root, None, now)?
+        {
+            work.has_found_any = true;
+            stop = work.pass(tx, &root, Some(id).filter(|_| !first.concerns_tree(now)))?;
+        }
+        Ok((work, stop))
+    }
+
+    /// Applies the due jobs of a tree in their order, or `only` the timers of one workflow.
+    fn pass(&mut self, tx: &mut dyn Transaction, root: &WorkflowId, only: Option<&WorkflowId>) -> Result<Stop> {
+        for _ in 0..PASS_MAX {
+            let mut first = timeline::first_timer(tx, root, only, self.now)?;
+            if only.is_none() {
+                let by = first.as_ref().map_or(self.now, |timer| timer.fires_at);
+                first = timeline::first_message(tx, root, by)?.or(first);
+            }
+            let Some(entry) = first else { return Ok(Stop::UpToDate) };
+            let task = entry.task(&self.engine.vault)?;
+            // Only a poll and a postponed timeout expire. Their own jobs see them through.
+            if entry.expires_at != NEVER || !self.apply(tx, &entry, task)? {
+                return Ok(Stop::Waiting);
+            }
+        }
+        Ok(Stop::Limit)
+    }
+
+    fn take_workflow(&mut self, tx: &mut dyn Transaction, id: &WorkflowId) -> Result<Option<LockedWorkflow<'a>>> {
+        match self.workflow.take_if(|workflow| workflow.row.state.id == *id) {
+            None => LockedWorkflow::lock(self.engine, tx, id),
+            locked => Ok(locked),
+        }
+    }
+
+    /// Deletes a job and applies its event. False if it is a timeout that has to wait.
+    fn apply(&mut self, tx: &mut dyn Transaction, entry: &Entry, task: Task) -> Result<bool> {
+        let (id, event) = match task {
+            Task::Timer(timer) | Task::Deadline(timer) => {
+                (timer.0.workflow, timer.0.job.map_or(Event::TimedOut, Event::TimerFired))
+            }
+            Task::Arrival(arrival) => {
+                let found = events::find(tx, &self.engine.vault, &arrival.owner, &arrival.name, &arrival.event)?;
+                let job = arrival.job;
+                let event = found.map_or(Event::ArrivalErased(job), |event| Event::Arrived(job, event.data));
+                (arrival.0.workflow, event)
+            }
+            Task::Order(task) => (task.0.workflow, Event::Children(ChildEvent::Ordered(task.0.order))),
+            Task::Report(task) => (task.0.workflow, Event::Children(ChildEvent::Reported(task.0.report))),
+            _ => return Ok(false),
+        };
+        let workflow = self.take_workflow(tx, &id)?;
+        if event == Event::TimedOut && last_polls::postpones_timeout(self.engine, tx, entry, &id, self.now)? {
+            return Ok(false);
+        }
+        if timeline::take(tx, entry)?
+            && let Some(mut workflow) = workflow
+        {
+            workflow.row.state.due_at = Some(entry.fires_at).filter(|at| *at + LATE <= self.now);
+            let next = workflow.apply_events(tx, [event], self.now)?.next;
+            self.next.has_others |= next.has_others || self.next.id.is_some();
+            self.next.id = next.id;
+        }
+        Ok(true)
+    }
+}
