@@ -19,6 +19,8 @@ UNIX_TIME = re.compile(r"(?<![\w.])\d{10}(\d{3})?(?!\w)")
 DURATION = re.compile(
     r'((?:duration_ms|response_time_ms|total_latency_ms|completion_time_ms|(?:running|usual|median|p95)_sec|sec_ago)"?[:=])-?\d+([.e][-\de]+)?'
 )
+# A workflow's step has it only if the machine has stalled for a second.
+LATE_END = re.compile(r'("ended_at":\d{13}),"due_at":\d{13}')
 STEP_SEC = 300
 # A time this long before a step still counts as that step. The rest of the step is the longest duration of a scenario.
 EARLY_SEC = 30
@@ -67,6 +69,7 @@ class Transcript:
                 if numbers_new:
                     numbers.setdefault(value, len(numbers) + 1)
                 text = text.replace(value, f"<{kind}{numbers.get(value, '')}>")
+        text = LATE_END.sub(r"\1", text)
         text = DURATION.sub(lambda found: found[1] + ("<float>" if found[2] else "<integer>"), text)
         text = RFC_3339.sub(lambda at: self._time(at[0], datetime.datetime.fromisoformat(at[0]).timestamp(), ""), text)
         return UNIX_TIME.sub(lambda at: self._time(at[0], int(at[0][:10]), " ms" if at[1] else " s"), text)

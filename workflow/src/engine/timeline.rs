@@ -13,6 +13,7 @@ use error::Result;
 use jobs::queue::settle;
 use jobs::{Job, NEVER, Next, Outcome, SettleError, Settled};
 use workflow_api::WorkflowId;
+use workflow_api::document::STEPS_MAX;
 
 use super::context::Engine;
 use super::last_polls::{self, CHECK_EVERY};
@@ -23,8 +24,10 @@ use crate::store::events;
 use crate::store::queue::Task;
 use crate::store::timeline::{self, Entry, LATE};
 
-/// Most jobs that one pass applies, so that others do not wait long. It is enough for all timers of one workflow.
-const PASS_MAX: usize = 2 * workflow_api::document::STEPS_MAX;
+/// Most jobs of a tree that one transaction applies, so that others do not wait long.
+const TREE_PASS_MAX: usize = 32;
+/// Enough for all timers of one workflow.
+const OWN_PASS_MAX: usize = 2 * STEPS_MAX;
 
 /// Why a pass has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,7 +131,7 @@ impl<'a> CatchUp<'a> {
 
     /// Applies the due jobs of a tree in their order, or `only` the timers of one workflow.
     fn pass(&mut self, tx: &mut dyn Transaction, root: &WorkflowId, only: Option<&WorkflowId>) -> Result<Stop> {
-        for _ in 0..PASS_MAX {
+        for _ in 0..only.map_or(TREE_PASS_MAX, |_| OWN_PASS_MAX) {
             let mut first = timeline::first_timer(tx, root, only, self.now)?;
             if only.is_none() {
                 let by = first.as_ref().map_or(self.now, |timer| timer.fires_at);

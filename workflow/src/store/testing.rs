@@ -81,3 +81,21 @@ pub(crate) fn withhold(tx: &mut dyn Transaction, kind: &str) -> Result<Vec<Strin
         params![JobState::Dead, JobState::Waiting, kind],
     )
 }
+
+/// The jobs that are on a timeline: `ID ROOT TIME`.
+pub(crate) fn timeline(tx: &mut dyn Transaction) -> Result<Vec<String>, DbError> {
+    tx.query_as(
+        "SELECT id || ' ' || root_id || ' ' || fires_at FROM jobs WHERE fires_at IS NOT NULL ORDER BY id",
+        &[],
+    )
+}
+
+/// Makes the jobs look as if 0.1.2 had stored them, and migrates them.
+pub(crate) fn migrate_timeline(tx: &mut dyn Transaction) -> Result<(), DbError> {
+    let back = "DROP INDEX jobs_timers; DROP INDEX jobs_messages; ALTER TABLE jobs DROP root_id; ALTER TABLE jobs DROP fires_at;";
+    let script = format!("{back}{}", include_str!("../../migrations/0012_timeline.sql"));
+    script
+        .trim_end()
+        .split_terminator(';')
+        .try_for_each(|statement| tx.send(statement, &[]))
+}

@@ -104,11 +104,8 @@ pub(crate) fn take(tx: &mut dyn Transaction, entry: &Entry) -> Result<bool, DbEr
 pub(crate) fn lock_root(tx: &mut dyn Transaction, of: &WorkflowId, now: Timestamp) -> Result<(), DbError> {
     let sql = db::sql!(
         "SELECT id FROM workflows WHERE id = (
-             WITH RECURSIVE line (id, parent_id) AS (
-                 SELECT id, parent_id FROM workflows WHERE id = $1
-                 UNION ALL SELECT parent_id, (SELECT parent_id FROM workflows WHERE id = line.parent_id) FROM line WHERE parent_id IS NOT NULL)
              SELECT CASE WHEN fires_at <= $3 OR kind = 'deadline' THEN root_id END FROM jobs
-             WHERE root_id = (SELECT id FROM line WHERE parent_id IS NULL) AND fires_at <= $2 AND {IS_TIMER} {FIRST})"
+             WHERE root_id = (SELECT coalesce(root_id, id) FROM workflows WHERE id = $1) AND fires_at <= $2 AND {IS_TIMER} {FIRST})"
     );
     tx.send_lock(sql, params![of, now, now - LATE])
 }

@@ -346,3 +346,30 @@ async fn the_same_timers_win_after_a_downtime() {
 async fn the_same_timers_win_after_a_downtime_on_postgres() {
     the_same_timers_win(testing::database(None).await, 40).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_migration_puts_waiting_jobs_on_their_timelines() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::new(testing::database(Some(dir.path())).await).await;
+    let steps = json!([
+        { "id": "poll", "service": "shop", "action": "GET paid", "until": "result", "within": 60 },
+        { "id": "q", "service": "shop", "action": "ship" },
+        { "id": "each", "for_each": [1, 2], "steps": [{ "id": "wait", "type": "wait", "for": 90 }] },
+    ]);
+    let case = Case {
+        document: json!({ "id": "root", "steps": steps }),
+        ..Case::default()
+    };
+    world.start(&"t".into(), &case).await;
+    let first_order = world
+        .db
+        .write(|tx| claim(tx, "w", at(0), 1, false, &|lane| usize::from(lane == "children")));
+    world
+        .complete(first_order.await.unwrap().jobs.remove(0), &case, at(0), &mut Vec::new())
+        .await;
+    let before = world.db.read(testing::timeline).await.unwrap();
+    // The timeout and the poll of the root, the timeout and the wait of one item, and the order for the other.
+    assert_eq!(before.len(), 5, "{before:?}");
+    world.db.write(testing::migrate_timeline).await.unwrap();
+    assert_eq!(world.db.read(testing::timeline).await.unwrap(), before);
+}
