@@ -419,6 +419,7 @@ impl Worker {
         if has_undo && attempt.is_foreign_rejection && step.unclear_since.or(job.interrupted_at()).is_some() {
             events.insert(0, Event::RetryRejected(key));
         }
+        last_polls::fail_in_turn(&self.engine, tx, &job.id, &call.plan, state, &mut events, now)?;
         if events.is_empty() {
             return Ok((settled, woken));
         }

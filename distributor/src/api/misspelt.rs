@@ -179,7 +179,7 @@ pub(super) fn check_metadata(prefix: &str, metadata: &Metadata, warnings: &Warni
             let detail = format!("{path:?} would have no effect inside metadata. Nothing was done");
             return Err(ApiError::malformed(detail).with_field(path));
         }
-        if LABELS.contains(&name.as_str()) {
+        if LABELS.iter().any(|label| plain(label) == plain(name)) {
             warnings.add(format!(
                 "{prefix}metadata.{name} is only a label; routing, subscription_id and expires_at work beside metadata"
             ));
@@ -198,6 +198,10 @@ pub(super) fn check_metadata(prefix: &str, metadata: &Metadata, warnings: &Warni
         }
     }
     warnings.check()
+}
+
+fn plain(name: &str) -> String {
+    name.to_lowercase().replace(['_', '-'], "")
 }
 
 impl LimitingField {
@@ -243,11 +247,11 @@ impl LimitingField {
     fn is_meant_by(self, path: &str) -> bool {
         let (parent, name) = path.rsplit_once('.').unwrap_or(("", path));
         // Metadata describe the payload, which may have a destination of its own.
-        if parent.ends_with("metadata") || parent.contains("destinations[") {
+        let is_in_destination = parent.contains("destinations[") && self.field != EXPIRES_AT.field;
+        if parent.ends_with("metadata") || is_in_destination {
             return false;
         }
-        let plain = name.to_lowercase().replace(['_', '-'], "");
-        self.resembles(name) || self.synonyms.contains(&plain.trim_end_matches('s'))
+        self.resembles(name) || self.synonyms.contains(&plain(name).trim_end_matches('s'))
     }
 
     fn resembles(self, name: &str) -> bool {
@@ -270,6 +274,8 @@ mod tests {
             (DESTINATIONS, "description", false),
             (DESTINATIONS, "distribution_id", false),
             (DESTINATIONS, "metadata.destination", false),
+            (DESTINATIONS, "destinations[0].to", false),
+            (EXPIRES_AT, "destinations[0].expires_at", true),
             (CONDITIONS, "eventTypes", true),
             (CONDITIONS, "rule_type", false),
             (FILTERS, "subscriber_type", false),

@@ -6,16 +6,17 @@
 use std::time::Duration;
 
 use clock::Timestamp;
-use db::{DbError, Transaction};
+use db::{DbError, Json, Transaction};
 use jobs::internal::was_missed;
 use jobs::{Job, NEVER, Outcome, queue};
 use workflow_api::WorkflowId;
 
 use super::context::Engine;
-use crate::model::event::CallPlan;
+use crate::model::event::{CallPlan, CallResult, Event, Purpose};
+use crate::model::state::State;
 use crate::store::deadlines;
-use crate::store::queue::find_call;
-use crate::store::timeline::Entry;
+use crate::store::queue::{Task, TimerTask, find_call};
+use crate::store::timeline::{self, Entry};
 
 /// The grace period is as long as this service was late, within these limits: after a downtime, others may still be starting.
 const GRACE_MIN: Duration = Duration::from_secs(5);
@@ -44,6 +45,28 @@ pub(crate) fn extend(
 /// Whether this run is a poll's last attempt.
 pub(crate) fn is_extended(job: &Job, plan: &CallPlan) -> bool {
     plan.is_safe_poll() && job.expires_at > plan.expires_at.as_millis()
+}
+
+/// Takes a late failure of a poll out of `events`, and leaves it to a timer. Its `within` then takes its turn among the others.
+pub(crate) fn fail_in_turn(
+    engine: &Engine,
+    tx: &mut dyn Transaction,
+    job_id: &str,
+    plan: &CallPlan,
+    state: &State,
+    events: &mut Vec<Event>,
+    now: Timestamp,
+) -> Result<(), DbError> {
+    let is_failure = |event: &Event| matches!(event, Event::CallEnded(_, CallResult::Failed(_)));
+    let Some(at) = timeline::if_late(plan.expires_at, now).filter(|_| plan.job.purpose == Purpose::Poll) else {
+        return Ok(());
+    };
+    if events.extract_if(.., |event| is_failure(event)).count() == 0 {
+        return Ok(());
+    }
+    let (workflow, job) = (state.id.clone(), Some(plan.job));
+    Task::Timer(Json(TimerTask { workflow, job })).enqueue(tx, &engine.vault, job_id, at)?;
+    timeline::add(tx, job_id, state.root(), at)
 }
 
 /// Whether the timeout of a locked workflow has to wait for last attempts, their results, or timers that may precede them.

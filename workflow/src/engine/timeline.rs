@@ -20,9 +20,9 @@ use super::last_polls::{self, CHECK_EVERY};
 use super::transition::LockedWorkflow;
 use crate::model::children::messages::ChildEvent;
 use crate::model::event::Event;
-use crate::store::events;
 use crate::store::queue::Task;
-use crate::store::timeline::{self, Entry, LATE};
+use crate::store::timeline::{self, Entry};
+use crate::store::{deadlines, events};
 
 /// Most jobs of a tree that one transaction applies, so that others do not wait long.
 const TREE_PASS_MAX: usize = 32;
@@ -80,6 +80,7 @@ pub(crate) fn lock_after_root<'a>(
     }
     if let Some(workflow) = &mut workflow {
         workflow.had_due_jobs = work.has_found_any;
+        workflow.row.state.is_behind = stop != Stop::UpToDate && is_behind(tx, workflow, now, now)?;
     }
     Ok(workflow)
 }
@@ -98,13 +99,40 @@ pub(crate) fn record(
         return Ok((Settled::Done, work.next));
     };
     let task = own.task(&engine.vault)?;
-    // Messages bring the results of last attempts, and a timeout decides by itself how long it waits for those.
-    let may_pass = stop == Stop::Waiting && !matches!(task, Task::Timer(_) | Task::Arrival(_));
-    if (stop == Stop::UpToDate || may_pass) && work.apply(tx, &own, task)? {
+    let may_apply = match (stop, &task) {
+        (Stop::UpToDate, _) => true,
+        // A timeout decides by itself how long it waits for polls, but it does not pass an ancestor's.
+        (Stop::Waiting, Task::Deadline(_)) => {
+            deadlines::overdue_since(tx, id, now)?.is_none_or(|at| own.fires_at <= at)
+        }
+        // One poll must not hold up the calls of a whole tree.
+        (Stop::Waiting, Task::Order(_) | Task::Report(_)) => {
+            work.workflow = work.take_workflow(tx, id)?;
+            let behind = work
+                .workflow
+                .as_ref()
+                .map(|workflow| is_behind(tx, workflow, own.fires_at, now));
+            behind.transpose()? != Some(true)
+        }
+        _ => false,
+    };
+    if may_apply && work.apply(tx, &own, task)? {
         return Ok((Settled::Done, work.next));
     }
     let again_at = if stop == Stop::Limit { now } else { now + CHECK_EVERY };
     Ok((settle(tx, job, &Outcome::Later(again_at.as_millis()), now)?, work.next))
+}
+
+/// Whether a workflow has a time limit by `at` that is still to be applied. Its timeout and what follows that do not count, because
+/// a timeout waits for the reports of last attempts.
+fn is_behind(tx: &mut dyn Transaction, workflow: &LockedWorkflow<'_>, at: Timestamp, now: Timestamp) -> Result<bool> {
+    let state = &workflow.row.state;
+    let Some(first) = timeline::first_timer(tx, state.root(), Some(&state.id), at)? else {
+        return Ok(false);
+    };
+    Ok(workflow
+        .overdue_since(tx, now)?
+        .is_none_or(|timeout_at| first.fires_at < timeout_at))
 }
 
 impl<'a> CatchUp<'a> {
@@ -177,7 +205,7 @@ impl<'a> CatchUp<'a> {
         if timeline::take(tx, entry)?
             && let Some(mut workflow) = workflow
         {
-            workflow.row.state.due_at = Some(entry.fires_at).filter(|at| *at + LATE <= self.now);
+            workflow.row.state.due_at = timeline::if_late(entry.fires_at, self.now);
             let next = workflow.apply_events(tx, [event], self.now)?.next;
             self.next.has_others |= next.has_others || self.next.id.is_some();
             self.next.id = next.id;

@@ -4,8 +4,9 @@ use clock::Timestamp;
 use error::{Error, Result};
 use expr::Json;
 use workflow_api::{StepStatus, WorkflowStatus};
-use workflow_document::definition::{CallStep, Definition, Kind};
+use workflow_document::definition::{CallStep, Definition, Kind, Step};
 
+use super::attempt::unmet;
 use super::event::{CallResult, Command, Event, JobKey, Purpose};
 use super::machine::Machine;
 use super::state::State;
@@ -108,7 +109,13 @@ impl Machine<'_> {
 
     pub(super) fn begin(&mut self) {
         (self.state.status, self.state.started_at) = (WorkflowStatus::Running, self.now);
-        self.commands.push(Command::SetDeadline(self.now + self.timeout()));
+        // A child that begins late with a call could not make it in time, so it does not make up for the delay.
+        let is_first_call = |step: &Step| step.depends_on.is_empty() && matches!(step.kind, Kind::Call(_));
+        self.state
+            .due_at
+            .take_if(|_| self.definition.steps.iter().any(is_first_call));
+        let begin = self.state.due_at.unwrap_or(self.now);
+        self.commands.push(Command::SetDeadline(begin + self.timeout()));
     }
 
     /// Starts the steps that are ready, advances compensation, and ends the workflow when nothing is left.
@@ -216,6 +223,10 @@ impl Machine<'_> {
                 self.commands.push(Command::DeleteJob(job));
                 self.fail(job.step, "nobody decided in time");
             }
+            Kind::Call(_) if job.purpose == Purpose::Poll => {
+                let error = unmet(self.state.steps[job.step].error.as_deref());
+                self.fail(job.step, &error);
+            }
             Kind::Call(_) | Kind::ForEach(_) | Kind::Workflow(_) => {}
         }
     }
@@ -233,6 +244,10 @@ impl Machine<'_> {
             return Err(Error::invalid("decision", issue));
         }
         let state = &self.state.steps[step];
+        if self.state.is_behind && self.state.overdue_since.is_none() && !state.status.has_ended() {
+            let why = "an earlier time limit of this workflow waits for the last attempt of a poll; retry later";
+            return Err(Error::unavailable(why));
+        }
         if state.status != StepStatus::Running {
             return Err(Error::conflict(format!("this step is {}", state.status)));
         }

@@ -305,14 +305,7 @@ fn decide_poll(
             (NextAttempt::At(now + until.every), None)
         }
         AttemptResult::Unusable(error) => return Decision::end(plan, CallResult::Unusable(error.clone())),
-        AttemptResult::Expired => {
-            let last = step
-                .error
-                .as_ref()
-                .map(|error| format!("; the last poll failed: {error}"));
-            let error = format!("the condition `until` was not met in time{}", last.unwrap_or_default());
-            return Decision::end(plan, CallResult::Failed(error));
-        }
+        AttemptResult::Expired => return Decision::end(plan, CallResult::Failed(unmet(step.error.as_deref()))),
         AttemptResult::Unavailable { error, retry_after, .. } => {
             let next = NextAttempt::WhenAvailable {
                 error: error.clone(),
@@ -336,6 +329,12 @@ fn decide_poll(
         next,
         expires_at: None,
     }
+}
+
+/// The error of a poll whose `within` has passed.
+pub(super) fn unmet(last_error: Option<&str>) -> String {
+    let last = last_error.map(|error| format!("; the last poll failed: {error}"));
+    format!("the condition `until` was not met in time{}", last.unwrap_or_default())
 }
 
 /// The pause that a step's `retry` asks for after so many attempts, if it has delays of its own.

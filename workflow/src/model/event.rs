@@ -48,7 +48,7 @@ pub(crate) enum Event {
     StepWarned(usize, String),
     /// A call was withdrawn before it was made.
     Withdrawn(JobKey),
-    /// A step's timer has fired: a wait is over, or the wait for an event or a person has timed out.
+    /// A step's timer has fired: a wait is over, or the wait for an event, a person or a polled condition has timed out.
     TimerFired(JobKey),
     /// The external event that a step waits for has arrived.
     Arrived(JobKey, Json),

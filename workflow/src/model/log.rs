@@ -3,6 +3,7 @@
 use text::shorten;
 use workflow_api::workflows::LogEvent;
 
+use super::attempt::unmet;
 use super::children::messages::{Action, ChildEvent, ChildState};
 use super::event::{CallResult, Event, Purpose};
 
@@ -56,6 +57,9 @@ impl Line {
             Event::OutcomeUnknown { job, .. } => Self::new(LogEvent::NoClearAnswer, Some(job.step), None),
             Event::AttemptsExhausted(job, error) => Self::new(LogEvent::AttemptsUsedUp, Some(job.step), Some(error)),
             Event::Withdrawn(job) => Self::new(LogEvent::Withdrawn, Some(job.step), None),
+            Event::TimerFired(job) if job.purpose == Purpose::Poll => {
+                Self::new(LogEvent::NotDone, Some(job.step), Some(&unmet(None)))
+            }
             Event::TimerFired(job) => Self::new(LogEvent::TimeCame, Some(job.step), None),
             Event::Arrived(job, _) | Event::ArrivalErased(job) => {
                 Self::new(LogEvent::EventArrived, Some(job.step), None)

@@ -118,9 +118,11 @@ impl Machine<'_> {
     }
 
     fn call(&mut self, number: usize, work: &CallStep, values: &Values) -> Result<(), StepError> {
-        let (purpose, timeout) = match &work.until {
-            Some(until) => (Purpose::Poll, until.within),
-            None => (Purpose::Call, CALL_TIMEOUT),
+        // Only a GET poll is sure to get an attempt if its limit has passed already.
+        let due_at = self.state.due_at.filter(|_| work.call.method == "GET");
+        let (purpose, expires_at) = match &work.until {
+            Some(until) => (Purpose::Poll, due_at.unwrap_or(self.now) + until.within),
+            None => (Purpose::Call, self.now + CALL_TIMEOUT),
         };
         let request = self.request(number, "", &work.call, values)?;
         self.hold(number, || request.bytes());
@@ -133,7 +135,7 @@ impl Machine<'_> {
             request,
             attempts: work.call.retry.attempts,
             has_fixed_pause: work.call.retry.has_fixed_pause,
-            expires_at: self.now + timeout,
+            expires_at,
         }));
         Ok(())
     }

@@ -48,6 +48,9 @@ pub(crate) struct State {
     /// Its timeout or an ancestor's has passed at this time, and is about to be applied.
     #[serde(skip)]
     pub(crate) overdue_since: Option<Timestamp>,
+    /// One of its time limits has passed, and cannot be applied yet. A decision must not overtake it.
+    #[serde(skip)]
+    pub(crate) is_behind: bool,
     /// When the present event was due, if it is applied late. The timers that it starts count from then.
     #[serde(skip)]
     pub(crate) due_at: Option<Timestamp>,
@@ -128,6 +131,7 @@ impl State {
             counted_bytes: 0,
             is_over_limit: false,
             overdue_since: None,
+            is_behind: false,
             due_at: None,
             ends_as: None,
             reason: None,

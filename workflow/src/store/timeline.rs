@@ -12,7 +12,7 @@ use workflow_api::WorkflowId;
 use super::queue::Task;
 
 /// A shorter delay counts as none.
-pub(crate) const LATE: Duration = Duration::from_secs(1);
+const LATE: Duration = Duration::from_secs(1);
 /// All but the messages between parents and children. The text has to match the partial index.
 const IS_TIMER: &str = "lane <> 'children' AND state <> 'dead'";
 /// Of jobs with the same time, a step's timer precedes the workflow's timeout.
@@ -31,7 +31,7 @@ pub(crate) struct Entry {
 impl Entry {
     /// Whether the first due timer of a tree concerns all of it: it is late, or a workflow's timeout. [`lock_root`] decides likewise.
     pub(crate) fn concerns_tree(&self, now: Timestamp) -> bool {
-        self.fires_at + LATE <= now || self.kind == "deadline"
+        if_late(self.fires_at, now).is_some() || self.kind == "deadline"
     }
 
     pub(crate) fn task(&self, vault: &Vault) -> Result<Task, DbError> {
@@ -40,6 +40,11 @@ impl Entry {
             &vault.open_payload(StoredPayload::from_column(self.body.clone()))?,
         )
     }
+}
+
+/// `due_at`, if it is late by now.
+pub(crate) fn if_late(due_at: Timestamp, now: Timestamp) -> Option<Timestamp> {
+    (due_at + LATE <= now).then_some(due_at)
 }
 
 /// Puts a stored job on the timeline of `root`.

@@ -100,8 +100,10 @@ impl World {
             if (at(downtime.0)..at(downtime.1)).contains(&now) {
                 now = at(downtime.1);
             }
-            while let Some((_, input)) = inputs.next_if(|(sec, _)| at(**sec) <= now) {
-                self.send(&owner, &id, input.clone(), now).await;
+            while let Some((_, input)) = inputs.peek().filter(|(sec, _)| at(**sec) <= now)
+                && self.send(&owner, &id, (*input).clone(), now).await
+            {
+                inputs.next();
             }
             let name = format!("worker/{}/{round}", self.runs);
             let claimed = self.db.write(move |tx| claim(tx, &name, now, 50, false, &|_| 50));
@@ -110,7 +112,8 @@ impl World {
                 let Some(next_job) = claimed.next_at.map(Timestamp::from_millis) else {
                     break;
                 };
-                now = inputs.peek().map_or(next_job, |(sec, _)| at(**sec).min(next_job));
+                let next_input = inputs.peek().map(|(sec, _)| at(**sec)).filter(|time| *time > now);
+                now = next_input.map_or(next_job, |time| time.min(next_job));
             }
             claimed.jobs.shuffle(&mut self.rng);
             for job in claimed.jobs {
@@ -140,7 +143,8 @@ impl World {
         started.await.unwrap()
     }
 
-    async fn send(&self, owner: &TenantId, id: &WorkflowId, input: Input, now: Timestamp) {
+    /// False if it has to be retried.
+    async fn send(&self, owner: &TenantId, id: &WorkflowId, input: Input, now: Timestamp) -> bool {
         let (owner, id) = (owner.clone(), id.clone());
         let sent = self.write(move |engine, tx| match &input {
             Input::Event(name) => {
@@ -167,8 +171,13 @@ impl World {
             }
         });
         if let Err(error) = sent.await {
-            assert_eq!(error.kind(), ErrorKind::Conflict, "{error}");
+            assert!(
+                matches!(error.kind(), ErrorKind::Conflict | ErrorKind::Unavailable),
+                "{error}"
+            );
+            return error.kind() == ErrorKind::Conflict;
         }
+        true
     }
 
     async fn complete(&self, job: Job, case: &Case, now: Timestamp, calls: &mut Vec<String>) {
@@ -205,11 +214,6 @@ impl Generator<'_> {
     fn generate(rng: &mut StdRng) -> (Case, (u64, u64)) {
         let mut durations = Vec::from_iter((0..Self::TIMERS).map(|power| Self::UNIT << power));
         durations.shuffle(rng);
-        let timeout = if rng.random_bool(0.3) {
-            durations.pop().unwrap()
-        } else {
-            10_000_000
-        };
         let (case, awaited) = Default::default();
         let mut this = Generator {
             rng,
@@ -217,7 +221,7 @@ impl Generator<'_> {
             case,
             awaited,
         };
-        let steps = this.steps(6, true);
+        let (timeout, steps) = (this.timeout(), this.steps(6, true));
         let Generator {
             rng, mut case, awaited, ..
         } = this;
@@ -237,6 +241,11 @@ impl Generator<'_> {
         (case, (begin, end))
     }
 
+    fn timeout(&mut self) -> u64 {
+        let short = self.durations.pop_if(|_| self.rng.random_bool(0.3));
+        short.unwrap_or(10_000_000)
+    }
+
     fn steps(&mut self, most: usize, is_root: bool) -> Vec<Value> {
         let (mut steps, prefix) = (Vec::new(), if is_root { "s" } else { "inner" });
         for number in 0..self.rng.random_range(most.div_ceil(2)..=most) {
@@ -254,13 +263,18 @@ impl Generator<'_> {
                 3 if is_root => {
                     self.durations.push(sec);
                     let list = vec![0; self.rng.random_range(1..3)];
-                    json!({ "for_each": list, "steps": self.steps(2, false) })
+                    let steps = self.steps(2, false);
+                    json!({ "for_each": list, "max_parallel": list.len(), "timeout": self.timeout(), "steps": steps })
                 }
                 4 if is_root => {
                     self.durations.push(sec);
                     let child = json!({ "id": format!("c{number}"), "steps": self.steps(2, false) });
                     self.case.children.push(child);
-                    json!({ "type": "workflow", "workflow": format!("c{number}") })
+                    json!({ "type": "workflow", "workflow": format!("c{number}"), "timeout": self.timeout() })
+                }
+                // Its condition never holds, so its `within` is a timer. A child that begins with a call begins anew.
+                5 if is_root => {
+                    json!({ "service": "shop", "action": "GET paid", "until": "result", "every": 5_000, "within": sec })
                 }
                 _ => json!({ "type": "wait", "for": sec }),
             };
@@ -331,6 +345,52 @@ async fn calls_follow_the_manual(world: &mut World) {
             let expected = (status, winner, usize::from(status == Completed));
             assert_eq!((outcome.status, won, outcome.calls.len()), expected, "{case:?}");
         }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_call_after_an_overdue_wait_is_made_if_its_limits_allow() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut world = World::new(testing::database(Some(dir.path())).await).await;
+    let ship = json!({ "id": "ship", "service": "shop", "action": "ship" });
+    let mut ship_later = ship.clone();
+    ship_later["depends_on"] = json!(["pause"]);
+    let pause = json!({ "id": "pause", "type": "wait", "for": 40 });
+    for (mut then, status, calls) in [
+        (
+            json!({ "for_each": [1], "timeout": 30, "steps": [ship] }),
+            WorkflowStatus::Completed,
+            1,
+        ),
+        (
+            json!({ "for_each": [1], "timeout": 30, "steps": [pause, ship_later] }),
+            WorkflowStatus::Failed,
+            0,
+        ),
+        (
+            json!({ "for_each": [1], "timeout": 300, "steps": [pause, ship_later] }),
+            WorkflowStatus::Completed,
+            1,
+        ),
+        (
+            json!({ "service": "shop", "action": "GET paid", "until": "result", "within": 30 }),
+            WorkflowStatus::Completed,
+            0,
+        ),
+        (
+            json!({ "service": "shop", "action": "POST paid", "until": "result", "within": 30 }),
+            WorkflowStatus::Completed,
+            0,
+        ),
+    ] {
+        (then["id"], then["depends_on"]) = (json!("then"), json!(["wait"]));
+        let case = Case {
+            document: json!({ "id": "root", "steps": [{ "id": "wait", "type": "wait", "for": 20 }, then] }),
+            paid_at: Some(0),
+            ..Case::default()
+        };
+        let outcome = world.run(&case, (10, 200)).await;
+        assert_eq!((outcome.status, outcome.calls.len()), (status, calls), "{case:?}");
     }
 }
 
