@@ -63,7 +63,7 @@ pub(crate) fn record(
 
 /// Deletes all warnings of `owner`.
 pub(super) fn clear(tx: &mut dyn Transaction, owner: &TenantId) -> Result<()> {
-    clear_where(tx, "owner = $1", params![owner])
+    clear_where(tx, "owner = $1 AND warnings IS NOT NULL", params![owner])
 }
 
 /// Deletes the warnings that may quote a distribution: those of its owner's rows that had any by the time of its last attempt.
@@ -76,9 +76,8 @@ pub(super) fn clear_about(tx: &mut dyn Transaction, id: &DistributionId) -> Resu
 
 fn clear_where(tx: &mut dyn Transaction, condition: &str, values: &[Value]) -> Result<()> {
     [DESTINATIONS, RULES, SUBSCRIPTIONS].iter().try_for_each(|table| {
-        let update = format!(
-            "UPDATE {table} SET warnings = NULL, warned_at = NULL, warned_since = NULL WHERE warned_since IS NOT NULL AND {condition}"
-        );
+        let update =
+            format!("UPDATE {table} SET warnings = NULL, warned_at = NULL, warned_since = NULL WHERE {condition}");
         tx.send(&update, values)
     })
 }
