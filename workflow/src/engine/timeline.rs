@@ -24,8 +24,12 @@ use crate::store::queue::Task;
 use crate::store::timeline::{self, Entry};
 use crate::store::{deadlines, events};
 
-/// Most jobs of a tree that one transaction applies, so that others do not wait long.
-const TREE_PASS_MAX: usize = 32;
+/// Most jobs of a tree that the transaction of one such job applies. Each of the others brings a transaction too, which waits for the root.
+const JOB_PASS_MAX: usize = 4;
+/// The same before an event that happens now, which cannot be postponed. It does not wait for the rest.
+const EVENT_PASS_MAX: usize = 32;
+/// What either may add to finish the messages that its last timer has caused.
+const LATE_MESSAGES_MAX: usize = 32;
 /// Enough for all timers of one workflow.
 const OWN_PASS_MAX: usize = 2 * STEPS_MAX;
 
@@ -66,18 +70,8 @@ pub(crate) fn lock_after_root<'a>(
     id: &WorkflowId,
     now: Timestamp,
 ) -> Result<Option<LockedWorkflow<'a>>> {
-    let (mut work, stop) = CatchUp::run(engine, tx, id, now)?;
+    let (mut work, stop) = CatchUp::run(engine, tx, id, EVENT_PASS_MAX, now)?;
     let mut workflow = work.take_workflow(tx, id)?;
-    // The event cannot wait for the rest of a large tree, but it must not overtake the timers of its own workflow.
-    if let Some(root) = workflow
-        .as_ref()
-        .filter(|_| stop == Stop::Limit)
-        .map(|own| own.row.state.root().clone())
-    {
-        work.workflow = workflow;
-        work.pass(tx, &root, Some(id))?;
-        workflow = work.take_workflow(tx, id)?;
-    }
     if let Some(workflow) = &mut workflow {
         workflow.had_due_jobs = work.has_found_any;
         workflow.row.state.is_behind = stop != Stop::UpToDate && is_behind(tx, workflow, now, now)?;
@@ -94,7 +88,7 @@ pub(crate) fn record(
     now: Timestamp,
 ) -> Result<(Settled, Next), SettleError> {
     timeline::lock_root(tx, id, now)?;
-    let (mut work, stop) = CatchUp::run(engine, tx, id, now)?;
+    let (mut work, stop) = CatchUp::run(engine, tx, id, JOB_PASS_MAX, now)?;
     let Some(own) = timeline::find(tx, job)? else {
         return Ok((Settled::Done, work.next));
     };
@@ -136,10 +130,17 @@ fn is_behind(tx: &mut dyn Transaction, workflow: &LockedWorkflow<'_>, at: Timest
 }
 
 impl<'a> CatchUp<'a> {
-    fn run(engine: &'a Engine, tx: &mut dyn Transaction, id: &WorkflowId, now: Timestamp) -> Result<(Self, Stop)> {
+    fn run(
+        engine: &'a Engine,
+        tx: &mut dyn Transaction,
+        id: &WorkflowId,
+        tree_max: usize,
+        now: Timestamp,
+    ) -> Result<(Self, Stop)> {
         let workflow = LockedWorkflow::lock(engine, tx, id)?;
         let timed = workflow.as_ref().filter(|workflow| workflow.may_have_due_timer(now));
         let root = timed.map(|workflow| workflow.row.state.root().clone());
+        let is_tree = timed.is_some_and(|workflow| workflow.row.state.is_in_tree(&workflow.definition));
         let mut work = Self {
             engine,
             now,
@@ -152,14 +153,24 @@ impl<'a> CatchUp<'a> {
             && let Some(first) = timeline::first_timer(tx, &root, None, now)?
         {
             work.has_found_any = true;
-            stop = work.pass(tx, &root, Some(id).filter(|_| !first.concerns_tree(now)))?;
+            stop = if is_tree && first.concerns_tree(now) {
+                work.pass(tx, &root, None, tree_max)?
+            } else {
+                work.pass(tx, &root, Some(id), OWN_PASS_MAX)?
+            };
         }
         Ok((work, stop))
     }
 
     /// Applies the due jobs of a tree in their order, or `only` the timers of one workflow.
-    fn pass(&mut self, tx: &mut dyn Transaction, root: &WorkflowId, only: Option<&WorkflowId>) -> Result<Stop> {
-        for _ in 0..only.map_or(TREE_PASS_MAX, |_| OWN_PASS_MAX) {
+    fn pass(
+        &mut self,
+        tx: &mut dyn Transaction,
+        root: &WorkflowId,
+        only: Option<&WorkflowId>,
+        most: usize,
+    ) -> Result<Stop> {
+        for applied in 0..most + LATE_MESSAGES_MAX {
             let mut first = timeline::first_timer(tx, root, only, self.now)?;
             if only.is_none() {
                 let by = first.as_ref().map_or(self.now, |timer| timer.fires_at);
@@ -167,6 +178,11 @@ impl<'a> CatchUp<'a> {
             }
             let Some(entry) = first else { return Ok(Stop::UpToDate) };
             let task = entry.task(&self.engine.vault)?;
+            // Late timers lead the next transaction here, but late messages do not. An event could overtake those.
+            let is_message = matches!(task, Task::Order(_) | Task::Report(_));
+            if applied >= most && !(is_message && timeline::if_late(entry.fires_at, self.now).is_some()) {
+                break;
+            }
             // Only a poll and a postponed timeout expire. Their own jobs see them through.
             if entry.expires_at != NEVER || !self.apply(tx, &entry, task)? {
                 return Ok(Stop::Waiting);

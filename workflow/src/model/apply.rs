@@ -245,7 +245,8 @@ impl Machine<'_> {
         }
         let state = &self.state.steps[step];
         if self.state.is_behind && self.state.overdue_since.is_none() && !state.status.has_ended() {
-            let why = "an earlier time limit of this workflow waits for the last attempt of a poll; retry later";
+            let why =
+                "an overdue timer of this workflow comes first, and waits for a poll or for other timers; retry later";
             return Err(Error::unavailable(why));
         }
         if state.status != StepStatus::Running {

@@ -15,7 +15,7 @@ pub(super) const STEP_BYTES: usize = 100;
 const UNIT_BYTES: usize = 4 * 1024;
 
 impl State {
-    fn is_in_tree(&self, definition: &Definition) -> bool {
+    pub(crate) fn is_in_tree(&self, definition: &Definition) -> bool {
         self.parent.is_some() || self.steps.summary(definition).has_children
     }
 
