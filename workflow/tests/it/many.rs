@@ -32,7 +32,7 @@ async fn a_service_can_tell_its_result_later() {
         })
         .await;
         let path = callback.strip_prefix(&workflows.url()).unwrap();
-        let wrong = format!("{}00", &path[..path.len() - 2]);
+        let wrong = format!("{}{}", &path[..path.len() - 1], u8::from(path.ends_with('0')));
         assert_eq!(workflows.call(Method::POST, &wrong, told.clone()).await.0, 404);
         assert_eq!(workflows.call(Method::POST, path, told.clone()).await.0, 200);
         assert_eq!(workflows.call(Method::POST, path, told).await.0, 409, "only once");
