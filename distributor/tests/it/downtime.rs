@@ -48,9 +48,7 @@ async fn a_last_attempt_waits_while_its_receiver_throttles() {
     patch(&distributor, &path, json!({ "status": "maintenance" })).await;
     let id = distributor.submit("shop", json!(1), json!({})).await;
     distributor.error_of(&id).await;
-    distributor.kill().await;
-    distributor.set_clock_ahead(100).await;
-    distributor.start_again().await;
+    distributor.restart_hours_later(100).await;
     let is_extended = async || distributor.count("distribution_deliveries WHERE extended_at > 0") == 1;
     until("it is granted a last attempt", is_extended).await;
     distributor.set_clock_ahead(101).await;

@@ -97,11 +97,9 @@ async fn each_kind_of_erasure_leaves_no_copy() {
                 .post_ok("/distribution/erase", json!({ "data_subject": "anna" }))
                 .await;
         } else {
-            distributor.kill().await;
             distributor
-                .set_clock_ahead(if kind == "sender's retention" { 25 } else { 91 * 24 })
+                .restart_hours_later(if kind == "sender's retention" { 25 } else { 91 * 24 })
                 .await;
-            distributor.start_again().await;
         }
         let is_erased = async || !distributor.get("/messages").await.to_string().contains(MARKER);
         until(kind, is_erased).await;
@@ -128,9 +126,7 @@ async fn warnings_that_began_after_an_erased_message_stay() {
             .status(id_of(&distributor.post_ok(SUBMIT, submission).await), "completed")
             .await;
     }
-    distributor.kill().await;
-    distributor.set_clock_ahead(25).await;
-    distributor.start_again().await;
+    distributor.restart_hours_later(25).await;
     until("the first is erased", async || {
         distributor.count("distribution_payloads") == 1
     })

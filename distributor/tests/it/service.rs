@@ -133,6 +133,13 @@ impl Distributor {
         self.start_again().await;
     }
 
+    /// Kills it, and starts it with its clock ahead by so many hours.
+    pub(crate) async fn restart_hours_later(&mut self, hours: u64) {
+        self.kill().await;
+        self.set_clock_ahead(hours).await;
+        self.start_again().await;
+    }
+
     /// Kills it, and starts it with other flags.
     pub(crate) async fn restart_with(&mut self, flags: &[&str]) {
         self.kill().await;

@@ -65,8 +65,8 @@ pub(crate) fn fail_in_turn(
         return Ok(());
     }
     let (workflow, job) = (state.id.clone(), Some(plan.job));
-    Task::Timer(Json(TimerTask { workflow, job })).enqueue(tx, &engine.vault, job_id, at)?;
-    timeline::add(tx, job_id, state.root(), at)
+    let timer = Task::Timer(Json(TimerTask { workflow, job }));
+    timeline::add_timer(tx, &engine.vault, &timer, job_id, state.root(), at)
 }
 
 /// Whether the timeout of a locked workflow has to wait for last attempts, their results, or timers that may precede them.

@@ -1,11 +1,11 @@
-//! Lets time pass in order: overdue timers fire by their times, and before anything that happens now.
+//! Fires overdue timers in the order of their times, and before any new event.
 //!
-//! After a downtime, workers claim the timers of a workflow all at once. So each transaction that changes a workflow first applies
-//! what is due on its timeline, whoever has claimed that. A timer that follows a late one counts from when that was due, and so
-//! takes its place among the others.
+//! After a downtime, workers claim all timers of a workflow at once. So each transaction that changes a workflow first applies the
+//! due jobs of its timeline, including jobs that other workers have claimed. A timer that follows a late one counts from the time
+//! at which the late one was due.
 //!
-//! While all timers are on time, each workflow minds its own. Once one is late, or a workflow's timeout is due, the timeline is that of
-//! the whole tree, with the messages between parents and children. The lock of the root then lets one transaction at a time work on it.
+//! While all timers are on time, a transaction applies only those of its own workflow. If one is late, or a workflow's timeout is
+//! due, it applies the timers and messages of the whole tree. It then locks the root, so that only one transaction does that at a time.
 
 use clock::Timestamp;
 use db::Transaction;
@@ -24,11 +24,11 @@ use crate::store::queue::Task;
 use crate::store::timeline::{self, Entry};
 use crate::store::{deadlines, events};
 
-/// Most jobs of a tree that the transaction of one such job applies. Each of the others brings a transaction too, which waits for the root.
+/// Most jobs of a tree that are applied while one of them is recorded. It is low because other transactions wait for the root.
 const JOB_PASS_MAX: usize = 4;
-/// The same before an event that happens now, which cannot be postponed. It does not wait for the rest.
+/// Most jobs of a tree that are applied before a request or a call's result, which cannot be postponed.
 const EVENT_PASS_MAX: usize = 32;
-/// What either may add to finish the messages that its last timer has caused.
+/// Most late messages that are applied beyond either limit.
 const LATE_MESSAGES_MAX: usize = 32;
 /// Enough for all timers of one workflow.
 const OWN_PASS_MAX: usize = 2 * STEPS_MAX;
@@ -178,12 +178,12 @@ impl<'a> CatchUp<'a> {
             }
             let Some(entry) = first else { return Ok(Stop::UpToDate) };
             let task = entry.task(&self.engine.vault)?;
-            // Late timers lead the next transaction here, but late messages do not. An event could overtake those.
+            // Only a due timer starts a pass, so an event could overtake late messages that are left over.
             let is_message = matches!(task, Task::Order(_) | Task::Report(_));
             if applied >= most && !(is_message && timeline::if_late(entry.fires_at, self.now).is_some()) {
                 break;
             }
-            // Only a poll and a postponed timeout expire. Their own jobs see them through.
+            // Only a poll and a postponed timeout have an expiry. They are resolved when their own jobs run.
             if entry.expires_at != NEVER || !self.apply(tx, &entry, task)? {
                 return Ok(Stop::Waiting);
             }

@@ -145,7 +145,7 @@ impl<'a> LockedWorkflow<'a> {
         self.row.state.parent.is_some() || self.row.state.started_at + self.definition.timeout <= now
     }
 
-    /// False saves a workflow that only makes calls a query for each.
+    /// If false, its timeline need not be read. That saves a query per call in a workflow without timers.
     pub(super) fn may_have_due_timer(&self, now: Timestamp) -> bool {
         self.may_be_overdue(now) || self.row.state.has_waiting_step(&self.definition)
     }
@@ -223,13 +223,18 @@ impl<'a> LockedWorkflow<'a> {
             }
             Command::Withdraw(job) => return Ok(queue::cancel(tx, &id_of(job))?.then_some(Event::Withdrawn(job))),
             Command::SetTimer(job, at) => {
-                Task::Timer(timer(Some(job))).enqueue(tx, vault, &id_of(job), at)?;
-                timeline::add(tx, &id_of(job), state.root(), at)?;
+                timeline::add_timer(tx, vault, &Task::Timer(timer(Some(job))), &id_of(job), state.root(), at)?;
                 self.next.has_others = true;
             }
             Command::SetDeadline(at) => {
-                Task::Deadline(timer(None)).enqueue(tx, vault, &deadline_id(), at)?;
-                timeline::add(tx, &deadline_id(), state.root(), at)?;
+                timeline::add_timer(
+                    tx,
+                    vault,
+                    &Task::Deadline(timer(None)),
+                    &deadline_id(),
+                    state.root(),
+                    at,
+                )?;
                 self.next.has_others = true;
             }
             Command::ClearDeadline => discard(tx, &deadline_id())?,

@@ -55,6 +55,19 @@ pub(crate) fn add(tx: &mut dyn Transaction, id: &str, root: &WorkflowId, at: Tim
     )
 }
 
+/// Stores the job of a timer or timeout that is due at `at`, and puts it on the timeline of `root`.
+pub(crate) fn add_timer(
+    tx: &mut dyn Transaction,
+    vault: &Vault,
+    timer: &Task,
+    id: &str,
+    root: &WorkflowId,
+    at: Timestamp,
+) -> Result<(), DbError> {
+    timer.enqueue(tx, vault, id, at)?;
+    add(tx, id, root, at)
+}
+
 pub(crate) fn move_to(tx: &mut dyn Transaction, id: &str, at: Timestamp) -> Result<(), DbError> {
     tx.send("UPDATE jobs SET fires_at = $2 WHERE id = $1", params![id, at])
 }
