@@ -200,6 +200,15 @@ pub(super) fn check_metadata(prefix: &str, metadata: &Metadata, warnings: &Warni
     warnings.check()
 }
 
+/// The value at a path such as `distributions[0].options`. A name may itself contain brackets.
+fn value_at<'a>(body: &'a Value, path: &str) -> &'a Value {
+    let item = |part: &'a Value, step: &str| step.parse().map_or(&part[step], |index: usize| &part[index]);
+    path.split('.').fold(body, |part, name| {
+        let steps = name.split(['[', ']']).filter(|step| !step.is_empty());
+        part.get(name).unwrap_or_else(|| steps.fold(part, item))
+    })
+}
+
 fn plain(name: &str) -> String {
     name.to_lowercase().replace(['_', '-'], "")
 }
@@ -218,8 +227,7 @@ impl LimitingField {
     /// Rejects a request that has this field inside an unknown one, whatever that is called.
     pub(super) fn reject_nested(self, body: &Value, warnings: &Warnings) -> Result<(), ApiError> {
         warnings.unknown_paths().into_iter().try_for_each(|path| {
-            let pointer = format!("/{}", path.replace(['.', '['], "/").replace(']', ""));
-            let inside = body.pointer(&pointer).and_then(|value| self.path_in(value));
+            let inside = self.path_in(value_at(body, &path));
             inside.map_or(Ok(()), |inside| Err(self.rejection(format!("{path}{inside}"))))
         })
     }
@@ -263,6 +271,14 @@ impl LimitingField {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_path_leads_through_lists_and_odd_names() {
+        let body = serde_json::json!({ "list": [0, { "a": 1 }], "x/y": 1, "x~1": 1, "x[0]": 1 });
+        for path in ["list[1].a", "x/y", "x~1", "x[0]"] {
+            assert_eq!(value_at(&body, path), 1, "{path}");
+        }
+    }
 
     #[test]
     fn names_that_stand_for_a_limiting_field() {
