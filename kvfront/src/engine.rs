@@ -121,6 +121,14 @@ impl Engine {
         }
     }
 
+    /// The id of the kvstores' or of etcd's cluster, once it is known.
+    pub(crate) fn cluster_id(&self) -> Option<String> {
+        match self {
+            Self::Nodes { coordinators, .. } => Some(coordinators.current().transport.own_cluster().id()?.to_string()),
+            Self::Etcd(etcd) => etcd.cluster_id(),
+        }
+    }
+
     /// The copies that a write needs.
     pub(crate) fn rf(&self) -> usize {
         match self {

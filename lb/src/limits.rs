@@ -69,8 +69,8 @@ pub(crate) const EJECT_MIN: Duration = Duration::from_secs(1);
 /// The longest a gateway is ejected before it is tried again.
 pub(crate) const EJECT_MAX: Duration = Duration::from_secs(8);
 
-/// Bytes of a status line that a health check reads.
-pub(crate) const STATUS_LINE_MAX_BYTES: u64 = 1024;
+/// Bytes of a response's head that a health check reads.
+pub(crate) const CHECK_HEAD_MAX_BYTES: u64 = 4_096;
 
 /// The share of its turns that a gateway takes right after it recovered.
 pub(crate) const SLOW_START_SHARE_MIN: f32 = 0.1;

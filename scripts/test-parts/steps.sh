@@ -15,7 +15,7 @@ e2e        | 2700 | + python3 go rabbitmq-server strace psql etcd etcdctl | the 
 python     |  600 | python3 git curl | the Python package against real programs; its models, its installation and its manual
 examples   |  600 | python3 wrk ab curl jq | the example drones and load tests of the manual; the MAVLink bridge with a scripted vehicle
 consul     |  600 | python3 | the Consul API against a real Consul and with its command; tokens, TLS and backups
-outside    |  600 | python3 | real programs while the reader of their log, DNS, a certificate or the JWT issuer fails
+outside    |  600 | python3 etcd | real programs while DNS, a certificate, the JWT issuer or the reader of their log fails, and at their limits
 secure     |  600 | python3 curl openssl | a closed installation: keys, rights, tenants, JWT, TLS
 terminal   |  300 | python3 tmux | commands in a real terminal
 page       | 1800 | chromium nginx caddy pdftotext etcd etcdctl python3 | the dashboard in Chromium

@@ -6,9 +6,11 @@ use std::sync::Arc;
 
 use access::Access;
 use bus::Bus;
-use service::http::Routes;
+use http_client::internal::{cluster_at, cluster_headers};
+use service::auth::Right;
 use service::http::openapi::SERVICE_TAG;
-use service::http::route::health;
+use service::http::route::{Route, get};
+use service::http::{Health, Json, Routes};
 
 use crate::app::App;
 use crate::cluster::{self, ClusterView};
@@ -39,8 +41,21 @@ pub(crate) fn routes(app: App, config: &Config, access: &Access, bus: Arc<dyn Bu
         .merge(cluster::routes(view, app.kv, bus, app.clock))
         .merge(scenarios::routes())
         .merge(access.routes())
-        .group(SERVICE_TAG, [health("/health")])
+        .group(SERVICE_TAG, [health(config.kv_url.clone())])
         .group(SERVICE_TAG, openapi::routes(app.zones, access.is_closed()))
+}
+
+/// The liveness probe. It names the KV's cluster, by which lb recognises the gateways of its installation.
+fn health(kv_urls: String) -> Route<()> {
+    let respond = async move || {
+        (
+            cluster_headers(kv_urls.split(',').find_map(cluster_at)),
+            Json(Health::OK),
+        )
+    };
+    get("/health", Right::Public, respond)
+        .doc("getHealth", "Check that the process is alive")
+        .returns(200, "It is alive")
 }
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
 //! The status routes for operators and dashboards: `/health`, `/cluster` and `/ring`.
 
 use axum::extract::State;
+use http::HeaderMap;
+use http_client::internal::cluster_headers;
 use register::paxos::quorum::List;
 use register::reconfiguration::Layout;
 use register::timing::Access;
@@ -60,12 +62,13 @@ struct Range {
     nodes: Vec<usize>,
 }
 
-pub(super) async fn health(State(api): State<Api>) -> Json<Health> {
-    Json(Health {
+pub(super) async fn health(State(api): State<Api>) -> (HeaderMap, Json<Health>) {
+    let health = Health {
         alive: service::http::Health::OK,
         backends: api.ops.engine.backends(),
         rf: api.ops.engine.rf(),
-    })
+    };
+    (cluster_headers(api.ops.engine.cluster_id()), Json(health))
 }
 
 pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {

@@ -174,8 +174,13 @@ impl Discovery {
         assignments.cold_sort_by_key(|(_, assignment)| assignment.incarnation);
         let mut assigned = Vec::new();
         for (node, assignment) in assignments {
+            let result = transport.assign(node, &assignment).await;
+            if let Err(RingCallError::Refused(reason)) = &result {
+                self.reject(node, reason);
+                continue;
+            }
             own.recheck.notify_one();
-            match transport.assign(node, &assignment).await {
+            match result {
                 Ok(true) => assigned.push((node, assignment.identity)),
                 Ok(false) => break,
                 Err(error) => transport.record_unreachable(node, &error),

@@ -158,6 +158,10 @@ impl EtcdEngine {
         }
     }
 
+    pub(crate) fn cluster_id(&self) -> Option<String> {
+        Some(format!("etcd-{:x}", etcd::internal::cluster_id(&self.store.cluster)?))
+    }
+
     pub(crate) fn report(&self) -> Cluster {
         let members = self.store.cluster.health();
         let has_contact = members.iter().any(|member| member.answered_at.is_some());

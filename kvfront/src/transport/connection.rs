@@ -5,6 +5,7 @@
 //! request can have reached the node.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -38,6 +39,7 @@ const KVSTORE: &str = "kvstore";
 pub(super) struct Connection {
     sender: SendRequest<Full<Bytes>>,
     credentials: Credentials,
+    pub(super) addr: SocketAddr,
     /// The node's address, until the first response has shown whether the node accepts its name.
     spare_host: Option<String>,
     /// Replaces the name in `Host`.
@@ -59,7 +61,7 @@ impl Connection {
         let late = |limit: Duration| PostError::unsent(format!("no connection within {} ms", limit.as_millis()));
         let addrs = lookup(authority, LOOKUP_TIMEOUT).await.map_err(|e| cannot(&e))?;
         let socket = connect(&addrs, CONNECT_TIMEOUT).await.map_err(|e| cannot(&e))?;
-        let spare_host = socket.peer_addr().ok().map(|addr| addr.to_string());
+        let addr = socket.peer_addr().map_err(|e| cannot(&e))?;
         let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
         let stream = timeout(TLS_TIMEOUT, credentials.tls.connect_internal(socket, host)).await;
         let stream = stream.map_err(|_| late(TLS_TIMEOUT))?.map_err(|e| cannot(&e))?;
@@ -76,7 +78,8 @@ impl Connection {
         Ok(Self {
             sender,
             credentials: credentials.clone(),
-            spare_host,
+            addr,
+            spare_host: Some(addr.to_string()),
             host: None,
             responded_at: Instant::now(),
         })

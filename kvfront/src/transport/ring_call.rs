@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, StatusCode};
 use http_client::Credentials;
+use http_client::internal::leads_to;
 use register::Epoch;
 use register::identity::{Assignment, IDENTITY_HEADER, IdentityReport, PROCESS_HEADER, ProcessId};
 use register::message::{RingReply, RingRequest};
@@ -167,6 +168,14 @@ impl RingCaller {
     ) -> Result<(R, HeaderMap), RingCallError> {
         let (authority, mut slot) = (&self.backend.authority, lock(&self.idle).take());
         let connection = connected(&mut slot, authority, &self.credentials).await?;
+        // A node that needs an identity cannot prove that it is ours, so only DNS can.
+        if path == IDENTITY_PATH && !leads_to(authority, connection.addr).await {
+            let reason = format!(
+                "DNS no longer leads to {}, and the node there has no identity",
+                connection.addr
+            );
+            return Err(RingCallError::Refused(reason));
+        }
         let (head, body) = match connection.post(authority, addressee, path, body, silence).await {
             Err(error) if error.is_rejection() => return Err(RingCallError::Refused(error.to_string())),
             response => response?.into_parts(),

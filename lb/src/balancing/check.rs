@@ -12,13 +12,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::{TryFutureExt as _, join_all};
-use service::tls::Tls;
+use http_client::internal::{CLUSTER_HEADER, cluster_at, confirm};
+use service::tls::{Stream, Tls};
 use service::{Heartbeat, Shutdown};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::balancing::backends::Backends;
 use crate::config::Config;
-use crate::limits::{STATUS_LINE_MAX_BYTES, seconds};
+use crate::limits::{CHECK_HEAD_MAX_BYTES, seconds};
 use crate::net::hosts::Hosts;
 
 /// When and how gateways are checked.
@@ -115,24 +116,53 @@ pub(crate) async fn keep_checked<F, Fut>(
 /// Requests `path` from a gateway over a separate connection.
 ///
 /// # Errors
-/// If the gateway refuses the connection, does not speak HTTP/1, or responds with a status of 500 or above.
+/// If the gateway refuses the connection, does not speak HTTP/1, responds with a status of 500 or above, or belongs to another
+/// installation that has taken an old address.
 pub(crate) async fn check(hosts: &Hosts, tls: &Tls, addr: SocketAddr, path: &str) -> io::Result<()> {
     let mut stream = hosts.connect(addr, tls).await?;
     let request = format!("GET {path} HTTP/1.1\r\nhost: {addr}\r\nuser-agent: lb-health\r\nconnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
     stream.flush().await?;
-    let mut line = Vec::new();
-    let mut head = stream.take(STATUS_LINE_MAX_BYTES);
-    while !line.contains(&b'\n') {
-        if head.read_buf(&mut line).await? == 0 {
+    let mut head = Vec::new();
+    let mut response = stream.take(CHECK_HEAD_MAX_BYTES);
+    while !head
+        .windows(3)
+        .any(|bytes| bytes == b"\n\r\n" || bytes.ends_with(b"\n\n"))
+    {
+        if response.read_buf(&mut head).await? == 0 {
             break;
         }
     }
-    match status(&line) {
-        Some(..500) => Ok(()),
+    match status(&head) {
+        Some(..500) => confirm(&hosts.of(addr).authority(addr), addr, cluster(&head)).await,
         Some(status) => Err(io::Error::other(format!("it responded with status {status}"))),
         None => Err(io::Error::new(io::ErrorKind::InvalidData, "its response is not HTTP/1")),
     }
+}
+
+/// Connects for a request. At an old address, the gateway must first show the cluster that earlier checks have seen.
+pub(crate) async fn connect(hosts: &Hosts, tls: &Tls, addr: SocketAddr) -> io::Result<Stream> {
+    let host = hosts.of(addr);
+    if host.is_old && cluster_at(&format!("http://{}", host.authority(addr))).is_some() {
+        check(hosts, tls, addr, "/health").await?;
+    }
+    hosts.connect(addr, tls).await
+}
+
+/// The cluster that a response's head names.
+fn cluster(head: &[u8]) -> Option<&str> {
+    let mut headers = head
+        .utf8_chunks()
+        .next()?
+        .valid()
+        .lines()
+        .filter_map(|line| line.split_once(':'));
+    Some(
+        headers
+            .find(|(name, _)| name.eq_ignore_ascii_case(CLUSTER_HEADER))?
+            .1
+            .trim(),
+    )
 }
 
 /// The status in a status line.

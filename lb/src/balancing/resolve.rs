@@ -3,6 +3,7 @@
 //! Every name is looked up once per TTL, and after another service has been found at a gateway's address. If a lookup
 //! fails, the target keeps its last addresses. The check `resolve` in `/ready` succeeds once any address is known.
 
+use std::collections::HashMap;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -17,6 +18,7 @@ use service::{Heartbeat, Shutdown};
 use crate::balancing::backends::Backends;
 use crate::balancing::target::Target;
 use crate::limits::{RESOLVE_PAUSE_MIN, RESOLVE_RETRY_PAUSE, RESOLVE_TIMEOUT};
+use crate::net::hosts::Host;
 
 /// The future result of a lookup.
 pub type Lookup<'a> = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send + 'a>>;
@@ -53,19 +55,18 @@ pub(crate) async fn keep_resolved(
     let mut was_failing = false;
     loop {
         let lookups = targets.iter().map(|target| look_up(&*resolver, target));
-        let mut failure = None;
+        let (mut failure, mut hosts) = (None, HashMap::new());
         for ((target, known), found) in targets.iter().zip(&mut known).zip(join_all(lookups).await) {
+            let (name, is_old) = (target.host.clone(), found.is_err());
             match found {
                 Ok(addrs) => *known = addrs,
                 Err(error) => failure = Some(format!("{target}: {error}")),
             }
+            let host = Host { name, is_old };
+            hosts.extend(known.iter().map(|addr| (*addr, host.clone())));
         }
         let addrs: Vec<SocketAddr> = known.iter().flatten().copied().collect();
-        let hosts = targets
-            .iter()
-            .zip(&known)
-            .flat_map(|(target, addrs)| addrs.iter().map(|addr| (*addr, target.host.clone())));
-        backends.hosts.replace(hosts.collect());
+        backends.hosts.replace(hosts);
         backends.replace(&addrs);
         match &failure {
             Some(error) if !was_failing => {

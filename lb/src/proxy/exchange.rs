@@ -23,6 +23,7 @@ use std::time::Instant;
 use tokio::io::AsyncWrite;
 
 use crate::balancing::backends::{Backends, Pick};
+use crate::balancing::check;
 use crate::balancing::routes::Service;
 use crate::error::{BodyError, ProxyError};
 use crate::http1::head::request::Request;
@@ -222,7 +223,7 @@ impl Connection {
         }
         worker.shared.metrics.connects.inc();
         let limit = worker.shared.timeouts.connect;
-        let mut connecting = Box::pin(backends.hosts.connect(addr, worker.shared.access.tls()));
+        let mut connecting = Box::pin(check::connect(&backends.hosts, worker.shared.access.tls(), addr));
         let connected = self
             .timer
             .within(Direction::Down, limit, |cx| connecting.as_mut().poll(cx));

@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 
 use bytes::Bytes;
@@ -29,6 +30,7 @@ pub trait ConnectionCheck: Debug + Send + Sync {
 /// A connection that is not in the pool yet.
 pub struct NewConnection<'a> {
     pub(crate) origin: &'a Uri,
+    pub(crate) peer: SocketAddr,
     pub(crate) stream: Option<Watched>,
     /// Connects to the same IP address again, for a server that closes the connection after each response.
     pub(crate) reopen: &'a (dyn Fn() -> Pending<'a, Watched> + Sync),

@@ -70,6 +70,7 @@ impl Connector {
                 };
                 let mut connection = NewConnection {
                     origin: &uri,
+                    peer,
                     stream: Some(secure(socket).await?),
                     reopen: &reopen,
                 };

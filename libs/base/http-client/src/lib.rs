@@ -15,6 +15,7 @@ mod check;
 mod connect;
 mod connector;
 mod error;
+mod identity;
 mod lookup;
 mod policy;
 mod request;
@@ -24,7 +25,16 @@ mod watched;
 /// Shared by our own programs. Not a stable API.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::lookup::{ALL_NAMESERVERS_TIMEOUT, Fallback, lookup_with};
+    use crate::identity::SameCluster;
+    pub use crate::identity::{CLUSTER_HEADER, cluster_at, cluster_headers, confirm, confirm_connection};
+    pub use crate::lookup::{ALL_NAMESERVERS_TIMEOUT, Fallback, leads_to, lookup_with};
+    use crate::{Arc, Client, Credentials, Options};
+
+    /// A client of lb or a gateway, which does not use another installation at their old address.
+    #[must_use]
+    pub fn same_cluster_client(credentials: &Credentials, options: Options) -> Client {
+        Client::configured(credentials, options, Some(Arc::new(SameCluster)))
+    }
 }
 
 use std::sync::Arc;

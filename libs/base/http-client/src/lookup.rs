@@ -27,7 +27,7 @@ pub const ALL_NAMESERVERS_TIMEOUT: Duration = Duration::from_secs(15);
 pub enum Fallback {
     /// A recent result, if the lookup is late. For foreign servers, whose old address may belong to anybody.
     Recent,
-    /// The last good ones, if the lookup is late or fails. For our own peers.
+    /// The last good ones, if the lookup is late or fails. For peers that prove who they are, or can do no harm.
     LastGood,
 }
 
@@ -63,7 +63,8 @@ impl Entry {
 
 struct Lookups(Mutex<BTreeMap<String, Entry>>);
 
-/// The addresses of `host:port`. If DNS fails or is late, they are the last good ones, however old.
+/// The addresses of `host:port`. If DNS fails or is late, they are the last good ones, however old. Another server may
+/// have such an address by now, so the caller has to check whom it has reached.
 ///
 /// # Errors
 /// The lookup has failed or needs longer than `limit`, and no earlier one has succeeded.
@@ -83,6 +84,12 @@ pub fn lookup_with(authority: &str, limit: Duration, fallback: Fallback) -> Pend
         let system = async { tokio::task::spawn_blocking(move || Ok(query.to_socket_addrs()?.collect())).await? };
         LOOKUPS.get(authority.to_owned(), limit, fallback, system).await
     })
+}
+
+/// Whether DNS leads `host:port` to this address today, and not only in the past.
+pub async fn leads_to(authority: &str, addr: SocketAddr) -> bool {
+    let current = lookup_with(authority, REFRESH_WAIT, Fallback::Recent).await;
+    current.is_ok_and(|addrs| addrs.iter().any(|current| current.ip() == addr.ip()))
 }
 
 impl Lookups {

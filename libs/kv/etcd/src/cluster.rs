@@ -1,5 +1,6 @@
 //! All members. Calls go to the leader, which saves a hop, or else to any member that knows a leader.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -8,6 +9,8 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::connection::ResponseStream;
+use crate::endpoint::Endpoint;
+use crate::identity::Identity;
 use crate::member::{Health, Member};
 use crate::messages::{Call, WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::{Connection, Error, Security};
@@ -22,6 +25,7 @@ const CALL_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// A client of a cluster. [`Cluster::follow`] must run beside its calls.
 pub struct Cluster {
     members: Vec<Member>,
+    pub(crate) identity: Arc<Identity>,
     health: watch::Sender<Vec<Health>>,
 }
 
@@ -29,9 +33,18 @@ impl Cluster {
     /// A client of the members at these `host:port`, at least one. It connects nothing yet.
     #[must_use]
     pub fn new(addresses: Vec<String>, security: &Security) -> Self {
+        let identity = Arc::new(Identity::new(addresses.len()));
+        let endpoint = |(number, address)| Endpoint {
+            number,
+            address,
+            security: security.clone(),
+            identity: Arc::clone(&identity),
+        };
         let members: Vec<_> = addresses
             .into_iter()
-            .map(|address| Member::new(address, security.clone()))
+            .enumerate()
+            .map(endpoint)
+            .map(Member::new)
             .collect();
         let health = members
             .iter()
@@ -42,6 +55,7 @@ impl Cluster {
             .collect();
         Self {
             members,
+            identity,
             health: watch::Sender::new(health),
         }
     }
@@ -210,6 +224,8 @@ impl Watch<'_> {
     pub async fn next(&mut self) -> Result<WatchResponse, Error> {
         let member = self.member;
         let is_behind = |all: &Vec<Health>| !all[member].is_up() || rank(&all[best(all)]) > rank(&all[member]);
-        self.cluster.unless(is_behind, self.responses.next()).await
+        let (response, cluster) = self.cluster.unless(is_behind, self.responses.next()).await?;
+        self.cluster.identity.check(cluster).map_err(Error::Lost)?;
+        Ok(response)
     }
 }

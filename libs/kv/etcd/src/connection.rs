@@ -2,6 +2,7 @@
 //!
 //! Its futures are boxed, or each calling crate would compile HTTP/2 again.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use tokio::task::JoinSet;
 
 use crate::Error;
 use crate::error::Cause;
-use crate::messages::{AuthenticateRequest, Call};
+use crate::messages::{AuthenticateRequest, Call, Header, StatusRequest};
 
 /// How long a caller waits for a connection.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -27,6 +28,16 @@ const WINDOW_BYTES: u32 = 8 << 20;
 const MESSAGE_MAX_BYTES: usize = 48 << 20;
 /// gRPC's prefix of a message: a flag for compression, and the length.
 const PREFIX_BYTES: usize = 5;
+
+/// Calls with an empty request, whose response names the cluster. Which of them needs no user depends on the release.
+const IDENTIFYING_CALLS: [&str; 2] = [StatusRequest::PATH, "/etcdserverpb.Cluster/MemberList"];
+
+/// The beginning of every response.
+#[derive(Message)]
+struct AnyResponse {
+    #[prost(message, optional, tag = "1")]
+    header: Option<Header>,
+}
 
 /// TLS and login settings. The default is plain HTTP/2 without a user.
 #[derive(Clone, Default)]
@@ -43,6 +54,9 @@ pub struct Connection {
     send: SendRequest<Bytes>,
     scheme: Scheme,
     address: Authority,
+    pub(crate) peer: SocketAddr,
+    /// The id that the member has shown on it, or 0.
+    pub(crate) cluster: u64,
     token: Option<HeaderValue>,
     traffic: Arc<JoinSet<Result<(), h2::Error>>>,
 }
@@ -64,9 +78,24 @@ impl Connection {
         })
     }
 
+    /// Asks for the member's cluster. A member that tells only its users shows it at the log-in.
+    pub(crate) async fn identify(mut self) -> Result<Self, Error> {
+        for path in IDENTIFYING_CALLS {
+            match self.unary::<()>(path, false, framed(&())).await {
+                Ok(((), 0)) | Err(Error::Status { .. }) => {}
+                Ok(((), cluster)) => {
+                    self.cluster = cluster;
+                    break;
+                }
+                Err(error) => return Err(Error::Unreachable(format!("{}: {error}", self.address))),
+            }
+        }
+        Ok(self)
+    }
+
     pub(crate) async fn log_in(mut self, security: &Security) -> Result<Self, Error> {
         if let Some((name, password)) = security.login.clone() {
-            let response = match self.call(&AuthenticateRequest { name, password }).await {
+            let (response, cluster) = match self.call_with_id(&AuthenticateRequest { name, password }).await {
                 // This lets an operator configure the user before running `etcdctl auth enable`.
                 Err(error) if error.known_cause() == Some(Cause::AuthenticationDisabled) => return Ok(self),
                 response => response?,
@@ -74,6 +103,9 @@ impl Connection {
             let mut token = HeaderValue::try_from(response.token).map_err(unreadable)?;
             token.set_sensitive(true);
             self.token = Some(token);
+            if self.cluster == 0 {
+                self.cluster = cluster;
+            }
         }
         Ok(self)
     }
@@ -87,7 +119,7 @@ impl Connection {
     async fn handshake(address: &str, tls: Option<&Tls>) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
         let addrs = http_client::lookup(address, CONNECT_TIMEOUT).await?;
         let socket = http_client::connect(&addrs, CONNECT_TIMEOUT).await?;
-        let address: Authority = address.parse()?;
+        let (address, peer): (Authority, _) = (address.parse()?, socket.peer_addr()?);
         let (scheme, stream) = match tls {
             Some(tls) => (Scheme::HTTPS, tls.connect_http2(socket, address.host()).await?),
             None => (Scheme::HTTP, Stream::Plain(socket)),
@@ -102,6 +134,8 @@ impl Connection {
             send,
             scheme,
             address,
+            peer,
+            cluster: 0,
             token: None,
             traffic: Arc::new(JoinSet::from_iter([traffic])),
         })
@@ -116,9 +150,21 @@ impl Connection {
     /// # Errors
     /// See [`Error`].
     pub async fn call<C: Call>(&self, request: &C) -> Result<C::Response, Error> {
-        let mut responses = self
-            .start(C::PATH, request.needs_leader(), framed(request), true)
-            .await?;
+        Ok(self.call_with_id(request).await?.0)
+    }
+
+    /// Also returns the id of the cluster that has responded.
+    pub(crate) async fn call_with_id<C: Call>(&self, request: &C) -> Result<(C::Response, u64), Error> {
+        self.unary(C::PATH, request.needs_leader(), framed(request)).await
+    }
+
+    async fn unary<M: Message + Default>(
+        &self,
+        path: &'static str,
+        needs_leader: bool,
+        message: Bytes,
+    ) -> Result<(M, u64), Error> {
+        let mut responses = self.start(path, needs_leader, message, true).await?;
         let response = responses.next().await?;
         // The status comes last.
         while responses.read_more().await? {}
@@ -180,8 +226,8 @@ pub(crate) struct ResponseStream {
 }
 
 impl ResponseStream {
-    /// The next response. Cancel-safe.
-    pub(crate) async fn next<M: Message + Default>(&mut self) -> Result<M, Error> {
+    /// The next response, and the id of its cluster. Cancel-safe.
+    pub(crate) async fn next<M: Message + Default>(&mut self) -> Result<(M, u64), Error> {
         loop {
             if let Some([_, length @ ..]) = self.buffer.first_chunk::<PREFIX_BYTES>() {
                 let length = u32::from_be_bytes(*length) as usize;
@@ -190,7 +236,12 @@ impl ResponseStream {
                 }
                 if self.buffer.len() >= PREFIX_BYTES + length {
                     self.buffer.advance(PREFIX_BYTES);
-                    return M::decode(self.buffer.split_to(length).freeze()).map_err(unreadable);
+                    let message = self.buffer.split_to(length).freeze();
+                    let header = AnyResponse::decode(&*message).map_err(unreadable)?.header;
+                    return Ok((
+                        M::decode(message).map_err(unreadable)?,
+                        header.unwrap_or_default().cluster_id,
+                    ));
                 }
             }
             if !self.read_more().await? {

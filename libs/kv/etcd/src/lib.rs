@@ -2,12 +2,15 @@
 //!
 //! - [`messages`]: the requests and responses that we use.
 //! - [`Connection`]: gRPC with one member.
-//! - [`Cluster`]: follows the health of all members, and sends each call to the best one. It never sends a call twice.
+//! - [`Cluster`]: follows the health of all members, and sends each call to the best one. It never sends a call twice, and
+//!   none to a member of another cluster.
 
 mod backoff;
 mod cluster;
 mod connection;
+mod endpoint;
 mod error;
+mod identity;
 mod member;
 pub mod messages;
 mod pages;
@@ -22,3 +25,13 @@ pub use cluster::{Cluster, Watch};
 pub use connection::{Connection, Security};
 pub use error::Error;
 pub use member::Health;
+
+/// Shared with kvfront. Not a stable API.
+#[doc(hidden)]
+pub mod internal {
+    /// The id of the cluster that calls go to, once it is known.
+    #[must_use]
+    pub fn cluster_id(cluster: &crate::Cluster) -> Option<u64> {
+        cluster.identity.ours()
+    }
+}

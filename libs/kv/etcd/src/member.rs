@@ -6,11 +6,12 @@ use std::time::{Duration, Instant, SystemTime};
 use bytes::Bytes;
 use tokio::time::timeout;
 
+use crate::endpoint::Endpoint;
 use crate::error::PERMISSION_DENIED;
 use crate::messages::{AlarmRequest, Call, RangeRequest, StatusRequest, StatusResponse};
 use crate::pages::{self, Metrics};
 use crate::session::Session;
-use crate::{Connection, Error, Security};
+use crate::{Connection, Error};
 
 /// Stands for the id of a leader that is not known.
 const SOME_LEADER: u64 = u64::MAX;
@@ -75,15 +76,15 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    pub(crate) fn new(address: String, security: Security) -> Self {
+    pub(crate) fn new(endpoint: Endpoint) -> Self {
         Self {
-            session: Session::new(address, security),
+            session: Session::new(endpoint),
             substitute: Mutex::default(),
         }
     }
 
     pub(crate) fn url(&self) -> String {
-        let Session { address, security, .. } = &self.session;
+        let Endpoint { address, security, .. } = &self.session.endpoint;
         format!("{}://{address}", if security.tls.is_some() { "https" } else { "http" })
     }
 
@@ -95,9 +96,21 @@ impl Member {
     /// Calls it over the shared connection.
     pub(crate) async fn call<C: Call>(&self, request: &C, within: Duration) -> Result<C::Response, Error> {
         let connection = self.session.connection().await?;
-        let address = &self.session.address;
-        let late = |_| Err(Error::Lost(format!("{address} did not respond within {within:?}")));
-        let response = timeout(within, connection.call(request)).await.unwrap_or_else(late);
+        let endpoint = &self.session.endpoint;
+        let checked = async {
+            // Another cluster may have become ours since the connection was made, and a proxy may lead elsewhere at any time.
+            endpoint.check(connection.cluster).map_err(Error::Unreachable)?;
+            let (response, cluster) = connection.call_with_id(request).await?;
+            endpoint.check(cluster).map_err(Error::Lost)?;
+            Ok(response)
+        };
+        let late = |_| {
+            Err(Error::Lost(format!(
+                "{} did not respond within {within:?}",
+                endpoint.address
+            )))
+        };
+        let response = timeout(within, checked).await.unwrap_or_else(late);
         if let Err(error) = &response
             && error.needs_new_connection()
         {
@@ -144,7 +157,7 @@ impl Member {
 
     /// Reads its metrics. Only they have its clock, and its quota before etcd 3.6.
     pub(crate) async fn measure(&self) -> Option<Metrics> {
-        let metrics = pages::metrics(&self.url(), &self.session.security).await?;
+        let metrics = pages::metrics(&self.url(), &self.session.endpoint.security).await?;
         self.substitute().metrics = metrics.clone();
         Some(metrics)
     }
@@ -153,7 +166,7 @@ impl Member {
     pub(crate) async fn list_alarms(&self, within: Duration) {
         let listed = self.call(&AlarmRequest {}, within).await;
         let alarms = if is_denied(&listed) {
-            pages::alarms(&self.url(), &self.session.security).await
+            pages::alarms(&self.url(), &self.session.endpoint.security).await
         } else {
             let listed = listed.ok().map(|listed| listed.alarms.into_iter());
             listed.map(|alarms| alarms.map(|alarm| alarm.name().to_owned()).collect())

@@ -9,10 +9,9 @@ use futures_util::future::{BoxFuture, FutureExt as _, Shared};
 use tokio::time::timeout;
 
 use crate::connection::CONNECT_TIMEOUT;
-use crate::{Backoff, Connection, Error, Security};
+use crate::endpoint::Endpoint;
+use crate::{Backoff, Connection, Error};
 
-/// A log-in outlasts its callers. Otherwise a busy member would get the next one while it still hashes for the last.
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after a log-in that failed or did not last.
 const LOGIN_PAUSE_FIRST: Duration = Duration::from_millis(100);
 const LOGIN_PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -49,22 +48,17 @@ impl Inner {
 }
 
 pub(crate) struct Session {
-    pub(crate) address: String,
-    pub(crate) security: Security,
+    pub(crate) endpoint: Endpoint,
     inner: Mutex<Inner>,
 }
 
 impl Session {
-    pub(crate) fn new(address: String, security: Security) -> Self {
+    pub(crate) fn new(endpoint: Endpoint) -> Self {
         let inner = Mutex::new(Inner {
             state: State::Closed,
             backoff: Backoff::new(LOGIN_PAUSE_FIRST, LOGIN_PAUSE_MAX),
         });
-        Self {
-            address,
-            security,
-            inner,
-        }
+        Self { endpoint, inner }
     }
 
     /// The shared connection. Cancel-safe.
@@ -75,13 +69,13 @@ impl Session {
                 State::Paused { error, until } if Instant::now() < *until => return Err(error.clone()),
                 State::Opening(opening) => opening.clone(),
                 state @ (State::Closed | State::Paused { .. }) => {
-                    let opening = open(self.address.clone(), self.security.clone()).boxed().shared();
+                    let opening = self.endpoint.clone().open().boxed().shared();
                     *state = State::Opening(opening.clone());
                     opening
                 }
             };
             let opened = timeout(CONNECT_TIMEOUT, opening.clone()).await;
-            let opened = opened.map_err(|_| no_connection(&self.address))?;
+            let opened = opened.map_err(|_| self.endpoint.no_connection())?;
             let mut inner = self.inner();
             if matches!(&inner.state, State::Opening(current) if current.ptr_eq(&opening)) {
                 match &opened {
@@ -102,7 +96,10 @@ impl Session {
     pub(crate) fn extra_connection(&self) -> BoxFuture<'_, Result<Connection, Error>> {
         Box::pin(async move {
             let shared = self.connection().await?;
-            Ok(connect(&self.address, &self.security).await?.with_token_of(&shared))
+            let extra = self.endpoint.connect().await?;
+            // If it hides its cluster, only its responses are checked. That is enough for a watch, which changes nothing.
+            self.endpoint.check(extra.cluster).map_err(Error::Unreachable)?;
+            Ok(extra.with_token_of(&shared))
         })
     }
 
@@ -113,7 +110,7 @@ impl Session {
             State::Open { connection, since } if connection.is_same(failed) => since.elapsed(),
             _ => return,
         };
-        if self.security.login.is_some() && age < LOGIN_PAUSE_MAX {
+        if self.endpoint.security.login.is_some() && age < LOGIN_PAUSE_MAX {
             inner.pause(error);
         } else {
             inner.backoff.reset();
@@ -124,19 +121,4 @@ impl Session {
     fn inner(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-async fn open(address: String, security: Security) -> Result<Connection, Error> {
-    let connection = connect(&address, &security).await?;
-    let logged_in = timeout(LOGIN_TIMEOUT, connection.log_in(&security)).await;
-    logged_in.map_err(|_| Error::Lost(format!("{address}: no log-in within {LOGIN_TIMEOUT:?}")))?
-}
-
-async fn connect(address: &str, security: &Security) -> Result<Connection, Error> {
-    let connected = timeout(CONNECT_TIMEOUT, Connection::connect(address, security)).await;
-    connected.map_err(|_| no_connection(address))?
-}
-
-fn no_connection(address: &str) -> Error {
-    Error::Unreachable(format!("{address}: no connection within {CONNECT_TIMEOUT:?}"))
 }

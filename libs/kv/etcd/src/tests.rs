@@ -1,6 +1,9 @@
-//! A real member behind a proxy that denies calls, as some releases do to users without the role `root`.
+//! A real member behind a proxy that denies calls, as some releases do to users without the role `root`, or that
+//! begins to lead to another cluster.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -127,4 +130,80 @@ async fn size_and_alarm_are_known_without_the_status() {
 #[ignore = "needs etcd"]
 async fn size_and_alarm_are_known_without_any_maintenance_call() {
     size_and_alarm_are_known(&[StatusRequest::PATH, AlarmRequest::PATH]).await;
+}
+
+/// A proxy like `etcd grpc-proxy`: once the flag is set, calls go to the second member, also those on open connections.
+async fn switching_proxy(members: [SocketAddr; 2]) -> (String, Arc<AtomicBool>) {
+    let (listener, is_switched) = (
+        TcpListener::bind("127.0.0.1:0").await.unwrap(),
+        Arc::new(AtomicBool::new(false)),
+    );
+    let result = (listener.local_addr().unwrap().to_string(), Arc::clone(&is_switched));
+    let mut senders = Vec::new();
+    for member in members {
+        let (sender, traffic) = h2::client::handshake(TcpStream::connect(member).await.unwrap())
+            .await
+            .unwrap();
+        tokio::spawn(traffic);
+        senders.push(sender);
+    }
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let (senders, is_switched) = (senders.clone(), Arc::clone(&is_switched));
+            tokio::spawn(async move {
+                let mut client = h2::server::handshake(client).await?;
+                while let Some((request, respond)) = client.accept().await.transpose()? {
+                    let member = senders[usize::from(is_switched.load(Ordering::Relaxed))].clone();
+                    tokio::spawn(relay_call(request, respond, member, &[]));
+                }
+                Ended::Ok(())
+            });
+        }
+    });
+    result
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
+async fn calls_go_to_another_cluster_only_once_most_members_show_it() {
+    let mut clusters = [(); 2].map(|()| Etcd::new(1).expect("etcd must be installed"));
+    for (etcd, owner) in clusters.iter_mut().zip(["ours", "theirs"]) {
+        etcd.start(&[]);
+        etcd.control(&["put", "owner", owner]).unwrap();
+    }
+    let mut proxies = Vec::new();
+    for _ in 0..3 {
+        proxies.push(switching_proxy(clusters.each_ref().map(|etcd| etcd.members[0].client)).await);
+    }
+    let (addresses, switches): (Vec<_>, Vec<_>) = proxies.into_iter().unzip();
+    let (cluster, key) = (Cluster::new(addresses, &Security::default()), Bytes::from("owner"));
+    let read = crate::messages::RangeRequest {
+        key: key.clone(),
+        ..Default::default()
+    };
+    let owner = async || Some(cluster.call(&read).await.ok()?.kvs.remove(0).value);
+    let scenario = async {
+        test_support::until("all are up", async || cluster.health().iter().all(Health::is_up)).await;
+        // Among equals, the last member gets the calls.
+        switches[2].store(true, Ordering::Relaxed);
+        test_support::until("it is rejected", async || {
+            assert!(owner().await.is_none_or(|owner| owner == "ours"));
+            format!("{:?}", cluster.health()[2].error).contains("belongs to another cluster")
+        })
+        .await;
+        test_support::until("ours serves", async || {
+            owner().await.is_some_and(|owner| owner == "ours")
+        })
+        .await;
+        switches[1].store(true, Ordering::Relaxed);
+        test_support::until("theirs serves", async || {
+            owner().await.is_some_and(|owner| owner == "theirs")
+        })
+        .await;
+        until(&cluster, |health| !health.is_up()).await;
+    };
+    tokio::select! {
+        () = cluster.follow(&key) => unreachable!("it runs for ever"),
+        () = scenario => {}
+    }
 }

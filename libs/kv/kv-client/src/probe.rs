@@ -1,12 +1,14 @@
 //! Distinguishes a kvfront from a kvstore, also in earlier releases.
 //!
 //! A kvstore has the same routes, but serves them from its own replica, and one of an earlier release ignores a request's addressee.
-//! Its response to a write would reveal it too late, so each new connection is probed first.
+//! Its response to a write would reveal it too late, so each new connection is probed first. The probe also shows another
+//! installation's kvfront at an old address.
 
 use std::io;
 use std::sync::Arc;
 
 use http_client::addressee::SERVICE_HEADER;
+use http_client::internal::confirm_connection;
 use http_client::{Client, ConnectionCheck, Credentials, Error, NewConnection, Options, Pending, StatusCode, Url};
 use kv_api::KEY_NOT_FOUND;
 use serde_json::Value;
@@ -57,7 +59,7 @@ impl ConnectionCheck for NoKvstore {
             if is_kvstore {
                 return Err(io::Error::other(Error::wrong_peer(KVSTORE, KVFRONT)));
             }
-            Ok(())
+            confirm_connection(connection, health.headers()).await
         })
     }
 }

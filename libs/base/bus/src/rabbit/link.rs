@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::net::{Shutdown, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::os::fd::AsFd;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use async_compat::Compat;
 use futures_util::StreamExt;
+use http_client::internal::confirm;
 use lapin::options::{BasicPublishOptions, ConfirmSelectOptions};
 use lapin::tcp::AsyncTcpStream;
 use lapin::types::FieldTable;
@@ -20,7 +21,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 use tracing::{error, info, warn};
 
-use super::{topology, tunnel};
+use super::{greeting, topology, tunnel};
 use crate::limits::{CLOSE_TIMEOUT, CONNECT_TIMEOUT, DECLARE_RETRY_AFTER, PUBLISH_CONCURRENCY, TCP_CONNECT_TIMEOUT};
 use crate::lock::lock;
 use crate::{Fanout, Letter, PublishError, QueueType, Topic};
@@ -116,7 +117,13 @@ pub(super) async fn open(uri: &AMQPUri, queues: QueueType, tls: &Tls) -> Result<
                 let addrs = http_client::lookup(&authority, TCP_CONNECT_TIMEOUT).await?;
                 let socket = http_client::connect(&addrs, TCP_CONNECT_TIMEOUT).await?;
                 let socket = match uri.scheme {
-                    AMQPScheme::AMQP => socket,
+                    // An address cannot be outdated, and with TLS the certificate proves the name.
+                    AMQPScheme::AMQP if authority.parse::<SocketAddr>().is_ok() => socket,
+                    AMQPScheme::AMQP => {
+                        let addr = socket.peer_addr()?;
+                        confirm(&authority, addr, greeting::cluster_name(addr).await.as_deref()).await?;
+                        socket
+                    }
                     AMQPScheme::AMQPS => tunnel::open(socket, &uri.authority, &tls).await?,
                 };
                 std::io::Result::Ok(AsyncTcpStream::Plain(Compat::new(socket)))

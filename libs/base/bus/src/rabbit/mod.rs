@@ -8,6 +8,7 @@
 //! broker has lost its data.
 
 pub(crate) mod address;
+mod greeting;
 mod link;
 mod outage;
 mod reconnect;
