@@ -58,3 +58,18 @@ pub(crate) const MIGRATIONS: db::Migrations = db::Migrations(&[
 pub(crate) const SELF_FILLED_TABLES: &[&str] = &["alerts_followed", "key_check", "list_lock", "stream_head", "streams"];
 
 type Result<T> = std::result::Result<T, db::DbError>;
+
+#[cfg(test)]
+mod tests {
+    use super::MIGRATIONS;
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs PostgreSQL"]
+    async fn all_tables_stay_writable_under_a_publication() {
+        let (of_0_1_2, tls) = (
+            db::Migrations(&MIGRATIONS.0[..16]),
+            outbound::tls::client_config(None).unwrap(),
+        );
+        db::testing::publication::check_under_publication("distributor", of_0_1_2, MIGRATIONS, tls).await;
+    }
+}

@@ -354,6 +354,12 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs PostgreSQL"]
+    async fn all_tables_stay_writable_under_a_publication() {
+        db::testing::publication::check_under_publication(SCHEMA, TABLES, TABLES, client_config(None).unwrap()).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
     #[ignore = "needs PostgreSQL and PgBouncer"]
     async fn the_archive_works_behind_pgbouncer_and_a_missing_table_gives_500_without_details() {
         let server = Server::shared().expect("PostgreSQL must be installed");

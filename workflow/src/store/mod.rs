@@ -42,3 +42,18 @@ pub(crate) const MIGRATIONS: Migrations = Migrations(&[
     include_str!("../../migrations/0011_needed_events.sql"),
     include_str!("../../migrations/0012_timeline.sql"),
 ]);
+
+#[cfg(test)]
+mod tests {
+    use super::MIGRATIONS;
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs PostgreSQL"]
+    async fn all_tables_stay_writable_under_a_publication() {
+        let (of_0_1_2, tls) = (
+            db::Migrations(&MIGRATIONS.0[..11]),
+            outbound::tls::client_config(None).unwrap(),
+        );
+        db::testing::publication::check_under_publication("workflow", of_0_1_2, MIGRATIONS, tls).await;
+    }
+}

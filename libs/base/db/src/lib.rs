@@ -37,6 +37,7 @@ mod hold;
 mod json;
 mod migrations;
 mod postgres;
+mod replica_identity;
 mod sql;
 mod sqlite;
 #[cfg(feature = "testing")]
@@ -45,6 +46,12 @@ mod transaction;
 mod under_way;
 mod value;
 mod watch;
+
+/// Shared with the restore. Not a stable API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::replica_identity::provide_replica_identities;
+}
 
 pub use crate::database::Database;
 pub use crate::decode::from_variant;

@@ -9,6 +9,7 @@
 
 use crate::error::DbError;
 use crate::params;
+use crate::replica_identity::provide_replica_identities;
 use crate::transaction::Transaction;
 
 /// The table with the number of the service's steps.
@@ -50,7 +51,7 @@ impl Migrations {
             }
             upgrades.run_missing(tx)?;
         }
-        Ok(())
+        Ok(provide_replica_identities(tx)?)
     }
 
     /// The statements of all steps, without comments.
@@ -114,10 +115,13 @@ impl Series {
             return Ok(found);
         }
         let missing = self.steps.iter().skip(usize::try_from(found).unwrap_or(0));
-        for statement in missing.flat_map(|step| statements(step)) {
+        let forget_version = format!("DELETE FROM {table}");
+        for statement in missing.flat_map(|step| statements(step)).chain([forget_version]) {
+            if statement.contains("UPDATE") || statement.contains("DELETE") {
+                provide_replica_identities(tx)?;
+            }
             tx.execute(&statement, &[])?;
         }
-        tx.execute(&format!("DELETE FROM {table}"), &[])?;
         tx.execute(&format!("INSERT INTO {table} VALUES ($1)"), params![known])?;
         Ok(found)
     }

@@ -12,6 +12,7 @@ use super::connector::{Connector, LOCK_CLASS};
 use crate::call::Access;
 use crate::error::DbError;
 use crate::migrations::Migrations;
+use crate::replica_identity::provide_replica_identities;
 use crate::transaction::Transaction;
 
 /// Brings the tables up to date. Call it only on a blocking thread.
@@ -28,7 +29,15 @@ pub(super) fn migrate(connector: &Connector, tables: Migrations) -> anyhow::Resu
     let mut open = connection.begin(Access::Read);
     let are_done = tables.are_done(&mut open) == Ok(true);
     if open.end(false).is_ok() && are_done {
-        return Ok(());
+        let mut open = connection.begin(Access::Write);
+        let provided = provide_replica_identities(&mut open);
+        return match open.end(provided.is_ok()).and(provided) {
+            Err(error) if !error.is_transient() => {
+                tracing::warn!(schema = connector.schema, %error, "cannot give the tables a replica identity");
+                Ok(())
+            }
+            ended => Ok(ended?),
+        };
     }
 
     let mut open = connection.begin(Access::Write);

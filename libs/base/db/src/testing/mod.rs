@@ -4,6 +4,8 @@
 
 #[doc(hidden)]
 pub mod internal;
+#[doc(hidden)]
+pub mod publication;
 
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};

@@ -73,7 +73,10 @@ impl Running {
         let db = match engine {
             Engine::Sqlite => Database::sqlite(&dir.path().join("a.db"), tables).await,
             Engine::Postgres(server) => {
-                Database::postgres(&server.new_database(), "shop", tables, client_config(None).unwrap()).await
+                // Under a publication, PostgreSQL rejects changes to a table that has no replica identity.
+                let url = server.new_database();
+                server.administer(&url, jobs::db::testing::publication::PUBLISH);
+                Database::postgres(&url, "shop", tables, client_config(None).unwrap()).await
             }
         };
         let db = db.unwrap();
