@@ -322,12 +322,14 @@ tests:
         exp_samples:
           - { labels: '{alertname="DamageFound"}', value: 1 }
 
-  # Certificates end in 30, 10 and 2 days, an issuer is down, and a log is not read.
+  # Certificates end in 2, 10 and 2 days, of which the first is not overdue. An issuer is down, and a log is not read.
   - interval: 1m
     input_series:
-      - { series: 'gateway_certificate_expiry_timestamp_seconds{job="gateway"}', values: "2592000x20" }
-      - { series: 'kvstore_certificate_expiry_timestamp_seconds{job="kvstore"}', values: "864000x20" }
-      - { series: 'lb_certificate_expiry_timestamp_seconds{job="lb"}', values: "172800x20" }
+      - { series: 'gateway_certificate_expiry_timestamp_seconds{job="gateway", check="certificate expiry"}', values: "172800x20" }
+      - { series: 'gateway_check_failing{job="gateway", check="certificate expiry"}', values: "0x20" }
+      - { series: 'kvstore_certificate_expiry_timestamp_seconds{job="kvstore", check="certificate expiry"}', values: "864000x20" }
+      - { series: 'kvstore_check_failing{job="kvstore", check="certificate expiry"}', values: "1x20" }
+      - { series: 'lb_certificate_expiry_timestamp_seconds{job="lb", check="certificate expiry"}', values: "172800x20" }
       - { series: 'lb_check_failing{job="lb", check="certificate expiry"}', values: "1x20" }
       - { series: 'lb_check_failing{job="lb", check="jwt"}', values: "1x20" }
       - { series: 'lb_log_lines_dropped_total{job="lb"}', values: "0+5x20" }

@@ -30,14 +30,16 @@ groups:
           summary: '{{ $labels.job }}: {{ $value }} fewer than within the last hour'
           description: 'The others carry on. Start what was stopped; after scaling down on purpose this ends within the hour.'
       - alert: CertificateExpiresSoon
-        expr: '{__name__=~".+_certificate_expiry_timestamp_seconds"} - time() < 21 * 86400'
+        expr: '{__name__=~".+_check_failing", check=~".*certificate expiry"} == 1'
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: '{{ $labels.job }} at {{ $labels.instance }}: {{ $labels.check }} within three weeks'
+          summary: '{{ $labels.job }} at {{ $labels.instance }}: {{ $labels.check }} is near, and its renewal is overdue'
           description: 'Its log names the file. `dronedispatch certs DIR` renews its own certificates, and servers reload them.'
       - alert: CertificateAboutToExpire
-        expr: '{__name__=~".+_certificate_expiry_timestamp_seconds"} - time() < 3 * 86400'
+        expr: >-
+          {__name__=~".+_certificate_expiry_timestamp_seconds"} - time() < 3 * 86400
+          and {__name__=~".+_check_failing", check=~".*certificate expiry"} == 1
         for: 5m
         labels: { severity: page }
         annotations:

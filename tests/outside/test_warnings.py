@@ -10,27 +10,42 @@ import threading
 import time
 from functools import partial
 
-from client import HOST, Client
+from client import HOST, TIMEOUT_SEC, Client, until
 from one_process import reserve_port, reserve_port_base
 from programs import serve, start
 from servers import Processes
 
 
 def test_certificates_warn_before_they_expire(processes: Processes) -> None:
-    start(processes, "dronedispatch certs certs --days 10").finish()
+    start(processes, "dronedispatch certs certs --days 45").finish()
+    clock = processes.folder / "clock"
     files = {
         name: f"certs/lb/{name.split('_')[1].lower()}.pem"
         for name in ("TLS_CA", "TLS_CERT", "TLS_KEY", "LB_CERT", "LB_KEY")
     }
+    files["TEST_CLOCK_OFFSET_FILE"] = str(clock)
+
+    def doctor_at_age(days: int) -> str:
+        clock.write_text(str(days * 86_400_000))
+        doctor = start(processes, f"dronedispatch doctor --port-base {ports}", PATH="", **files)
+        doctor.popen.wait(TIMEOUT_SEC)
+        return doctor.output()
+
+    # Issuers renew it when 15 days are left.
+    ports = reserve_port_base(processes)
+    assert "cert.pem is valid for 13 days" in doctor_at_age(31)
     lb, client = serve(processes, "lb", TARGET_URL=f"http://{HOST}:{reserve_port(processes)}", **files)
 
     def days_left() -> list[int]:
         ends = re.findall(rb"\nlb_certificate_expiry_timestamp_seconds{.*} (\d+)", client.call("GET /metrics").body)
         return [round((int(end) - time.time()) / 86_400) for end in ends]
 
+    until("both are checked", lambda: days_left() == [45, 45])
+    assert not re.search(rb'check_failing{check=".*expiry"} 1', client.call("GET /metrics").body)
+    assert "cert.pem expires in 9 days" in doctor_at_age(35)
     for setting in ("TLS_CERT", "LB_CERT"):
         lb.prints(f"WARN.*{setting}.*expires at")
-    assert (days_left(), client.call("GET /ready").status) == ([10, 10], 200)
+    assert (days_left(), client.call("GET /ready").status) == ([45, 45], 200)
     start(processes, "dronedispatch certs certs").finish()
     lb.prints("(?s)has recovered.*has recovered")
     assert days_left() == [365, 365]

@@ -169,5 +169,5 @@ def check_doctor(checks, system):
     (system.folder / "secret").chmod(0o644)
     settings = files("soon") | {"TLS_CA": "certs/ca.pem", "LB_CERT": "expired/cert.pem", "SECRET_FILE": "secret", "RABBIT_PASS": "guest"}
     said = system.run(f"env PATH= {system.program('dronedispatch')} doctor --port-base {reserve_port_base(system)}", **settings).stdout  # without Docker
-    for finding in ("soon/cert.pem expires in 4 days", "expired/cert.pem has expired", "secret is readable", "RABBIT_PASS has a default"):
+    for finding in ("soon/cert.pem is valid for 4 days", "expired/cert.pem has expired", "secret is readable", "RABBIT_PASS has a default"):
         checks.check(f"doctor says: {finding}", finding in said, said)

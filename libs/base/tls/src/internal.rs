@@ -3,10 +3,7 @@
 use crate::entrance::Entrance;
 use crate::mutual::Tls;
 use crate::reloading::Reloadable as _;
-pub use crate::validity::Expiry;
-
-/// A certificate that expires within this many days should be renewed.
-pub const RENEW_WITHIN_DAYS: u64 = 21;
+pub use crate::validity::{Expiry, overdue_at};
 
 /// The expiry of a program's own certificate.
 #[must_use]

@@ -10,6 +10,17 @@ use x509_cert::ext::pkix::ExtendedKeyUsage;
 
 use crate::pem::{FileError, PemFile};
 
+/// A certificate is overdue for renewal in the last of so many parts of its lifetime. Issuers renew with a third left.
+const LIFETIME_PARTS: u32 = 4;
+/// A certificate with more time left than this is never overdue.
+const OVERDUE_MAX: Duration = Duration::from_hours(21 * 24);
+
+/// The time from which a certificate should have been renewed. All times count from the Unix epoch.
+#[must_use]
+pub fn overdue_at(start: Duration, end: Duration) -> Duration {
+    end.saturating_sub(OVERDUE_MAX.min(end.saturating_sub(start) / LIFETIME_PARTS))
+}
+
 /// What is known about a certificate and the intermediate ones that follow it.
 #[derive(Debug)]
 pub(crate) struct Validity {
@@ -28,7 +39,9 @@ pub(crate) struct Validity {
 pub struct Expiry {
     /// Since the Unix epoch.
     pub at: Duration,
-    /// Names the file and the date.
+    /// When the first of them is [overdue](overdue_at).
+    pub overdue_at: Duration,
+    /// Names the file and the date of that one.
     pub warning: FileError,
 }
 
@@ -84,13 +97,12 @@ impl Validity {
     }
 
     pub(crate) fn expiry(&self) -> Option<Expiry> {
-        let Period { subject, end, .. } = self
-            .periods
-            .iter()
-            .chain(&self.authority)
-            .min_by_key(|period| period.end)?;
+        let periods = self.periods.iter().chain(&self.authority);
+        let overdue = |period: &&Period| overdue_at(period.start.unix_duration(), period.end.unix_duration());
+        let first @ Period { subject, end, .. } = periods.clone().min_by_key(overdue)?;
         Some(Expiry {
-            at: end.unix_duration(),
+            at: periods.map(|period| period.end.unix_duration()).min()?,
+            overdue_at: overdue(&first),
             warning: self.file.error(format!("{subject} expires at {end}; renew it")),
         })
     }
@@ -144,5 +156,19 @@ impl Validity {
         // A flaw that both have is deliberate, as with a client certificate from another authority than the server's.
         let new_flaw = self.flaw.clone().filter(|_| current.flaw.is_none());
         self.date_error(now).or(new_flaw)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_certificate_is_overdue_in_its_last_quarter_and_at_most_three_weeks_ahead() {
+        for (lifetime_days, left_hours) in [(1, 6), (6, 36), (45, 270), (90, 21 * 24), (3_650, 21 * 24), (0, 0)] {
+            let start = Duration::from_hours(500_000);
+            let end = start + Duration::from_hours(24 * lifetime_days);
+            assert_eq!(overdue_at(start, end) + Duration::from_hours(left_hours), end);
+        }
     }
 }

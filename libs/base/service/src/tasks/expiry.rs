@@ -1,9 +1,9 @@
-//! A check that fails some weeks before a certificate expires. It leaves the service ready.
+//! A check that fails once a certificate should have been renewed. It leaves the service ready.
 
 use std::time::Duration;
 
 use tls::RELOAD_EVERY;
-use tls::internal::{Expiry, RENEW_WITHIN_DAYS};
+use tls::internal::Expiry;
 
 use super::Tasks;
 
@@ -14,13 +14,11 @@ pub fn watch_expiry(tasks: &Tasks, name: &'static str, expiry: Box<dyn Fn() -> O
     }
     tasks.spawn(name, Duration::MAX, async move |beat, shutdown| {
         beat.ok();
+        let now_ms = clock::system_clock();
         loop {
-            let (expiry, soon) = (
-                expiry(),
-                clock::since_epoch() + Duration::from_hours(24 * RENEW_WITHIN_DAYS),
-            );
+            let expiry = expiry();
             beat.update(|check| check.expires_at_sec = expiry.as_ref().map(|expiry| expiry.at.as_secs()));
-            match expiry.filter(|expiry| expiry.at < soon) {
+            match expiry.filter(|expiry| expiry.overdue_at <= Duration::from_millis(now_ms())) {
                 Some(expiry) => beat.failed(expiry.warning),
                 None => beat.ok(),
             }

@@ -3,13 +3,13 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use http_client::Credentials;
 use service::auth::TlsArgs;
 use service::origin_check::leads_here;
 use service::tls::PemFile;
-use service::tls::internal::RENEW_WITHIN_DAYS;
+use service::tls::internal::overdue_at;
 use x509_cert::Certificate;
 use x509_cert::der::Decode as _;
 
@@ -72,30 +72,27 @@ fn readable(path: &Path) -> Option<Finding> {
 }
 
 fn certificate(setting: &'static str, path: &Path) -> Finding {
-    let end = || {
+    let period = || {
         let first = PemFile::new(setting, path).certificates()?.remove(0);
-        anyhow::Ok(
-            Certificate::from_der(&first)?
-                .tbs_certificate
-                .validity
-                .not_after
-                .to_system_time(),
-        )
+        let validity = Certificate::from_der(&first)?.tbs_certificate.validity;
+        anyhow::Ok((
+            validity.not_before.to_unix_duration(),
+            validity.not_after.to_unix_duration(),
+        ))
     };
     let (name, renew) = (
         format!("{setting} {}", path.display()),
         "renew it; `dronedispatch certs DIR` renews its own",
     );
-    match end().map(|end| {
-        end.duration_since(SystemTime::now())
-            .map(|left| left.as_secs() / 86_400)
-    }) {
+    let now = Duration::from_millis(service::clock::system_clock()());
+    let days = |end: Duration| end.saturating_sub(now).as_secs() / 86_400;
+    match period() {
         Err(error) => Finding::ill("certificate", error.to_string(), "name a certificate in PEM format"),
-        Ok(Err(_)) => Finding::ill("certificate", format!("{name} has expired"), renew),
-        Ok(Ok(days)) if days < RENEW_WITHIN_DAYS => {
-            Finding::hint("certificate", format!("{name} expires in {days} days"), renew)
+        Ok((_, end)) if end < now => Finding::ill("certificate", format!("{name} has expired"), renew),
+        Ok((start, end)) if overdue_at(start, end) <= now => {
+            Finding::hint("certificate", format!("{name} expires in {} days", days(end)), renew)
         }
-        Ok(Ok(days)) => Finding::ok("certificate", format!("{name} is valid for {days} days")),
+        Ok((_, end)) => Finding::ok("certificate", format!("{name} is valid for {} days", days(end))),
     }
 }
 
