@@ -155,15 +155,10 @@ def test_differs_as_the_manual_says(sides: tuple[Side, Side], difference: Differ
         assert consul.after == consul.before, "Consul accepts this request"
 
 
-@pytest.mark.parametrize("key", ["a\nb", "a\r\n", "a\tb", "a\x00b", "a\x7f"], ids=repr)
-def test_only_transactions_and_lists_reach_a_key_with_a_control_character(sides: tuple[Side, Side], key: str) -> None:
-    consul, ours = sides
-    for sent in (
-        transaction("set", key),
-        transaction("get", key),
-        Request("GET /v1/kv/a?keys"),
-        transaction("delete", key),
-    ):
-        outcome = ours.run(sent)
-        assert (outcome, outcome.status) == (consul.run(sent), 200)
-        assert [side.client.call(f"GET /v1/kv/{quote(key)}").status for side in sides] == [400, 400]
+@pytest.mark.parametrize("key", ["a\nb", "a\r\n", "a\tb", "a\x00b", "a\x7f", "/a", "a//b", "a/../b"], ids=repr)
+def test_no_route_creates_a_key_that_a_path_cannot_name(sides: tuple[Side, Side], key: str) -> None:
+    _, ours = sides
+    assert ours.client.call(f"PUT /v1/kv/{quote(key, safe='')}").status == 400
+    for verb in ("set", "cas", "lock"):
+        assert ours.run(transaction(verb, key, Session=UNKNOWN_SESSION)).status == 400
+    assert ours.run(transaction("get", key)).status == 409

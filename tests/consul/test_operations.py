@@ -190,3 +190,15 @@ def test_an_emptied_prefix_does_not_replace_its_backup(cluster: Cluster, process
     assert consul.call("DELETE /v1/kv/emptied/a").json()
     assert "no key has" in processes.start([PROGRAM.resolve(), *backup.split()], {}).finish(1)
     assert (processes.folder / "emptied.jsonl").read_bytes() == saved
+
+
+def test_a_transaction_reads_and_deletes_an_odd_key_of_an_earlier_release(processes: Processes) -> None:
+    kvfront = Cluster(processes).first
+    assert kvfront.consul.put("usual", b"value")
+    stored = kvfront.native.call("GET /kv/consul:kv%2Fusual").json()["value"]
+    kvfront.native.call("PUT /kv/consul:kv%2Fa%0Ab", {"value": stored}).json()
+    statuses = [
+        kvfront.consul.call("PUT /v1/txn", [{"KV": {"Verb": verb, "Key": "a\nb"}}]).status
+        for verb in ("get", "delete", "get")
+    ]
+    assert statuses == [200, 200, 409]

@@ -4,6 +4,7 @@
 //! that a minority has accepted uses up the reserves of the others.
 
 use cold::ColdSort;
+use kv_api::internal::consul;
 use register::Key;
 use register::command::{Answer, Command};
 use register::paxos::proposer::{Consistency, Outcome};
@@ -17,7 +18,10 @@ impl Coordinator {
     pub(super) fn may_lack_space(&self, key: &Key, command: &Command) -> bool {
         let is_full = |node| self.transport.is_full(node);
         let is_exempt = |bytes| kv_api::is_access_record(key.name(), bytes);
+        let is_lock =
+            matches!(command, Command::WriteIf { new: Some(json), .. } if consul::is_lock_record(key.name(), json));
         key.is_data()
+            && !is_lock
             && !value_bytes(command).is_none_or(is_exempt)
             && (0..self.transport.len()).any(is_full)
             && self.needs_one_of(key, is_full)

@@ -2,6 +2,7 @@
 //!
 //! Rejecting is always safe, because the protocol allows any node to fail any request.
 
+use kv_api::internal::consul;
 use register::{Key, Record, Request};
 
 use super::usage::Usage;
@@ -18,7 +19,7 @@ pub(super) enum Priority {
     Growth,
     /// Growth that a read needs. While another node is down this growth is unbounded, so it must leave space for the rest.
     WriteBack,
-    /// An overwrite, a new lock, or a tombstone for an absent key.
+    /// An overwrite, a new lock (also a Consul session or a key that it holds), or a tombstone for an absent key.
     Routine,
     /// A promise for an absent key. It is all that a refill needs from a spare.
     Promise,
@@ -54,9 +55,11 @@ impl Priority {
         }
         // A read first writes back under the value's own ballot, which looks like a put. If that fails, it uses a higher ballot.
         let is_write_back = matches!(request, Request::Accept { ballot, state, .. } if state.version < *ballot);
+        let value = new.state.as_ref().and_then(|state| state.value.as_deref());
+        let is_lock = !key.is_data() || value.is_some_and(|json| consul::is_lock_record(key.name(), json));
         if is_access(new_bytes) {
             Self::Access
-        } else if !key.is_data() || !kv_api::is_growth(old_bytes, new_bytes) {
+        } else if is_lock || !kv_api::is_growth(old_bytes, new_bytes) {
             Self::Routine
         } else if is_write_back {
             Self::WriteBack

@@ -7,6 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::disk::DiskStatus;
 
+/// How Consul's API stores its keys.
+pub mod consul {
+    pub use crate::consul::{KEY_PREFIX, SESSION_PREFIX, is_lock_record};
+}
+
 /// The header of a page of hints with the number of all hints on the node. Older nodes do not send it.
 pub const HINTS_HEADER: &str = "kv-hints";
 

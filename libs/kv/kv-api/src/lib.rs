@@ -6,6 +6,7 @@ mod all_clear;
 mod answers;
 mod batch_op;
 mod bodies;
+mod consul;
 mod counter;
 mod damage;
 mod disk;

@@ -112,16 +112,8 @@ fn parse_path(call: &Call) -> Result<Key> {
     let invalid = |expected| Error::invalid("key", raw, expected);
     let name = percent_decode_str(raw).decode_utf8().map_err(|_| invalid("UTF-8"))?;
     let is_escape = |rest: &str| rest.bytes().take_while(u8::is_ascii_hexdigit).count() >= 2;
-    if !raw.split('%').skip(1).all(is_escape) || name.contains(char::is_control) {
-        return Err(invalid("percent-encoded text without control characters"));
-    }
-    if name
-        .split_terminator('/')
-        .any(|segment| matches!(segment, "" | "." | ".."))
-    {
-        return Err(invalid(
-            "a path without a leading or double slash, and without . or .. as a segment",
-        ));
+    if !raw.split('%').skip(1).all(is_escape) {
+        return Err(invalid("percent-encoded text"));
     }
     Key::new(&name)
 }

@@ -132,7 +132,10 @@ pub(super) async fn run(mut call: Call) -> Response {
         };
         check_default("Namespace", operation.namespace.as_deref())?;
         check_default("Partition", operation.partition.as_deref())?;
-        let key = Key::new(&operation.key)?;
+        let key = match operation.verb {
+            Verb::Set | Verb::Cas | Verb::Lock => Key::new(&operation.key)?,
+            _ => Key::existing(&operation.key)?,
+        };
         if matches!(operation.verb, Verb::Lock | Verb::Unlock) && operation.session.is_empty() {
             return Ok(render(&Verdict::RolledBack("missing session".to_owned()), true));
         }

@@ -16,7 +16,23 @@ const MAX_NAME_BYTES: usize = kv_api::MAX_KEY_BYTES - KEY_PREFIX.len();
 pub(crate) struct Key(Arc<str>);
 
 impl Key {
+    /// A name that every route can address, and so the only kind that may be created.
     pub(crate) fn new(name: &str) -> Result<Self> {
+        let expected = if name.contains(char::is_control) {
+            "text without control characters"
+        } else if name
+            .split_terminator('/')
+            .any(|segment| matches!(segment, "" | "." | ".."))
+        {
+            "a path without a leading or double slash, and without . or .. as a segment"
+        } else {
+            return Self::existing(name);
+        };
+        Err(Error::invalid("key", name, expected))
+    }
+
+    /// Any name that fits. Transactions of earlier releases have stored such keys, and must still read and remove them.
+    pub(crate) fn existing(name: &str) -> Result<Self> {
         match name.len() {
             ..=MAX_NAME_BYTES => Ok(Self([KEY_PREFIX, name].concat().into())),
             bytes => Err(Error::Invalid(format!(

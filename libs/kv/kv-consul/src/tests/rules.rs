@@ -243,3 +243,24 @@ async fn oversized_lists_and_foreign_values_are_errors() {
         assert!(matches!(fast.queries.read(&query).await, Err(Error::Foreign { .. })));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_full_node_recognises_sessions_and_held_keys() {
+    let Rig { fast, .. } = Rig::new(0);
+    let id = fast.session(Behavior::Release, 999 * SEC, SEC).await.unwrap();
+    fast.change("held", acquire(id)).await;
+    let lookalike = Content::new(br#""holder":{"session":"#, 0).unwrap();
+    fast.change("plain", Write::Set(lookalike)).await;
+    fast.change("large", Write::Acquire(Content::new(&[0; 8_192], 0).unwrap(), id))
+        .await;
+    for (key, is_lock) in [
+        (&*id.stored(), true),
+        ("consul:kv/held", true),
+        ("consul:kv/plain", false),
+        ("consul:kv/large", false),
+    ] {
+        let json = fast.keys.store.get(key).await.unwrap().unwrap().json;
+        assert_eq!(kv_api::internal::consul::is_lock_record(key, &json), is_lock, "{key}");
+        assert!(!kv_api::internal::consul::is_lock_record("other", &json));
+    }
+}
