@@ -52,7 +52,7 @@ impl Shutdown {
         self.0.clone()
     }
 
-    /// Gives the signal on SIGINT or SIGTERM. Must be called once, inside a runtime.
+    /// Gives the signal on SIGINT or SIGTERM, and ignores SIGUSR1. Must be called once, inside a runtime.
     ///
     /// # Errors
     /// When the process cannot install signal handlers.
@@ -60,6 +60,8 @@ impl Shutdown {
         use tokio::signal::unix::{SignalKind, signal};
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
+        // Log rotation sends it so that files are reopened, and we have none. tokio never removes a handler.
+        drop(signal(SignalKind::user_defined1())?);
         let shutdown = self.clone();
         tokio::spawn(async move {
             tokio::select! {

@@ -39,6 +39,11 @@ static RUNS: Semaphore = Semaphore::const_new(MAX_RUNNING);
 
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn serve(port: Option<u16>) -> anyhow::Result<()> {
+    // Like every server, it ignores the signal of log rotation.
+    #[cfg(unix)]
+    drop(tokio::signal::unix::signal(
+        tokio::signal::unix::SignalKind::user_defined1(),
+    )?);
     let listener = match port {
         Some(port) => bind(port).with_context(|| format!("cannot listen on port {port}; --port 0 picks a free one"))?,
         None => bind_or_any(USUAL_PORT, &mut io::stdout())?,
