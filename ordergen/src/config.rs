@@ -105,7 +105,8 @@ pub struct Config {
     #[arg(long, env = "REPLAY", value_name = "FILE")]
     pub replay: Option<PathBuf>,
 
-    /// Stop after this time, in seconds or such as 1m30s, once all orders due by then have a response
+    /// Stop after this time, in seconds or such as 1m30s, once all orders due by then have a response, but at most
+    /// 30 s later
     #[arg(long = "duration", visible_alias = "duration-sec", env = "DURATION_SEC", value_parser = positive_sec, value_name = "SEC")]
     pub duration_sec: Option<f64>,
 

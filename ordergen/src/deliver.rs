@@ -14,6 +14,7 @@ use service::Shutdown;
 use service::clock::backoff;
 
 use crate::report::Errors;
+use crate::time_limit::{TimeLimit, until};
 
 /// Most attempts per order. With [`Pauses::default`] they take about 40 s, which is longer than the restart of any part
 /// of the system.
@@ -65,7 +66,7 @@ pub(crate) enum Outcome {
     Accepted,
     /// 200: an earlier attempt had arrived.
     Repeated,
-    /// Refused, or out of attempts.
+    /// Refused, or out of attempts or time.
     Failed,
     /// The run was stopped before the result was known.
     Unfinished,
@@ -96,6 +97,7 @@ pub(crate) struct OrderSender {
     pub(crate) client: Client,
     pub(crate) url: Url,
     pub(crate) pauses: Pauses,
+    pub(crate) limit: TimeLimit,
     pub(crate) errors: Errors,
     pub(crate) shutdown: Shutdown,
 }
@@ -113,47 +115,53 @@ enum Attempt {
 }
 
 impl OrderSender {
-    /// Sends `order` until it is accepted, refused, out of attempts, or the run is stopped.
+    /// Sends `order` until it is accepted, refused, out of attempts or time, or the run is stopped.
     pub(crate) async fn deliver(&self, order: &NewOrder, key: &str) -> SubmitResult {
-        let mut so_far = SubmitResult {
+        let mut result = SubmitResult {
             outcome: Outcome::Unfinished,
             retries: 0,
             limited: 0,
             id: None,
             rejection: None,
         };
+        tokio::select! {
+            () = self.attempts(order, key, &mut result) => {}
+            () = until(self.limit.responses) => {
+                self.errors.note("given up", &format!("{key}: not accepted by the end of the run"));
+                result.outcome = Outcome::Failed;
+            }
+        }
+        result
+    }
+
+    async fn attempts(&self, order: &NewOrder, key: &str, result: &mut SubmitResult) {
         for attempt in 0..ATTEMPTS_MAX {
-            so_far.retries = u64::from(attempt);
+            result.retries = u64::from(attempt);
             let asked = match self.attempt(order, key).await {
                 Attempt::Done(outcome, id) => {
-                    tracing::debug!(key, ?outcome, retries = so_far.retries, "order");
-                    return SubmitResult { outcome, id, ..so_far };
+                    tracing::debug!(key, ?outcome, retries = result.retries, "order");
+                    (result.outcome, result.id) = (outcome, id);
+                    return;
                 }
                 Attempt::Rejected(rejection) => {
-                    tracing::debug!(key, status = %rejection.status, retries = so_far.retries, "order rejected");
-                    return SubmitResult {
-                        outcome: Outcome::Failed,
-                        rejection: Some(rejection),
-                        ..so_far
-                    };
+                    tracing::debug!(key, status = %rejection.status, retries = result.retries, "order rejected");
+                    (result.outcome, result.rejection) = (Outcome::Failed, Some(rejection));
+                    return;
                 }
                 Attempt::Again { asked, limited } => {
-                    so_far.limited += u64::from(limited);
+                    result.limited += u64::from(limited);
                     asked
                 }
             };
             let last = attempt + 1 == ATTEMPTS_MAX;
             let pause = self.pauses.after(attempt, asked, rand::rng().random());
             if !last && !self.shutdown.sleep(pause).await {
-                return so_far;
+                return;
             }
         }
         self.errors
             .note("given up", &format!("{key}: not accepted in {ATTEMPTS_MAX} attempts"));
-        SubmitResult {
-            outcome: Outcome::Failed,
-            ..so_far
-        }
+        result.outcome = Outcome::Failed;
     }
 
     async fn attempt(&self, order: &NewOrder, key: &str) -> Attempt {

@@ -13,7 +13,8 @@
 //!
 //! - [`config`](Config): settings. `plan`: what is due when, from `schedule` (the cycle) or `replay` (a file).
 //!   `orders`: random orders, at `places` of the `city`.
-//! - `deliver`: attempts and pauses. `report`: counters. `figures`: percentiles. `progress`: the progress bar.
+//! - `deliver`: attempts and pauses. `time_limit`: the end of a run.
+//!   `report`: counters. `figures`: percentiles. `progress`: the progress bar.
 //! - `survey`: checks the stored orders at the end. `outcome`: the summary.
 
 mod city;
@@ -29,13 +30,15 @@ mod replay;
 mod report;
 mod schedule;
 mod survey;
+mod time_limit;
 
 use std::io::{ErrorKind, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use http_client::{Client, Options, StatusCode, Url};
+use http_client::internal::same_cluster_client;
+use http_client::{Options, StatusCode, Url};
 use service::program::Program;
 use service::secrets::hide_passwords;
 use service::{Running, Shutdown};
@@ -50,6 +53,7 @@ use crate::progress::Progress;
 use crate::report::Errors;
 use crate::schedule::{Phase, Step};
 use crate::survey::{Ledger, Survey, content_of};
+use crate::time_limit::{TimeLimit, until};
 
 pub use config::Config;
 pub use deliver::Pauses;
@@ -67,6 +71,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// After the stop signal, how long orders under way may take to be answered.
 const STOP_GRACE: Duration = Duration::from_secs(2);
+
+/// An order may be sent late by a tenth of the run, within these bounds, before the rate counts as missed.
+const LAG_TOLERATED: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(1));
 
 /// Sends orders until `shutdown`, or until `TOTAL` are accepted.
 ///
@@ -128,11 +135,12 @@ pub async fn generate(config: &Config, shutdown: Shutdown, pauses: Pauses) -> an
 pub async fn measure(config: &Config, shutdown: Shutdown, pauses: Pauses) -> anyhow::Result<Report> {
     config.validate()?;
     let mut plan = Plan::new(config)?;
+    let begun = Instant::now();
     let options = Options {
         max_idle_connections: config.concurrency,
         ..Options::new(CONNECT_TIMEOUT, REQUEST_TIMEOUT).with_redirects()
     };
-    let client = Client::new(&config.credentials()?, options).meant_for("gateway");
+    let client = same_cluster_client(&config.credentials()?, options).meant_for("gateway");
     // Dropping the set ends its task.
     let mut following = JoinSet::new();
     if config.replay.is_none() {
@@ -142,8 +150,10 @@ pub async fn measure(config: &Config, shutdown: Shutdown, pauses: Pauses) -> any
         plan.follow(city);
         following.spawn(reader.follow());
     }
+    let start = Instant::now();
     let sender = Arc::new(OrderSender {
         client,
+        limit: TimeLimit::new(begun, start, config.duration_sec.map(Duration::from_secs_f64)),
         url: deliveries_url(&config.lb_url)?,
         pauses,
         errors: Errors::default(),
@@ -151,7 +161,8 @@ pub async fn measure(config: &Config, shutdown: Shutdown, pauses: Pauses) -> any
     });
     let progress = Progress::new(config.is_measured() || plan.len().is_some(), plan.len());
     let mut run = Run {
-        start: Instant::now(),
+        start,
+        lag: Duration::ZERO,
         total: config.total,
         concurrency: config.concurrency,
         may_wait: config.is_measured(),
@@ -174,6 +185,8 @@ pub async fn measure(config: &Config, shutdown: Shutdown, pauses: Pauses) -> any
         return Err(error);
     }
     let took = run.start.elapsed();
+    run.progress.clear();
+    run.warn_of_missed_rate(took);
     let survey = run.survey(config).await;
     run.progress.clear();
     if let unsent @ 1.. = run.plan.unsent() {
@@ -198,6 +211,8 @@ fn deliveries_url(base: &Url) -> anyhow::Result<Url> {
 /// The state of a run. One task owns it, and each order is a separate task.
 struct Run {
     start: Instant,
+    /// The longest time that a due order has waited to be sent.
+    lag: Duration,
     total: u64,
     concurrency: usize,
     /// What happens to an order while too many are under way: it waits, or it is skipped.
@@ -237,13 +252,8 @@ impl Run {
             let (Step::Begin { at, .. } | Step::Order { at }) = step;
             // A time beyond the clock's range never comes.
             let moment = start.checked_add(at);
-            let due = async {
-                match moment {
-                    Some(due) => tokio::time::sleep_until(due).await,
-                    None => std::future::pending().await,
-                }
-            };
-            tokio::pin!(due);
+            let (due, too_late) = (until(moment), until(self.sender.limit.sending));
+            tokio::pin!(due, too_late);
             loop {
                 let has_room = !self.may_wait || self.in_flight.len() < self.concurrency;
                 tokio::select! {
@@ -255,6 +265,7 @@ impl Run {
                             return;
                         }
                     }
+                    () = &mut too_late => return self.skip_rest().await,
                     () = &mut due, if has_room => break,
                 }
             }
@@ -262,6 +273,24 @@ impl Run {
                 Step::Begin { phase, .. } => self.begin(phase),
                 Step::Order { .. } => self.send(moment.unwrap_or(start)),
             }
+        }
+    }
+
+    /// Counts the orders for which no time is left, and waits for those under way.
+    async fn skip_rest(&mut self) {
+        self.wait_for_all(None).await;
+        let (planned, summary) = (self.plan.len().unwrap_or_default(), &mut self.summary);
+        summary.skipped += planned.saturating_sub(summary.sent() + summary.skipped);
+    }
+
+    fn warn_of_missed_rate(&self, took: Duration) {
+        let (lag_sec, skipped) = (self.lag.as_secs_f64(), self.summary.skipped);
+        if skipped > 0 || self.lag > (took / 10).clamp(LAG_TOLERATED.0, LAG_TOLERATED.1) {
+            tracing::warn!(
+                "the rate was missed: {skipped} orders were not sent, and others up to {lag_sec:.1} s late; \
+                 the system responds too slowly for CONCURRENCY={}, or this machine is too busy",
+                self.concurrency
+            );
         }
     }
 
@@ -312,6 +341,7 @@ impl Run {
         let Some((order, key)) = self.plan.order() else {
             return;
         };
+        self.lag = self.lag.max(due.elapsed());
         let sender = Arc::clone(&self.sender);
         self.in_flight.spawn(async move {
             let sent = Instant::now();
@@ -395,6 +425,11 @@ impl Run {
             url: &self.sender.url,
             pauses: self.sender.pauses,
             shutdown: &self.sender.shutdown,
+            limit: if config.track {
+                TimeLimit::default()
+            } else {
+                self.sender.limit
+            },
         };
         let verified = if config.verify {
             Some(survey.verify(&self.ledger).await.context("VERIFY (--verify)")?)

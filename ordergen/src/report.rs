@@ -11,7 +11,7 @@ pub struct Summary {
     pub accepted: u64,
     /// Of these, orders whose first answer was lost: a later attempt was answered 200.
     pub repeated: u64,
-    /// Orders given up, because they were refused or out of attempts. Such an order may still exist if its answer was
+    /// Orders given up, because they were refused, or out of attempts or time. Such an order may still exist if its answer was
     /// lost.
     pub failed: u64,
     /// Orders that were not sent because too many were under way.

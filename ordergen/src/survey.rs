@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use crate::deliver::{ATTEMPTS_MAX, Pauses};
 use crate::figures::{Percentiles, Times};
+use crate::time_limit::{TimeLimit, until};
 
 /// Records per page of the list.
 const PAGE: usize = 1_000;
@@ -95,6 +96,7 @@ pub(crate) struct Survey<'a> {
     pub(crate) url: &'a Url,
     pub(crate) pauses: Pauses,
     pub(crate) shutdown: &'a Shutdown,
+    pub(crate) limit: TimeLimit,
 }
 
 impl Ledger {
@@ -250,7 +252,10 @@ impl Survey<'_> {
             if let Some(after) = &after {
                 url.query_pairs_mut().append_pair("after", after);
             }
-            let page = self.page(url).await?;
+            let page = tokio::select! {
+                page = self.page(url) => page?,
+                () = until(self.limit.page()) => bail!("{} was not answered by the end of the run", self.url),
+            };
             let mut reached = None;
             for record in page
                 .items

@@ -313,3 +313,29 @@ async fn unsent_orders_and_a_lost_report_are_reported() {
     assert!(errors.contains("the report cannot be written"), "{errors}");
     assert_eq!(output.status.code(), Some(1));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_run_ends_within_half_a_minute_after_its_duration_whatever_lb_does() {
+    let (frozen, missing) = (
+        TcpListener::bind("127.0.0.1:0").await.unwrap(),
+        test_support::ClosedPort::new(),
+    );
+    for addr in [frozen.local_addr().unwrap(), missing.addr] {
+        for (flags, planned) in [
+            (&["--rate=100", "--concurrency=8", "--verify"][..], 500),
+            (&["--low-rps=1"], 5),
+        ] {
+            let begun = tokio::time::Instant::now();
+            let config = config(addr, &[flags, &["--duration=5"]].concat());
+            let summary = measure(&config, Shutdown::new(), Pauses::default())
+                .await
+                .unwrap()
+                .summary;
+            assert!(begun.elapsed() <= Duration::from_secs(35), "{:?}", begun.elapsed());
+            assert!(
+                summary.failed > 0 && summary.failed + summary.skipped == planned,
+                "{summary}"
+            );
+        }
+    }
+}
