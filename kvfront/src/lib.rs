@@ -85,7 +85,7 @@ async fn coordinate(config: Config, listener: TcpListener, shutdown: Shutdown) -
     let metrics = Metrics::new(Config::NAME);
     let tasks = Tasks::new(shutdown.child());
     let tracer = config.traces.start(Config::NAME, &metrics, &tasks)?;
-    let watchers = WatcherLimit::new(config.max_watchers, service::files::raise_limit());
+    let watchers = WatcherLimit::new(config.max_watchers, service::internal::FileBudget::of_process());
     #[cfg(feature = "consul")]
     let consul = consul::ConsulPort::open(&config, watchers).await?;
     let ops = Arc::new(Ops {

@@ -4,9 +4,12 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Parser;
+use service::memory::internal::scaled;
 use service::origin_check::DoorArgs;
 use service::program::Program;
 use service::settings::{CommonArgs, SettingError, non_negative, switch};
+
+use crate::storage::FULL_CACHE_BYTES;
 
 /// Largest value that can be allowed: several must fit into one message between kvfront and kvstore.
 pub const MAX_VALUE_BYTES_LIMIT: usize = 8 * 1024 * 1024;
@@ -29,11 +32,12 @@ pub struct Config {
     #[arg(long, env = "MAX_CACHE_ITEMS", default_value_t = 10_000, value_name = "N")]
     pub max_cache_items: usize,
 
-    /// Maximum cache size in bytes, including keys and overhead; 0 disables the cache
+    /// Maximum cache size in bytes, including keys and overhead; 0 disables the cache. The default is at most an eighth
+    /// of SERVICE_MEMORY
     #[arg(
         long,
         env = "MAX_CACHE_SIZE_BYTES",
-        default_value_t = 33_554_432,
+        default_value_t = scaled(FULL_CACHE_BYTES),
         value_name = "BYTES"
     )]
     pub max_cache_size_bytes: usize,

@@ -40,6 +40,7 @@ use std::time::Duration;
 use access::{Access, KeySource};
 use anyhow::Context;
 use service::memory::Budget;
+use service::memory::internal::hard_limit_bytes;
 use service::metrics::Metrics;
 use service::origin_check::OriginCheck;
 use service::program::Program;
@@ -115,12 +116,16 @@ pub fn run_with(config: Config, listener: TcpListener, shutdown: Shutdown, parts
 
 async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, parts: Parts) -> anyhow::Result<()> {
     config.validate()?;
-    if let Some(files) = service::files::raise_limit() {
-        tracing::info!(
-            files,
-            connections = config.limits.lb_max_connections,
-            "open files allowed"
+    let limits = Limits::from(&config);
+    let (setting, allowed) = (config.limits.lb_max_connections, limits.connections);
+    if allowed < setting {
+        tracing::warn!(
+            "LB_MAX_CONNECTIONS is {setting}, but the limit on open files (ulimit -Hn) allows only {allowed}"
         );
+    }
+    let replay_bytes = config.limits.lb_replay_memory_bytes;
+    if replay_bytes > hard_limit_bytes() / 2 {
+        tracing::warn!("LB_REPLAY_MEMORY_BYTES is {replay_bytes}, more than half of the memory (SERVICE_MEMORY)");
     }
     let registry = Metrics::new(Config::NAME);
     let metrics = Arc::new(LbMetrics::new(&registry));
@@ -179,7 +184,7 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
         ),
         limiter: RateLimiter::new(config.global_limit(), config.client_limit()),
         timeouts: parts.timeouts,
-        limits: Limits::from(&config),
+        limits,
         proxies: Proxies::new(config.trusted_proxies.clone()),
         origin_check: OriginCheck::new(&config.door, listener.local_addr()?.port()),
         per_client: ConnectionLimit::new(config.limits.lb_max_connections_per_client),

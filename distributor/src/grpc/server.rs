@@ -14,6 +14,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use service::Shutdown;
 use service::auth::Peer;
 use service::http::Limits;
+use service::internal::FileBudget;
 use service::net::{BindError, bind};
 use service::origin_check::DoorArgs;
 use service::program::announce;
@@ -44,7 +45,7 @@ pub(crate) async fn listen(addr: SocketAddr, door: &DoorArgs) -> Result<TcpListe
 
 /// Serves until `shutdown`, and then lets the calls under way finish. `router` has the guarded HTTP routes.
 pub(crate) async fn serve(listener: TcpListener, router: Router, limits: Limits, shutdown: Shutdown) {
-    let (limits, mut connections) = (Arc::new(limits), JoinSet::new());
+    let (limits, files, mut connections) = (Arc::new(limits), FileBudget::of_process(), JoinSet::new());
     loop {
         let accepted = tokio::select! {
             () = shutdown.stopped() => break,
@@ -52,6 +53,10 @@ pub(crate) async fn serve(listener: TcpListener, router: Router, limits: Limits,
             accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => accepted,
         };
         match accepted {
+            // Clients connect again by themselves.
+            Ok((socket, peer)) if !files.has_room_for(&socket) => {
+                tracing::debug!(%peer, "no file is left for a gRPC connection");
+            }
             Ok((socket, peer)) => {
                 let (router, limits) = (router.clone(), Arc::clone(&limits));
                 connections.spawn(serve_connection(socket, peer, router, limits, shutdown.clone()));

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use kv_client::{Change, Kv};
+use service::memory::internal::scaled;
 use service::{Heartbeat, Shutdown};
 
 use super::record::{PAGE, Record};
@@ -64,7 +65,7 @@ impl Copier {
         };
         let mut waiting = self.waiting();
         waiting.bytes += record.text.get().len();
-        if waiting.bytes > WAITING_MAX_BYTES {
+        if waiting.bytes > scaled(WAITING_MAX_BYTES) {
             waiting.has_gap = true;
         } else {
             waiting.by_id.insert(record.id.clone(), record);

@@ -18,6 +18,7 @@ use serde_json::{Map, Value};
 use service::auth::Right;
 use service::http::route::{Route, get};
 use service::http::{ApiError, Query};
+use service::memory::internal::scaled;
 use service::{Heartbeat, Shutdown};
 
 use crate::api::handler::raw_json;
@@ -162,7 +163,7 @@ impl Recording {
         // The upper end keeps the frames in order when the clock is set back.
         frames.retain(|frame| (at - LENGTH_SEC..at).contains(&frame.at));
         frames.push_back(Frame { at, deflated });
-        while frames.iter().map(|frame| frame.deflated.len()).sum::<usize>() > BYTES_MAX {
+        while frames.iter().map(|frame| frame.deflated.len()).sum::<usize>() > scaled(BYTES_MAX) {
             frames.pop_front();
         }
         Ok(())

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use service::memory::internal::scaled;
 
 /// Frames kept: a minute's worth at the default interval.
 pub(super) const FRAMES_MAX: usize = 600;
@@ -59,7 +60,7 @@ impl Ring {
         self.frames.push_back(frame);
         self.head += 1;
         self.snapshot = None;
-        while self.frames.len() > FRAMES_MAX || (self.bytes > BYTES_MAX && self.frames.len() > 1) {
+        while self.frames.len() > FRAMES_MAX || (self.bytes > scaled(BYTES_MAX) && self.frames.len() > 1) {
             let oldest = self.frames.pop_front();
             self.bytes -= oldest.map_or(0, |frame| frame.len());
         }

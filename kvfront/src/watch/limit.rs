@@ -1,7 +1,6 @@
 //! The limit on concurrent watchers: `MAX_WATCHERS`, or fewer if the process may not open that many files.
 
-/// Open files that watchers leave to other requests and to the connections to the nodes; at most half of all.
-const RESERVED_FILES: usize = 2_048;
+use service::internal::FileBudget;
 
 /// The limit in force. Its text is the error for one watcher too many.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -13,12 +12,8 @@ pub(crate) enum WatcherLimit {
 }
 
 impl WatcherLimit {
-    /// `open_files` is `None` if they are unlimited.
-    pub(crate) fn new(setting: usize, open_files: Option<u64>) -> Self {
-        let files = open_files
-            .and_then(|files| usize::try_from(files).ok())
-            .unwrap_or(usize::MAX);
-        let room = files - RESERVED_FILES.min(files / 2);
+    pub(crate) fn new(setting: usize, budget: FileBudget) -> Self {
+        let (files, room) = (budget.limit, budget.for_streams());
         if setting <= room {
             return Self::Setting(setting);
         }
@@ -36,17 +31,17 @@ impl WatcherLimit {
 
 #[cfg(test)]
 mod tests {
-    use super::WatcherLimit;
+    use super::*;
 
     #[test]
     fn watchers_leave_files_for_other_requests() {
-        for (files, expected) in [
-            (None, WatcherLimit::Setting(10_000)),
-            (Some(12_048), WatcherLimit::Setting(10_000)),
-            (Some(12_047), WatcherLimit::OpenFiles(9_999)),
-            (Some(1_024), WatcherLimit::OpenFiles(512)),
+        for (limit, expected) in [
+            (usize::MAX, WatcherLimit::Setting(10_000)),
+            (12_048, WatcherLimit::Setting(10_000)),
+            (12_047, WatcherLimit::OpenFiles(9_999)),
+            (1_024, WatcherLimit::OpenFiles(512)),
         ] {
-            assert_eq!(WatcherLimit::new(10_000, files), expected);
+            assert_eq!(WatcherLimit::new(10_000, FileBudget { limit }), expected);
         }
     }
 }

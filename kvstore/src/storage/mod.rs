@@ -59,5 +59,6 @@ pub use read::feed::FeedPage;
 pub use read::pages::{MAX_PAGE_BYTES, Page, ScanPage};
 pub use read::view::Progress;
 pub use register::identity::ClusterId;
+pub(crate) use space::FULL_CACHE_BYTES;
 pub(crate) use store::SALVAGED;
 pub use store::{Store, StoreOptions};

@@ -1,6 +1,7 @@
 //! Settings for sizes and counts.
 
 use clap::Args;
+use service::internal::FileBudget;
 use service::settings::at_least_one;
 
 use super::Config;
@@ -67,11 +68,12 @@ pub struct LimitArgs {
     )]
     pub lb_replay_body_bytes: usize,
 
-    /// Total memory for buffered request bodies, bytes; when it is exhausted, bodies are streamed
+    /// Total memory for buffered request bodies, bytes; when it is exhausted, bodies are streamed. The default is at
+    /// most a quarter of SERVICE_MEMORY
     #[arg(
         long,
         env = "LB_REPLAY_MEMORY_BYTES",
-        default_value = "67108864",
+        default_value_t = service::memory::internal::scaled(64 << 20),
         value_name = "BYTES",
         help_heading = "Retries"
     )]
@@ -86,10 +88,12 @@ pub struct LimitArgs {
 impl From<&Config> for Limits {
     fn from(config: &Config) -> Self {
         let args = &config.limits;
-        let capacity = args.lb_max_requests.min(args.lb_max_connections);
+        let allowed = FileBudget::of_process().for_proxy(args.lb_max_requests);
+        let connections = args.lb_max_connections.min(allowed);
+        let capacity = args.lb_max_requests.min(connections);
         let reserved = if config.door.security.is_on() { capacity / 4 } else { 0 };
         Self {
-            connections: args.lb_max_connections.min(tokio::sync::Semaphore::MAX_PERMITS),
+            connections: connections.min(tokio::sync::Semaphore::MAX_PERMITS),
             requests: args.lb_max_requests,
             streams: args.lb_max_streams.unwrap_or(capacity - reserved),
             head_bytes: args.lb_max_head_bytes,

@@ -3,6 +3,7 @@
 //! An entry may be outdated or come from a transaction that was rolled back: `store::parts` checks it against the locked row.
 
 use lru::LruCache;
+use service::memory::internal::scaled;
 use workflow_api::WorkflowId;
 
 use crate::store::parts::Loaded;
@@ -34,7 +35,7 @@ impl StateCache {
     pub(super) fn put(&mut self, id: WorkflowId, loaded: Loaded) {
         self.take(&id);
         self.memory_bytes += loaded.memory_bytes();
-        while self.memory_bytes > MEMORY_MAX
+        while self.memory_bytes > scaled(MEMORY_MAX)
             && let Some((_, oldest)) = self.entries.pop_lru()
         {
             self.memory_bytes -= oldest.memory_bytes();

@@ -6,6 +6,7 @@ use db::{DbError, Transaction};
 use db_service::vault::Vault;
 use expr::Values;
 use lru::LruCache;
+use service::memory::internal::scaled;
 use workflow_api::WorkflowId;
 
 use crate::model::children::messages::ParentLink;
@@ -70,7 +71,7 @@ impl ScopeCache {
         let mut cache = cache();
         let replaced = cache.entries.put(key, Arc::clone(&entry));
         cache.bytes = cache.bytes + bytes - replaced.map_or(0, |entry| entry.bytes);
-        while cache.bytes > CACHE_MAX_BYTES && cache.entries.len() > 1 {
+        while cache.bytes > scaled(CACHE_MAX_BYTES) && cache.entries.len() > 1 {
             let evicted = cache.entries.pop_lru();
             cache.bytes -= evicted.map_or(0, |(_, entry)| entry.bytes);
         }

@@ -150,11 +150,18 @@ impl Default for Index {
     }
 }
 
+/// A slot of a hash table, with its control byte.
+const SLOT_BYTES: u64 = size_of::<(Fingerprint, IndexEntry)>() as u64 + 1;
+
 impl Index {
     /// The records that the largest index of at most so many bytes holds before it doubles. A hash table fills seven eighths of its slots.
     pub(crate) fn capacity_within(bytes: u64) -> u64 {
-        let slots = bytes / (size_of::<(Fingerprint, IndexEntry)>() as u64 + 1);
-        (1 << slots.max(8).ilog2()) / 8 * 7
+        (1 << (bytes / SLOT_BYTES).max(8).ilog2()) / 8 * 7
+    }
+
+    /// The memory of an index of this capacity.
+    pub(crate) fn bytes_for(capacity: u64) -> u64 {
+        capacity / 7 * 8 * SLOT_BYTES
     }
 
     /// The location of a key's record, if it has one. While the heap is being opened: if it has been found.

@@ -31,7 +31,7 @@ use crate::storage::heap::folder_of;
 use crate::storage::metrics::StoreMetrics;
 pub(crate) use budget::Budget;
 pub(crate) use growth::DatabaseFile;
-pub(crate) use memory::{Memory, RecordBudget};
+pub(crate) use memory::{FULL_CACHE_BYTES, Memory, RecordBudget};
 use reserve::Reserve;
 use usage::Usage;
 

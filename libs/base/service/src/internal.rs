@@ -1,6 +1,7 @@
 //! Shared by our own servers. Not a stable API.
 
 pub use crate::auth::settings::issuer_tls;
+pub use crate::file_budget::FileBudget;
 pub use crate::tasks::expiry::watch_expiry;
 pub use crate::tasks::metrics::register_health;
 pub use crate::tasks::readiness::{CodedReadiness, fail_check};

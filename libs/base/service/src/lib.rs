@@ -25,6 +25,7 @@
 pub mod auth;
 pub mod bucket;
 mod compat;
+mod file_budget;
 pub mod files;
 pub mod http;
 #[doc(hidden)]

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use kv_api::internal::FeedRun;
 use register::Key;
 use register::message::AcceptedChange;
+use service::memory::internal::scaled;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 
 use self::block::Block;
@@ -158,9 +159,15 @@ impl Buffer {
 }
 
 impl Feed {
-    /// A feed that starts after `commit`.
+    /// A feed that starts after `commit`. With little memory it is shorter, but still holds one response.
     pub(crate) fn new(incarnation: u64, commit: u64) -> Self {
-        Self::with_limits(incarnation, commit, MAX_FEED_CHANGES, MAX_FEED_BYTES)
+        let max_bytes = scaled(MAX_FEED_BYTES).max(MAX_RESPONSE_BYTES);
+        Self::with_limits(
+            incarnation,
+            commit,
+            max_bytes / (MAX_FEED_BYTES / MAX_FEED_CHANGES),
+            max_bytes,
+        )
     }
 
     fn with_limits(incarnation: u64, commit: u64, max_changes: usize, max_bytes: usize) -> Self {

@@ -92,13 +92,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RefusalRewriter<S> {
 
     /// Closes the connection after its last answer. If the client still sent something, the kernel would reset the
     /// connection and the client could lose the answer (RFC 9112, section 9.6). So what comes is read and dropped for a
-    /// while first, until the client closes its side. A server that stops does not wait for clients that send nothing.
-    pub(super) async fn close(mut self, is_stopping: bool) {
+    /// while first, until the client closes its side. With `is_urgent`, as at a stop or after an idle timeout, it does not
+    /// wait for a client that sends nothing.
+    pub(super) async fn close(mut self, is_urgent: bool) {
         if let Some((_, response)) = self.refused.take() {
             self.send_last(&response).await;
         }
         let unread = self.stream.read(&mut [0]).now_or_never();
-        if matches!(unread, Some(Ok(1..))) || (unread.is_none() && !is_stopping) {
+        if matches!(unread, Some(Ok(1..))) || (unread.is_none() && !is_urgent) {
             let mut nowhere = tokio::io::sink();
             let _ = tokio::time::timeout(LINGER, tokio::io::copy(&mut self.stream, &mut nowhere)).await;
         }

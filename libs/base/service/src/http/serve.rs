@@ -16,6 +16,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tls::{ClientCertificate, Tls};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::Instant;
 
 use super::admission::Surplus;
 use super::fast_path::FastPaths;
@@ -23,17 +24,17 @@ use super::guarded::guarded;
 use super::refusals::RefusalRewriter;
 use super::write_timeout::WriteTimeout;
 use crate::auth::{COORDINATOR, Peer};
-use crate::files;
+use crate::file_budget::FileBudget;
 use crate::memory::Gauge;
 use crate::origin_check::{DoorArgs, OriginCheck};
 use crate::shutdown::Shutdown;
 
 /// Connections that are served however full the memory is.
 const ASSURED_CONNECTIONS: usize = 512;
-/// Connections beyond the limits that are open at once, for a health check or a rejection. Further ones wait in the listener's backlog.
-const SURPLUS_CONNECTIONS: usize = 256;
-/// How long such a connection may take to send its request's head.
+/// How long a connection beyond the limits may take to send its request's head.
 const SURPLUS_HEADER_TIMEOUT: Duration = Duration::from_secs(2);
+/// The least time between two warnings that the limit on open files is reached.
+const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// The limits of a server.
 #[derive(Debug, Clone)]
@@ -44,7 +45,8 @@ pub struct Limits {
     pub door: DoorArgs,
     /// With a certificate, the server speaks only TLS, and only with clients that have one too.
     pub tls: Tls,
-    /// Connections served at once. A further one carries a single request, which a [`super::Server`] rejects unless it is a health check.
+    /// Connections served at once, if memory and open files allow. A further one carries a single request, which a [`super::Server`]
+    /// rejects unless it is a health check.
     pub max_connections: usize,
     /// How long a client may take to send a request's head; also the longest a kept-alive connection may idle.
     pub header_timeout: Duration,
@@ -131,13 +133,11 @@ where
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    // Each connection is an open file.
-    let _allowed = files::raise_limit();
     // Each connection holds a receiver until it ends.
     let (stop, stopping) = watch::channel(());
     let port = listener.local_addr().map_or(0, |addr| addr.port());
     let origin_check = Arc::new(OriginCheck::new(&limits.door, port));
-    let slots = Slots::new(limits.max_connections, Gauge::of_process());
+    let mut slots = Slots::new(limits.max_connections, Gauge::of_process(), FileBudget::of_process());
     let mut builder = http1::Builder::new();
     // `pipeline_flush` stays off: it removes the limit of the write buffer, so a client that never reads could fill the
     // memory.
@@ -145,7 +145,7 @@ where
     loop {
         let accepted = tokio::select! {
             () = shutdown.stopped() => break,
-            accepted = accept(&listener, &slots) => accepted,
+            accepted = accept(&listener, &mut slots) => accepted,
         };
         let (stream, peer, slot) = match accepted {
             Ok(accepted) => accepted,
@@ -203,6 +203,7 @@ where
             };
             let left = connection.into_parts();
             let mut stream = left.io.into_inner();
+            let is_idle = left.read_buf.is_empty() && ended.as_ref().is_err_and(hyper::Error::is_timeout);
             if let Err(error) = ended {
                 tracing::debug!(%peer, %error, "connection ended");
                 stream.explain(&error, &left.read_buf, patience).await;
@@ -215,7 +216,7 @@ where
                 return;
             }
             drop(left.read_buf);
-            stream.close(is_stopping).await;
+            stream.close(is_stopping || is_idle).await;
             drop(slot);
         });
     }
@@ -237,17 +238,21 @@ async fn distrusted(certificate: Option<ClientCertificate>) {
     }
 }
 
-async fn accept(listener: &TcpListener, slots: &Slots) -> std::io::Result<(TcpStream, SocketAddr, Slot)> {
+async fn accept(listener: &TcpListener, slots: &mut Slots) -> std::io::Result<(TcpStream, SocketAddr, Slot)> {
     let (stream, peer) = listener.accept().await?;
-    Ok((stream, peer, slots.take().await?))
+    let slot = slots.take(slots.files.has_room_for(&stream)).await?;
+    Ok((stream, peer, slot))
 }
 
 /// Counts the open connections.
 struct Slots {
     max: usize,
     regular: Arc<Semaphore>,
+    /// Beyond these, connections wait in the listener's backlog.
     surplus: Arc<Semaphore>,
     gauge: Gauge,
+    files: FileBudget,
+    warned_at: Option<Instant>,
 }
 
 struct Slot {
@@ -256,17 +261,30 @@ struct Slot {
 }
 
 impl Slots {
-    fn new(max: usize, gauge: Gauge) -> Self {
+    fn new(max: usize, gauge: Gauge, files: FileBudget) -> Self {
         Self {
             max,
             regular: Arc::new(Semaphore::new(max)),
-            surplus: Arc::new(Semaphore::new(SURPLUS_CONNECTIONS)),
+            surplus: Arc::new(Semaphore::new(files.surplus())),
             gauge,
+            files,
+            warned_at: None,
         }
     }
 
-    async fn take(&self) -> std::io::Result<Slot> {
-        let has_room = self.max - self.regular.available_permits() < ASSURED_CONNECTIONS || !self.gauge.is_full();
+    async fn take(&mut self, has_file: bool) -> std::io::Result<Slot> {
+        let open = self.max - self.regular.available_permits();
+        let lacks_file = !has_file && open >= self.files.assured();
+        if lacks_file && self.warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+            self.warned_at = Some(Instant::now());
+            let limit = self.files.limit;
+            tracing::warn!(
+                open,
+                limit,
+                "rejecting new connections: the limit on open files (ulimit -Hn) is nearly reached"
+            );
+        }
+        let has_room = !lacks_file && (open < ASSURED_CONNECTIONS || !self.gauge.is_full());
         if has_room && let Ok(permit) = Arc::clone(&self.regular).try_acquire_owned() {
             return Ok(Slot {
                 _permit: permit,
@@ -478,9 +496,9 @@ mod tests {
             limit_bytes: 1_600,
             resident_bytes: || 1_500,
         };
-        let (slots, mut taken) = (Slots::new(8_192, full), Vec::new());
+        let (mut slots, mut taken) = (Slots::new(8_192, full, FileBudget { limit: usize::MAX }), Vec::new());
         for _ in 0..=ASSURED_CONNECTIONS {
-            taken.push(slots.take().await.unwrap());
+            taken.push(slots.take(true).await.unwrap());
         }
         assert_eq!(
             taken.iter().position(|slot| slot.surplus.is_some()),
