@@ -29,7 +29,7 @@ def start_etcd(processes: Processes, name: str, port: int, peers: dict[str, int]
 
 
 def has_key(client: Client) -> bool:
-    status = client.call("GET /kv/key").status
+    status: int = client.call("GET /kv/key").status
     assert status != 404, "the key is lost"
     return status == 200
 
@@ -82,7 +82,7 @@ def test_kvfront_does_not_adopt_a_new_node(processes: Processes, fake_dns: str) 
     nodes = {name: start_node(name, f"{name}.db")[0] for name in ports}
     backends = ",".join(f"{name}=http://{name}:{port}" for name, port in ports.items())
     _, client = serve(processes, "kvfront", BACKENDS=backends, LD_PRELOAD=fake_dns)
-    until("all vote", lambda: all(node.get("standing") == "voting" for node in client.call("GET /cluster").json()["nodes"]))
+    until("all vote", lambda: {n.get("standing") for n in client.call("GET /cluster").json()["nodes"]} == {"voting"})
     (processes.folder / "gone-c").touch()
     nodes["c"].kill()
     _, stranger = start_node("c", "other.db")

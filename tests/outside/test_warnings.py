@@ -29,7 +29,7 @@ def test_certificates_warn_before_they_expire(processes: Processes) -> None:
         clock.write_text(str(days * 86_400_000))
         doctor = start(processes, f"dronedispatch doctor --port-base {ports}", PATH="", **files)
         doctor.popen.wait(TIMEOUT_SEC)
-        return doctor.output()
+        return str(doctor.output())
 
     # Issuers renew it when 15 days are left.
     ports = reserve_port_base(processes)
