@@ -360,6 +360,38 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs PostgreSQL"]
+    async fn a_reader_of_a_table_without_replica_identity_does_not_prevent_the_start() {
+        let server = Server::shared().expect("PostgreSQL must be installed");
+        let url = server.new_database();
+        let connect = || Database::postgres(&url, SCHEMA, TABLES, client_config(None).unwrap());
+        let reader = connect().await.unwrap();
+        server.administer(
+            &url,
+            &format!("ALTER TABLE {SCHEMA}.schema_version REPLICA IDENTITY DEFAULT"),
+        );
+        let ((is_reading, reads), (finish, finished)) = (std::sync::mpsc::channel(), std::sync::mpsc::channel::<()>());
+        let finished = std::sync::Mutex::new(finished);
+        let reading = tokio::spawn(async move {
+            let read = reader.read::<_, db::DbError>(move |tx| {
+                is_reading
+                    .send(tx.query("SELECT version FROM schema_version", &[])?)
+                    .unwrap();
+                Ok(finished.lock().unwrap().recv())
+            });
+            read.await
+        });
+        reads.recv().unwrap();
+        connect().await.unwrap();
+        finish.send(()).unwrap();
+        reading
+            .await
+            .unwrap()
+            .expect("the start did not outwait the reader")
+            .unwrap();
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
     #[ignore = "needs PostgreSQL and PgBouncer"]
     async fn the_archive_works_behind_pgbouncer_and_a_missing_table_gives_500_without_details() {
         let server = Server::shared().expect("PostgreSQL must be installed");

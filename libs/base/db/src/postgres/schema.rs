@@ -15,6 +15,9 @@ use crate::migrations::Migrations;
 use crate::replica_identity::provide_replica_identities;
 use crate::transaction::Transaction;
 
+/// While a statement waits to alter a table, all other users of that table wait behind it.
+const BRIEF_LOCK_WAIT: &str = "SET LOCAL lock_timeout TO '1s'";
+
 /// Brings the tables up to date. Call it only on a blocking thread.
 pub(super) fn migrate(connector: &Connector, tables: Migrations) -> anyhow::Result<()> {
     let mut connection = connector.connect(Access::Write)?;
@@ -29,15 +32,16 @@ pub(super) fn migrate(connector: &Connector, tables: Migrations) -> anyhow::Resu
     let mut open = connection.begin(Access::Read);
     let are_done = tables.are_done(&mut open) == Ok(true);
     if open.end(false).is_ok() && are_done {
+        // Only a publication needs this, so a long reader such as pg_dump must not prevent the start.
         let mut open = connection.begin(Access::Write);
-        let provided = provide_replica_identities(&mut open);
-        return match open.end(provided.is_ok()).and(provided) {
-            Err(error) if !error.is_transient() => {
-                tracing::warn!(schema = connector.schema, %error, "cannot give the tables a replica identity");
-                Ok(())
-            }
-            ended => Ok(ended?),
-        };
+        let provided = open
+            .batch(BRIEF_LOCK_WAIT)
+            .and_then(|()| provide_replica_identities(&mut open));
+        if let Err(error) = open.end(provided.is_ok()).and(provided) {
+            let schema = connector.schema;
+            tracing::warn!(schema, %error, "cannot give the tables a replica identity; the next start tries again");
+        }
+        return Ok(());
     }
 
     let mut open = connection.begin(Access::Write);
