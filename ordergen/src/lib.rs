@@ -93,7 +93,7 @@ pub fn run(config: Config, shutdown: Shutdown) -> Running {
 /// # Errors
 /// Like [`run`], and if an order was lost or the result cannot be written.
 pub async fn run_and_report(config: Config, shutdown: Shutdown) -> anyhow::Result<()> {
-    let report = measure(&config, shutdown, Pauses::default()).await?;
+    let (report, surveyed) = send_and_survey(&config, shutdown, Pauses::default()).await?;
     tracing::info!("ended: {}", report.summary);
     let text = if config.json {
         format!("{}\n", report.to_json())
@@ -108,6 +108,7 @@ pub async fn run_and_report(config: Config, shutdown: Shutdown) -> anyhow::Resul
     {
         bail!("the report cannot be written: {error}");
     }
+    surveyed?;
     // The cycle may run for weeks. There, orders that were given up are part of the demonstration.
     let lost = if config.is_measured() {
         report.lost()
@@ -133,6 +134,16 @@ pub async fn generate(config: &Config, shutdown: Shutdown, pauses: Pauses) -> an
 /// # Errors
 /// Like [`run`]. Also if orders are to be tracked or verified and the list of deliveries cannot be read.
 pub async fn measure(config: &Config, shutdown: Shutdown, pauses: Pauses) -> anyhow::Result<Report> {
+    let (report, surveyed) = send_and_survey(config, shutdown, pauses).await?;
+    surveyed.map(|()| report)
+}
+
+/// The survey's error is separate, because the rest of the report still holds.
+async fn send_and_survey(
+    config: &Config,
+    shutdown: Shutdown,
+    pauses: Pauses,
+) -> anyhow::Result<(Report, anyhow::Result<()>)> {
     config.validate()?;
     let mut plan = Plan::new(config)?;
     let begun = Instant::now();
@@ -187,20 +198,20 @@ pub async fn measure(config: &Config, shutdown: Shutdown, pauses: Pauses) -> any
     let took = run.start.elapsed();
     run.progress.clear();
     run.warn_of_missed_rate(took);
-    let survey = run.survey(config).await;
-    run.progress.clear();
-    if let unsent @ 1.. = run.plan.unsent() {
-        tracing::warn!("REPLAY (--replay): the run ended before the file did; orders not sent: {unsent}");
-    }
-    let (tracked, verified) = survey?;
-    Ok(Report {
+    let mut report = Report {
         summary: run.summary,
         response: run.response.percentiles(),
         service: run.service.percentiles(),
         took,
-        tracked,
-        verified,
-    })
+        tracked: None,
+        verified: None,
+    };
+    let surveyed = run.survey(config, &mut report).await;
+    run.progress.clear();
+    if let unsent @ 1.. = run.plan.unsent() {
+        tracing::warn!("REPLAY (--replay): the run ended before the file did; orders not sent: {unsent}");
+    }
+    Ok((report, surveyed))
 }
 
 fn deliveries_url(base: &Url) -> anyhow::Result<Url> {
@@ -284,12 +295,17 @@ impl Run {
     }
 
     fn warn_of_missed_rate(&self, took: Duration) {
-        let (lag_sec, skipped) = (self.lag.as_secs_f64(), self.summary.skipped);
-        if skipped > 0 || self.lag > (took / 10).clamp(LAG_TOLERATED.0, LAG_TOLERATED.1) {
+        let (skipped, concurrency) = (self.summary.skipped, self.concurrency);
+        if skipped > 0 {
             tracing::warn!(
-                "the rate was missed: {skipped} orders were not sent, and others up to {lag_sec:.1} s late; \
-                 the system responds too slowly for CONCURRENCY={}, or this machine is too busy",
-                self.concurrency
+                concurrency,
+                "the rate was missed: {skipped} orders were not sent, as earlier ones had no response"
+            );
+        } else if self.lag > (took / 10).clamp(LAG_TOLERATED.0, LAG_TOLERATED.1) {
+            tracing::warn!(
+                concurrency,
+                "the rate was missed: orders were sent up to {:.1?} late",
+                self.lag
             );
         }
     }
@@ -419,34 +435,27 @@ impl Run {
     }
 
     /// Checks the stored orders at the end, as far as the settings ask for it.
-    async fn survey(&mut self, config: &Config) -> anyhow::Result<(Option<Tracked>, Option<Verified>)> {
-        let survey = Survey {
+    async fn survey(&mut self, config: &Config, report: &mut Report) -> anyhow::Result<()> {
+        let mut survey = Survey {
             client: &self.sender.client,
             url: &self.sender.url,
             pauses: self.sender.pauses,
             shutdown: &self.sender.shutdown,
-            limit: if config.track {
-                TimeLimit::default()
-            } else {
-                self.sender.limit
-            },
+            deadline: self.sender.limit.responses,
         };
-        let verified = if config.verify {
-            Some(survey.verify(&self.ledger).await.context("VERIFY (--verify)")?)
-        } else {
-            None
-        };
-        let tracked = if config.track {
+        if config.verify {
+            report.verified = Some(survey.verify(&self.ledger).await.context("VERIFY (--verify)")?);
+        }
+        if config.track {
             let deadline = Instant::now() + Duration::from_secs_f64(config.track_timeout_sec);
+            survey.deadline = Some(deadline);
             let (progress, all) = (&mut self.progress, self.summary.accepted);
             let tracked = survey
                 .track(&self.ledger, deadline, |open| progress.open(open, all))
                 .await;
-            Some(tracked.context("TRACK (--track)")?)
-        } else {
-            None
-        };
-        Ok((tracked, verified))
+            report.tracked = Some(tracked.context("TRACK (--track)")?);
+        }
+        Ok(())
     }
 
     /// Waits for the orders under way. After the grace period the rest is abandoned.

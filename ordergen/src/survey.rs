@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use crate::deliver::{ATTEMPTS_MAX, Pauses};
 use crate::figures::{Percentiles, Times};
-use crate::time_limit::{TimeLimit, until};
+use crate::time_limit::until;
 
 /// Records per page of the list.
 const PAGE: usize = 1_000;
@@ -26,6 +26,8 @@ const BEFORE_MS: u64 = 60_000;
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The pause after a check is at least this multiple of its duration, which bounds the share of time spent checking.
 const LOOK_SHARE: u32 = 10;
+/// After its deadline, a survey continues only while each page arrives within this time.
+const LATE_PAGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Most ids that are reported when something is wrong.
 const NAMED_MAX: usize = 10;
 
@@ -96,7 +98,8 @@ pub(crate) struct Survey<'a> {
     pub(crate) url: &'a Url,
     pub(crate) pauses: Pauses,
     pub(crate) shutdown: &'a Shutdown,
-    pub(crate) limit: TimeLimit,
+    /// See [`LATE_PAGE_TIMEOUT`].
+    pub(crate) deadline: Option<Instant>,
 }
 
 impl Ledger {
@@ -252,9 +255,12 @@ impl Survey<'_> {
             if let Some(after) = &after {
                 url.query_pairs_mut().append_pair("after", after);
             }
+            let too_late = self
+                .deadline
+                .map(|deadline| deadline.max(Instant::now()) + LATE_PAGE_TIMEOUT);
             let page = tokio::select! {
                 page = self.page(url) => page?,
-                () = until(self.limit.page()) => bail!("{} was not answered by the end of the run", self.url),
+                () = until(too_late) => bail!("{} was not answered by the end of the run", self.url),
             };
             let mut reached = None;
             for record in page

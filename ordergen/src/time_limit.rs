@@ -4,13 +4,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How long after the duration orders are given up. The wait for the city counts against it.
+/// How long after the duration orders are given up. The wait for the city counts against it. The rest is for `--verify`.
 const OVERTIME: Duration = Duration::from_secs(24);
-/// After that, `--verify` continues only while each page arrives within this time.
-const LATE_PAGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The deadlines of a run. Without a duration there are none.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct TimeLimit {
     /// Orders that still wait for their turn are skipped. This is half way, so that the last ones can get their responses.
     pub(crate) sending: Option<Instant>,
@@ -26,11 +24,6 @@ impl TimeLimit {
             sending: after((start - begun + OVERTIME) / 2),
             responses: after(OVERTIME),
         }
-    }
-
-    /// The deadline for a page that is requested now.
-    pub(crate) fn page(self) -> Option<Instant> {
-        Some(self.responses?.max(Instant::now()) + LATE_PAGE_TIMEOUT)
     }
 }
 

@@ -339,3 +339,15 @@ async fn a_run_ends_within_half_a_minute_after_its_duration_whatever_lb_does() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_list_that_never_arrives_ends_the_survey() {
+    let frozen_list =
+        get(std::future::pending::<()>).post(async || (StatusCode::CREATED, r#"{"id":"01a2e1cb-fd88-7001"}"#));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let flags = ["--rate=1", "--duration=0.1", "--track", "--track-timeout-sec=1"];
+    let config = config(listener.local_addr().unwrap(), &flags);
+    tokio::spawn(axum::serve(listener, Router::new().route("/deliveries", frozen_list)).into_future());
+    let error = measure(&config, Shutdown::new(), Pauses::default()).await.unwrap_err();
+    assert!(format!("{error:#}").contains("by the end of the run"), "{error:#}");
+}
