@@ -72,13 +72,19 @@ impl Identity {
             };
         }
         drop(timeout(MAJORITY_WAIT, self.0.subscribe().wait_for(|state| state.ours.is_some())).await);
-        self.0.send_if_modified(|state| {
+        let has_chosen = self.0.send_if_modified(|state| {
             let is_undisputed = state
                 .shown
                 .iter()
                 .all(|other| [0, shown.cluster].contains(&other.cluster));
             state.ours.is_none() && is_undisputed && shown.is_current && state.ours.replace(shown.cluster).is_none()
         });
+        if has_chosen {
+            tracing::warn!(
+                "most etcd members do not respond; using the cluster {:x} of the others",
+                shown.cluster
+            );
+        }
         match self.ours() {
             Some(_) => self.check(shown.cluster),
             None if !shown.is_current => Err("DNS no longer leads to it, and its cluster is unknown".to_owned()),
