@@ -3,6 +3,9 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    if service::memory::internal::is_small() {
+        allocator::return_memory_at_once();
+    }
     allocator::disable_huge_pages();
     service::program::serve(kvstore::run)
 }

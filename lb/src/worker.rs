@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use service::Shutdown;
+use service::internal::FileBudget;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
@@ -58,12 +59,18 @@ pub(crate) async fn serve(
         .map(|number| start(number, Arc::clone(shared), shutdown.clone()))
         .collect::<io::Result<Vec<_>>>()?;
     let slots = Arc::new(Semaphore::new(shared.limits.connections));
+    let files = FileBudget::of_process();
     loop {
         let accepted = tokio::select! {
             () = shutdown.stopped() => break,
             accepted = accept(&listener, &slots, shared) => accepted,
         };
+        let open = shared.limits.connections - slots.available_permits();
         match accepted {
+            // The limit on connections does not count other servers in this process.
+            Ok(accepted) if !files.admits(&accepted.stream, open) => {
+                tracing::debug!(peer = %accepted.peer, "no file is left for a connection");
+            }
             Ok(accepted) => assign_to_worker(&handles, accepted),
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection");

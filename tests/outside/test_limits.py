@@ -91,13 +91,14 @@ def test_a_kvstore_stays_within_a_small_memory(processes: Processes) -> None:
     node, client = serve(processes, "kvstore", SERVICE_MEMORY="64m")
     _, kvfront = serve(processes, "kvfront", BACKENDS=f"a=http://{client.address}", RF="1")
     until("a write", lambda: kvfront.call("PUT /kv/key", {"value": 1}).status == 200)
-    fill(kvfront, 20_000, 50, base64.b64encode(random.Random(0).randbytes(3_000)).decode())
-    used = re.search(r"RssAnon:\s+(\d+)", Path(f"/proc/{node.popen.pid}/status").read_text())
-    assert used
-    assert int(used[1]) < (64 - 17) * 1024, "a full index takes 17 MiB more"
+    for keys, per_batch, size in [(20_000, 50, 3_000), (100, 2, 750_000)]:
+        fill(kvfront, keys, per_batch, base64.b64encode(random.Random(0).randbytes(size)).decode())
+        used = re.search(r"RssAnon:\s+(\d+)", Path(f"/proc/{node.popen.pid}/status").read_text())
+        assert used
+        assert int(used[1]) < (64 - 17) * 1024, "a full index takes 17 MiB more"
     assert "SERVICE_MEMORY" not in node.output()
     large, _ = serve(processes, "kvstore", DB_FILE="large.db", SERVICE_MEMORY="64m", MAX_CACHE_SIZE_BYTES="33554432")
-    large.prints("WARN.*MAX_CACHE_SIZE_BYTES=33554432 and 64 MiB")
+    large.prints("WARN.*has 64 MiB.*33554432 bytes")
 
 
 def test_consuls_locks_work_on_a_full_node(processes: Processes) -> None:

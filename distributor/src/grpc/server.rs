@@ -54,7 +54,7 @@ pub(crate) async fn serve(listener: TcpListener, router: Router, limits: Limits,
         };
         match accepted {
             // Clients connect again by themselves.
-            Ok((socket, peer)) if !files.has_room_for(&socket) => {
+            Ok((socket, peer)) if !files.admits(&socket, connections.len()) => {
                 tracing::debug!(%peer, "no file is left for a gRPC connection");
             }
             Ok((socket, peer)) => {

@@ -54,16 +54,15 @@ impl Shares {
 fn warning(limit_bytes: usize, cache_bytes: usize) -> Option<String> {
     let shares = Shares::new(limit_bytes, cache_bytes);
     let (needed_mib, limit_mib) = (shares.needed_bytes.div_ceil(1 << 20), limit_bytes >> 20);
-    let effect = if shares.needed_bytes > limit_bytes as u64 {
-        format!("this node can need {needed_mib} MiB")
-    } else if shares.capacity < Shares::new(limit_bytes, scaled_to(limit_bytes, FULL_CACHE_BYTES)).capacity {
-        "this node stores fewer records than with the default".to_owned()
-    } else {
-        return None;
-    };
-    Some(format!(
-        "with MAX_CACHE_SIZE_BYTES={cache_bytes} and {limit_mib} MiB of memory (SERVICE_MEMORY), {effect}"
-    ))
+    let cache = format!("a cache of {cache_bytes} bytes (MAX_CACHE_SIZE_BYTES)");
+    if shares.needed_bytes > limit_bytes as u64 {
+        return Some(format!(
+            "this node has {limit_mib} MiB of memory (SERVICE_MEMORY), but can need {needed_mib} with {cache}"
+        ));
+    }
+    let usual = Shares::new(limit_bytes, scaled_to(limit_bytes, FULL_CACHE_BYTES));
+    (shares.capacity < usual.capacity)
+        .then(|| format!("with {cache}, this node stores fewer records than with the default"))
 }
 
 impl Memory {
@@ -192,7 +191,7 @@ mod tests {
         for mib in 54..=2_048 {
             assert_eq!(warning(mib << 20, scaled_to(mib << 20, FULL_CACHE_BYTES)), None);
         }
-        assert!(warning(64 << 20, 32 << 20).unwrap().ends_with("can need 81 MiB"));
+        assert!(warning(64 << 20, 32 << 20).unwrap().contains("can need 81 with"));
         assert!(warning(128 << 20, 32 << 20).unwrap().contains("fewer records"));
         assert_eq!(warning(1 << 30, 128 << 20), None);
     }

@@ -36,15 +36,16 @@ impl FileBudget {
         self.limit - self.kept()
     }
 
-    /// Whether this accepted connection leaves the kept descriptors free.
+    /// Whether a port with so many `open` connections may serve this new one. A few are always served, so that own files or another
+    /// port cannot lock its clients out.
     #[must_use]
-    pub fn has_room_for(self, connection: &impl AsRawFd) -> bool {
-        usize::try_from(connection.as_raw_fd()).is_ok_and(|number| number < self.for_connections())
+    pub fn admits(self, connection: &impl AsRawFd, open: usize) -> bool {
+        is_below(connection, self.for_connections()) || open < self.kept() / 8
     }
 
-    /// The connections that a port serves in any case, so that own files or another port cannot lock its clients out.
-    pub(crate) fn assured(self) -> usize {
-        self.kept() / 8
+    /// Whether a connection that is not served may stay for one request. Those of all ports take at most half of the kept descriptors.
+    pub(crate) fn tolerates(self, connection: &impl AsRawFd) -> bool {
+        is_below(connection, self.limit - self.kept() / 2)
     }
 
     /// The connections that a port accepts beyond its limit, for a health check or a rejection.
@@ -65,6 +66,10 @@ impl FileBudget {
     }
 }
 
+fn is_below(connection: &impl AsRawFd, bound: usize) -> bool {
+    usize::try_from(connection.as_raw_fd()).is_ok_and(|number| number < bound)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -82,7 +87,19 @@ mod tests {
                 (files.for_connections(), files.for_streams(), files.for_proxy(4_096)),
                 expected
             );
-            assert!(2 * (files.assured() + files.surplus()) < files.kept(), "two ports");
+        }
+    }
+
+    #[test]
+    fn the_highest_descriptors_go_only_to_a_ports_first_connections() {
+        let files = FileBudget { limit: 1_024 };
+        for (number, open, expected) in [
+            (682, 600, (true, true)),
+            (683, 600, (false, true)),
+            (854, 600, (false, false)),
+            (854, 41, (true, false)),
+        ] {
+            assert_eq!((files.admits(&number, open), files.tolerates(&number)), expected);
         }
     }
 }

@@ -239,9 +239,16 @@ async fn distrusted(certificate: Option<ClientCertificate>) {
 }
 
 async fn accept(listener: &TcpListener, slots: &mut Slots) -> std::io::Result<(TcpStream, SocketAddr, Slot)> {
-    let (stream, peer) = listener.accept().await?;
-    let slot = slots.take(slots.files.has_room_for(&stream)).await?;
-    Ok((stream, peer, slot))
+    loop {
+        let (stream, peer) = listener.accept().await?;
+        let has_file = slots.files.admits(&stream, slots.open());
+        if !has_file {
+            slots.warn_of_files();
+        }
+        if has_file || slots.files.tolerates(&stream) {
+            return Ok((stream, peer, slots.take(has_file).await?));
+        }
+    }
 }
 
 /// Counts the open connections.
@@ -272,19 +279,24 @@ impl Slots {
         }
     }
 
-    async fn take(&mut self, has_file: bool) -> std::io::Result<Slot> {
-        let open = self.max - self.regular.available_permits();
-        let lacks_file = !has_file && open >= self.files.assured();
-        if lacks_file && self.warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+    fn open(&self) -> usize {
+        self.max - self.regular.available_permits()
+    }
+
+    fn warn_of_files(&mut self) {
+        if self.warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
             self.warned_at = Some(Instant::now());
-            let limit = self.files.limit;
+            let (open, limit) = (self.open(), self.files.limit);
             tracing::warn!(
                 open,
                 limit,
                 "rejecting new connections: the limit on open files (ulimit -Hn) is nearly reached"
             );
         }
-        let has_room = !lacks_file && (open < ASSURED_CONNECTIONS || !self.gauge.is_full());
+    }
+
+    async fn take(&self, has_file: bool) -> std::io::Result<Slot> {
+        let has_room = has_file && (self.open() < ASSURED_CONNECTIONS || !self.gauge.is_full());
         if has_room && let Ok(permit) = Arc::clone(&self.regular).try_acquire_owned() {
             return Ok(Slot {
                 _permit: permit,
@@ -496,7 +508,7 @@ mod tests {
             limit_bytes: 1_600,
             resident_bytes: || 1_500,
         };
-        let (mut slots, mut taken) = (Slots::new(8_192, full, FileBudget { limit: usize::MAX }), Vec::new());
+        let (slots, mut taken) = (Slots::new(8_192, full, FileBudget { limit: usize::MAX }), Vec::new());
         for _ in 0..=ASSURED_CONNECTIONS {
             taken.push(slots.take(true).await.unwrap());
         }

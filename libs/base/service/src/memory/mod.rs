@@ -42,6 +42,12 @@ pub mod internal {
     /// The memory in which the full sizes of a server's caches and buffers fit.
     const FULL_SIZES_AT_MIB: usize = 256;
 
+    /// Whether this process has less memory than that.
+    #[must_use]
+    pub fn is_small() -> bool {
+        hard_limit_bytes() >> 20 < FULL_SIZES_AT_MIB
+    }
+
     /// The size of a cache or buffer in this process: `full_bytes`, or proportionally less below 256 MiB of memory.
     #[must_use]
     pub fn scaled(full_bytes: usize) -> usize {
