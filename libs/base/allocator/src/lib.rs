@@ -2,9 +2,6 @@
 //!
 //! Our programs make many small, short-lived allocations, mostly for JSON, which are slower with the C library's allocator.
 
-use std::os::unix::process::CommandExt as _;
-use std::process::Command;
-
 use mimalloc::MiMalloc;
 
 #[global_allocator]
@@ -22,7 +19,11 @@ pub fn disable_huge_pages() {
 /// Makes the allocator return free memory at once, instead of after a second in which it can take as much again as the live data.
 ///
 /// mimalloc reads this option before `main`, and has no safe way to set it later, so the program replaces itself. Call it first in `main`.
+#[cfg(unix)]
 pub fn return_memory_at_once() {
+    use std::os::unix::process::CommandExt as _;
+    use std::process::Command;
+
     const OPTION: &str = "MIMALLOC_PURGE_DELAY";
     let mut args = std::env::args_os();
     if let (None, Ok(program), Some(name)) = (std::env::var_os(OPTION), std::env::current_exe(), args.next()) {
