@@ -21,7 +21,7 @@ def serve_alone(processes: Processes, name: str, **settings: str) -> tuple[Proce
     """A server whose peers are missing."""
     nowhere = f"{HOST}:{reserve_port(processes)}"
     peers = dict.fromkeys(("KV_URL", "TARGET_URL", "BACKENDS"), f"http://{nowhere}")
-    own = {"RABBIT_URL": f"amqp://{nowhere}", "RF": "1", "SECRETS_KEY_FILE": "key"}
+    own = {"RABBIT_URL": f"amqp://{nowhere}", "RF": "1", "SECRETS_KEY_FILE": "key", "WORKER_THREADS": "2"}
     return serve(processes, name, **peers | own | settings)
 
 
