@@ -225,7 +225,8 @@ impl Watch<'_> {
         let member = self.member;
         let is_behind = |all: &Vec<Health>| !all[member].is_up() || rank(&all[best(all)]) > rank(&all[member]);
         let (response, cluster) = self.cluster.unless(is_behind, self.responses.next()).await?;
-        self.cluster.identity.check(cluster).map_err(Error::Lost)?;
+        let checked = self.cluster.identity.check(cluster);
+        checked.map_err(|rejection| Error::Lost(rejection.to_string()))?;
         Ok(response)
     }
 }

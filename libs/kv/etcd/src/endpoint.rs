@@ -70,11 +70,16 @@ impl Endpoint {
         })
     }
 
-    /// Checks the id of a response, or the one that a connection has shown.
-    pub(crate) fn check(&self, cluster: u64) -> Result<(), String> {
-        self.identity
-            .check(cluster)
-            .map_err(|reason| format!("{}: {reason}", self.address))
+    /// Checks the id that a connection has shown, before anything is sent on it.
+    pub(crate) fn check_connection(&self, connection: &Connection) -> Result<(), Error> {
+        let checked = self.identity.check(connection.cluster);
+        checked.map_err(|rejection| Error::Unreachable(format!("{}: {rejection}", self.address)))
+    }
+
+    /// Checks the id of a response. Its call may have taken effect in the other cluster.
+    pub(crate) fn check_response(&self, cluster: u64) -> Result<(), Error> {
+        let checked = self.identity.check(cluster);
+        checked.map_err(|rejection| Error::Lost(format!("{}: {rejection}", self.address)))
     }
 
     pub(crate) fn no_connection(&self) -> Error {

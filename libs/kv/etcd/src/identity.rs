@@ -19,6 +19,19 @@ pub(crate) struct Shown {
     pub(crate) is_current: bool,
 }
 
+/// Why a connection or a response must not be used.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Rejection {
+    #[error("it belongs to another cluster, {shown:x}; expected {ours:x}")]
+    Foreign { shown: u64, ours: u64 },
+    #[error("DNS no longer leads to it, and it names no cluster")]
+    Unnamed,
+    #[error("DNS no longer leads to it, and its cluster is unknown")]
+    Unknown,
+    #[error("the members belong to different clusters, and none has a majority")]
+    Disputed,
+}
+
 #[derive(Debug)]
 struct State {
     ours: Option<u64>,
@@ -29,14 +42,32 @@ struct State {
 impl State {
     fn follow_majority(&mut self, cluster: u64) {
         let agrees = |shown: &&Shown| shown.cluster == cluster && shown.is_current;
-        if cluster != 0
-            && 2 * self.shown.iter().filter(agrees).count() > self.shown.len()
-            && let Some(former) = self.ours.replace(cluster).filter(|former| *former != cluster)
-        {
+        if cluster == 0 || 2 * self.shown.iter().filter(agrees).count() <= self.shown.len() {
+            return;
+        }
+        let former = self.ours.replace(cluster);
+        if let Some(former) = former.filter(|former| *former != cluster) {
             tracing::warn!(
                 "most etcd members now belong to the cluster {cluster:x} instead of {former:x}; following it"
             );
         }
+    }
+
+    /// Takes a member's cluster as the first one, unless another member disputes it. Returns whether it did.
+    fn begin_with(&mut self, shown: Shown) -> bool {
+        let is_undisputed = self
+            .shown
+            .iter()
+            .all(|other| [0, shown.cluster].contains(&other.cluster));
+        let may_begin = self.ours.is_none() && is_undisputed && shown.is_current;
+        if may_begin {
+            self.ours = Some(shown.cluster);
+            tracing::warn!(
+                "most etcd members do not respond; using the cluster {:x} of the others",
+                shown.cluster
+            );
+        }
+        may_begin
     }
 }
 
@@ -63,41 +94,27 @@ impl Identity {
         })
     }
 
-    /// Decides on a new connection, after [`Self::record`]. The error says why it must not be used.
-    pub(crate) async fn admit(&self, shown: Shown) -> Result<(), String> {
+    /// Decides on a new connection, after [`Self::record`].
+    pub(crate) async fn admit(&self, shown: Shown) -> Result<(), Rejection> {
         if shown.cluster == 0 {
             return match self.ours() {
-                Some(_) if !shown.is_current => Err("DNS no longer leads to it, and it names no cluster".to_owned()),
+                Some(_) if !shown.is_current => Err(Rejection::Unnamed),
                 _ => Ok(()),
             };
         }
         drop(timeout(MAJORITY_WAIT, self.0.subscribe().wait_for(|state| state.ours.is_some())).await);
-        let has_chosen = self.0.send_if_modified(|state| {
-            let is_undisputed = state
-                .shown
-                .iter()
-                .all(|other| [0, shown.cluster].contains(&other.cluster));
-            state.ours.is_none() && is_undisputed && shown.is_current && state.ours.replace(shown.cluster).is_none()
-        });
-        if has_chosen {
-            tracing::warn!(
-                "most etcd members do not respond; using the cluster {:x} of the others",
-                shown.cluster
-            );
-        }
+        self.0.send_if_modified(|state| state.begin_with(shown));
         match self.ours() {
             Some(_) => self.check(shown.cluster),
-            None if !shown.is_current => Err("DNS no longer leads to it, and its cluster is unknown".to_owned()),
-            None => Err("the members belong to different clusters, and none has a majority".to_owned()),
+            None if !shown.is_current => Err(Rejection::Unknown),
+            None => Err(Rejection::Disputed),
         }
     }
 
     /// Checks the id of a response, or the one that a connection has shown.
-    pub(crate) fn check(&self, cluster: u64) -> Result<(), String> {
+    pub(crate) fn check(&self, cluster: u64) -> Result<(), Rejection> {
         match self.ours() {
-            Some(ours) if cluster != 0 && cluster != ours => {
-                Err(format!("it belongs to another cluster, {cluster:x}; expected {ours:x}"))
-            }
+            Some(ours) if cluster != 0 && cluster != ours => Err(Rejection::Foreign { shown: cluster, ours }),
             _ => Ok(()),
         }
     }

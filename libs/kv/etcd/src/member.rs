@@ -99,9 +99,9 @@ impl Member {
         let endpoint = &self.session.endpoint;
         let checked = async {
             // Another cluster may have become ours since the connection was made, and a proxy may lead elsewhere at any time.
-            endpoint.check(connection.cluster).map_err(Error::Unreachable)?;
+            endpoint.check_connection(&connection)?;
             let (response, cluster) = connection.call_with_id(request).await?;
-            endpoint.check(cluster).map_err(Error::Lost)?;
+            endpoint.check_response(cluster)?;
             Ok(response)
         };
         let late = |_| {

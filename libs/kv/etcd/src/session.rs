@@ -98,7 +98,7 @@ impl Session {
             let shared = self.connection().await?;
             let extra = self.endpoint.connect().await?;
             // If it hides its cluster, only its responses are checked. That is enough for a watch, which changes nothing.
-            self.endpoint.check(extra.cluster).map_err(Error::Unreachable)?;
+            self.endpoint.check_connection(&extra)?;
             Ok(extra.with_token_of(&shared))
         })
     }
