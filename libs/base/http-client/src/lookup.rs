@@ -63,8 +63,8 @@ impl Entry {
 
 struct Lookups(Mutex<BTreeMap<String, Entry>>);
 
-/// The addresses of `host:port`. If DNS fails or is late, they are the last good ones, however old. Another server may
-/// have such an address by now, so the caller has to check whom it has reached.
+/// The addresses of `host:port`. If DNS fails or is late, they are the last good ones, however old. An old address can
+/// belong to another server, so the caller must check the peer's identity.
 ///
 /// # Errors
 /// The lookup has failed or needs longer than `limit`, and no earlier one has succeeded.

@@ -13,6 +13,7 @@ mod refusals;
 pub mod route;
 mod routes;
 mod serve;
+mod slots;
 mod table;
 mod traced;
 mod upgrade;

@@ -14,14 +14,14 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tls::{ClientCertificate, Tls};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
-use tokio::time::Instant;
+use tokio::net::TcpListener;
+use tokio::sync::watch;
 
 use super::admission::Surplus;
 use super::fast_path::FastPaths;
 use super::guarded::guarded;
 use super::refusals::RefusalRewriter;
+use super::slots::{Slots, accept};
 use super::write_timeout::WriteTimeout;
 use crate::auth::{COORDINATOR, Peer};
 use crate::file_budget::FileBudget;
@@ -29,12 +29,8 @@ use crate::memory::Gauge;
 use crate::origin_check::{DoorArgs, OriginCheck};
 use crate::shutdown::Shutdown;
 
-/// Connections that are served however full the memory is.
-const ASSURED_CONNECTIONS: usize = 512;
 /// How long a connection beyond the limits may take to send its request's head.
 const SURPLUS_HEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The least time between two warnings that the limit on open files is reached.
-const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// The limits of a server.
 #[derive(Debug, Clone)]
@@ -238,83 +234,11 @@ async fn distrusted(certificate: Option<ClientCertificate>) {
     }
 }
 
-async fn accept(listener: &TcpListener, slots: &mut Slots) -> std::io::Result<(TcpStream, SocketAddr, Slot)> {
-    loop {
-        let (stream, peer) = listener.accept().await?;
-        let has_file = slots.files.admits(&stream, slots.open());
-        if !has_file {
-            slots.warn_of_files();
-        }
-        if has_file || slots.files.tolerates(&stream) {
-            return Ok((stream, peer, slots.take(has_file).await?));
-        }
-    }
-}
-
-/// Counts the open connections.
-struct Slots {
-    max: usize,
-    regular: Arc<Semaphore>,
-    /// Beyond these, connections wait in the listener's backlog.
-    surplus: Arc<Semaphore>,
-    gauge: Gauge,
-    files: FileBudget,
-    warned_at: Option<Instant>,
-}
-
-struct Slot {
-    _permit: OwnedSemaphorePermit,
-    surplus: Option<Surplus>,
-}
-
-impl Slots {
-    fn new(max: usize, gauge: Gauge, files: FileBudget) -> Self {
-        Self {
-            max,
-            regular: Arc::new(Semaphore::new(max)),
-            surplus: Arc::new(Semaphore::new(files.surplus())),
-            gauge,
-            files,
-            warned_at: None,
-        }
-    }
-
-    fn open(&self) -> usize {
-        self.max - self.regular.available_permits()
-    }
-
-    fn warn_of_files(&mut self) {
-        if self.warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
-            self.warned_at = Some(Instant::now());
-            let (open, limit) = (self.open(), self.files.limit);
-            tracing::warn!(
-                open,
-                limit,
-                "rejecting new connections: the limit on open files (ulimit -Hn) is nearly reached"
-            );
-        }
-    }
-
-    async fn take(&self, has_file: bool) -> std::io::Result<Slot> {
-        let has_room = has_file && (self.open() < ASSURED_CONNECTIONS || !self.gauge.is_full());
-        if has_room && let Ok(permit) = Arc::clone(&self.regular).try_acquire_owned() {
-            return Ok(Slot {
-                _permit: permit,
-                surplus: None,
-            });
-        }
-        let permit = Arc::clone(&self.surplus).acquire_owned().await;
-        Ok(Slot {
-            _permit: permit.map_err(std::io::Error::other)?,
-            surplus: Some(Surplus),
-        })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use axum::routing::post;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpStream;
 
     use super::*;
     use crate::Tasks;
@@ -500,22 +424,6 @@ mod tests {
         let ready = raw(addr, b"GET /ready HTTP/1.1\r\nhost: x\r\n\r\n").await;
         assert!(ready.starts_with("HTTP/1.1 200 "), "{ready}");
         shutdown.stop();
-    }
-
-    #[tokio::test]
-    async fn a_full_process_keeps_only_the_assured_connections() {
-        let full = Gauge {
-            limit_bytes: 1_600,
-            resident_bytes: || 1_500,
-        };
-        let (slots, mut taken) = (Slots::new(8_192, full, FileBudget { limit: usize::MAX }), Vec::new());
-        for _ in 0..=ASSURED_CONNECTIONS {
-            taken.push(slots.take(true).await.unwrap());
-        }
-        assert_eq!(
-            taken.iter().position(|slot| slot.surplus.is_some()),
-            Some(ASSURED_CONNECTIONS)
-        );
     }
 
     #[tokio::test]
