@@ -1,10 +1,10 @@
 //! One round of a scan: a page of the same range from each node that votes, all under one ring document.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use register::Ballot;
 use register::partition::PARTITIONS;
 use register::reconfiguration::Stage;
 use register::scan::{self, Partitions};
@@ -38,7 +38,7 @@ pub(crate) struct ScanRange {
 /// The pages of one range by node. Nodes that are missing or have no vote yet are `None`.
 pub(super) struct Round {
     pub(super) pages: Vec<Option<ScanPage>>,
-    /// The previous attempt, if `pages` may overlook a record that was moving. Only its keys count, not their states.
+    /// The first attempt, if `pages` may overlook a record that was moving. Only its keys count, not their states.
     pub(super) earlier: Vec<Option<ScanPage>>,
 }
 
@@ -83,7 +83,8 @@ fn page_limit(home_partitions: usize, wanted: usize) -> usize {
     (share + PAGE_DEVIATIONS * deviation).min(wanted) + PAGE_MARGIN
 }
 
-/// Fails if too many nodes are missing. It repeats its requests once if a floor rose, and once for each node that fails meanwhile.
+/// Fails if too many nodes are missing. While one is, it repeats its requests, unless the nodes confirm all pages. It also repeats them for
+/// each node that fails meanwhile.
 async fn complete_round(
     coordinator: &Coordinator,
     range: &ScanRange,
@@ -92,12 +93,9 @@ async fn complete_round(
 ) -> Result<Round, OpError> {
     let (ring, nodes) = (&coordinator.ring, coordinator.transport.len());
     let homes = held_partitions(ring);
-    let mut known_floors: Vec<Option<Ballot>> = (0..nodes)
-        .map(|node| coordinator.transport.status(node).0.floor)
-        .collect();
     // By node, why its request failed in an earlier round.
     let mut failed: Vec<Option<NodeError>> = vec![None; nodes];
-    let mut earlier = Vec::new();
+    let (mut earlier, mut cached) = (Vec::new(), Cow::Borrowed(cached));
     loop {
         // Skip suspected nodes, which would only delay the scan, and non-voting nodes, whose responses do not count. Query them anyway if
         // too many nodes are unavailable.
@@ -116,7 +114,7 @@ async fn complete_round(
             .map(|node| coordinator.transport.scan_limit(node))
             .fold(wanted, usize::min);
         let query = |((node, why_not), with_values): ((usize, &Option<NodeError>), Partitions)| {
-            let why_not = why_not.clone();
+            let (why_not, cached) = (why_not.clone(), &*cached);
             // Where a home is missing, spares may have any share.
             let share = if all_available { homes[node] } else { PARTITIONS };
             async move {
@@ -146,24 +144,25 @@ async fn complete_round(
             return Err(too_few(coordinator, &pages));
         }
         let pages: Vec<Option<ScanPage>> = pages.into_iter().map(Result::ok).collect();
-        let floors: Vec<Option<Ballot>> = pages
-            .iter()
-            .map(|page| page.as_ref().map(|page| page.head.floor))
-            .collect();
-        let floors_unchanged = floors
-            .iter()
-            .zip(&known_floors)
-            .all(|(now, known)| now.is_none() || now == known);
-        if missing == 0 || floors_unchanged && !lacks_values {
-            return Ok(Round {
-                pages,
-                earlier: Vec::new(),
-            });
+        if !lacks_values {
+            // All marks were taken before all confirmations, so there was a moment at which the nodes held exactly these pages.
+            let is_unchanged = pages.iter().flatten().all(ScanPage::is_confirmed);
+            if is_unchanged && !earlier.is_empty() {
+                // Only the first attempt's pages say whether the cached ones are still valid.
+                return Ok(Round {
+                    pages: earlier,
+                    earlier: Vec::new(),
+                });
+            }
+            if is_unchanged || missing == 0 || !earlier.is_empty() {
+                return Ok(Round { pages, earlier });
+            }
         }
-        if !lacks_values && !earlier.is_empty() {
-            return Ok(Round { pages, earlier });
+        if earlier.is_empty() {
+            let to_cached = |page: &ScanPage| page.to_cached(&page.records(range.reverse).ok()?);
+            cached = pages.iter().map(|page| page.as_ref().and_then(to_cached)).collect();
+            earlier = pages;
         }
-        (known_floors, earlier) = (floors, pages);
     }
 }
 
