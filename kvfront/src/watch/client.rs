@@ -5,7 +5,7 @@
 //!
 //! While [memory](super::memory) is short, the streams of stalled clients are ended. They resume after the last event that they received.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
@@ -46,8 +46,8 @@ pub(crate) struct Clients {
     metrics: Arc<CoordinatorMetrics>,
     pub(crate) memory: WatchMemory,
     catch_ups: Arc<Semaphore>,
-    /// By their address.
-    queues: Mutex<HashMap<usize, Arc<Mutex<Queue>>>>,
+    /// In the order of their arrival. An order that depends on addresses would make simulated runs unrepeatable.
+    queues: Mutex<BTreeMap<u64, Arc<Mutex<Queue>>>>,
     shed_at: Mutex<Instant>,
     pub(super) outage: Outage,
 }
@@ -147,8 +147,11 @@ impl Clients {
             queue: Arc::default(),
             all: Arc::clone(self),
         };
-        locked(&self.queues).insert(Arc::as_ptr(&client.queue).addr(), Arc::clone(&client.queue));
+        let mut queues = locked(&self.queues);
+        let number = queues.last_key_value().map_or(0, |(last, _)| last + 1);
+        queues.insert(number, Arc::clone(&client.queue));
         let events = Events {
+            number,
             queue: Arc::clone(&client.queue),
             all: Arc::clone(self),
             _slot: slot,
@@ -265,6 +268,8 @@ impl Drop for Client {
 /// The reading end: the body of the response.
 #[derive(Debug)]
 pub(crate) struct Events {
+    /// Its key in [`Clients::queues`].
+    number: u64,
     queue: Arc<Mutex<Queue>>,
     all: Arc<Clients>,
     _slot: OwnedSemaphorePermit,
@@ -290,7 +295,7 @@ impl Stream for Events {
 
 impl Drop for Events {
     fn drop(&mut self) {
-        locked(&self.all.queues).remove(&Arc::as_ptr(&self.queue).addr());
+        locked(&self.all.queues).remove(&self.number);
         let mut queue = locked(&self.queue);
         if queue.is_full() {
             self.all.metrics.watcher_dropped();

@@ -14,7 +14,8 @@
 //!   node has reported each chosen version, and its key is resolved. That also proves a delete whose tombstone was collected since.
 //! - A position points to just before the oldest acceptance that is still needed. It lists at least a few of the newest deliveries beyond
 //!   that point; the others may be delivered again after a resume. A version older than an earlier delivery is never delivered: among the
-//!   versions from before the resume, only the newest is delivered, and only after resolving.
+//!   versions from before the resume, only the newest is delivered, and only after resolving. If the key's last tombstone was collected,
+//!   its version is unknown, so the resolution commits a new one.
 //! - [`holes`] covers the filling of holes, [`ring_transition`] ring changes, and [`combining`] the merging of two mergers.
 
 mod combining;
@@ -349,6 +350,14 @@ impl Merger {
         keys
     }
 
+    /// Whether the key's next resolution has to commit a tombstone. The nodes hold nothing of the key, so they cannot show whether its
+    /// newest proven version is older than a delete that was delivered before the resume.
+    pub(super) fn needs_tombstone(&self, key: &Key) -> bool {
+        let is_absent = |open_key: &&OpenKey| open_key.agreed == Some(Ballot::ZERO);
+        let newest = self.open.get(key).filter(is_absent).and_then(OpenKey::newest_proven);
+        newest.is_some_and(|newest| self.delivered.may_be_old(newest)) && self.last(key).is_none()
+    }
+
     /// Records the result of a resolution that began at `begun_ms`. `responses` has the nodes' records, or is `None` if the read failed.
     pub(super) fn record_resolution(
         &mut self,
@@ -372,15 +381,14 @@ impl Merger {
             }
         }
         let Some(open_key) = self.open.get_mut(key) else { return };
-        let agreed = open_key
-            .collected_delete(responses)
-            .or_else(|| agreed(key, responses, &preference));
+        let held = agreed(key, responses, &preference);
+        open_key.agreed = open_key.agreed.max(held.map(|(version, _)| version));
+        let agreed = open_key.collected_delete(responses).or(held);
         if let Some((agreed, ballot)) = agreed {
             if let Some(seen) = open_key.versions.get_mut(&agreed) {
                 seen.idle = false;
                 seen.proven.get_or_insert((now_ms, ballot));
             }
-            open_key.agreed = open_key.agreed.max(Some(agreed));
             // A version reported before the read began, and newer than the read's result, is not chosen so far. If it is chosen later, a node
             // will report it. In the joint phase a delete may also have been collected, which the new nodes' floors show only afterwards.
             let is_idle = |(version, seen): (&Ballot, &SeenVersion)| {

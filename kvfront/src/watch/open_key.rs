@@ -65,7 +65,7 @@ pub(super) struct OpenKey {
     /// Something that may have been chosen was left out since the last delivery.
     pub(super) skipped: bool,
     pub(super) resolution: Resolution,
-    /// When last resolved, a quorum held this version.
+    /// When last resolved, a quorum held this version; zero if it held nothing.
     pub(super) agreed: Option<Ballot>,
 }
 
@@ -121,7 +121,8 @@ impl OpenKey {
     }
 
     /// The version and ballot of the newest reported delete that the nodes have collected, given their records after a read. A quorum then
-    /// holds nothing, and has floors that reject everything up to the delete. So the key is absent, and only a newer version can follow.
+    /// holds nothing, and has floors that reject everything up to the delete. So the key is absent, and only a newer version can follow. A
+    /// later delete may have been collected too.
     pub(super) fn collected_delete(&self, responses: &[(usize, Held)]) -> Option<(Ballot, Ballot)> {
         let has_dropped = |node: usize, version: Ballot| {
             responses

@@ -556,9 +556,10 @@ impl Watcher {
         for (key, _) in self.merger.due(now_ms, room) {
             self.resolving += 1;
             let (feeds, bytes) = (Arc::clone(self.feeds()), self.merger.state_bytes(&key));
+            let needs_tombstone = self.merger.needs_tombstone(&key);
             self.jobs.spawn(async move {
                 let _permit = feeds.resolution_permit(bytes).await;
-                let responses = Box::pin(resolve(&feeds.coordinator, &key)).await;
+                let responses = Box::pin(resolve(&feeds.coordinator, &key, needs_tombstone)).await;
                 JobResult::Resolved {
                     key,
                     begun_ms: now_ms,
@@ -590,10 +591,15 @@ impl Watcher {
 }
 
 /// Reads a key, which brings its newest state to a quorum, and returns each node's record of it. `None` if the read fails.
-async fn resolve(coordinator: &Coordinator, key: &Key) -> Option<Vec<(usize, Held)>> {
-    match coordinator.run(KeyCommand::get(key.clone())).await {
-        Outcome::Answered { .. } => {}
-        _ => return None,
+async fn resolve(coordinator: &Coordinator, key: &Key, needs_tombstone: bool) -> Option<Vec<(usize, Held)>> {
+    let outcome = if needs_tombstone {
+        // Unlike a get, this commits an absent key.
+        coordinator.settle(key).await
+    } else {
+        coordinator.run(KeyCommand::get(key.clone())).await
+    };
+    match outcome {
+        Outcome::Answered { .. } => Some(coordinator.copies(key).await),
+        _ => None,
     }
-    Some(coordinator.copies(key).await)
 }

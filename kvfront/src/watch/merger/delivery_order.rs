@@ -97,6 +97,9 @@ impl Merger {
     /// The version to deliver of a key when it is not known what was delivered before the resume: the newest, once a quorum agrees that
     /// nothing newer was chosen.
     fn choose_newest(&mut self, now_ms: u64, key: &Key) -> Option<(Ballot, bool)> {
+        if self.needs_tombstone(key) {
+            return None;
+        }
         let hides_nothing = self.hidden_up_to().is_zero();
         let open_key = self.open.get_mut(key)?;
         let newest = open_key.newest_proven()?;

@@ -1,6 +1,6 @@
 //! A watch misses no change without a gap, and leaves a kvfront that has no quorum.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kv_client::{Kv, Options, WatchEvent};
@@ -22,6 +22,8 @@ struct Watcher {
     position: String,
     deleted: BTreeSet<String>,
     gaps: usize,
+    /// The last one of each key.
+    versions: BTreeMap<String, String>,
 }
 
 impl Watcher {
@@ -33,6 +35,7 @@ impl Watcher {
             stream,
             deleted: BTreeSet::new(),
             gaps: 0,
+            versions: BTreeMap::new(),
         }
     }
 
@@ -43,6 +46,10 @@ impl Watcher {
                 self.gaps += usize::from(event.kind == "gap");
                 if event.data["deleted"] == true {
                     self.deleted.insert(event.data["key"].to_string());
+                }
+                if let Some(version) = event.data["version"].as_str() {
+                    let last = self.versions.insert(event.data["key"].to_string(), version.to_owned());
+                    assert!(last.as_deref() <= Some(version), "{} after {last:?}", event.data);
                 }
                 self.position = event.id.unwrap();
             }
@@ -150,6 +157,29 @@ fn collected_deletes_arrive_after_a_refill_and_a_restart_among_five_nodes() {
             .await
             .expect_all_deletes()
             .await;
+    });
+}
+
+#[test]
+fn a_resumed_watch_gets_no_delete_that_is_older_than_a_collected_one() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape::default()).await;
+        let (front, writer) = (&cluster.fronts[0], &cluster.fronts[1]);
+        let mut watcher = Watcher::open(front, "").await;
+        front.machine.cut(cluster.nodes[0].machine);
+        // Where the unread node is the spare, its feed gets only this first delete.
+        writer.machine.cut(cluster.nodes[1].machine);
+        delete_all(writer).await;
+        cluster.nodes[1].machine.heal();
+        watcher.expect_all_deletes().await;
+        put_all(writer).await;
+        delete_all(writer).await;
+        watcher.expect_all_deletes().await;
+        sleep(COLLECTION).await;
+
+        let mut resumed = Watcher::open(writer, &watcher.position).await;
+        resumed.versions = watcher.versions;
+        assert!(resumed.read_for(secs(10)).await && resumed.gaps == 0);
     });
 }
 
