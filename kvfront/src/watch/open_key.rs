@@ -8,6 +8,7 @@ use register::Ballot;
 use register::message::{AcceptedChange, Held};
 use register::state::Descent;
 
+use super::delivered::Delivered;
 use crate::ring::Preference;
 
 /// How long a proven version waits for an older one that cannot be decided yet, in milliseconds.
@@ -181,27 +182,31 @@ impl OpenKey {
     }
 
     /// True when it is certain that nothing was chosen between `last` and `version` without being delivered.
-    pub(super) fn follows(&self, version: Ballot, last: Option<Ballot>, is_complete: impl Fn(usize) -> bool) -> bool {
+    pub(super) fn follows(
+        &self,
+        version: Ballot,
+        last: Option<Ballot>,
+        delivered: &Delivered,
+        is_complete: impl Fn(usize) -> bool,
+    ) -> bool {
         let Some(seen) = self.versions.get(&version) else {
             return false;
         };
-        if self.skipped {
+        // A change that a prepare has found on a single node takes effect too, and only that node's feed reports it.
+        let lineage = &seen.change.state.lineage;
+        let is_undelivered = |made: Ballot| last.map_or_else(|| !delivered.may_be_old(made), |last| last < made);
+        if self.skipped
+            || lineage
+                .remembered()
+                .any(|(made, _)| made < version && is_undelivered(made))
+        {
             return false;
         }
         // A version that was visible before this one, or before a newer proven one, was accepted earlier by a node of that one's quorum,
         // and reported earlier by that node's feed.
-        if self
-            .versions
-            .range(version..)
-            .any(|(_, seen)| seen.is_complete(&self.preference, &is_complete))
-        {
-            return true;
-        }
-        let lineage = &seen.change.state.lineage;
-        last.is_some_and(|last| {
-            let unseen = |(made, _): (Ballot, _)| last < made && made < version;
-            lineage.since <= last && !lineage.remembered().any(unseen)
-        })
+        let mut later = self.versions.range(version..);
+        later.any(|(_, seen)| seen.is_complete(&self.preference, &is_complete))
+            || last.is_some_and(|last| lineage.since <= last)
     }
 }
 

@@ -50,7 +50,7 @@ impl Merger {
             let is_complete =
                 |node: usize| feeds[node].is_complete_after(last) && last.unwrap_or_default() >= hidden_up_to;
             if first == oldest {
-                let follows = open_key.follows(oldest, last, is_complete);
+                let follows = open_key.follows(oldest, last, &self.delivered, is_complete);
                 // Direct reads of nodes are ahead of their feeds. Wait for the feeds, which will soon reveal whether a version is missing.
                 if !follows
                     && !open_key.skipped
@@ -67,7 +67,7 @@ impl Merger {
             let is_old = last.is_none() && self.delivered.may_be_old(first);
             match outcome {
                 VersionOutcome::TookEffect if !is_old => {
-                    let follows = open_key.follows(first, last, is_complete);
+                    let follows = open_key.follows(first, last, &self.delivered, is_complete);
                     if !follows
                         && !open_key.skipped
                         && let Some(until_ms) = open_key.may_wait_until(now_ms)
@@ -116,8 +116,11 @@ impl Merger {
         let (oldest, ..) = open_key.oldest_proven()?;
         let is_only = oldest == newest && open_key.versions.keys().all(|version| *version >= newest);
         let feeds = &self.feeds;
-        let follows =
-            is_only && hides_nothing && open_key.follows(newest, None, |node| feeds[node].is_complete_after(None));
+        let follows = is_only
+            && hides_nothing
+            && open_key.follows(newest, None, &self.delivered, |node| {
+                feeds[node].is_complete_after(None)
+            });
         if is_only
             && !follows
             && let Some(until_ms) = open_key.may_wait_until(now_ms)
@@ -166,5 +169,63 @@ impl Merger {
             change,
             conflated: !follows,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use register::message::AcceptedChange;
+    use register::{Lineage, Lists, RequestId, State};
+
+    use super::super::super::open_key::HOLD_MS;
+    use super::super::super::position::Position;
+    use super::super::super::tests::ring;
+    use super::*;
+    use crate::ring::Preference;
+
+    /// The node's feed reports a state that was made by changes at these times.
+    fn report(merger: &mut Merger, node: usize, changes_ms: &[u64]) {
+        let (mut lineage, mut version) = (Lineage::default(), Ballot::ZERO);
+        for &ms in changes_ms {
+            (version.time, version.incarnation) = (HlcTime::from_unix_ms(ms), 1);
+            lineage.push(version, RequestId(ms));
+        }
+        let state = State {
+            value: Some("1".into()),
+            version,
+            fence: 0,
+            expires_at_ms: None,
+            lineage,
+        };
+        let change = AcceptedChange {
+            commit: 1,
+            key: Key::data("k"),
+            accepted: version,
+            state,
+        };
+        let preference = Preference {
+            nodes: vec![0, 1, 2],
+            names: ["x", "y", "z"].map(Arc::from).to_vec(),
+            lists: Lists::one(2, 3),
+        };
+        merger.record_from_feed(0, node, &Arc::new(change), &Arc::new(preference));
+    }
+
+    fn deliveries(merger: &mut Merger, now_ms: u64) -> Vec<(u64, bool)> {
+        merger.due(now_ms, 1);
+        let all = std::iter::from_fn(|| merger.next(now_ms));
+        all.map(|delivery| (delivery.change.state.version.time.unix_ms(), delivery.conflated))
+            .collect()
+    }
+
+    #[test]
+    fn a_change_that_only_the_third_node_had_is_delivered_or_marked() {
+        let mut merger = Merger::new(ring(), &Position::default());
+        report(&mut merger, 0, &[10, 20]);
+        report(&mut merger, 1, &[10, 20]);
+        assert_eq!(deliveries(&mut merger, 0), []);
+        assert_eq!(deliveries(&mut merger.clone(), HOLD_MS), [(20, true)]);
+        report(&mut merger, 2, &[10]);
+        assert_eq!(deliveries(&mut merger, 0), [(10, false), (20, false)]);
     }
 }
