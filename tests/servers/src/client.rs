@@ -108,15 +108,16 @@ impl Api {
         self.request_with_id(line, &body, None).await
     }
 
-    pub async fn request_with_id(&self, line: &str, body: &Value, id: Option<&str>) -> Response {
+    /// `id` is a `Request-Id` and the number of its attempt.
+    pub async fn request_with_id(&self, line: &str, body: &Value, id: Option<(&str, u32)>) -> Response {
         let (method, path) = line.split_once(' ').expect("a method and a path");
         let client = self.client.borrow().clone();
         let mut request = client.request(method.parse().unwrap(), format!("{}{path}", self.url));
         if !body.is_null() {
             request = request.json(body);
         }
-        if let Some(id) = id {
-            request = request.header("request-id", id);
+        if let Some((id, attempt)) = id {
+            request = request.header("request-id", id).header("request-attempt", attempt);
         }
         let response = read(now(), request.send().await).await;
         tracing::debug!("{} {line} {:.200}: {response}", self.url, body.to_string());

@@ -17,6 +17,8 @@ use super::scheduler;
 const SEED_VARIABLE: &str = "SIMULATED_SEED";
 /// The real time after which a run counts as stuck.
 const RUN_TIMEOUT: Duration = Duration::from_secs(900);
+/// The real time for which the virtual time may stand still.
+const SPIN_TIMEOUT: Duration = Duration::from_secs(25);
 const STACK_BYTES: usize = 64 << 20;
 
 /// Runs the calling test in a simulation. `LOG=debug` adds the servers' logs to its output, and `SIMULATE_SEED` picks other delays.
@@ -57,6 +59,7 @@ impl Runner {
             .env(SEED_VARIABLE, seed.to_string())
             // The memory of the real process must not influence the run.
             .env("SERVICE_MEMORY", "64g")
+            .envs(env::vars().filter(|(name, _)| name == "LLVM_PROFILE_FILE"))
             .envs(log.map(|filter| ("LOG", filter)))
             .output()
             .unwrap();
@@ -97,7 +100,12 @@ fn run_here(seed: u64, test: impl AsyncFnOnce(u64) + Send + 'static) -> ! {
         exit(0);
     });
     simulation.unwrap();
-    thread::sleep(RUN_TIMEOUT);
+    let mut before = None;
+    for _ in 0..RUN_TIMEOUT.as_secs() / SPIN_TIMEOUT.as_secs() {
+        thread::sleep(SPIN_TIMEOUT);
+        let (now, name) = scheduler::CURRENT_TURN.lock().unwrap().clone();
+        assert!(before.replace(now) != Some(now), "{name} spins at {now:.3?}");
+    }
     panic!("the run did not end within {RUN_TIMEOUT:?} of real time");
 }
 

@@ -11,10 +11,10 @@ use kvstore::internal::SimulatedDisk;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-use super::network::{Machine, Network, SocketId};
+use super::network::{CallResult, Loss, Machine, Network, SocketId};
 
 /// The Unix time at which every run begins.
-const START: Duration = Duration::from_secs(1_800_000_000);
+pub const START: Duration = Duration::from_secs(1_800_000_000);
 /// The monotonic clocks begin here, because programs subtract from them.
 const UPTIME: Duration = Duration::from_secs(1_000_000);
 const DISK_BYTES: u64 = 1 << 40;
@@ -52,8 +52,20 @@ pub struct Process {
     pub due: Option<Duration>,
     /// The epoll tokens of its changed sockets.
     pub events: BTreeMap<SocketId, u64>,
+    pub turns: u64,
     writes_end: Duration,
 }
+
+/// Bytes that a client sends to a server, with the names of their processes.
+pub struct Sent<'a> {
+    pub at: Duration,
+    pub client: &'a str,
+    pub server: &'a str,
+    pub bytes: &'a [u8],
+}
+
+/// Decides whether the request that begins with these bytes fails. It runs inside the kernel, and so cannot call it.
+pub type Saboteur = Box<dyn FnMut(Sent<'_>) -> Option<Loss>>;
 
 /// The state of the running process, until it blocks.
 #[derive(Default)]
@@ -77,6 +89,7 @@ pub struct Kernel {
     /// The process that waits for a socket, and its epoll token.
     pub interests: BTreeMap<SocketId, (Pid, u64)>,
     pub random: SmallRng,
+    pub saboteur: Option<Saboteur>,
 }
 
 impl Kernel {
@@ -93,6 +106,7 @@ impl Kernel {
             sockets: BTreeMap::new(),
             interests: BTreeMap::new(),
             random,
+            saboteur: None,
         };
         let test = kernel.add_process("test", Machine(0));
         KERNEL.set(Some(Box::leak(Box::new(RefCell::new(kernel)))));
@@ -107,6 +121,7 @@ impl Kernel {
             is_paused: false,
             due: None,
             events: BTreeMap::new(),
+            turns: 0,
             writes_end: Duration::ZERO,
         });
         Pid(self.processes.len() - 1)
@@ -128,6 +143,22 @@ impl Kernel {
 
     pub fn monotonic_time(&mut self) -> Duration {
         UPTIME + self.network.now - self.hardware().slept
+    }
+
+    pub fn send(&mut self, id: SocketId, parts: &[&[u8]]) -> CallResult<usize> {
+        if let (Some(saboteur), Some(bytes)) = (&mut self.saboteur, parts.first())
+            && let Some(listener) = self.network.socket(id).listener
+            && let Some((server, _)) = self.interests.get(&listener)
+            && let Some(loss) = saboteur(Sent {
+                at: self.network.now,
+                client: &self.processes[self.current.0].name,
+                server: &self.processes[server.0].name,
+                bytes,
+            })
+        {
+            self.network.socket(id).loss = Some(loss);
+        }
+        self.network.send(id, parts)
     }
 
     /// Wakes the processes whose sockets have changed.

@@ -12,7 +12,7 @@ use rand::{RngExt, SeedableRng};
 const WINDOW_BYTES: usize = 128 << 10;
 const PACKET_BYTES: usize = 16 << 10;
 /// The longest time from healing a link to a connection's next retransmission.
-const RETRANSMIT_WITHIN: Duration = Duration::from_millis(400);
+pub const RETRANSMIT_WITHIN: Duration = Duration::from_millis(400);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Machine(pub u8);
@@ -43,6 +43,19 @@ pub struct Link {
     busy_until: Duration,
 }
 
+/// How one request fails. Each also ends its connection's use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Loss {
+    /// The connection breaks before the request arrives.
+    Request,
+    /// It breaks in place of the response.
+    Response,
+    /// The response never arrives, and nothing says so.
+    Silence,
+    /// The sender's end breaks at once, and the request arrives this much later, as through a proxy.
+    Late(Duration),
+}
+
 #[derive(Hash)]
 enum Packet {
     Connect(SocketAddrV4),
@@ -56,6 +69,9 @@ enum Packet {
 pub struct Socket {
     pub is_connected: bool,
     pub error: Option<i32>,
+    /// The listener that it has connected to.
+    pub listener: Option<SocketId>,
+    pub loss: Option<Loss>,
     is_closed: bool,
     is_at_end: bool,
     /// Sent packets, and when they arrive.
@@ -165,6 +181,9 @@ impl Network {
         for packet in bytes.chunks(PACKET_BYTES) {
             self.transmit(id, Packet::Data(packet.to_vec()));
         }
+        if let Some(Loss::Late(_)) = self.socket(id).loss {
+            self.arrive(id, Packet::Reset(libc::ECONNRESET));
+        }
         Ok(bytes.len())
     }
 
@@ -238,6 +257,12 @@ impl Network {
             due = link.busy_until + link.delay + self.link(to).delay;
         }
         due += self.random.random_range(self.jitter / 10..=self.jitter);
+        match (self.socket(id).loss, self.socket(id.peer()).loss, &packet) {
+            (Some(Loss::Late(delay)), _, Packet::Data(_)) => due += delay,
+            // A server would drop a request whose client has left.
+            (Some(Loss::Late(_)), _, Packet::Finish) | (_, Some(Loss::Silence), _) => return,
+            _ => {}
+        }
         self.socket(id).outbox.push_back((due, packet));
         self.arrivals.insert((due, id));
     }
@@ -257,8 +282,10 @@ impl Network {
                 continue;
             }
             let share = self.link(from).reset_share.max(self.link(to).reset_share);
+            let is_lost =
+                self.socket(id).loss == Some(Loss::Request) || self.socket(id.peer()).loss == Some(Loss::Response);
             while let Some((_, packet)) = self.socket(id).outbox.pop_front_if(|(due, _)| *due <= now) {
-                if share > 0.0 && matches!(packet, Packet::Data(_)) && self.random.random_bool(share) {
+                if matches!(packet, Packet::Data(_)) && (is_lost || share > 0.0 && self.random.random_bool(share)) {
                     for end in [id, id.peer()] {
                         self.socket(end).outbox.clear();
                         self.arrive(end, Packet::Reset(libc::ECONNRESET));
@@ -284,6 +311,7 @@ impl Network {
                     return self.transmit(id, Packet::Reset(libc::ECONNREFUSED));
                 };
                 self.socket(id).is_connected = true;
+                self.socket(id.peer()).listener = Some(listener);
                 self.socket(listener).backlog.push_back(id);
                 self.changed.push(listener);
                 self.transmit(id, Packet::Accept);

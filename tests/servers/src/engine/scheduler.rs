@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::os::fd::AsRawFd;
 use std::rc::Rc;
+use std::sync::Mutex;
 use std::task::Poll;
+use std::time::Duration;
 
 use socket2::{Domain, Socket, Type};
 use tokio::net::TcpListener;
@@ -16,6 +18,9 @@ use super::kernel::{Kernel, Pid, Turn, kernel};
 thread_local! {
     static RUNTIMES: RefCell<BTreeMap<Pid, Rc<LocalRuntime>>> = const { RefCell::new(BTreeMap::new()) };
 }
+
+/// The virtual time and the name of the running process, for the thread that looks for a spinning one.
+pub static CURRENT_TURN: Mutex<(Duration, String)> = Mutex::new((Duration::ZERO, String::new()));
 
 /// Runs `action` with the clocks of another process.
 fn as_process<T>(pid: Pid, action: impl FnOnce() -> T) -> T {
@@ -113,6 +118,10 @@ fn next_turn(kernel: &mut Kernel) -> Pid {
             Some((due, pid)) if arrival.is_none_or(|arrival| due < arrival) => {
                 kernel.network.now = kernel.network.now.max(due);
                 (kernel.current, kernel.turn) = (pid, Turn::default());
+                kernel.process().turns += 1;
+                let (now, name) = &mut *CURRENT_TURN.lock().unwrap();
+                *now = kernel.network.now;
+                name.clone_from(&kernel.process().name);
                 return pid;
             }
             _ => kernel.network.now = arrival.expect("some process waits for a timer or a packet"),

@@ -161,7 +161,7 @@ unsafe extern "C" fn recv(fd: c_int, buffer: *mut u8, length: usize, flags: c_in
 #[unsafe(no_mangle)]
 unsafe extern "C" fn send(fd: c_int, buffer: *const u8, length: usize, flags: c_int) -> i64 {
     on_socket(fd, |kernel, id| {
-        kernel.network.send(id, &[slice::from_raw_parts(buffer, length)])
+        kernel.send(id, &[slice::from_raw_parts(buffer, length)])
     })
     .unwrap_or_else(|| libc::sendto(fd, buffer.cast(), length, flags, ptr::null(), 0) as i64)
 }
@@ -172,7 +172,7 @@ unsafe fn send_parts(fd: c_int, parts: *const iovec, count: usize) -> Option<i64
         let parts: Vec<&[u8]> = parts
             .map(|part| slice::from_raw_parts(part.iov_base.cast(), part.iov_len))
             .collect();
-        kernel.network.send(id, &parts)
+        kernel.send(id, &parts)
     })
 }
 

@@ -3,14 +3,13 @@
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::availability::Kind;
+use super::availability::{self, Kind};
 use super::plan::Dice;
 use super::scans::{self, MAX_LIMIT, Scan};
-use super::world::{COLD, World};
+use super::world::{COLD, LIST, World};
 use crate::client::Response;
 use crate::engine::note;
 
-const LIST: &str = "list/";
 const LIST_KEYS: usize = 80;
 const BATCH_KEYS: usize = 400;
 const BATCH_BYTES: usize = 1 << 20;
@@ -22,18 +21,20 @@ fn names(world: &World) -> Vec<String> {
 }
 
 pub async fn create(world: &World, dice: &Dice) {
+    let _only = world.cold_writer.lock().await;
     write(world, dice, &names(world), 0).await;
 }
 
 /// Overwrites or deletes a share of the keys.
 pub async fn change(world: &World, dice: Dice) {
-    let keys = dice.shuffled(names(world));
+    let (keys, only) = (dice.shuffled(names(world)), world.cold_writer.lock().await);
     if world.plan.scans_cold_keys && dice.one_in(6) {
         delete_prefix(world, &dice, &keys[0][..COLD.len() + dice.pick(&[1, 2, 3])]).await;
     } else {
         let count = keys.len() / dice.pick(&[1, 2, 10, 10]);
-        write(world, &dice, &keys[..count], dice.pick(&[0, 30, 30, 90])).await;
+        write(world, &dice, &keys[..count], dice.pick(&[0, 0, 30, 30, 30, 90, 100])).await;
     }
+    drop(only);
     read(world, dice).await;
 }
 
@@ -73,9 +74,9 @@ pub async fn read(world: &World, dice: Dice) {
     if !dice.one_in(4) {
         return scans::scan(world, &dice, COLD).await;
     }
-    let front = world.any_front(&dice);
+    let (front, _no_writer) = (world.any_front(&dice), world.cold_writer.lock().await);
     let response = front.get(&format!("/count?prefix={COLD}")).await;
-    world.availability.add(&front, COLD, "a count", Kind::Other, &response);
+    availability::add(world, &front, COLD, "GET /count", Kind::Range, &response);
     check_count(world, COLD, &response, "count");
 }
 
@@ -105,9 +106,7 @@ async fn delete_prefix(world: &World, dice: &Dice, prefix: &str) {
     note(format_args!("delete the prefix {prefix}"));
     let front = world.any_front(dice);
     let response = front.request(&format!("DELETE /kv?prefix={prefix}"), Value::Null).await;
-    world
-        .availability
-        .add(&front, prefix, "a delete", Kind::Other, &response);
+    availability::add(world, &front, prefix, "DELETE /kv", Kind::Range, &response);
     check_count(world, prefix, &response, "deleted");
     for key in covered(world, prefix, &response) {
         world.history.add_write(&key, &response, None);
@@ -137,9 +136,15 @@ async fn write(world: &World, dice: &Dice, keys: &[String], deleted_percent: usi
             let body = batch.body["results"].get(at).unwrap_or(&batch.body).clone();
             let status = body["status"].as_u64().map_or(batch.status, |status| status as u16);
             let response = Response { status, body, ..batch };
-            world
-                .availability
-                .add(&front, key, "a batch's write", Kind::Blind, &response);
+            let line = if id.is_some() {
+                "PUT in a batch"
+            } else {
+                "DELETE in a batch"
+            };
+            availability::add(world, &front, key, line, Kind::Plain, &response);
+            if let Some(id) = id.filter(|_| status == 200) {
+                world.history.add_version(key, id, &response);
+            }
             world.history.add_write(key, &response, id);
         }
     }

@@ -9,11 +9,14 @@ use std::{env, thread};
 use clap::Parser;
 use tracing_subscriber::filter::{ParseError, Targets};
 
+use super::report::Report;
 use crate::engine::child::Runner;
 
 /// A test program takes no arguments of its own, so they come in this variable.
 const ARGUMENTS_VARIABLE: &str = "SIMULATE_SERVERS";
 const DEFAULT_SEEDS: u64 = 100;
+/// One in so many seeds runs twice. A seed that does not repeat itself could not replay a failure either.
+const REPEAT_EVERY: u64 = 16;
 
 /// Runs the real kvfronts and kvstores under simulated faults, and checks their guarantees (docs/kv/server-simulation.md)
 #[derive(Parser)]
@@ -37,10 +40,24 @@ struct Args {
     /// Add logs to the events, such as `info`, `kvfront=debug` or, for the clients' requests, `servers=debug`
     #[arg(long, value_name = "FILTER", value_parser = log_filter)]
     log: Option<String>,
+    /// Also list the lines of kvfront's background jobs, ring changes, scans and watches that no seed has reached; needs llvm-tools
+    #[arg(long)]
+    coverage: bool,
 }
 
 fn log_filter(text: &str) -> Result<String, ParseError> {
     text.parse::<Targets>().map(|_| text.to_owned())
+}
+
+/// Runs a seed that has passed again, in a new process, and compares the hashes of their traffic.
+pub fn repeat(runner: &Runner, seed: u64, output: String, log: Option<&str>) -> Result<String, String> {
+    let again = runner.run(seed, log)?;
+    match again.lines().last() {
+        Some(totals) if Some(totals) != output.lines().last() => {
+            Err(format!("{output}FAILED: a second run differs: {totals}\n"))
+        }
+        _ => Ok(output),
+    }
 }
 
 pub fn search(runner: &Runner) {
@@ -62,9 +79,14 @@ pub fn search(runner: &Runner) {
         });
         Some(first.wrapping_add(number.ok()?))
     };
+    let report = Mutex::new(Report::default());
     let work = || {
         while let Some(seed) = next_seed() {
-            match runner.run(seed, args.log.as_deref()) {
+            let result = match runner.run(seed, args.log.as_deref()) {
+                Ok(output) if seed % REPEAT_EVERY == 0 => repeat(runner, seed, output, None),
+                result => result,
+            };
+            match result.map(|output| report.lock().unwrap().take_from(&output)) {
                 Ok(events) if count == 1 => print!("{events}"),
                 Ok(_) => {}
                 Err(events) => {
@@ -79,6 +101,7 @@ pub fn search(runner: &Runner) {
         .or(thread::available_parallelism().ok())
         .map_or(1, NonZeroUsize::get);
     thread::scope(|scope| (0..jobs).for_each(|_| drop(scope.spawn(work))));
+    print!("{}", report.into_inner().unwrap());
     let failed = failed.into_inner().unwrap();
     println!(
         "seeds: {} run in {:.0?}, {} failed",

@@ -1,15 +1,16 @@
 //! Nodes that start on lost, old or damaged files.
 
 use std::rc::Rc;
+use std::slice;
 
 use serde_json::Value;
 use tokio::join;
 use tokio::time::sleep;
 
-use super::availability::Exception;
 use super::cold_keys::{self, change_soon};
-use super::faults::{notice, notice_in, strike};
+use super::faults::{CLOCK_NOTICED_WITHIN, notice, notice_in, strike};
 use super::plan::Dice;
+use super::requests;
 use super::world::World;
 use crate::cluster::{Files, Server};
 use crate::engine::{note, secs};
@@ -32,23 +33,21 @@ pub async fn mount_wrong_disks(world: &World, dice: &Dice) {
     let wrong = |node: &Rc<Server>| if is_empty { Files::default() } else { node.copy_files() };
     let mut disks: Vec<_> = nodes.iter().map(wrong).collect();
     outdate_files(world, dice).await;
-    world.availability.except(Exception::NoQuorum);
-    world.availability.except(Exception::LostFeed);
     for _ in 0..2 {
+        let outage = world.lose(&nodes);
         for (node, disk) in nodes.iter().zip(&mut disks) {
             node.kill();
             node.replace_files(&std::mem::replace(disk, node.copy_files()));
             node.start();
         }
+        outage.end();
         join!(sleep(dice.time(&[500, 5_000])), change_soon(world, dice.fork()));
     }
 }
 
 /// Flips bits in one file of a stopped node.
-pub async fn damage_disk(world: &World, dice: &Dice) {
-    let node = dice.pick(&world.cluster().nodes);
-    world.availability.except(Exception::LostFeed);
-    world.availability.except(Exception::Refill);
+pub async fn damage_disk(world: &World, dice: &Dice, node: &Rc<Server>) {
+    let outage = world.lose(slice::from_ref(node));
     node.stop().await;
     let mut files = Files(dice.shuffled(node.copy_files().0));
     let (path, bytes) = files
@@ -63,28 +62,48 @@ pub async fn damage_disk(world: &World, dice: &Dice) {
     }
     node.replace_files(&files);
     node.start();
+    outage.end();
     change_soon(world, dice.fork()).await;
 }
 
-pub async fn lose_disk(world: &World, dice: &Dice, servers: &[Rc<Server>]) {
-    let node = dice.pick(&world.cluster().nodes);
-    let mut files = Files::default();
-    if dice.one_in(3) {
-        files = node.copy_files();
-        outdate_files(world, dice).await;
+/// Leaves a version from the future on a node, whose files then have to be set aside.
+pub async fn write_ahead(world: &World, dice: &Dice, node: &Rc<Server>) {
+    let outage = world.lose(slice::from_ref(node));
+    node.machine.set_clock_offset_ms(3_600_000);
+    node.put("future", 0).await;
+    node.machine.set_clock_offset_ms(0);
+    join!(sleep(CLOCK_NOTICED_WITHIN), change_soon(world, dice.fork()));
+    outage.end();
+}
+
+/// An empty disk, or a copy of the node's files that is old on return.
+pub async fn other_disk(world: &World, dice: &Dice, node: &Server) -> Files {
+    if !dice.one_in(3) {
+        return Files::default();
     }
-    world.availability.except(Exception::LostFeed);
+    let files = node.copy_files();
+    outdate_files(world, dice).await;
+    files
+}
+
+pub async fn swap_disk(world: &World, dice: &Dice, node: &Rc<Server>, files: &Files) {
+    let outage = world.lose(slice::from_ref(node));
     node.kill();
     if dice.one_in(2) {
         cold_keys::change(world, dice.fork()).await;
     }
-    world.availability.except(Exception::Refill);
-    node.replace_files(&files);
+    node.replace_files(files);
     node.start();
-    notice(&node, "standing", "filling").await;
+    outage.end();
+}
+
+pub async fn lose_disk(world: &World, dice: &Dice, node: &Rc<Server>, servers: &[Rc<Server>]) {
+    swap_disk(world, dice, node, &other_disk(world, dice, node).await).await;
+    notice(node, "standing", "filling").await;
+    requests::fail_some(world, dice.fork());
     // Any point of the refill.
     let cluster = world.cluster();
-    let keys = dice.below(world.plan.cold_keys * world.rf.get() / cluster.nodes.len()) as u64;
+    let keys = dice.below(world.plan.cold_keys * world.rf() / cluster.nodes.len()) as u64;
     let has_reached = |report: &Value| {
         let mut nodes = report["nodes"].as_array().into_iter().flatten();
         nodes.any(|node| node["filling"]["keys"].as_u64() >= Some(keys))
@@ -106,5 +125,5 @@ pub async fn lose_disk(world: &World, dice: &Dice, servers: &[Rc<Server>]) {
         1 => cold_keys::change(world, dice.fork()).await,
         _ => {}
     }
-    notice(&node, "standing", "voting").await;
+    notice(node, "standing", "voting").await;
 }

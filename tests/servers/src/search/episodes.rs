@@ -1,29 +1,57 @@
 //! Episodes: outages, lost, damaged or wrong disks, and ring changes. Each begins as soon as all nodes vote again, while hints and tombstones still wait.
 
-use super::disks::{damage_disk, lose_disk, mount_wrong_disks};
+use super::disks::{damage_disk, lose_disk, mount_wrong_disks, write_ahead};
 use super::outages::outage;
 use super::plan::Dice;
-use super::replicas;
 use super::rings::change_ring;
 use super::world::World;
+use super::{replicas, requests};
+
+#[derive(Debug, Clone, Copy)]
+enum Episode {
+    /// Of as many nodes as the ring tolerates.
+    Outage,
+    /// Of any servers.
+    WideOutage,
+    RingChange,
+    LostDisk,
+    DamagedDisk,
+    WrongDisks,
+    FutureVersion,
+}
 
 pub async fn run_one(world: &World, dice: &Dice) {
-    let cluster = world.cluster();
+    use Episode::{DamagedDisk, FutureVersion, LostDisk, Outage, RingChange, WideOutage, WrongDisks};
+    let (cluster, tolerance) = (world.cluster(), world.tolerance());
     let servers = dice.shuffled(cluster.servers().cloned().collect());
-    match dice.below(14) {
-        0..3 if world.tolerance() > 0 => lose_disk(world, dice, &servers).await,
-        3..6 => change_ring(world, dice).await,
-        6..8 => outage(world, dice, &servers[..1 + dice.below(servers.len())]).await,
-        8 if world.tolerance() > 0 => damage_disk(world, dice).await,
-        9 if world.tolerance() > 0 => mount_wrong_disks(world, dice).await,
-        _ => {
-            outage(
-                world,
-                dice,
-                &dice.shuffled(cluster.nodes)[..1 + dice.below(world.tolerance().max(1))],
-            )
-            .await
+    let nodes = dice.shuffled(cluster.nodes);
+    let mut episodes = [
+        [Outage, Outage, WideOutage],
+        [RingChange; 3],
+        [Outage, RingChange, WideOutage],
+    ]
+    .concat();
+    if tolerance > 0 {
+        episodes.extend([LostDisk, LostDisk, LostDisk, DamagedDisk, WrongDisks]);
+        // The clock of a whole machine has to jump.
+        if servers
+            .iter()
+            .filter(|server| server.machine == nodes[0].machine)
+            .count()
+            == 1
+        {
+            episodes.push(FutureVersion);
         }
+    }
+    requests::fail_some(world, dice.fork());
+    match world.pick(dice, "", &episodes) {
+        Outage => outage(world, dice, &nodes[..1 + dice.below(tolerance.max(1))]).await,
+        WideOutage => outage(world, dice, &servers[..1 + dice.below(servers.len())]).await,
+        RingChange => change_ring(world, dice).await,
+        LostDisk => lose_disk(world, dice, &nodes[0], &servers).await,
+        DamagedDisk => damage_disk(world, dice, &nodes[0]).await,
+        WrongDisks => mount_wrong_disks(world, dice).await,
+        FutureVersion => write_ahead(world, dice, &nodes[0]).await,
     }
     world.recover().await;
     replicas::check_quorums(world).await;

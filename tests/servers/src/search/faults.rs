@@ -1,21 +1,26 @@
 //! Faults that pass, of one program or of its whole machine.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
-use super::availability::Exception;
+use super::exceptions::{Exception, Outage};
 use super::plan::Dice;
 use super::world::World;
 use crate::cluster::{Program, Server};
+use crate::engine::network::RETRANSMIT_WITHIN;
 use crate::engine::{Machine, ms, note, secs};
 
 /// They lie on both sides of the servers' timeouts: 0.1, 0.25, 1, 2, 3, 10 and 30 s.
 const DURATIONS_MS: [u64; 12] = [
     120, 400, 400, 1_400, 1_400, 3_000, 3_000, 3_000, 6_000, 6_000, 15_000, 45_000,
 ];
+
+/// Until then, servers may report themselves ready after a clock has jumped.
+pub const CLOCK_NOTICED_WITHIN: Duration = ms(1_500);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fault {
@@ -49,7 +54,7 @@ pub async fn notice_in(server: &Server, path: &str, shows: impl Fn(&Value) -> bo
     drop(timeout(secs(5), poll).await);
 }
 
-/// Breaks these targets at about the same time, and returns when all faults have passed. `tolerance` nodes of `servers` may fail.
+/// Breaks these targets at about the same time, and returns when all faults have passed. `tolerance` more nodes may get a wrong clock.
 pub async fn strike(world: &World, dice: Dice, servers: &[Rc<Server>], mut targets: Vec<Rc<Server>>, tolerance: usize) {
     use Fault::{
         Cut, FailedSyncs, Isolate, Kill, Pause, PowerCut, Resets, SlowDisk, SlowLink, Stop, Suspend, WrongClock,
@@ -68,14 +73,11 @@ pub async fn strike(world: &World, dice: Dice, servers: &[Rc<Server>], mut targe
     if world.plan.has_clock_faults && targets.len() == 1 && exposed_nodes.count() <= tolerance {
         choices.extend([WrongClock; 8]);
     }
-    let draw = |target: &Rc<Server>| match dice.pick(&choices) {
+    let draw = |target: &Rc<Server>| match world.pick(&dice, "", &choices) {
         fault @ (Kill | Stop | Pause) => (fault, vec![Rc::clone(target)]),
         fault => (fault, on_machine(target.machine).cloned().collect()),
     };
     let faults: Vec<(Fault, Vec<Rc<Server>>)> = targets.iter().map(draw).collect();
-    if faults.iter().flat_map(|(_, hit)| hit).filter(is_node).count() > tolerance {
-        world.availability.except(Exception::NoQuorum);
-    }
     join_all(
         faults
             .iter()
@@ -97,23 +99,17 @@ async fn inflict(world: &World, dice: Dice, fault: Fault, hit: &[Rc<Server>], se
         "{fault:?} of {} for {duration:.3?}",
         Vec::from_iter(hit.iter().map(|server| &*server.name)).join(", ")
     ));
-    for server in hit {
-        match (server.program, fault) {
-            (Program::Kvfront, Fault::SlowDisk | Fault::FailedSyncs) => {}
-            (Program::Kvfront, _) => world.availability.except(Exception::Front(server.name.clone())),
-            (_, Fault::Kill | Fault::Stop | Fault::PowerCut | Fault::FailedSyncs | Fault::WrongClock) => {
-                world.availability.except(Exception::LostFeed)
-            }
-            _ => {}
-        }
-    }
+    let mut outage = begin_outage(world, fault, hit, servers);
+    let stalls = matches!(fault, Fault::Pause | Fault::PowerCut | Fault::Suspend | Fault::SlowLink);
+    let stalled = hit.iter().filter(|_| stalls);
+    let stalled = Vec::from_iter(stalled.map(|server| world.exceptions.begin(Exception::Stalled(server.name.clone()))));
     let usual_times = machine.hardware(|disk| (disk.read_time, disk.sync_time));
     match fault {
         Fault::Kill => server.kill(),
         Fault::Stop => server.stop().await,
         Fault::Pause => server.pause(),
         Fault::PowerCut => machine.cut_power(|| hit.iter().for_each(|server| server.kill())),
-        Fault::Suspend => return machine.suspend(duration).await,
+        Fault::Suspend => {}
         Fault::Isolate => machine.isolate(),
         Fault::Resets => machine.link(|link| link.reset_share = dice.pick(&[0.02, 0.1, 0.3])),
         Fault::Cut => {
@@ -123,6 +119,9 @@ async fn inflict(world: &World, dice: Dice, fault: Fault, hit: &[Rc<Server>], se
             {
                 let (from, to) = dice.pick(&[(machine, other.machine), (other.machine, machine)]);
                 from.cut(to);
+                separate(&mut outage, servers, |front, node| {
+                    from != to && [[from, to], [to, from]].contains(&[front.machine, node.machine])
+                });
             }
         }
         Fault::SlowLink => {
@@ -132,11 +131,13 @@ async fn inflict(world: &World, dice: Dice, fault: Fault, hit: &[Rc<Server>], se
             .hardware(|disk| (disk.read_time, disk.sync_time) = (dice.time(&[0, 2]), dice.time(&[150, 600, 4_000]))),
         Fault::FailedSyncs => machine.hardware(|disk| disk.fails_syncs = true),
         Fault::WrongClock => {
-            world.availability.except(Exception::Refill);
             machine.set_clock_offset_ms(dice.pick(&[-1, 1, 1]) * dice.pick(&[300, 700, 5_000, 3_600_000]));
         }
     }
-    sleep(duration).await;
+    match fault {
+        Fault::Suspend => machine.suspend(duration).await,
+        _ => sleep(duration).await,
+    }
     match fault {
         Fault::Kill | Fault::Stop => server.start(),
         Fault::Pause => server.resume(),
@@ -144,7 +145,8 @@ async fn inflict(world: &World, dice: Dice, fault: Fault, hit: &[Rc<Server>], se
             machine.heal();
             hit.iter().for_each(|server| server.start());
         }
-        Fault::Suspend | Fault::Isolate | Fault::Cut => machine.heal(),
+        Fault::Suspend => {}
+        Fault::Isolate | Fault::Cut => machine.heal(),
         Fault::Resets => machine.link(|link| link.reset_share = 0.0),
         Fault::SlowLink => {
             // The fault lasts until the slow packets and syncs are done.
@@ -162,5 +164,44 @@ async fn inflict(world: &World, dice: Dice, fault: Fault, hit: &[Rc<Server>], se
             sleep(ms(300)).await;
         }
         Fault::WrongClock => machine.set_clock_offset_ms(0),
+    }
+    tokio::task::spawn_local(async move {
+        if matches!(fault, Fault::Suspend | Fault::WrongClock) {
+            sleep(CLOCK_NOTICED_WITHIN).await;
+        }
+        outage.end();
+    });
+    tokio::task::spawn_local(async {
+        // The clients' held packets take this long to be sent again.
+        sleep(RETRANSMIT_WITHIN).await;
+        drop(stalled);
+    });
+}
+
+/// Excuses exactly the pairs of a kvfront and a node that this fault comes between.
+fn begin_outage(world: &World, fault: Fault, hit: &[Rc<Server>], servers: &[Rc<Server>]) -> Outage {
+    let mut outage = world.exceptions.outage();
+    let is_hit = |server: &Server| hit.iter().any(|other| other.name == server.name);
+    separate(&mut outage, servers, |front, node| match fault {
+        Fault::Cut => false,
+        Fault::Isolate => is_hit(front) != is_hit(node),
+        Fault::SlowDisk | Fault::FailedSyncs => is_hit(node),
+        _ => is_hit(front) || is_hit(node),
+    });
+    if matches!(
+        fault,
+        Fault::Kill | Fault::Stop | Fault::PowerCut | Fault::FailedSyncs | Fault::WrongClock
+    ) {
+        let nodes = hit.iter().filter(|server| server.program == Program::Kvstore);
+        nodes.for_each(|node| outage.loses_feed(node));
+    }
+    outage
+}
+
+fn separate(outage: &mut Outage, servers: &[Rc<Server>], is_between: impl Fn(&Server, &Server) -> bool) {
+    let of = |program| servers.iter().filter(move |server| server.program == program);
+    for front in of(Program::Kvfront) {
+        let nodes = of(Program::Kvstore).filter(|node| is_between(front, node));
+        nodes.for_each(|node| outage.separates(front, node));
     }
 }

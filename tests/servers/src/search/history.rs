@@ -16,8 +16,8 @@ pub struct KeyHistory {
     pub entries: Vec<Entry>,
     /// For each value or lock with a TTL, the earliest and the latest time of its expiry.
     pub expiries: BTreeMap<u32, (Duration, Duration)>,
-    /// The versions that responses have shown to be stored, by value.
-    pub versions: BTreeMap<u32, String>,
+    /// The versions that responses have shown to be stored, and when they first did, by value.
+    pub versions: BTreeMap<u32, (String, Duration)>,
     /// When a watcher first received each value.
     pub announced: BTreeMap<u32, Duration>,
     /// The last acknowledged write. It is the current value if the key has one writer, and nothing is in doubt.
@@ -92,6 +92,12 @@ impl History {
         if response.status == 200 || response.is_unknown() {
             self.add(key, entry(response.sent, response.latest_effect(), Op::Write(value)));
         }
+    }
+
+    /// Records that a response has shown this value to be stored.
+    pub fn add_version(&self, key: &str, id: u32, response: &Response) {
+        let version = response.body["version"].as_str().unwrap().to_owned();
+        self.of(key).versions.entry(id).or_insert((version, response.received));
     }
 
     /// Records that a request has set or extended a TTL, or may have.

@@ -9,19 +9,22 @@ use linearizability::{Entry, Holder, Op};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::availability::Kind;
+use super::availability::{self, Kind};
 use super::history::{LOCK_TTL, entry};
 use super::plan::Dice;
 use super::scans;
-use super::world::{EXPIRING, HOT, World};
+use super::world::{EXPIRING, HOT, LOCK, World};
 use crate::client::Response;
 use crate::engine::{ms, now, secs};
 
 const REGISTERS: [&str; 2] = ["hot/a", "hot/b"];
 const COUNTER: &str = "hot/counter";
 const FENCED: &str = "hot/fenced";
-const LOCK: &str = "lock";
-const MAX_ATTEMPTS: usize = 3;
+/// As in `kv_client`, retries follow after growing pauses, and begin within this time.
+const RETRY_WITHIN: Duration = secs(3);
+const RETRY_PAUSES_MS: [u64; 4] = [75, 150, 300, 600];
+/// A later increment counts as a retry.
+const FIRST_INCREMENT_WITHIN: Duration = secs(2);
 
 /// Runs the clients until `episode` ends.
 pub async fn beside(world: &World, dice: &Dice, episode: impl Future<Output = ()>) {
@@ -68,29 +71,63 @@ impl Client<'_> {
         }
     }
 
-    /// Sends a request, and repeats it if it has an id. A change passes `open`, its operation with an unknown outcome.
+    /// Sends a request. A change passes `open`, its operation with an unknown outcome.
     async fn send(&self, key: &str, line: &str, body: Value, kind: Kind, open: Option<Op>) -> Response {
-        let id = (kind == Kind::WithRequestId).then(|| uuid::Uuid::now_v7().to_string());
-        let (sent, mut is_in_doubt, mut attempts) = (now(), false, 0);
-        let attempt = async || {
+        self.send_with_id(key, line, body, kind, open, None).await
+    }
+
+    /// Like [`Self::send`], but the change may get an id, and is then retried.
+    async fn change(&self, key: &str, line: &str, body: Value, kind: Kind, open: Op) -> Response {
+        let id = self.dice.one_in(2).then(|| uuid::Uuid::now_v7().to_string());
+        let kind = if id.is_some() { Kind::Conditional } else { kind };
+        self.send_with_id(key, line, body, kind, Some(open), id.as_deref())
+            .await
+    }
+
+    async fn send_with_id(
+        &self,
+        key: &str,
+        line: &str,
+        body: Value,
+        kind: Kind,
+        open: Option<Op>,
+        id: Option<&str>,
+    ) -> Response {
+        let (sent, mut number, mut pauses_ms) = (now(), 1, RETRY_PAUSES_MS.into_iter());
+        let attempt = async |number: u32| {
             let front = self.world.any_front(&self.dice);
-            let response = front.request_with_id(line, &body, id.as_deref()).await;
-            self.world.availability.add(&front, key, line, kind, &response);
-            self.world.availability.check_deadline(&front, line, &response);
+            let response = front.request_with_id(line, &body, id.map(|id| (id, number))).await;
+            let is_late_increment = key == COUNTER && id.is_some() && now() >= sent + FIRST_INCREMENT_WITHIN;
+            let kind = if number == 1 && !is_late_increment {
+                kind
+            } else {
+                Kind::Retry(sent)
+            };
+            availability::add(self.world, &front, key, line, kind, &response);
+            availability::check_deadline(self.world, &front, line, &response);
             response
         };
         let response = loop {
-            let response = attempt().await;
-            is_in_doubt |= response.is_unknown();
-            attempts += 1;
-            if id.is_none() || response.status == 200 || attempts == MAX_ATTEMPTS {
-                break Response { sent, ..response };
+            let response = attempt(number).await;
+            // An attempt that has changed nothing does not count.
+            number += u32::from(response.is_unknown());
+            match pauses_ms.next().map(|pause_ms| self.dice.time(&[pause_ms])) {
+                Some(pause) if id.is_some() && response.status != 200 && now() + pause < sent + RETRY_WITHIN => {
+                    sleep(pause).await;
+                }
+                _ => break Response { sent, ..response },
             }
         };
+        let is_in_doubt = number > 1;
         if response.body["ok"] == true {
             if id.is_some() && self.dice.one_in(2) {
                 // As after a lost response. The history leaves it out, because it must have no effect.
-                attempt().await;
+                let again = attempt(number + 1).await;
+                let is_same = ["ok", "version", "value"].map(|field| again.body[field] == response.body[field]);
+                assert!(
+                    again.status != 200 || is_same == [true; 3],
+                    "a retry of {line} got {again}, after {response}"
+                );
             }
         } else if let Some(op) = open.filter(|_| is_in_doubt) {
             let (client, fence) = (self.number, body["fence"].as_u64());
@@ -119,21 +156,14 @@ impl Client<'_> {
                 },
             );
             if let Op::Read(Some(id)) | Op::Cas { new: Some(id), .. } = op {
-                history
-                    .of(key)
-                    .versions
-                    .insert(id, response.body["version"].as_str().unwrap().to_owned());
+                history.add_version(key, id, response);
             }
         }
     }
 
-    fn with_id_or(&self, kind: Kind) -> Kind {
-        self.dice.pick(&[kind, kind, Kind::WithRequestId])
-    }
-
     async fn get(&self, key: &str) -> Response {
         let response = self
-            .send(key, &format!("GET /kv/{key}"), Value::Null, Kind::Other, None)
+            .send(key, &format!("GET /kv/{key}"), Value::Null, Kind::Get, None)
             .await;
         self.record(key, &response, None, |body| {
             Op::Read(self.world.id_of(key, &body["value"]))
@@ -147,9 +177,7 @@ impl Client<'_> {
             Some(id) => (format!("PUT /kv/{key}"), json!({"value": self.world.value(key, id)})),
             None => (format!("DELETE /kv/{key}"), Value::Null),
         };
-        let response = self
-            .send(key, &line, body, self.with_id_or(Kind::Blind), Some(Op::Write(id)))
-            .await;
+        let response = self.change(key, &line, body, Kind::Plain, Op::Write(id)).await;
         self.record(key, &response, None, |_| Op::Write(id));
     }
 
@@ -164,7 +192,7 @@ impl Client<'_> {
             swapped,
         };
         let response = self
-            .send(key, "POST /kv/cas", body, self.with_id_or(Kind::Other), Some(cas(None)))
+            .change(key, "POST /kv/cas", body, Kind::Conditional, cas(None))
             .await;
         self.record(key, &response, None, |body| match body["ok"] == true {
             true => cas(Some(true)),
@@ -176,21 +204,13 @@ impl Client<'_> {
     }
 
     async fn increment(&self) {
-        let (incr, kind) = (
-            |result| Op::Incr {
-                by: NonZeroU32::MIN,
-                result,
-            },
-            self.with_id_or(Kind::Other),
-        );
+        let incr = |result| Op::Incr {
+            by: NonZeroU32::MIN,
+            result,
+        };
+        let body = json!({"key": COUNTER});
         let response = self
-            .send(
-                COUNTER,
-                "POST /kv/incr",
-                json!({"key": COUNTER}),
-                kind,
-                Some(incr(None)),
-            )
+            .change(COUNTER, "POST /kv/incr", body, Kind::Conditional, incr(None))
             .await;
         self.record(COUNTER, &response, None, |body| {
             incr(self.world.id_of(COUNTER, &body["value"]))
@@ -204,7 +224,7 @@ impl Client<'_> {
             Op::Write(Some(id)),
         );
         let response = self
-            .send(FENCED, &format!("PUT /kv/{FENCED}"), body, Kind::Other, Some(op))
+            .send(FENCED, &format!("PUT /kv/{FENCED}"), body, Kind::Conditional, Some(op))
             .await;
         match response.body["fence_seen"].as_u64() {
             // The fence may be that of a failed write, which the checker does not know.
@@ -220,7 +240,7 @@ impl Client<'_> {
         let (id, ttl_sec) = (self.world.new_id(), self.dice.pick(&[1, 2, 3, 8]));
         let key = &format!("{EXPIRING}{id}");
         let body = json!({"value": self.world.value(key, id), "ttl_sec": ttl_sec});
-        let response = self.send(key, &format!("PUT /kv/{key}"), body, Kind::Blind, None).await;
+        let response = self.send(key, &format!("PUT /kv/{key}"), body, Kind::Plain, None).await;
         self.world.history.add_write(key, &response, Some(id));
         self.world.history.add_expiry(key, id, &response, secs(ttl_sec));
     }
@@ -228,8 +248,14 @@ impl Client<'_> {
     async fn use_lock(&self) {
         let (token, ttl_sec) = (self.world.new_id(), LOCK_TTL.as_secs());
         let post = async |verb: &str, body, open| {
-            self.send(LOCK, &format!("POST /lock/{verb}/{LOCK}"), body, Kind::Other, open)
-                .await
+            self.send(
+                LOCK,
+                &format!("POST /lock/{verb}/{LOCK}"),
+                body,
+                Kind::Conditional,
+                open,
+            )
+            .await
         };
         let acquire = |took| Op::Acquire {
             token,

@@ -3,13 +3,14 @@
 //! | file | job |
 //! |---|---|
 //! | `plan.rs`, `world.rs` | The settings of a run, and its shared state |
-//! | `episodes.rs`, `outages.rs`, `disks.rs`, `rings.rs`, `faults.rs` | What breaks, and when |
+//! | `episodes.rs`, `outages.rs`, `disks.rs`, `rings.rs`, `faults.rs`, `requests.rs` | What breaks, and when |
 //! | `hot_keys.rs`, `cold_keys.rs`, `dormant.rs`, `scans.rs` | The clients |
+//! | `exceptions.rs` | Which promises a fault lifts, and for how long |
 //! | `history.rs` | Checks that responses are linearizable |
 //! | `availability.rs` | Checks that requests succeed, and end in time |
 //! | `watchers.rs` | Checks that streams are ordered and complete |
-//! | `replicas.rs` | Checks what the nodes store |
-//! | `command.rs` | `scripts/simulate-servers` |
+//! | `replicas.rs` | Checks what the nodes store, and that all servers come to rest |
+//! | `command.rs`, `report.rs` | `scripts/simulate-servers`, and its summary |
 
 mod availability;
 mod cold_keys;
@@ -17,12 +18,15 @@ mod command;
 mod disks;
 mod dormant;
 mod episodes;
+mod exceptions;
 mod faults;
 mod history;
 mod hot_keys;
 mod outages;
 mod plan;
 mod replicas;
+mod report;
+mod requests;
 mod rings;
 mod scans;
 mod watchers;
@@ -30,7 +34,7 @@ mod world;
 
 use futures_util::future::join_all;
 
-use self::plan::Dice;
+use self::plan::{Dice, Plan};
 use self::watchers::Watcher;
 use self::world::{COLD, World};
 use crate::engine::child::Runner;
@@ -42,13 +46,18 @@ fn seeds() {
 }
 
 #[test]
-fn a_seed_sends_the_same_bytes_at_the_same_times_with_and_without_logs() {
+fn a_seed_sends_the_same_bytes_at_the_same_times_in_each_process_and_with_logs() {
     let runner = Runner::new(run);
-    let totals = |log| {
-        let output = runner.run(0, log).unwrap_or_else(|output| panic!("{output}"));
-        output.lines().last().unwrap().to_owned()
+    let has_all_parts = |seed: &u64| {
+        let plan = Plan::draw(&Dice::new(*seed));
+        plan.watchers == 4 && plan.clients > 0 && plan.has_request_faults && plan.cold_keys == 60
     };
-    assert_eq!(totals(None), totals(Some("debug")));
+    for seed in (0..).filter(has_all_parts).take(2) {
+        let repeat = |output| command::repeat(&runner, seed, output, Some("debug"));
+        if let Err(output) = runner.run(seed, None).and_then(repeat) {
+            panic!("seed {seed}:\n{output}");
+        }
+    }
 }
 
 async fn run(seed: u64) {
@@ -61,6 +70,7 @@ async fn run(seed: u64) {
         .collect();
     let check_at_rest = async |prefix: &str| {
         let stored = replicas::wait_for_rest(&world, prefix).await;
+        requests::stop_failing();
         world.check();
         join_all(watchers.iter().map(|watcher| watcher.check(prefix, &stored))).await;
     };
@@ -75,10 +85,14 @@ async fn run(seed: u64) {
         }
         world.check();
     }
-    note("the faults have ended");
+    note("the episodes have ended");
+    // For the collection of the tombstones.
+    requests::fail_some(&world, dice.fork());
     tokio::time::sleep(world.history.last_expiry().saturating_sub(now())).await;
     check_at_rest("").await;
+    replicas::check_idle().await;
     dormant::check(&world).await;
     scans::scan(&world, dice, "").await;
     world.check();
+    eprintln!("{}", world.report.borrow().to_line());
 }

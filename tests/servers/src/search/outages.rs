@@ -5,10 +5,10 @@ use std::rc::Rc;
 use tokio::join;
 use tokio::time::sleep;
 
-use super::availability::Exception;
 use super::cold_keys::{self, change_soon};
 use super::faults::strike;
 use super::plan::Dice;
+use super::requests;
 use super::world::World;
 use crate::cluster::Server;
 use crate::engine::secs;
@@ -19,6 +19,7 @@ pub async fn outage(world: &World, dice: &Dice, targets: &[Rc<Server>]) {
         strike(world, dice.fork(), &servers, targets.to_vec(), world.tolerance()),
         change_soon(world, dice.fork())
     );
+    requests::fail_some(world, dice.fork());
     // These meet stale copies, and race with the handoff.
     match dice.below(5) {
         0 => change_soon(world, dice.fork()).await,
@@ -37,7 +38,6 @@ pub async fn outage(world: &World, dice: &Dice, targets: &[Rc<Server>]) {
         }
         3 => {
             // The node that returned has no time to catch up.
-            world.availability.except(Exception::NoQuorum);
             join!(
                 strike(world, dice.fork(), &servers, vec![dice.pick(&servers)], 0),
                 async {

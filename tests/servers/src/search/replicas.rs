@@ -13,16 +13,20 @@ use super::dormant;
 use super::history::entry;
 use super::world::{COLD, REPAIR_TIME, World};
 use crate::cluster::Server;
+use crate::engine::kernel::{Kernel, kernel};
 use crate::engine::{eventually, note, now, secs};
+
+/// The most that a server at rest wakes in a second.
+const IDLE_TURNS: u64 = 200;
 
 /// The id of each key's value.
 pub type Values = BTreeMap<String, u32>;
 
 /// The body of `GET /ring`.
 #[derive(Deserialize)]
-struct Ring {
-    rf: usize,
-    nodes: Vec<String>,
+pub struct Ring {
+    pub rf: usize,
+    pub nodes: Vec<String>,
     ranges: Vec<Range>,
 }
 
@@ -33,8 +37,8 @@ struct Range {
 }
 
 impl Ring {
-    async fn fetch(world: &World) -> Self {
-        serde_json::from_value(world.cluster().fronts[0].get("/ring").await.ok().unwrap()).unwrap()
+    pub async fn fetch(front: &Server) -> Rc<Self> {
+        Rc::new(serde_json::from_value(front.get("/ring").await.ok().unwrap()).unwrap())
     }
 
     /// The key's homes, then its spares.
@@ -42,7 +46,7 @@ impl Ring {
         self.list_of(&Key::data(key))
     }
 
-    fn list_of(&self, key: &Key) -> &[usize] {
+    pub fn list_of(&self, key: &Key) -> &[usize] {
         let partition = partition_of(key);
         &self.ranges[self.ranges.partition_point(|range| range.from <= partition) - 1].nodes
     }
@@ -94,7 +98,7 @@ async fn values_of(world: &World, node: Rc<Server>, prefix: &str) -> Result<Valu
 /// While all nodes vote, each acknowledged write is on a quorum, or the next lost disk could take it along. This is checked as soon as a job
 /// reports its end, before another one makes up for it.
 pub async fn check_quorums(world: &World) {
-    let ring = Ring::fetch(world).await;
+    let ring = world.ring.borrow().clone();
     // A copy may move between the requests to two nodes, but not in two listings in a row.
     let mut suspects = world.history.keys(COLD);
     for is_last in [false, true] {
@@ -120,7 +124,7 @@ pub async fn check_quorums(world: &World) {
 pub async fn wait_for_rest(world: &World, prefix: &str) -> Values {
     // Writes with an unknown outcome may still be on their way.
     tokio::time::sleep(secs(1)).await;
-    let (ring, cluster, keys) = (Ring::fetch(world).await, world.cluster(), world.history.keys(prefix));
+    let (ring, cluster, keys) = (world.ring.borrow().clone(), world.cluster(), world.history.keys(prefix));
     let at_rest = async || {
         for front in &cluster.fronts {
             let report = front.get("/cluster").await.ok()?;
@@ -183,4 +187,24 @@ async fn has_records(node: &Server, least: usize, lasting: usize) -> Result<(), 
     is_clean
         .then_some(())
         .ok_or_else(|| format!("{lasting} records should stay, but it has {status}"))
+}
+
+/// Finds a job that repeats its requests without a pause. They take virtual time, so the engine does not see it spin.
+pub async fn check_idle() {
+    let take = |kernel: &mut Kernel| {
+        let processes = kernel.processes.iter_mut();
+        processes
+            .map(|process| (std::mem::take(&mut process.turns), process.name.clone()))
+            .max()
+            .unwrap()
+    };
+    eventually("the servers are idle", secs(30), async || {
+        kernel(take);
+        tokio::time::sleep(secs(1)).await;
+        let (turns, name) = kernel(take);
+        (turns <= IDLE_TURNS)
+            .then_some(())
+            .ok_or(format!("{name} wakes {turns} times a second"))
+    })
+    .await;
 }

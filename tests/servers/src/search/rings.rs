@@ -1,19 +1,34 @@
 //! Ring changes under faults.
 
 use std::rc::Rc;
+use std::slice;
 
 use serde_json::{Value, json};
 use tokio::join;
 use tokio::time::sleep;
 
-use super::availability::Exception;
+use super::disks::{damage_disk, other_disk, swap_disk};
+use super::exceptions::{Exception, Scope};
 use super::faults::{notice, strike};
 use super::outages::outage;
 use super::plan::{Dice, MAX_NODES, MAX_RF};
-use super::world::{REPAIR_TIME, World, tolerance};
-use super::{cold_keys, replicas};
-use crate::cluster::{Program, Server, Shape, front_flags};
+use super::replicas::Ring;
+use super::world::{REPAIR_TIME, World};
+use super::{cold_keys, replicas, requests};
+use crate::cluster::{Files, Program, Server, Shape, front_flags};
 use crate::engine::{Machine, eventually, note, secs};
+
+/// What happens to a ring change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Overlap {
+    Nothing,
+    Outage,
+    Abandoned,
+    /// It begins during a refill.
+    Refill,
+    LostDisk,
+    DamagedDisk,
+}
 
 /// The nodes of the next ring, and the body of `PUT /ring` without `rf`.
 fn next_nodes(world: &World, dice: &Dice) -> (Vec<Rc<Server>>, Value) {
@@ -36,9 +51,9 @@ fn next_nodes(world: &World, dice: &Dice) -> (Vec<Rc<Server>>, Value) {
 }
 
 pub async fn change_ring(world: &World, dice: &Dice) {
-    let (old, old_rf, (nodes, body)) = (world.cluster().nodes, world.rf.get(), next_nodes(world, dice));
+    let (old, old_rf, (nodes, body)) = (world.cluster().nodes, world.rf(), next_nodes(world, dice));
     let rf = dice
-        .pick(&[world.rf.get(), world.rf.get(), 2, 1 + dice.below(MAX_RF)])
+        .pick(&[world.rf(), world.rf(), 2, 1 + dice.below(MAX_RF)])
         .min(nodes.len());
     move_to(world, dice, nodes.clone(), rf, body).await;
     if dice.one_in(3) && old.iter().all(|node| node.is_running()) {
@@ -70,22 +85,48 @@ async fn move_to(world: &World, dice: &Dice, nodes: Vec<Rc<Server>>, rf: usize, 
         .cloned()
         .collect();
     let leaving = old.nodes.iter().find(|node| !is_in(&nodes, node));
-    if leaving.is_none() && (nodes.len(), rf) == (old.nodes.len(), world.rf.get()) {
+    if leaving.is_none() && (nodes.len(), rf) == (old.nodes.len(), world.rf()) {
         return outage(world, dice, &old.fronts[..1]).await;
     }
-    world.availability.except(Exception::LostFeed);
+    let rings = [world.scope(None), Scope::of(&nodes, rf)];
     let dead = leaving.filter(|_| world.tolerance() > 0 && dice.one_in(3));
+    let tolerance = rings[1]
+        .tolerance()
+        .min(world.tolerance() - usize::from(dead.is_some()));
+    let mut overlaps = vec![Overlap::Nothing, Overlap::Outage, Overlap::Outage];
+    overlaps.extend(dead.is_none().then_some(Overlap::Abandoned));
+    if tolerance > 0 {
+        overlaps.extend([
+            Overlap::Refill,
+            Overlap::LostDisk,
+            Overlap::LostDisk,
+            Overlap::DamagedDisk,
+        ]);
+    }
+    let overlap = world.pick(dice, "RingChange with ", &overlaps);
+    let _death = dead.map(|dead| world.lose(slice::from_ref(dead)));
     if let Some(dead) = dead {
         dead.kill();
         servers.retain(|server| server.name != dead.name);
         cold_keys::change(world, dice.fork()).await;
     }
+    let victim = dice.pick(&Vec::from_iter(
+        servers.iter().filter(|server| server.program == Program::Kvstore),
+    ));
+    let disk = match overlap {
+        Overlap::Refill | Overlap::LostDisk => other_disk(world, dice, victim).await,
+        _ => Files::default(),
+    };
+    if overlap == Overlap::Refill {
+        swap_disk(world, dice, victim, &disk).await;
+        notice(victim, "standing", "filling").await;
+    }
+    let _change = world.exceptions.begin(Exception::RingChange(rings));
+    let leaving = old.nodes.iter().filter(|node| !is_in(&nodes, node));
+    let _feeds = Vec::from_iter(leaving.map(|node| world.exceptions.begin(Exception::LostFeed(node.name.clone()))));
     body["rf"] = rf.into();
-    note(format_args!("change the ring to {body}"));
-    let begin = async || old.fronts[0].request("PUT /ring", body.clone()).await.ok();
-    let number = eventually("the change begins", secs(20), begin).await["number"].as_u64();
-    let tolerance = tolerance(nodes.len(), rf).min(world.tolerance() - usize::from(dead.is_some()));
-    let mut may_be_abandoned = false;
+    let number = begin(&old.fronts[0], &body).await;
+    requests::fail_some(world, dice.fork());
     let (writer, phase) = (dice.fork(), dice.pick(&["copying", "joint"]));
     join!(
         async {
@@ -96,12 +137,15 @@ async fn move_to(world: &World, dice: &Dice, nodes: Vec<Rc<Server>>, rf: usize, 
         },
         async {
             notice(&nodes[0], "phase", phase).await;
-            if dice.one_in(2) {
-                strike(world, dice.fork(), &servers, vec![dice.pick(&servers)], tolerance).await;
-            } else if dead.is_none() && dice.one_in(3) {
-                note("abandon the change");
-                may_be_abandoned = true;
-                world.any_front(dice).request("DELETE /ring/change", Value::Null).await;
+            match overlap {
+                Overlap::Nothing | Overlap::Refill => {}
+                Overlap::Outage => strike(world, dice.fork(), &servers, vec![dice.pick(&servers)], tolerance).await,
+                Overlap::Abandoned => {
+                    note("abandon the change");
+                    world.any_front(dice).request("DELETE /ring/change", Value::Null).await;
+                }
+                Overlap::LostDisk => swap_disk(world, dice, victim, &disk).await,
+                Overlap::DamagedDisk => damage_disk(world, dice, victim).await,
             }
         }
     );
@@ -120,7 +164,10 @@ async fn move_to(world: &World, dice: &Dice, nodes: Vec<Rc<Server>>, rf: usize, 
         .await;
     }
     note(format_args!("the change is {end}"));
-    assert!(end == "completed" || may_be_abandoned, "the change gave up by itself");
+    assert!(
+        end == "completed" || overlap == Overlap::Abandoned,
+        "the change gave up by itself"
+    );
     if end == "completed" {
         let flags = front_flags(
             &nodes,
@@ -132,7 +179,21 @@ async fn move_to(world: &World, dice: &Dice, nodes: Vec<Rc<Server>>, rf: usize, 
         old.fronts
             .iter()
             .for_each(|front| drop(front.flags.replace(flags.clone())));
+        world.ring.replace(Ring::fetch(&old.fronts[0]).await);
         world.cluster.borrow_mut().nodes = nodes;
-        world.rf.set(rf);
     }
+}
+
+/// Returns the number of a document of the change.
+async fn begin(front: &Server, body: &Value) -> Option<u64> {
+    note(format_args!("change the ring to {body}"));
+    let number = async || front.get("/ring/change").await.body["number"].as_u64();
+    let before = number().await;
+    eventually("the change begins", secs(60), async || {
+        let response = front.request("PUT /ring", body.clone()).await;
+        // An attempt with an unknown outcome may have begun it.
+        let after = number().await.max(response.body["number"].as_u64());
+        (after > before).then_some(after).ok_or_else(|| response.to_string())
+    })
+    .await
 }

@@ -5,18 +5,22 @@ use std::rc::Rc;
 
 use linearizability::Op;
 
-use super::availability::Kind;
+use super::availability::{self, Kind};
 use super::history::entry;
 use super::plan::Dice;
 use super::world::World;
 use crate::cluster::Server;
 
 pub const MAX_LIMIT: usize = 1_000;
+const MAX_PAGES: usize = 50;
 
 pub async fn scan(world: &World, dice: &Dice, prefix: &str) {
     // There are few variants, so that ranges repeat and their pages are cached.
     let small = (world.history.keys(prefix).len() / 12 + 2).next_power_of_two();
-    Scan::draw(world, dice, prefix, &[small, MAX_LIMIT]).run(world).await;
+    // With a limit of 1, a call runs out of rounds among deleted keys.
+    Scan::draw(world, dice, prefix, &[1, small, small, MAX_LIMIT, MAX_LIMIT])
+        .run(world)
+        .await;
 }
 
 pub struct Scan<'a> {
@@ -43,16 +47,16 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Reads all pages, up to the first failure.
+    /// Reads the first pages, up to the first failure.
     pub async fn run(&self, world: &World) {
         let (front, prefix, is_reverse, limit) = (&self.front, self.prefix, self.is_reverse, self.limit);
         let is_before = |a: &str, b: &str| if is_reverse { a > b } else { a < b };
         let mut after = None::<String>;
-        loop {
+        for _ in 0..MAX_PAGES {
             let start = after.as_ref().map(|key| format!("&after={key}")).unwrap_or_default();
             let path = format!("{}{start}", self.query);
             let page = front.get(&path).await;
-            world.availability.add(front, &path, "a scan", Kind::Other, &page);
+            availability::add(world, front, prefix, &format!("GET {path}"), Kind::Range, &page);
             let Some(items) = page.body["items"].as_array() else {
                 return;
             };

@@ -1,40 +1,73 @@
 //! Watchers that come and go, and resume on any kvfront.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
 use linearizability::{Op, Value};
 use tokio::time::{sleep, timeout};
 
-use super::availability::{Exception, Kind};
+use super::availability::{self, Kind};
+use super::exceptions::{Exception, Period, Scope};
 use super::history::entry;
 use super::plan::Dice;
 use super::replicas::Values;
 use super::world::{COLD, HOT, World};
 use crate::client::Event;
+use crate::engine::kernel::START;
 use crate::engine::{eventually, ms, note, now, secs};
 
 /// The time in which a stream of a healthy cluster delivers its backlog.
 const CATCH_UP_TIME: Duration = secs(4);
 const EXPIRY_WITHIN: Duration = secs(1);
-/// How old a position can be when it arrives.
-const POSITION_LAG: Duration = secs(10);
+/// The time without faults after which a stream's position is past all earlier holes.
+const HOLES_END_WITHIN: Duration = secs(8);
+/// A write has its version at most this long before it takes effect.
+const WRITE_TIME: Duration = secs(2);
 
 #[derive(Debug)]
 struct Change {
     version: String,
     value: Value,
     is_conflated: bool,
+    /// How many times the watcher had been blind.
+    blind: usize,
+    /// When its stream was opened.
+    opened: Duration,
+}
+
+impl Change {
+    /// The time in its version.
+    fn made(&self) -> Duration {
+        ms(u64::from_str_radix(&self.version[..12], 16).unwrap()).saturating_sub(START)
+    }
+}
+
+struct Connection {
+    front: String,
+    opened: Duration,
+    is_resumed: bool,
+    /// When the client began to read.
+    read_since: Duration,
+}
+
+impl Connection {
+    /// The earliest time at which the server can have made an event that arrives now.
+    fn made_since(&self) -> Duration {
+        let is_current = self.read_since + CATCH_UP_TIME < now();
+        if is_current { now() - CATCH_UP_TIME } else { self.opened }
+    }
 }
 
 #[derive(Default)]
 struct State {
-    /// The last event's id, and when it arrived.
-    position: Option<(String, Duration)>,
-    /// The time of the first event, or of the last gap. A client would scan then.
-    complete_since: Duration,
+    /// The last event's id.
+    position: Option<String>,
+    /// No feed that was lost before this time matters to the position.
+    current_at: Duration,
+    /// The times whose changes it may have missed: before its first event, and in each gap. A client would scan at the end of each.
+    blind: Vec<Period>,
     changes: BTreeMap<String, Vec<Change>>,
     connected_at: Option<Duration>,
 }
@@ -89,30 +122,31 @@ impl Watcher {
 
     async fn follow(&self, dice: &Dice, mut max_events: usize) {
         let front = self.world.any_front(dice);
-        let after = self
-            .state
-            .borrow()
-            .position
-            .as_ref()
-            .map(|(id, _)| format!("&after={id}"))
-            .unwrap_or_default();
-        let mut stream = match front.watch(&format!("/watch?prefix={}{after}", self.prefix)).await {
+        let after = self.state.borrow().position.as_ref().map(|id| format!("&after={id}"));
+        let (is_resumed, opened) = (after.is_some(), now());
+        let path = format!("/watch?prefix={}{}", self.prefix, after.unwrap_or_default());
+        let mut stream = match front.watch(&path).await {
             Ok(stream) => stream,
             Err(response) => {
-                return self
-                    .world
-                    .availability
-                    .add(&front, &self.name, "a start", Kind::Other, &response);
+                return availability::add(&self.world, &front, &self.name, "GET /watch", Kind::Range, &response);
             }
         };
-        if max_events < usize::MAX && dice.one_in(4) {
-            // A client that does not read falls behind those that share its prefix.
-            drop(timeout(secs(10), self.stay_away(dice)).await);
-        }
-        let connected_at = now();
-        while (max_events > 0 || self.is_checked.get())
-            && let Some(event) = stream.next().await
-        {
+        let mut connection = Connection {
+            front: front.name.clone(),
+            opened,
+            is_resumed,
+            read_since: now(),
+        };
+        let mut stalls_after = dice.one_in(3).then(|| dice.pick(&[0, 0, 1, 10, 100]));
+        while max_events > 0 || self.is_checked.get() {
+            if stalls_after == Some(0) && !self.is_checked.get() {
+                // A client that does not read falls behind those that share its prefix.
+                self.state.borrow_mut().connected_at = None;
+                drop(timeout(secs(10), self.stay_away(dice)).await);
+                connection.read_since = now();
+            }
+            stalls_after = stalls_after.and_then(|events: u32| events.checked_sub(1));
+            let Some(event) = stream.next().await else { break };
             tracing::debug!(
                 "{} on {}: {} {:.200}",
                 self.name,
@@ -120,34 +154,46 @@ impl Watcher {
                 event.kind,
                 event.data.to_string()
             );
-            self.state.borrow_mut().connected_at = Some(connected_at);
-            self.check_expiry(&front.name, connected_at, &event);
-            self.receive(event);
+            self.state.borrow_mut().connected_at = Some(connection.read_since);
+            self.check_expiry(&connection, &event);
+            self.receive(&connection, event);
             max_events = max_events.saturating_sub(1);
         }
         self.state.borrow_mut().connected_at = None;
     }
 
-    fn receive(&self, Event { kind, id, data }: Event) {
+    fn receive(&self, connection: &Connection, Event { kind, id, data }: Event) {
         let (mut state, world, name) = (self.state.borrow_mut(), &self.world, &self.name);
-        let Some((_, previous_at)) = state.position.replace((id.expect("every event has an id"), now())) else {
-            state.complete_since = now();
+        if state.position.replace(id.expect("every event has an id")).is_none() {
+            state.blind.push(Duration::ZERO..=now());
+            state.current_at = connection.opened;
             return assert_eq!(kind, "position", "the first event of {name}");
-        };
+        }
+        let calm = now().saturating_sub(HOLES_END_WITHIN)..=now();
+        if connection.read_since < *calm.start() && !world.has_outage(&calm) {
+            state.current_at = state.current_at.max(*calm.start());
+        }
+        let since = state.current_at;
+        assert!(
+            world.judge(
+                "a watch's event is no gap",
+                kind != "gap",
+                self.why_gap(connection, since)
+            ),
+            "{name} gets a gap, but enough nodes have had their feeds since {since:.3?}: {data}"
+        );
         if kind == "gap" {
             note(format_args!("{name} gets a gap: {data}"));
-            let since = state.complete_since.min(previous_at).saturating_sub(POSITION_LAG);
-            assert!(
-                world.availability.held(&Exception::LostFeed, since, now()),
-                "{name} gets a gap, but all nodes have their feeds"
-            );
-            (state.complete_since, state.changes) = (now(), BTreeMap::new());
+            state.blind.push(since..=now());
+            state.current_at = since.max(connection.made_since());
         } else if kind == "change" {
             let key = data["key"].as_str().unwrap();
             let change = Change {
                 version: data["version"].as_str().unwrap().to_owned(),
                 value: world.id_of(key, &data["value"]),
                 is_conflated: data["conflated"] == true,
+                blind: state.blind.len(),
+                opened: connection.opened,
             };
             assert!(
                 key.starts_with(self.prefix) && data["deleted"] == change.value.is_none(),
@@ -156,17 +202,63 @@ impl Watcher {
             if let Some(id) = change.value.filter(|_| data["value"].is_string()) {
                 world.history.of(key).announced.entry(id).or_insert(now());
             }
+            let began = *state.blind[0].end();
             let changes = state.changes.entry(key.to_owned()).or_default();
             let last = changes.last();
             assert!(
                 last.is_none_or(|last| last.version <= change.version),
                 "{name} goes back in {key}: {change:?} after {last:?}"
             );
+            let since = last.map_or(began, Change::made).saturating_sub(WRITE_TIME);
+            // A resumed stream reports a collected delete with a new tombstone.
+            let is_old =
+                change.made() < connection.opened + WRITE_TIME || connection.is_resumed && change.value.is_none();
+            let exception = if is_old && last.is_none_or(|last| last.opened < connection.opened) {
+                Some("the key's first event after connecting")
+            } else {
+                let has_outage = world.has_outage(&(since..=now()));
+                has_outage.then_some("an outage since the key's last event")
+            };
+            assert!(
+                world.judge("a change is not conflated", !change.is_conflated, exception),
+                "{name} gets {key} conflated without a cause: {change:?} after {last:?}"
+            );
             changes.push(change);
         }
     }
 
-    fn check_expiry(&self, front: &str, connected_at: Duration, event: &Event) {
+    /// What allows a gap after a position from this time.
+    fn why_gap(&self, connection: &Connection, since: Duration) -> Option<&'static str> {
+        let (world, period) = (&self.world, since..=now());
+        let lost = BTreeSet::from_iter(world.exceptions.during(&period, |exception| match exception {
+            Exception::LostFeed(node) => Some(node.clone()),
+            _ => None,
+        }));
+        let changes = world.exceptions.ring_changes(&period);
+        let quorums = changes.iter().flatten().map(Scope::quorum);
+        let quorum = quorums.fold(world.scope(None).quorum(), usize::min);
+        let down = || {
+            world.exceptions.unusable_nodes(
+                &connection.front,
+                &world.scope(None),
+                &(connection.made_since()..=now()),
+            )
+        };
+        if changes.len() > 1 {
+            Some("two ring changes")
+        } else if lost.len() >= quorum {
+            Some("a quorum of feeds is lost")
+        } else if lost.is_empty() {
+            None
+        } else if lost.union(&down()).count() >= quorum {
+            Some("a quorum of feeds is lost or down")
+        } else {
+            let may_be_undecided = connection.is_resumed && world.availability.has_unknown_delete.get();
+            may_be_undecided.then_some("a lost feed, resumed after an unknown delete")
+        }
+    }
+
+    fn check_expiry(&self, connection: &Connection, event: &Event) {
         let Some(key) = event.data["key"].as_str().filter(|_| event.data["deleted"] == true) else {
             return;
         };
@@ -178,11 +270,18 @@ impl Watcher {
             .is_some_and(|changes| changes.iter().all(|change| change.value.is_some()));
         // Otherwise it is a repetition, or a read has committed a tombstone before the put.
         if is_new && let Some(&(earliest, latest)) = self.world.history.of(key).expiries.values().next() {
-            let since = earliest.saturating_sub(CATCH_UP_TIME);
-            let is_promised = connected_at < since && self.world.availability.is_promised(front, since, now());
-            let is_late = is_promised && now() > latest.saturating_add(EXPIRY_WITHIN);
+            let (world, period) = (&self.world, earliest.saturating_sub(CATCH_UP_TIME)..=now());
+            let exception = if connection.read_since >= *period.start() {
+                Some("the stream is new")
+            } else {
+                let has_quorum = world
+                    .exceptions
+                    .has_quorum(&connection.front, &world.scope(None), &period);
+                (!has_quorum).then_some("no quorum")
+            };
+            let is_in_time = now() <= latest.saturating_add(EXPIRY_WITHIN);
             assert!(
-                earliest <= now() && !is_late,
+                earliest <= now() && world.judge("an expiry arrives within 1 s", is_in_time, exception),
                 "{} gets the expiry of {key}, due from {earliest:.3?} to {latest:.3?}",
                 self.name
             );
@@ -209,22 +308,28 @@ impl Watcher {
 
     fn has_all_changes(&self, key: &str, stored: Value) -> Result<(), String> {
         let (state, history) = (self.state.borrow(), self.world.history.of(key));
-        let since = state.complete_since;
-        let Some(changes) = state.changes.get(key) else {
+        let changes = state.changes.get(key).map_or(&[][..], Vec::as_slice);
+        for (&id, (version, shown)) in &history.versions {
+            let next = changes.iter().find(|change| change.version >= *version);
+            let is_reported = next.is_some_and(|next| next.value == Some(id) || next.is_conflated);
+            let was_blind = |sent| {
+                state
+                    .blind
+                    .iter()
+                    .any(|blind| sent <= *blind.end() && blind.start() <= shown)
+            };
+            if !is_reported && history.sent_at(id).is_some_and(|sent| !was_blind(sent)) {
+                return Err(format!("the value {id} of {key} was skipped without a mark: {next:?}"));
+            }
+        }
+        let since = *state.blind.last().unwrap().end();
+        let Some(last) = changes.last().filter(|last| last.blind == state.blind.len()) else {
             // Without an event, a scan at that time must have found the same value.
             let mut entries = history.with_expiries();
             entries.push(entry(since, since, Op::Read(stored)));
             let verdict = linearizability::check(&entries).map(drop);
             return verdict.map_err(|_| format!("{key} has changed to {stored:?} since {since:.3?}, without an event"));
         };
-        for (&id, version) in &history.versions {
-            let next = changes.iter().find(|change| change.version >= *version);
-            let is_reported = next.is_some_and(|next| next.value == Some(id) || next.is_conflated);
-            if !is_reported && history.sent_at(id).is_some_and(|sent| sent > since) {
-                return Err(format!("the value {id} of {key} was skipped without a mark: {next:?}"));
-            }
-        }
-        let last = changes.last().unwrap();
         (last.value == stored)
             .then_some(())
             .ok_or_else(|| format!("{key} is {stored:?}, but its last event is {last:?}"))

@@ -4,11 +4,16 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
+use register::Key;
 use serde_json::Value;
+use tokio::sync::Mutex;
 
-use super::availability::Availability;
+use super::availability::{self, Availability};
+use super::exceptions::{Exception, Exceptions, Outage, Period, Scope};
 use super::history::History;
 use super::plan::{Dice, Plan};
+use super::replicas::Ring;
+use super::report::Report;
 use crate::cluster::{Cluster, Server};
 use crate::engine::kernel::kernel;
 use crate::engine::{eventually, note, secs};
@@ -19,6 +24,10 @@ pub const COLD: &str = "cold/";
 pub const HOT: &str = "hot/";
 /// The prefix of keys that are written once, and expire.
 pub const EXPIRING: &str = "ttl/";
+/// The prefix of a sparse list that is scanned again and again.
+pub const LIST: &str = "list/";
+/// The name of the lock that all clients share.
+pub const LOCK: &str = "lock";
 /// The longest time for any repair, once no fault is left.
 pub const REPAIR_TIME: Duration = secs(150);
 
@@ -26,9 +35,13 @@ pub struct World {
     pub plan: Plan,
     /// The nodes are those of the settled ring.
     pub cluster: RefCell<Cluster>,
-    pub rf: Cell<usize>,
+    pub ring: RefCell<Rc<Ring>>,
     pub history: History,
     pub availability: Availability,
+    pub exceptions: Exceptions,
+    pub report: Rc<RefCell<Report>>,
+    /// The cold keys have one writer at a time.
+    pub cold_writer: Mutex<()>,
     last_id: Cell<u32>,
 }
 
@@ -42,10 +55,13 @@ impl World {
             node.machine.hardware(|disk| disk.sync_time = plan.sync_time);
         }
         Rc::new(Self {
+            ring: Ring::fetch(&cluster.fronts[0]).await.into(),
             cluster: cluster.into(),
-            rf: plan.shape.rf.into(),
             history: History::new(plan.skew()),
             availability: Availability::default(),
+            exceptions: Exceptions::default(),
+            report: Rc::default(),
+            cold_writer: Mutex::default(),
             last_id: 0.into(),
             plan,
         })
@@ -59,8 +75,62 @@ impl World {
         dice.pick(&self.cluster.borrow().fronts)
     }
 
+    pub fn rf(&self) -> usize {
+        self.ring.borrow().rf
+    }
+
+    /// The preference list of a key, or else the whole ring.
+    pub fn scope(&self, key: Option<&str>) -> Scope {
+        let (ring, mut scope) = (self.ring.borrow(), Scope::of(&self.cluster.borrow().nodes, self.rf()));
+        if let Some(key) = key {
+            scope.is_one_key = true;
+            let list = ring.list_of(&if key == LOCK { Key::lock(key) } else { Key::data(key) });
+            scope.nodes = list.iter().map(|&node| ring.nodes[node].clone()).collect();
+        }
+        scope
+    }
+
     pub fn tolerance(&self) -> usize {
-        tolerance(self.cluster.borrow().nodes.len(), self.rf.get())
+        self.scope(None).tolerance()
+    }
+
+    /// Begins the exceptions for nodes that restart or get other files.
+    pub fn lose(&self, nodes: &[Rc<Server>]) -> Outage {
+        let mut outage = self.exceptions.outage();
+        for node in nodes {
+            outage.loses_feed(node);
+            self.cluster()
+                .fronts
+                .iter()
+                .for_each(|front| outage.separates(front, node));
+        }
+        outage
+    }
+
+    pub fn is_stalled(&self, front: &str, period: &Period) -> bool {
+        let is_it = |exception: &Exception| matches!(exception, Exception::Stalled(name) if name == front);
+        self.exceptions.held(period, is_it)
+    }
+
+    /// Whether anything was broken, or the ring changed.
+    pub fn has_outage(&self, period: &Period) -> bool {
+        self.exceptions.held(period, |_| true)
+    }
+
+    /// See [`Report::judge`].
+    pub fn judge(&self, promise: &str, is_kept: bool, exception: Option<&str>) -> bool {
+        self.report.borrow_mut().judge(promise, is_kept, exception)
+    }
+
+    /// Picks one of these faults, and reports all of them as possible.
+    pub fn pick<T: Clone + std::fmt::Debug>(&self, dice: &Dice, context: &str, faults: &[T]) -> T {
+        let picked = dice.below(faults.len());
+        for (at, fault) in faults.iter().enumerate() {
+            self.report
+                .borrow_mut()
+                .count(format_args!("{context}{fault:?}"), at == picked);
+        }
+        faults[picked].clone()
     }
 
     /// Every write has a value of its own, so that a read names its write.
@@ -96,24 +166,22 @@ impl World {
         eventually("all servers recover", REPAIR_TIME, async || {
             let cluster = self.cluster();
             cluster.health().await?;
-            let damage = cluster.fronts[0].get("/damage").await.ok()?;
-            damage["keys"]
-                .get(0)
-                .map_or(Ok(()), |key| Err(format!("{key} is damaged")))
+            for node in &cluster.nodes {
+                let status = node.get("/status").await.ok()?;
+                if status["damage"]["keys"].as_u64() > Some(0) {
+                    return Err(format!("{} has damaged keys", node.name));
+                }
+            }
+            Ok(())
         })
         .await;
-        self.availability.end_exceptions();
+        self.exceptions.end_all();
         note("all servers have recovered");
     }
 
     /// Judges the requests so far. None may be in progress.
     pub fn check(&self) {
         self.history.check();
-        self.availability.check();
+        availability::check(self);
     }
-}
-
-/// How many nodes of such a ring may fail.
-pub fn tolerance(nodes: usize, rf: usize) -> usize {
-    (nodes.min(2 * rf - 1) - 1) / 2
 }

@@ -1,0 +1,200 @@
+//! The conditions under which `kv-guarantees.md` lifts a promise, each with the time for which it has held.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::cluster::Server;
+use crate::engine::{ms, now};
+
+/// How far a refill's floor is ahead of the time at which it begins.
+const FLOOR_LEAD: Duration = ms(1_500);
+
+pub type Period = RangeInclusive<Duration>;
+
+/// The nodes that a request depends on.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Scope {
+    pub nodes: Vec<String>,
+    /// The length of a preference list.
+    pub list: usize,
+    /// An operation on one key retries, and tries suspected nodes too.
+    pub is_one_key: bool,
+}
+
+impl Scope {
+    pub fn of(nodes: &[Rc<Server>], rf: usize) -> Self {
+        Self {
+            nodes: nodes.iter().map(|node| node.name.clone()).collect(),
+            list: nodes.len().min(2 * rf - 1),
+            is_one_key: false,
+        }
+    }
+
+    pub fn quorum(&self) -> usize {
+        self.list / 2 + 1
+    }
+
+    /// How many of the nodes may fail.
+    pub fn tolerance(&self) -> usize {
+        self.list - self.quorum()
+    }
+}
+
+#[derive(PartialEq, Eq)]
+pub enum Exception {
+    /// This kvfront cannot use this node, through a fault of either or between them.
+    Unusable { front: String, node: String },
+    /// A request of another job has failed between them.
+    Suspected { front: String, node: String },
+    /// This kvfront does not run, or packets are slow between it and its clients.
+    Stalled(String),
+    /// A refill raises the floors.
+    Refill,
+    /// This node loses its feed, or leaves the ring.
+    LostFeed(String),
+    /// Requests need a quorum of the old and of the new ring.
+    RingChange([Scope; 2]),
+}
+
+struct Span {
+    exception: Exception,
+    from: Duration,
+    to: Cell<Duration>,
+}
+
+/// Ends its exception when it is dropped.
+#[must_use]
+pub struct Lasting(Rc<Span>);
+
+impl Drop for Lasting {
+    fn drop(&mut self) {
+        self.0.to.update(|to| to.min(now()));
+    }
+}
+
+#[derive(Default, Clone)]
+pub struct Exceptions(Rc<RefCell<Vec<Rc<Span>>>>);
+
+/// The exceptions of one fault.
+#[must_use]
+pub struct Outage {
+    exceptions: Exceptions,
+    links: Vec<(Rc<Server>, Rc<Server>, Lasting)>,
+    feeds: Vec<Lasting>,
+}
+
+impl Exceptions {
+    pub fn add(&self, exception: Exception, period: Period) {
+        let (from, to) = (*period.start(), Cell::new(*period.end()));
+        self.0.borrow_mut().push(Rc::new(Span { exception, from, to }));
+    }
+
+    pub fn begin(&self, exception: Exception) -> Lasting {
+        self.add(exception, now()..=Duration::MAX);
+        Lasting(Rc::clone(self.0.borrow().last().unwrap()))
+    }
+
+    pub fn end_all(&self) {
+        let spans = self.0.borrow();
+        let open = spans.iter().filter(|span| span.to.get() == Duration::MAX);
+        open.for_each(|span| span.to.set(now()));
+    }
+
+    /// What `select` makes of the exceptions that held at any time in this period.
+    pub fn during<T>(&self, period: &Period, select: impl Fn(&Exception) -> Option<T>) -> Vec<T> {
+        let overlaps = |span: &&Rc<Span>| span.from <= *period.end() && *period.start() <= span.to.get();
+        let spans = self.0.borrow();
+        let held = spans.iter().filter(overlaps);
+        held.filter_map(|span| select(&span.exception)).collect()
+    }
+
+    pub fn held(&self, period: &Period, is_wanted: impl Fn(&Exception) -> bool) -> bool {
+        !self
+            .during(period, |exception| is_wanted(exception).then_some(()))
+            .is_empty()
+    }
+
+    pub fn unusable_nodes(&self, by: &str, scope: &Scope, period: &Period) -> BTreeSet<String> {
+        BTreeSet::from_iter(self.during(period, |exception| match exception {
+            Exception::Unusable { front, node } if front == by => Some(node.clone()),
+            Exception::Suspected { front, node } if front == by && !scope.is_one_key => Some(node.clone()),
+            _ => None,
+        }))
+    }
+
+    pub fn ring_changes(&self, period: &Period) -> Vec<[Scope; 2]> {
+        self.during(period, |exception| match exception {
+            Exception::RingChange(rings) => Some(rings.clone()),
+            _ => None,
+        })
+    }
+
+    /// Whether this kvfront could use enough nodes throughout.
+    pub fn has_quorum(&self, front: &str, scope: &Scope, period: &Period) -> bool {
+        let unusable = self.unusable_nodes(front, scope, period);
+        let suffices =
+            |scope: &Scope| scope.nodes.iter().filter(|node| unusable.contains(*node)).count() <= scope.tolerance();
+        suffices(scope) && self.ring_changes(period).iter().flatten().all(suffices)
+    }
+
+    /// Begins a fault that has no exceptions yet.
+    pub fn outage(&self) -> Outage {
+        Outage {
+            exceptions: self.clone(),
+            links: Vec::new(),
+            feeds: Vec::new(),
+        }
+    }
+}
+
+impl Outage {
+    pub fn separates(&mut self, front: &Rc<Server>, node: &Rc<Server>) {
+        let lasting = self.exceptions.begin(Exception::Unusable {
+            front: front.name.clone(),
+            node: node.name.clone(),
+        });
+        self.links.push((Rc::clone(front), Rc::clone(node), lasting));
+    }
+
+    pub fn loses_feed(&mut self, node: &Server) {
+        let exception = Exception::LostFeed(node.name.clone());
+        self.feeds.push(self.exceptions.begin(exception));
+    }
+
+    /// The fault has passed. Each exception lasts until its node votes, and its kvfront knows that.
+    pub fn end(self) {
+        let (feeds, ended) = (Rc::new(self.feeds), now());
+        for (front, node, lasting) in self.links {
+            let (feeds, exceptions) = (Rc::clone(&feeds), self.exceptions.clone());
+            tokio::task::spawn_local(async move {
+                let (mut is_filling, mut asked) = (false, lasting.0.from);
+                while lasting.0.to.get() > now() && !is_usable(&front, &node).await {
+                    let status = node.get("/status").await;
+                    if !is_filling && status.body["standing"] == "filling" {
+                        is_filling = true;
+                        exceptions.add(Exception::Refill, asked..=now() + FLOOR_LEAD);
+                    }
+                    asked = status.sent;
+                    sleep(((now() - ended) / 4).clamp(ms(50), ms(400))).await;
+                }
+                drop(feeds);
+            });
+        }
+    }
+}
+
+async fn is_usable(front: &Server, node: &Server) -> bool {
+    if node.get("/ready/voting").await.status != 200 || front.get("/ready").await.status != 200 {
+        return false;
+    }
+    let report = front.get("/cluster").await.body;
+    report["nodes"].as_array().is_some_and(|nodes| {
+        let mut entries = nodes.iter().filter(|entry| entry["name"] == *node.name);
+        entries.all(|entry| entry["up"] == true && entry["standing"] == "voting")
+    })
+}
