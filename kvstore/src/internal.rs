@@ -1,4 +1,4 @@
-//! The hooks for the simulation in `tests/servers`, which runs whole clusters on one thread. They are not offered to other programs.
+//! The hooks for tests that run whole clusters on one thread, with the crate `virtual-time`. They are not offered to other programs.
 //!
 //! The simulation replaces clocks, sockets and random numbers in the C library. Only threads and the hardware's sizes need these hooks.
 
@@ -9,34 +9,34 @@ use tokio::task::JoinError;
 use tokio::time::sleep_until;
 
 /// The simulated disk of the calling node. File operations return at once, and their caller then waits for their virtual time.
-pub trait SimulatedDisk: Sync {
+pub struct SimulatedDisk {
     /// When the reads that the caller has just made end.
-    fn reads_end(&self) -> Instant;
+    pub reads_end: fn() -> Instant,
     /// When all of the writer's operations so far end.
-    fn writes_end(&self) -> Instant;
+    pub writes_end: fn() -> Instant,
     /// The total and the free bytes.
-    fn volume(&self) -> (u64, u64);
+    pub volume: fn() -> (u64, u64),
     /// The memory of its machine.
-    fn memory_bytes(&self) -> u64;
+    pub memory_bytes: fn() -> u64,
 }
 
 /// Once it is set, the nodes of this process do the work of their threads in tasks.
-pub static SIMULATED_DISK: OnceLock<&dyn SimulatedDisk> = OnceLock::new();
+pub static SIMULATED_DISK: OnceLock<SimulatedDisk> = OnceLock::new();
 
 pub(crate) fn is_simulated() -> bool {
     SIMULATED_DISK.get().is_some()
 }
 
 pub(crate) async fn simulate_read_time() {
-    wait_until(|disk| disk.reads_end()).await;
+    wait_until(|disk| (disk.reads_end)()).await;
 }
 
 pub(crate) async fn simulate_write_time() {
-    wait_until(|disk| disk.writes_end()).await;
+    wait_until(|disk| (disk.writes_end)()).await;
 }
 
-async fn wait_until(end: fn(&dyn SimulatedDisk) -> Instant) {
-    if let Some(end) = SIMULATED_DISK.get().map(|disk| end(*disk))
+async fn wait_until(end: fn(&SimulatedDisk) -> Instant) {
+    if let Some(end) = SIMULATED_DISK.get().map(end)
         && end > Instant::now()
     {
         // Boxed, so that the timer does not enlarge the futures of real requests.

@@ -5,6 +5,14 @@ use serde_json::json;
 
 use crate::support::{Cluster, eventually, metric, now, until};
 
+crate::simulated::on_virtual_time!(
+    a_replica_that_lost_rows_gets_them_back,
+    records_on_a_spare_move_to_their_homes,
+    nothing_is_compared_while_a_node_is_down,
+    copies_outside_the_list_are_dropped_unless_they_are_the_last,
+    reads_repair_stale_homes_and_count_each_once,
+);
+
 /// Compares almost at once, and collects nothing meanwhile.
 const QUICKLY: [&str; 2] = ["--repair-every-sec", "0.3"];
 
@@ -24,7 +32,6 @@ async fn until_converged(cluster: &Cluster, keys: &[String], value: impl Fn(usiz
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_lost_rows_gets_them_back() {
     let cluster = Cluster::with(3, &QUICKLY).await;
     let keys: Vec<_> = (0..60).map(|n| format!("k{n}")).collect();
@@ -56,7 +63,6 @@ async fn a_replica_that_lost_rows_gets_them_back() {
     assert!(metric(&cluster.client, "keys_repaired_total").await > 0);
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn records_on_a_spare_move_to_their_homes() {
     let mut cluster = Cluster::with(3, &QUICKLY).await;
     let keys: Vec<_> = (0..60).map(|n| format!("k{n}")).collect();
@@ -76,7 +82,6 @@ async fn records_on_a_spare_move_to_their_homes() {
     until_converged(&cluster, &keys, |n| json!(n)).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_compared_while_a_node_is_down() {
     let mut cluster = Cluster::with(3, &QUICKLY).await;
     for n in 0..10 {
@@ -99,7 +104,6 @@ async fn nothing_is_compared_while_a_node_is_down() {
     until_converged(&cluster, &keys, |n| json!(n + 1)).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn copies_outside_the_list_are_dropped_unless_they_are_the_last() {
     let mut cluster = Cluster::with(5, &QUICKLY).await;
     let keys: Vec<_> = (0..60).map(|n| format!("k{n}")).collect();
@@ -137,7 +141,6 @@ async fn copies_outside_the_list_are_dropped_unless_they_are_the_last() {
     assert!(cluster.copies(&orphan).await[1].is_some(), "it may be all that is left");
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn reads_repair_stale_homes_and_count_each_once() {
     let mut cluster = Cluster::start().await;
     let keys = (0..).map(|n| format!("k{n}"));

@@ -5,6 +5,15 @@ use serde_json::{Value, json};
 use crate::support::{Cluster, Store, metric, until};
 use crate::watch::Events;
 
+crate::simulated::on_virtual_time!(
+    a_damaged_hint_is_restored_once_its_home_is_back,
+    a_refill_ends_without_an_unrestorable_key_which_a_rescue_brings_back,
+    a_key_that_only_a_damaged_record_shows_is_absent_only_after_a_rescue,
+    a_ring_change_waits_for_the_rescue_of_a_key_of_two_nodes,
+    pages_of_unrestorable_keys_do_not_hide_a_restorable_one,
+    a_salvaged_node_keeps_the_only_copies,
+);
+
 /// Healthy keys beside the damaged ones.
 const OTHER_KEYS: usize = 20;
 
@@ -95,7 +104,6 @@ async fn values_tombstones_locks_and_promises_are_restored_without_being_read() 
     assert_eq!(acquire().await["ok"], false);
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_hint_is_restored_once_its_home_is_back() {
     let mut cluster = with_victim(3, 2).await;
     let list = cluster.list_of("victim");
@@ -119,7 +127,6 @@ async fn a_damaged_hint_is_restored_once_its_home_is_back() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_refill_ends_without_an_unrestorable_key_which_a_rescue_brings_back() {
     let mut cluster = with_victim(3, 2).await;
     let (client, list) = (cluster.client.clone(), cluster.list_of("victim"));
@@ -156,7 +163,6 @@ async fn a_refill_ends_without_an_unrestorable_key_which_a_rescue_brings_back() 
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_key_that_only_a_damaged_record_shows_is_absent_only_after_a_rescue() {
     let mut cluster = with_victim(3, 2).await;
     let list = cluster.list_of("victim");
@@ -169,7 +175,6 @@ async fn a_key_that_only_a_damaged_record_shows_is_absent_only_after_a_rescue() 
     assert_eq!(cluster.client.value("victim").await, None);
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_ring_change_waits_for_the_rescue_of_a_key_of_two_nodes() {
     let mut cluster = with_victim(2, 2).await;
     break_nodes(&mut cluster, "victim", &[0], &[]).await;
@@ -194,7 +199,6 @@ async fn a_ring_change_waits_for_the_rescue_of_a_key_of_two_nodes() {
     assert_eq!(cluster.client.value("victim").await, Some(json!(7)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn pages_of_unrestorable_keys_do_not_hide_a_restorable_one() {
     const LOST: usize = 1_100;
     let mut cluster = with_victim(3, 3).await;
@@ -219,7 +223,6 @@ async fn pages_of_unrestorable_keys_do_not_hide_a_restorable_one() {
     assert_eq!(report["keys"].as_array().unwrap().len(), kv_api::MAX_DAMAGE_REPORT_KEYS);
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_salvaged_node_keeps_the_only_copies() {
     let mut cluster = with_victim(2, 1).await;
     let home = cluster.copies("victim").await.iter().position(Option::is_some).unwrap();

@@ -6,6 +6,11 @@ use serde_json::json;
 
 use crate::support::{Client, Cluster, metric, until};
 
+crate::simulated::on_virtual_time!(
+    an_old_copy_of_a_disk_is_detected_and_refilled,
+    a_node_is_not_refilled_while_another_is_down
+);
+
 /// Waits until this node votes under this generation.
 async fn votes_again(cluster: &Cluster, store: usize, generation: u64) {
     until("it is filled and votes", async || {
@@ -62,7 +67,6 @@ async fn a_wiped_node_is_filled_and_then_any_other_may_be_lost() {
     assert!(filled(&cluster.client).await + filled(&other).await > 0);
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn an_old_copy_of_a_disk_is_detected_and_refilled() {
     let mut cluster = Cluster::start().await;
     let keys: Vec<_> = (0..60).map(|n| format!("k{n}")).collect();
@@ -85,7 +89,6 @@ async fn an_old_copy_of_a_disk_is_detected_and_refilled() {
     survives_the_loss_of_any_other(&mut cluster, 2, &keys).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_node_is_not_refilled_while_another_is_down() {
     let mut cluster = Cluster::start().await;
     for n in 0..20 {

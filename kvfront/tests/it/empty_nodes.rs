@@ -4,6 +4,14 @@ use serde_json::json;
 
 use crate::support::{Client, Cluster, until};
 
+crate::simulated::on_virtual_time!(
+    a_running_kvfront_waits_for_the_disks_of_all_nodes_or_of_two_beside_a_silent_one,
+    a_new_kvfront_creates_a_cluster_with_another_id,
+    two_empty_nodes_report_the_remedy_and_their_disks_may_return,
+    a_disk_that_returns_during_the_refill_of_its_node_is_an_old_copy,
+    disks_that_this_kvfront_saw_replaced_do_not_confirm_each_other,
+);
+
 async fn with_a_key(nodes: usize, flags: &[&str]) -> Cluster {
     let cluster = Cluster::with(nodes, flags).await;
     cluster.whole().await;
@@ -31,7 +39,6 @@ async fn assert_no_new_cluster(client: &Client) {
     assert_eq!(client.put_raw("/kv/k", r#"{"value":2}"#).await.0, 503);
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_running_kvfront_waits_for_the_disks_of_all_nodes_or_of_two_beside_a_silent_one() {
     for empty in [3, 2] {
         let mut cluster = with_a_key(3, &[]).await;
@@ -49,7 +56,6 @@ async fn a_running_kvfront_waits_for_the_disks_of_all_nodes_or_of_two_beside_a_s
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_new_kvfront_creates_a_cluster_with_another_id() {
     for (nodes, rf, changed_to) in [(1, 1, None), (3, 2, None), (2, 1, Some(1)), (3, 2, Some(2))] {
         let flags = ["--rf", &rf.to_string()];
@@ -72,7 +78,6 @@ async fn a_new_kvfront_creates_a_cluster_with_another_id() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn two_empty_nodes_report_the_remedy_and_their_disks_may_return() {
     let mut cluster = with_a_key(3, &[]).await;
     cluster.stores[1].stop().await;
@@ -94,7 +99,6 @@ async fn two_empty_nodes_report_the_remedy_and_their_disks_may_return() {
 }
 
 /// The node has acknowledged writes in the meantime, which the disk lacks.
-#[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_returns_during_the_refill_of_its_node_is_an_old_copy() {
     let mut cluster = with_a_key(3, &["--repair-keys-per-sec", "1"]).await;
     for n in 0..100 {
@@ -116,7 +120,6 @@ async fn a_disk_that_returns_during_the_refill_of_its_node_is_an_old_copy() {
     until("it is refilled", async || cluster.report_of(0).await["generation"] == 3).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn disks_that_this_kvfront_saw_replaced_do_not_confirm_each_other() {
     let mut cluster = Cluster::start().await;
     cluster.whole().await;

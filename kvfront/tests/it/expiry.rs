@@ -13,6 +13,12 @@ use serde_json::json;
 use crate::support::{Client, Cluster, any_port, listen, metric, until};
 use crate::watch::Events;
 
+crate::simulated::on_virtual_time!(
+    values_and_locks_expire_with_two_kvfronts_and_while_a_node_is_down,
+    values_expire_during_a_ring_change,
+    on_older_kvstores_the_collection_expires_values,
+);
+
 const NO_COLLECTION: [&str; 1] = ["--collect-every-sec=86400"];
 
 /// Writes keys with a short TTL, and waits until a watcher has seen each expire.
@@ -36,7 +42,6 @@ async fn expire(client: &Client, prefix: &str, keys: usize) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn values_and_locks_expire_with_two_kvfronts_and_while_a_node_is_down() {
     let mut cluster = Cluster::with(3, &NO_COLLECTION).await;
     let second = Client::ready(&cluster.addrs(), &NO_COLLECTION).await;
@@ -59,7 +64,6 @@ async fn values_and_locks_expire_with_two_kvfronts_and_while_a_node_is_down() {
     assert_eq!(second.value("lasting").await, Some(json!(1)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn values_expire_during_a_ring_change() {
     let mut cluster = Cluster::with(3, &[NO_COLLECTION[0], "--repair-keys-per-sec=1"]).await;
     let puts = (0..200).map(|number| json!({"op": "put", "key": format!("k{number}"), "value": 1}));
@@ -96,7 +100,6 @@ async fn as_older_release(store: SocketAddr) -> SocketAddr {
     addr
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn on_older_kvstores_the_collection_expires_values() {
     let (stores, _dir) = Cluster::stores(3).await;
     let mut addrs = Vec::new();

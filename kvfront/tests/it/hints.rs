@@ -8,6 +8,14 @@ use test_support::speed;
 
 use crate::support::{Client, Cluster, eventually, metric, until};
 
+crate::simulated::on_virtual_time!(
+    a_home_that_was_down_gets_the_writes_it_missed,
+    keys_deleted_during_an_outage_stay_deleted,
+    explain_shows_the_replicas_during_and_after_the_outage_of_a_home,
+    the_ring_and_the_counters_are_reported,
+    a_hint_on_its_own_home_loses_its_mark,
+);
+
 async fn hints_are_delivered(cluster: &Cluster) {
     until("all are up and no hint is left", async || {
         let (_, report) = cluster.client.get("/cluster").await;
@@ -16,7 +24,6 @@ async fn hints_are_delivered(cluster: &Cluster) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_home_that_was_down_gets_the_writes_it_missed() {
     // The periodic repair must not do the work of the hints.
     let flags = ["--repair-every-sec=86400"];
@@ -67,7 +74,6 @@ async fn a_home_that_was_down_gets_the_writes_it_missed() {
     assert!(handed_over(&cluster.client).await + handed_over(&other).await > 0);
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn keys_deleted_during_an_outage_stay_deleted() {
     let mut cluster = Cluster::start().await;
     let keys: Vec<_> = (0..12).map(|i| format!("gone:{i}")).collect();
@@ -115,7 +121,6 @@ async fn writes_continue_while_any_one_node_is_down() {
     assert_eq!(cluster.client.value("cas").await, Some(json!(n)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn explain_shows_the_replicas_during_and_after_the_outage_of_a_home() {
     let mut cluster = Cluster::start().await;
     let key = "drone:7/x";
@@ -184,7 +189,6 @@ async fn explain_shows_the_replicas_during_and_after_the_outage_of_a_home() {
     assert_eq!(cluster.client.get("/explain/%ff").await.0, 400);
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn the_ring_and_the_counters_are_reported() {
     let cluster = Cluster::start().await;
     cluster.client.put("cas", json!(1)).await;
@@ -224,7 +228,6 @@ async fn the_ring_and_the_counters_are_reported() {
 }
 
 /// A ring change leaves one if the home misses the cleanup's write.
-#[tokio::test(flavor = "multi_thread")]
 async fn a_hint_on_its_own_home_loses_its_mark() {
     let mut cluster = Cluster::with(3, &["--repair-every-sec=86400"]).await;
     let keys = (0..).map(|n| format!("k{n}"));

@@ -39,6 +39,7 @@ mod ring_sync;
 mod rollbacks;
 mod scan_cache;
 mod scans_and_batches;
+mod simulated;
 mod slow_link;
 mod stand_in;
 mod startup;

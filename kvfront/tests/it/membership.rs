@@ -8,7 +8,13 @@ use test_support::speed;
 
 use crate::support::{Client, Cluster, eventually, until};
 
-#[tokio::test(flavor = "multi_thread")]
+crate::simulated::on_virtual_time!(
+    a_node_that_missed_the_first_start_is_admitted_later,
+    one_node_alone_is_not_set_up_and_reports_why,
+    nodes_record_each_other_s_progress,
+    another_ring_is_rejected_and_reported,
+);
+
 async fn a_node_that_missed_the_first_start_is_admitted_later() {
     let begun = Instant::now();
     let mut cluster = Cluster::without_the_last(3, &[]).await;
@@ -31,7 +37,6 @@ async fn a_node_that_missed_the_first_start_is_admitted_later() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn one_node_alone_is_not_set_up_and_reports_why() {
     let mut cluster = Cluster::start().await;
     cluster.client.put("k", json!(1)).await;
@@ -61,7 +66,6 @@ async fn one_node_alone_is_not_set_up_and_reports_why() {
     assert_eq!(client.value("k").await, Some(json!(1)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn nodes_record_each_other_s_progress() {
     let cluster = Cluster::start().await;
     for n in 0..10 {
@@ -83,7 +87,6 @@ async fn nodes_record_each_other_s_progress() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn another_ring_is_rejected_and_reported() {
     let cluster = Cluster::start().await;
     cluster.client.put("k", json!(1)).await;

@@ -6,6 +6,15 @@ use serde_json::{Value, json};
 use crate::ring_support::Nodes;
 use crate::support::{Client, Store, any_port, listen, metric, until};
 
+crate::simulated::on_virtual_time!(
+    an_empty_node_does_not_get_the_name_of_a_live_one,
+    a_removed_node_does_not_get_its_name_back_from_its_successor,
+    swapped_urls_do_not_make_a_node_look_lost,
+    a_wiped_node_at_a_new_url_is_filled,
+    an_empty_node_at_the_ring_s_url_does_not_replace_a_moved_one_that_is_down,
+    one_node_of_a_cluster_with_the_same_settings_is_not_followed,
+);
+
 /// `kv0` to `kv2` with a stored ring and the key `k`, and one empty kvstore.
 async fn changed(value: u64) -> Nodes {
     let nodes = Nodes::start(3, 1, &[]).await;
@@ -28,7 +37,6 @@ async fn until_kv2(client: &Client, what: &str, holds: impl Fn(&Value) -> bool) 
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn an_empty_node_does_not_get_the_name_of_a_live_one() {
     let nodes = changed(1).await;
     let stale = kvfront_on([0, 1, 3].map(|node| nodes.url(node))).await;
@@ -36,7 +44,6 @@ async fn an_empty_node_does_not_get_the_name_of_a_live_one() {
     assert_eq!(nodes.stores[3].ring_reply().await.status.epoch, None);
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_removed_node_does_not_get_its_name_back_from_its_successor() {
     let nodes = Nodes::start(3, 1, &[]).await;
     nodes.begin(&nodes.ring_of(&[0, 1])).await;
@@ -51,7 +58,6 @@ async fn a_removed_node_does_not_get_its_name_back_from_its_successor() {
     assert!(removed.is_none_or(|document| document.number < number));
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn swapped_urls_do_not_make_a_node_look_lost() {
     let nodes = changed(1).await;
     for _ in 0..3 {
@@ -64,7 +70,6 @@ async fn swapped_urls_do_not_make_a_node_look_lost() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_wiped_node_at_a_new_url_is_filled() {
     let mut nodes = changed(1).await;
     nodes.stores[2].stop().await;
@@ -78,7 +83,6 @@ async fn a_wiped_node_at_a_new_url_is_filled() {
     assert_eq!(nodes.stores[2].own("k").await, Some(json!(1)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn an_empty_node_at_the_ring_s_url_does_not_replace_a_moved_one_that_is_down() {
     // No kvfront may use the ring's URL, so the one that made the ring has to end.
     let dir = tempfile::tempdir().unwrap();
@@ -121,7 +125,6 @@ async fn an_empty_node_at_the_ring_s_url_does_not_replace_a_moved_one_that_is_do
     assert_eq!(stores[3].ring_reply().await.status.epoch, None);
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn one_node_of_a_cluster_with_the_same_settings_is_not_followed() {
     let (mut own, other) = tokio::join!(Nodes::start(3, 0, &[]), changed(2));
     own.client.put("k", json!(1)).await;

@@ -4,9 +4,13 @@ use serde_json::json;
 
 use crate::support::{Cluster, until};
 
+crate::simulated::on_virtual_time!(
+    an_old_disk_with_the_only_copies_is_kept,
+    two_of_five_nodes_that_lost_their_disks_are_both_filled
+);
+
 /// With one copy of each key, an old copy of a disk cannot be filled from anywhere. It counts as it is: dropping what it still holds would
 /// only lose more.
-#[tokio::test(flavor = "multi_thread")]
 async fn an_old_disk_with_the_only_copies_is_kept() {
     let mut cluster = Cluster::with(3, &["--rf", "1"]).await;
     let keys: Vec<_> = (0..30).map(|n| format!("k{n}")).collect();
@@ -34,7 +38,6 @@ async fn an_old_disk_with_the_only_copies_is_kept() {
 }
 
 /// With three copies two nodes may be lost, and three of five hold all that was acknowledged: neither waits for the other.
-#[tokio::test(flavor = "multi_thread")]
 async fn two_of_five_nodes_that_lost_their_disks_are_both_filled() {
     let mut cluster = Cluster::with(5, &["--rf", "3"]).await;
     let keys: Vec<_> = (0..60).map(|n| format!("k{n}")).collect();

@@ -4,6 +4,8 @@ use serde_json::json;
 
 use crate::support::{Cluster, until};
 
+crate::simulated::on_virtual_time!(workers_skip_their_polls_until_a_node_fails);
+
 /// Waits until the polling workers have skipped a pass.
 async fn until_resting(cluster: &Cluster) {
     until(
@@ -17,7 +19,6 @@ async fn until_resting(cluster: &Cluster) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn workers_skip_their_polls_until_a_node_fails() {
     let mut cluster = Cluster::start().await;
     until_resting(&cluster).await;

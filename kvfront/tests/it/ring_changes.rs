@@ -10,6 +10,22 @@ use self::rig::{FAST, KEYS, Rig, SLOW, VERY_SLOW};
 use crate::prefixes;
 use crate::support::{metric, until};
 
+crate::simulated::on_virtual_time!(
+    prefixes_are_counted_and_deleted_while_keys_are_copied,
+    a_dead_node_is_replaced_and_then_another_is_removed,
+    a_member_that_stays_down_does_not_stop_the_change_and_is_filled_afterwards,
+    with_three_copies_any_two_nodes_may_die_and_the_copies_can_be_fewer_again,
+    one_node_with_large_values_grows_to_three,
+    when_the_newcomers_die_the_change_waits_is_abandoned_and_begins_again_with_them,
+    an_abandoned_removal_leaves_no_copies_behind,
+    every_kvfront_shows_the_progress_and_another_drives_when_the_driver_dies,
+    after_a_restart_of_everything_no_key_is_copied_again,
+    deleted_keys_stay_deleted_and_a_lock_is_held_through_the_change,
+    a_newcomer_and_a_member_that_lose_their_disks_while_copying_are_filled,
+    a_joint_ring_whose_newcomers_are_dead_goes_back_to_copying,
+    the_joint_phase_transfers_the_keys_that_copying_has_left,
+);
+
 fn waits_for(status: &Value, node: &str) -> bool {
     status["waiting_for"].as_str().is_some_and(|why| why.contains(node))
 }
@@ -45,7 +61,6 @@ async fn two_nodes_join_under_writes_and_leave_again() {
     rig.ends("completed").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn prefixes_are_counted_and_deleted_while_keys_are_copied() {
     let mut rig = Rig::start(3, 2, 4, VERY_SLOW).await;
     rig.begin(&[1, 2, 3], 2).await;
@@ -64,7 +79,6 @@ async fn prefixes_are_counted_and_deleted_while_keys_are_copied() {
     assert_eq!(prefixes::count(rig.client(), "k").await, left);
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_dead_node_is_replaced_and_then_another_is_removed() {
     let mut rig = Rig::start(4, 2, 5, FAST).await;
     rig.stores[1].stop().await;
@@ -81,7 +95,6 @@ async fn a_dead_node_is_replaced_and_then_another_is_removed() {
     rig.ends("completed").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_stays_down_does_not_stop_the_change_and_is_filled_afterwards() {
     let mut rig = Rig::start(3, 2, 5, FAST).await;
     rig.stores[0].stop().await;
@@ -94,7 +107,6 @@ async fn a_member_that_stays_down_does_not_stop_the_change_and_is_filled_afterwa
     rig.ends("completed").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn with_three_copies_any_two_nodes_may_die_and_the_copies_can_be_fewer_again() {
     let mut rig = Rig::start(5, 2, 5, FAST).await;
     rig.request(json!({ "rf": 3 })).await;
@@ -110,7 +122,6 @@ async fn with_three_copies_any_two_nodes_may_die_and_the_copies_can_be_fewer_aga
     assert_eq!(rig.ends("completed").await["rf"], 1);
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn one_node_with_large_values_grows_to_three() {
     let mut rig = Rig::start(1, 1, 3, FAST).await;
     for n in 0..3 {
@@ -123,7 +134,6 @@ async fn one_node_with_large_values_grows_to_three() {
     rig.check_values().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn when_the_newcomers_die_the_change_waits_is_abandoned_and_begins_again_with_them() {
     let mut rig = Rig::start(3, 2, 5, VERY_SLOW).await;
     rig.begin(&[0, 1, 2, 3, 4], 2).await;
@@ -155,7 +165,6 @@ async fn when_the_newcomers_die_the_change_waits_is_abandoned_and_begins_again_w
     rig.ends("completed").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn an_abandoned_removal_leaves_no_copies_behind() {
     let rig = Rig::start(4, 2, 4, SLOW / 2).await;
     rig.begin(&[0, 1, 2], 2).await;
@@ -164,7 +173,6 @@ async fn an_abandoned_removal_leaves_no_copies_behind() {
     rig.ends("abandoned").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn every_kvfront_shows_the_progress_and_another_drives_when_the_driver_dies() {
     let mut rig = Rig::start(3, 2, 4, VERY_SLOW).await;
     rig.begin(&[0, 1, 2, 3], 2).await;
@@ -178,7 +186,6 @@ async fn every_kvfront_shows_the_progress_and_another_drives_when_the_driver_die
     rig.ends("completed").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn after_a_restart_of_everything_no_key_is_copied_again() {
     let mut rig = Rig::start(3, 2, 4, SLOW / 2).await;
     rig.begin(&[0, 1, 2, 3], 2).await;
@@ -208,7 +215,6 @@ async fn after_a_restart_of_everything_no_key_is_copied_again() {
     rig.ends("completed").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn deleted_keys_stay_deleted_and_a_lock_is_held_through_the_change() {
     let mut rig = Rig::start(3, 2, 6, VERY_SLOW).await;
     let acquire = async |rig: &Rig| rig.client().post("/lock/acquire/l?ttl_sec=600", json!({})).await.1;
@@ -241,7 +247,6 @@ async fn deleted_keys_stay_deleted_and_a_lock_is_held_through_the_change() {
     assert!(next["fence"].as_u64() > held["fence"].as_u64(), "{held} {next}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_newcomer_and_a_member_that_lose_their_disks_while_copying_are_filled() {
     for wiped in [3, 0] {
         let mut rig = Rig::start(3, 2, 4, VERY_SLOW).await;
@@ -256,7 +261,6 @@ async fn a_newcomer_and_a_member_that_lose_their_disks_while_copying_are_filled(
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_joint_ring_whose_newcomers_are_dead_goes_back_to_copying() {
     let mut rig = Rig::start(3, 2, 5, VERY_SLOW).await;
     rig.begin(&[0, 1, 2, 3, 4], 2).await;
@@ -283,7 +287,6 @@ async fn a_joint_ring_whose_newcomers_are_dead_goes_back_to_copying() {
     rig.ends("completed").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn the_joint_phase_transfers_the_keys_that_copying_has_left() {
     let mut rig = Rig::start(3, 2, 6, VERY_SLOW).await;
     rig.begin(&[3, 4, 5], 2).await;

@@ -9,6 +9,13 @@ use crate::ring_support::{MANY_KEYS, Nodes, SLOW};
 use crate::support::{Client, DEADLINE};
 use crate::watch::{Event, Events, assert_in_order};
 
+crate::simulated::on_virtual_time!(
+    scans_and_exports_are_complete_in_every_phase,
+    dead_newcomers_cost_readers_nothing,
+    a_stream_and_its_positions_outlast_a_ring_that_grows,
+    changes_that_left_with_their_nodes_cost_one_gap,
+);
+
 const KEYS: usize = 60;
 
 /// The items of all pages after the keys that begin with `bulk`. No page may fail.
@@ -37,7 +44,6 @@ async fn is_over(client: &Client, began: Instant) -> bool {
     status["last_change"] == "completed" && status["tidying"] == false
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn scans_and_exports_are_complete_in_every_phase() {
     let nodes = Nodes::start(3, 2, &[]).await;
     let client = &nodes.client;
@@ -62,7 +68,6 @@ async fn scans_and_exports_are_complete_in_every_phase() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn dead_newcomers_cost_readers_nothing() {
     let mut nodes = Nodes::start(3, 2, &SLOW).await;
     nodes.fill("bulk", MANY_KEYS).await;
@@ -131,7 +136,6 @@ async fn follow(events: &mut Events, last: &BTreeMap<String, u64>, first: u64) -
     0
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_stream_and_its_positions_outlast_a_ring_that_grows() {
     let nodes = Nodes::start(3, 2, &[]).await;
     let other = nodes.another_kvfront(&[]).await;
@@ -149,7 +153,6 @@ async fn a_stream_and_its_positions_outlast_a_ring_that_grows() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn changes_that_left_with_their_nodes_cost_one_gap() {
     let nodes = Nodes::start(5, 0, &[]).await;
     let client = &nodes.client;

@@ -6,6 +6,16 @@ use serde_json::{Value, json};
 use crate::ring_support::{MANY_KEYS, Nodes, SLOW, put_ring};
 use crate::support::{Client, Cluster, HttpResponse, Store, any_port, listen, until};
 
+crate::simulated::on_virtual_time!(
+    a_request_that_cannot_work_is_rejected_with_its_reason_and_changes_nothing,
+    a_node_with_records_or_with_a_dead_members_disk_is_no_newcomer_and_keeps_them,
+    a_closed_cluster_takes_only_a_closed_newcomer,
+    a_change_that_waits_for_a_node_of_another_cluster_advises_abandoning,
+    a_change_is_shown_repeated_and_abandoned_on_any_kvfront_and_its_newcomer_joins_again,
+    of_two_concurrent_requests_one_wins_and_the_other_is_rejected,
+    a_node_that_was_removed_while_dead_joins_again_and_a_member_gets_a_new_url,
+);
+
 #[track_caller]
 fn assert_rejected((status, body): &HttpResponse, expected: u16, phrase: &str) {
     let detail = body["detail"].as_str().unwrap_or_default();
@@ -28,7 +38,6 @@ async fn foreign_server(status: StatusCode) -> String {
     url
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_request_that_cannot_work_is_rejected_with_its_reason_and_changes_nothing() {
     let mut nodes = Nodes::start(3, 3, &[]).await;
     nodes.stores[4].stop().await;
@@ -87,7 +96,6 @@ async fn a_request_that_cannot_work_is_rejected_with_its_reason_and_changes_noth
     assert_eq!(other_cluster.value("theirs").await, Some(json!(1)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_records_or_with_a_dead_members_disk_is_no_newcomer_and_keeps_them() {
     let mut nodes = Nodes::start(3, 1, &[]).await;
     nodes.fill("k", 20).await;
@@ -114,7 +122,6 @@ async fn a_node_with_records_or_with_a_dead_members_disk_is_no_newcomer_and_keep
     assert_eq!(nodes.stores[3].copies().await, copies);
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_closed_cluster_takes_only_a_closed_newcomer() {
     const SECRET: &str = "5f0c9a7e1b3d48c2a6e4f8091d7b3c5a9e2f4068b1d3a5c7";
     const CLOSED: [&str; 3] = ["--secure", "--secret", SECRET];
@@ -141,7 +148,6 @@ async fn a_closed_cluster_takes_only_a_closed_newcomer() {
     assert_eq!(response.0, 202, "{response:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_change_that_waits_for_a_node_of_another_cluster_advises_abandoning() {
     let mut nodes = Nodes::start(3, 2, &SLOW).await;
     let other_cluster = Client::on(&nodes.url(4), &["--rf", "1"]).await;
@@ -170,7 +176,6 @@ async fn etcd_has_no_ring_to_change() {
     assert_rejected(&cluster.client.delete("/ring/change").await, 404, "etcd");
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_change_is_shown_repeated_and_abandoned_on_any_kvfront_and_its_newcomer_joins_again() {
     let mut nodes = Nodes::start(3, 1, &SLOW).await;
     let other = nodes.another_kvfront(&SLOW).await;
@@ -229,7 +234,6 @@ async fn a_change_is_shown_repeated_and_abandoned_on_any_kvfront_and_its_newcome
     nodes.until_all_vote().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn of_two_concurrent_requests_one_wins_and_the_other_is_rejected() {
     let nodes = Nodes::start(3, 2, &[]).await;
     let other = nodes.another_kvfront(&[]).await;
@@ -246,7 +250,6 @@ async fn of_two_concurrent_requests_one_wins_and_the_other_is_rejected() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_was_removed_while_dead_joins_again_and_a_member_gets_a_new_url() {
     let mut nodes = Nodes::start(4, 0, &[]).await;
     nodes.fill("k", 50).await;

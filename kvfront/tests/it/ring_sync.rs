@@ -24,6 +24,19 @@ use crate::program::Program;
 use crate::stand_in::StandIn;
 use crate::support::{Client, Cluster, any_port, eventually, listen, now, until};
 
+crate::simulated::on_virtual_time!(
+    no_request_fails_while_nodes_join_and_leave,
+    a_rejected_operation_continues_under_the_newer_document,
+    a_document_that_was_chosen_but_never_announced_is_finished,
+    a_dead_newcomer_costs_nothing_and_a_node_that_was_down_is_updated,
+    nodes_of_an_older_release_serve_and_get_no_key_of_the_ring,
+    any_settings_that_name_a_member_find_the_stored_ring,
+    too_few_backends_without_a_stored_ring_fail_the_startup,
+    a_wiped_member_is_sent_the_document_and_filled,
+    a_node_of_another_cluster_is_named_and_not_followed,
+    an_unreachable_url_in_backends_falls_back_to_the_ring_s,
+);
+
 /// A coordinator without background workers: it learns of a document only when a node rejects one of its messages.
 fn start_coordinators(nodes: &[SocketAddr]) -> Arc<CoordinatorHandle> {
     let backends = nodes
@@ -84,7 +97,6 @@ async fn count_until(client: &Client, key: &str, is_done: &AtomicBool) -> u64 {
     count
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn no_request_fails_while_nodes_join_and_leave() {
     let mut cluster = whole_cluster().await;
     let other = cluster.another_kvfront().await;
@@ -112,7 +124,6 @@ async fn no_request_fails_while_nodes_join_and_leave() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_rejected_operation_continues_under_the_newer_document() {
     let mut cluster = whole_cluster().await;
     let coordinator = start_coordinators(&cluster.addrs()).current();
@@ -136,7 +147,6 @@ async fn a_rejected_operation_continues_under_the_newer_document() {
     assert!(matches!(coordinator.run_pinned(get()).await, Outcome::Unknown { .. }));
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_document_that_was_chosen_but_never_announced_is_finished() {
     let mut cluster = whole_cluster().await;
     let first = cluster.ring().document().clone();
@@ -167,7 +177,6 @@ async fn a_document_that_was_chosen_but_never_announced_is_finished() {
     assert_eq!(cluster.client.value("k").await, Some(json!(1)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_dead_newcomer_costs_nothing_and_a_node_that_was_down_is_updated() {
     let mut cluster = whole_cluster().await;
     let coordinators = start_coordinators(&cluster.addrs());
@@ -200,7 +209,6 @@ async fn a_dead_newcomer_costs_nothing_and_a_node_that_was_down_is_updated() {
     assert_eq!(cluster.stores[0].ring_reply().await.document, Some(third));
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn nodes_of_an_older_release_serve_and_get_no_key_of_the_ring() {
     let (nodes, addrs) = StandIn::three().await;
     Client::ready(&addrs, &[]).await.put("k", json!(1)).await;
@@ -252,7 +260,6 @@ async fn a_kvfront_that_missed_a_change_never_responds_with_an_old_value() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn any_settings_that_name_a_member_find_the_stored_ring() {
     let mut cluster = whole_cluster().await;
     cluster.start_spare().await;
@@ -273,7 +280,6 @@ async fn any_settings_that_name_a_member_find_the_stored_ring() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn too_few_backends_without_a_stored_ring_fail_the_startup() {
     let cluster = whole_cluster().await;
     let args = ["kvfront", "--backends", &cluster.stores[0].url()];
@@ -286,7 +292,6 @@ async fn too_few_backends_without_a_stored_ring_fail_the_startup() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_wiped_member_is_sent_the_document_and_filled() {
     let mut cluster = whole_cluster().await;
     let document = cluster.change_to(&[0, 1, 2], 3).await;
@@ -301,7 +306,6 @@ async fn a_wiped_member_is_sent_the_document_and_filled() {
     assert_eq!(cluster.stores[0].own("k").await, Some(json!(1)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_node_of_another_cluster_is_named_and_not_followed() {
     let (mut cluster, mut other) = tokio::join!(whole_cluster(), whole_cluster());
     let (document, _) = tokio::join!(cluster.change_to(&[0, 1, 2], 3), other.change_to(&[0, 1, 2], 3));
@@ -320,7 +324,6 @@ async fn a_node_of_another_cluster_is_named_and_not_followed() {
     follows(&cluster.client, &document).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn an_unreachable_url_in_backends_falls_back_to_the_ring_s() {
     let mut cluster = Cluster::with(1, &["--rf", "1"]).await;
     for _ in 0..4 {

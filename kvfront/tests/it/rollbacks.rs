@@ -7,6 +7,11 @@ use test_support::proxy::Proxy;
 
 use crate::support::{Client, Cluster, Store, metric, now, until};
 
+crate::simulated::on_virtual_time!(
+    no_get_scan_or_cas_sees_a_resumed_snapshot,
+    a_rollback_is_reported_when_its_only_witness_returns
+);
+
 /// Lets a restarted node vote unchecked, as if it had never stopped.
 async fn resume(store: &Store) {
     let status = store.ring_reply().await.status;
@@ -66,7 +71,6 @@ async fn after_resumed_snapshots() -> (Client, impl Sized) {
     (client, (proxies, stores, snapshots, folder, copies))
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn no_get_scan_or_cas_sees_a_resumed_snapshot() {
     for path in ["/kv/k", "/kv?prefix=k", "/kv/cas"] {
         let (client, _running) = after_resumed_snapshots().await;
@@ -86,7 +90,6 @@ async fn no_get_scan_or_cas_sees_a_resumed_snapshot() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_rollback_is_reported_when_its_only_witness_returns() {
     let (mut stores, _folder) = Cluster::stores(3).await;
     let start = async |stores: &[Store]| {

@@ -4,6 +4,11 @@ use serde_json::{Value, json};
 
 use crate::support::{Client, Cluster, metric, until};
 
+crate::simulated::on_virtual_time!(
+    every_change_shows_in_the_next_scan,
+    pages_outlive_neither_a_restart_nor_a_disk_nor_a_ring
+);
+
 const ALL: &str = "/kv?prefix=s";
 
 async fn values(client: &Client, path: &str) -> Value {
@@ -32,7 +37,6 @@ async fn assert_cached(cluster: &Cluster, path: &str, expected: Value) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn every_change_shows_in_the_next_scan() {
     let cluster = Cluster::start().await;
     let writer = cluster.another_kvfront().await;
@@ -56,7 +60,6 @@ async fn every_change_shows_in_the_next_scan() {
     assert_cached(&cluster, ALL, json!([3])).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn pages_outlive_neither_a_restart_nor_a_disk_nor_a_ring() {
     let mut cluster = Cluster::start().await;
     let writer = cluster.another_kvfront().await;

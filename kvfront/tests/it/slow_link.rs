@@ -8,7 +8,8 @@ use test_support::proxy::{Link, Proxy};
 use crate::support::{Client, Cluster, DEADLINE};
 use crate::watch::Events;
 
-#[tokio::test(flavor = "multi_thread")]
+crate::simulated::on_virtual_time!(a_watcher_catches_up_though_a_page_takes_longer_than_its_timeout);
+
 async fn a_watcher_catches_up_though_a_page_takes_longer_than_its_timeout() {
     let (stores, _dir) = Cluster::stores(1).await;
     let link = Link::default();

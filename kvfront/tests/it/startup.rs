@@ -7,7 +7,11 @@ use serde_json::{Value, json};
 use crate::stand_in::{Behaviour, StandIn};
 use crate::support::{Client, Cluster, until};
 
-#[tokio::test(flavor = "multi_thread")]
+crate::simulated::on_virtual_time!(
+    calls_of_every_kind_wait_for_a_new_cluster,
+    a_cluster_that_does_not_get_ready_is_reported_at_the_deadline
+);
+
 async fn calls_of_every_kind_wait_for_a_new_cluster() {
     let cluster = Cluster::just_started().await;
     let client = &cluster.client;
@@ -34,7 +38,6 @@ async fn calls_of_every_kind_wait_for_a_new_cluster() {
     assert_eq!(watched.unwrap().status(), 200);
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_that_does_not_get_ready_is_reported_at_the_deadline() {
     let (nodes, addrs) = StandIn::three().await;
     nodes.iter().for_each(|node| node.set(Behaviour::Skewed));

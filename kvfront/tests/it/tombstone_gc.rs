@@ -5,6 +5,13 @@ use serde_json::json;
 
 use crate::support::{Cluster, now, until};
 
+crate::simulated::on_virtual_time!(
+    tombstones_expired_values_and_released_locks_leave_all_nodes,
+    a_node_that_missed_a_thousand_deletes_resurrects_no_key,
+    a_promise_without_an_accept_is_dropped,
+    a_fence_that_must_be_remembered_keeps_its_tombstone,
+);
+
 /// Collects almost at once.
 const QUICKLY: [&str; 4] = ["--collect-every-sec", "0.1", "--tombstone-keep-sec", "0.2"];
 
@@ -12,7 +19,6 @@ async fn nothing_is_left(cluster: &Cluster) {
     until("no node holds anything", async || cluster.records().await.is_empty()).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn tombstones_expired_values_and_released_locks_leave_all_nodes() {
     let cluster = Cluster::with(3, &QUICKLY).await;
     for n in 0..40 {
@@ -44,7 +50,6 @@ async fn tombstones_expired_values_and_released_locks_leave_all_nodes() {
     assert!(again["fence"].as_u64() > lock["fence"].as_u64(), "{lock} {again}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_missed_a_thousand_deletes_resurrects_no_key() {
     const KEYS: usize = 1_000;
     let mut cluster = Cluster::with(3, &QUICKLY).await;
@@ -83,7 +88,6 @@ async fn a_node_that_missed_a_thousand_deletes_resurrects_no_key() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_promise_without_an_accept_is_dropped() {
     let cluster = Cluster::with(3, &QUICKLY).await;
     let ballot = Ballot {
@@ -106,7 +110,6 @@ async fn a_promise_without_an_accept_is_dropped() {
     assert_eq!(cluster.client.value("promised").await, Some(json!(1)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_fence_that_must_be_remembered_keeps_its_tombstone() {
     let cluster = Cluster::with(3, &QUICKLY).await;
     let fenced = json!({ "value": 1, "fence": 7 }).to_string();

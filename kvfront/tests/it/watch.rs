@@ -7,6 +7,11 @@ use tokio::time::timeout;
 
 use crate::support::{Client, Cluster, DEADLINE, eventually, metric, until};
 
+crate::simulated::on_virtual_time!(
+    when_all_nodes_have_forgotten_the_newest_is_reported_or_a_gap,
+    a_reader_behind_the_retention_of_the_nodes_gets_a_gap
+);
+
 /// `MAX_WATCHERS` in the test of that limit.
 const WATCHERS_MAX: u64 = 5;
 
@@ -236,7 +241,6 @@ async fn a_watcher_resumes_at_another_kvfront_after_a_node_was_restarted(mut clu
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn when_all_nodes_have_forgotten_the_newest_is_reported_or_a_gap() {
     let mut cluster = Cluster::start().await;
     let (events, start) = Events::from_now(&cluster.client, "").await;
@@ -263,7 +267,6 @@ async fn when_all_nodes_have_forgotten_the_newest_is_reported_or_a_gap() {
     events.until(&json!(2)).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
 async fn a_reader_behind_the_retention_of_the_nodes_gets_a_gap() {
     let cluster = Cluster::start().await;
     let client = &cluster.client;

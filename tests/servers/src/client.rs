@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use http_client::{Client, Credentials, Error, Options};
 use serde_json::{Value, json};
-
-use crate::engine::{now, secs};
+use virtual_time::{now, secs};
 
 /// Longer than any limit of a server, except a lock's wait, and than the pause between a watch's heartbeats.
 pub const TIMEOUT: Duration = secs(15);

@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use clap::Parser;
+use kvstore::internal::{SIMULATED_DISK, SimulatedDisk};
 use service::Shutdown;
+use virtual_time::kernel::{Pid, kernel};
+use virtual_time::{Machine, disk, eventually, note, scheduler, secs};
 
 use crate::client::Api;
-use crate::engine::kernel::{Pid, kernel};
-use crate::engine::{Machine, eventually, note, scheduler, secs};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Program {
@@ -60,6 +61,12 @@ impl Files {
 impl Server {
     /// Starts a new server.
     pub fn new(program: Program, name: &str, machine: Machine, flags: &str) -> Rc<Self> {
+        SIMULATED_DISK.get_or_init(|| SimulatedDisk {
+            reads_end: disk::reads_end,
+            writes_end: disk::writes_end,
+            volume: disk::volume,
+            memory_bytes: disk::memory_bytes,
+        });
         let pid = kernel(|kernel| kernel.add_process(name, machine));
         let port = 9000 + pid.0 as u16;
         fs::create_dir(name).unwrap();

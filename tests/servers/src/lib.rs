@@ -1,6 +1,6 @@
 //! The real kvfronts and kvstores on one thread and virtual time; see `docs/kv/server-simulation.md`. All of it is test code.
 //!
-//! - `engine/` is the simulated operating system: clocks, network, disk times and the scheduler. It knows nothing of the KV's rules.
+//! - The crate `virtual-time` is the simulated operating system: clocks, network, disk times and the scheduler.
 //! - `cluster.rs` starts and breaks servers, and `client.rs` sends them requests.
 //! - `scenarios/` has scripted histories.
 //! - `search/` draws clusters, load and faults from a seed, and checks the guarantees.
@@ -8,7 +8,6 @@
 
 mod client;
 mod cluster;
-mod engine;
 mod scenarios;
 mod search;
 

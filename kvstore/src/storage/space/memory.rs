@@ -70,7 +70,7 @@ impl Memory {
     pub(crate) fn of_process(cache_bytes: usize, records: u64) -> Self {
         let simulated = SIMULATED_DISK
             .get()
-            .and_then(|machine| machine.memory_bytes().try_into().ok());
+            .and_then(|machine| (machine.memory_bytes)().try_into().ok());
         let limit_bytes = simulated.unwrap_or_else(hard_limit_bytes);
         if let Some(warning) = warning(limit_bytes, cache_bytes) {
             tracing::warn!("{warning}");

@@ -118,7 +118,7 @@ impl Space {
     /// The total and the free bytes of the file system.
     fn volume(&self) -> Option<(u64, u64)> {
         if let Some(disk) = SIMULATED_DISK.get() {
-            return Some(disk.volume());
+            return Some((disk.volume)());
         }
         let volume = rustix::fs::statvfs(folder_of(&self.database))
             .ok()

@@ -2,10 +2,10 @@
 
 use serde_json::json;
 use tokio::time::sleep;
+use virtual_time::{eventually, ms, note, secs};
 
 use super::bulk::{apply, at_two_sizes, put_of, records, traffic_per_sec};
 use crate::cluster::{Cluster, Shape};
-use crate::engine::{eventually, ms, note, secs};
 
 async fn start() -> Cluster {
     let front_flags = "--tombstone-keep-sec=1 --collect-every-sec=2".to_owned();

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::time::sleep;
+use virtual_time::child::Runner;
+use virtual_time::{eventually, ms, now, secs};
 
 use crate::cluster::{Cluster, Files, Server};
-use crate::engine::child::Runner;
-use crate::engine::{eventually, ms, now, secs};
 
 /// Runs the calling test with a tenth of `size`, and with all of it. `SIMULATE_SCALE` multiplies both.
 pub fn at_two_sizes(size: u64, test: impl AsyncFnOnce(u64) + Send + 'static) {

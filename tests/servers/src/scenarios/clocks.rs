@@ -3,9 +3,9 @@
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use tokio::time::sleep;
+use virtual_time::{eventually, ms, secs, simulate};
 
 use crate::cluster::{Cluster, Placement, Server, Shape};
-use crate::engine::{eventually, ms, secs, simulate};
 
 const HOUR_MS: i64 = 3_600_000;
 

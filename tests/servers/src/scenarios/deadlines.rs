@@ -5,10 +5,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde_json::json;
 use tokio::time::sleep;
+use virtual_time::{ms, simulate};
 
 use crate::client::Response;
 use crate::cluster::{Cluster, Server, Shape};
-use crate::engine::{ms, simulate};
 
 /// The deadline, and the way to the kvfront and back.
 const LIMIT: Duration = ms(2_050);

@@ -2,9 +2,9 @@
 
 use futures_util::future::join_all;
 use tokio::time::sleep;
+use virtual_time::{eventually, ms, secs, simulate};
 
 use crate::cluster::{Cluster, Shape};
-use crate::engine::{eventually, ms, secs, simulate};
 
 #[test]
 fn syncs_reads_and_links_take_virtual_time_and_count_their_bytes() {

@@ -2,10 +2,10 @@
 
 use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
+use virtual_time::{note, secs, simulate};
 
 use super::bulk::{apply, key, put_of};
 use crate::cluster::{Cluster, Shape};
-use crate::engine::{note, secs, simulate};
 
 #[test]
 fn two_dead_nodes_of_24_stop_only_the_keys_that_need_both() {

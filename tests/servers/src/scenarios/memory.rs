@@ -2,10 +2,10 @@
 
 use serde_json::json;
 use tokio::time::sleep;
+use virtual_time::{eventually, secs};
 
 use super::bulk::{apply, at_two_sizes, key, put_of, records, until_voting};
 use crate::cluster::{Cluster, Shape};
-use crate::engine::{eventually, secs};
 
 #[test]
 fn a_node_warns_and_then_rejects_only_new_keys() {

@@ -2,10 +2,10 @@
 
 use futures_util::future::join_all;
 use tokio::time::sleep;
+use virtual_time::{Machine, eventually, ms, now, secs, simulate};
 
 use super::bulk::{apply, key, put_of};
 use crate::cluster::{Cluster, Files, Program, Server, Shape, front_flags};
-use crate::engine::{Machine, eventually, ms, now, secs, simulate};
 
 const VALUE_BYTES: u64 = 10_000;
 

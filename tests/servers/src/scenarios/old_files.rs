@@ -4,9 +4,9 @@ use std::rc::Rc;
 
 use serde_json::{Value, json};
 use tokio::time::sleep;
+use virtual_time::{eventually, ms, secs, simulate};
 
 use crate::cluster::{Cluster, Files, Server, Shape};
-use crate::engine::{eventually, ms, secs, simulate};
 
 const KEYS: usize = 30;
 

@@ -2,10 +2,10 @@
 
 use serde_json::json;
 use tokio::time::{sleep, timeout};
+use virtual_time::{eventually, ms, note, now, secs, simulate};
 
 use super::bulk::{apply, at_two_sizes, key, put_of, records, restart_on, traffic, traffic_per_sec, until_voting};
 use crate::cluster::{Cluster, Files, Shape};
-use crate::engine::{eventually, ms, note, now, secs, simulate};
 
 const VALUE_BYTES: u64 = 10_000;
 

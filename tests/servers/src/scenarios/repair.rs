@@ -1,10 +1,10 @@
 //! Background repair of keys that nobody reads.
 
 use serde_json::json;
+use virtual_time::{eventually, ms, secs, simulate};
 
 use super::bulk::records;
 use crate::cluster::{Cluster, Shape};
-use crate::engine::{eventually, ms, secs, simulate};
 
 #[test]
 fn the_slowest_of_three_homes_gets_the_writes_that_it_missed() {

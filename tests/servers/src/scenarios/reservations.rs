@@ -2,10 +2,10 @@
 
 use serde_json::json;
 use tokio::time::sleep;
+use virtual_time::{eventually, ms, secs, simulate};
 
 use super::bulk::restart_on;
 use crate::cluster::{Cluster, Files, Shape};
-use crate::engine::{eventually, ms, secs, simulate};
 
 /// Pauses each node in turn, so both homes of any key, and runs `changes` for longer than it takes to suspect it.
 async fn beside_each_paused_node(cluster: &Cluster, changes: impl AsyncFn(u32)) {

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 use tokio::time::sleep;
+use virtual_time::{eventually, ms, secs, simulate};
 
 use crate::cluster::{Cluster, Server, Shape};
-use crate::engine::{eventually, ms, secs, simulate};
 
 /// A key with this preference list.
 async fn key_on(front: &Server, list: [&str; 3]) -> String {

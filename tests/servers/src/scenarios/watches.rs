@@ -6,11 +6,11 @@ use std::time::Duration;
 use kv_client::{Kv, Options, WatchEvent};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
+use virtual_time::{eventually, ms, now, secs, simulate};
 
 use super::bulk::apply;
 use crate::client::Stream;
 use crate::cluster::{Cluster, Files, Placement, Server, Shape};
-use crate::engine::{eventually, ms, now, secs, simulate};
 
 const KEYS: usize = 30;
 /// Tombstones are collected within this time.

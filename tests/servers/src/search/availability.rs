@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use register::state::{LINEAGE_KEEP_MS, LINEAGE_MAX};
+use virtual_time::{ms, secs};
 
 use super::exceptions::{Exception, Period, Scope};
 use super::world::{COLD, LIST, World};
 use crate::client::{NO_RESPONSE, NOT_SENT, Response};
 use crate::cluster::Server;
-use crate::engine::{ms, secs};
 
 /// A request's 2 s, and the way to its kvfront and back.
 const DEADLINE: Duration = ms(2_050);

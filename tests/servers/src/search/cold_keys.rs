@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 use tokio::time::sleep;
+use virtual_time::note;
 
 use super::availability::{self, Kind};
 use super::plan::Dice;
 use super::scans::{self, MAX_LIMIT, Scan};
 use super::world::{COLD, LIST, World};
 use crate::client::Response;
-use crate::engine::note;
 
 const LIST_KEYS: usize = 80;
 const BATCH_KEYS: usize = 400;

@@ -8,9 +8,9 @@ use std::{env, thread};
 
 use clap::Parser;
 use tracing_subscriber::filter::{ParseError, Targets};
+use virtual_time::child::Runner;
 
 use super::report::Report;
-use crate::engine::child::Runner;
 
 /// A test program takes no arguments of its own, so they come in this variable.
 const ARGUMENTS_VARIABLE: &str = "SIMULATE_SERVERS";

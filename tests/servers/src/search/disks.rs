@@ -6,6 +6,7 @@ use std::slice;
 use serde_json::Value;
 use tokio::join;
 use tokio::time::sleep;
+use virtual_time::{note, secs};
 
 use super::cold_keys::{self, change_soon};
 use super::faults::{CLOCK_NOTICED_WITHIN, notice, notice_in, strike};
@@ -13,7 +14,6 @@ use super::plan::Dice;
 use super::requests;
 use super::world::World;
 use crate::cluster::{Files, Server};
-use crate::engine::{note, secs};
 
 /// SQLite's header. A node does not start if its format number is damaged.
 const HEADER_BYTES: usize = 100;

@@ -7,9 +7,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tokio::time::sleep;
+use virtual_time::{ms, now};
 
 use crate::cluster::Server;
-use crate::engine::{ms, now};
 
 /// How far a refill's floor is ahead of the time at which it begins.
 const FLOOR_LEAD: Duration = ms(1_500);

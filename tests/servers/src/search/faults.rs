@@ -6,13 +6,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
+use virtual_time::network::RETRANSMIT_WITHIN;
+use virtual_time::{Machine, ms, note, secs};
 
 use super::exceptions::{Exception, Outage};
 use super::plan::Dice;
 use super::world::World;
 use crate::cluster::{Program, Server};
-use crate::engine::network::RETRANSMIT_WITHIN;
-use crate::engine::{Machine, ms, note, secs};
 
 /// They lie on both sides of the servers' timeouts: 0.1, 0.25, 1, 2, 3, 10 and 30 s.
 const DURATIONS_MS: [u64; 12] = [

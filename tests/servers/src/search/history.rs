@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use linearizability::{Entry, NEVER, Op, Value, check, one_holder, shrink};
+use virtual_time::secs;
 
 use crate::client::Response;
-use crate::engine::secs;
 
 pub const LOCK_TTL: Duration = secs(3);
 

@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use linearizability::{Entry, Holder, Op};
 use serde_json::{Value, json};
 use tokio::time::sleep;
+use virtual_time::{ms, now, secs};
 
 use super::availability::{self, Kind};
 use super::history::{LOCK_TTL, entry};
@@ -15,7 +16,6 @@ use super::plan::Dice;
 use super::scans;
 use super::world::{EXPIRING, HOT, LOCK, World};
 use crate::client::Response;
-use crate::engine::{ms, now, secs};
 
 const REGISTERS: [&str; 2] = ["hot/a", "hot/b"];
 const COUNTER: &str = "hot/counter";

@@ -33,12 +33,12 @@ mod watchers;
 mod world;
 
 use futures_util::future::join_all;
+use virtual_time::child::Runner;
+use virtual_time::{note, now};
 
 use self::plan::{Dice, Plan};
 use self::watchers::Watcher;
 use self::world::{COLD, World};
-use crate::engine::child::Runner;
-use crate::engine::{note, now};
 
 #[test]
 fn seeds() {

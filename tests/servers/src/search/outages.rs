@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use tokio::join;
 use tokio::time::sleep;
+use virtual_time::secs;
 
 use super::cold_keys::{self, change_soon};
 use super::faults::strike;
@@ -11,7 +12,6 @@ use super::plan::Dice;
 use super::requests;
 use super::world::World;
 use crate::cluster::Server;
-use crate::engine::secs;
 
 pub async fn outage(world: &World, dice: &Dice, targets: &[Rc<Server>]) {
     let servers: Vec<_> = world.cluster().servers().cloned().collect();

@@ -6,9 +6,9 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
+use virtual_time::{ms, secs};
 
 use crate::cluster::{Placement, Shape};
-use crate::engine::{ms, secs};
 
 pub const MAX_NODES: usize = 9;
 pub const MAX_RF: usize = 3;

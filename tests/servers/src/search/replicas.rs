@@ -8,13 +8,13 @@ use linearizability::Op;
 use register::Key;
 use register::partition::partition_of;
 use serde::Deserialize;
+use virtual_time::kernel::{Kernel, kernel};
+use virtual_time::{eventually, note, now, secs};
 
 use super::dormant;
 use super::history::entry;
 use super::world::{COLD, REPAIR_TIME, World};
 use crate::cluster::Server;
-use crate::engine::kernel::{Kernel, kernel};
-use crate::engine::{eventually, note, now, secs};
 
 /// The most that a server at rest wakes in a second.
 const IDLE_TURNS: u64 = 200;

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use virtual_time::kernel::{Sent, kernel};
+use virtual_time::network::Loss;
+use virtual_time::{ms, note, now};
+
 use super::exceptions::Exception;
 use super::plan::Dice;
 use super::world::World;
-use crate::engine::kernel::{Sent, kernel};
-use crate::engine::network::Loss;
-use crate::engine::{ms, note, now};
 
 /// A kvfront suspects a node for a while after a broken connection.
 const SUSPECTED_FOR: Duration = ms(300);

@@ -6,6 +6,7 @@ use std::slice;
 use serde_json::{Value, json};
 use tokio::join;
 use tokio::time::sleep;
+use virtual_time::{Machine, eventually, note, secs};
 
 use super::disks::{damage_disk, other_disk, swap_disk};
 use super::exceptions::{Exception, Scope};
@@ -16,7 +17,6 @@ use super::replicas::Ring;
 use super::world::{REPAIR_TIME, World};
 use super::{cold_keys, replicas, requests};
 use crate::cluster::{Files, Program, Server, Shape, front_flags};
-use crate::engine::{Machine, eventually, note, secs};
 
 /// What happens to a ring change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use linearizability::{Op, Value};
 use tokio::time::{sleep, timeout};
+use virtual_time::kernel::START;
+use virtual_time::{eventually, ms, note, now, secs};
 
 use super::availability::{self, Kind};
 use super::exceptions::{Exception, Period, Scope};
@@ -15,8 +17,6 @@ use super::plan::Dice;
 use super::replicas::Values;
 use super::world::{COLD, HOT, World};
 use crate::client::Event;
-use crate::engine::kernel::START;
-use crate::engine::{eventually, ms, note, now, secs};
 
 /// The time in which a stream of a healthy cluster delivers its backlog.
 const CATCH_UP_TIME: Duration = secs(4);

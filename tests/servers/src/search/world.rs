@@ -7,6 +7,8 @@ use std::time::Duration;
 use register::Key;
 use serde_json::Value;
 use tokio::sync::Mutex;
+use virtual_time::kernel::kernel;
+use virtual_time::{eventually, note, secs};
 
 use super::availability::{self, Availability};
 use super::exceptions::{Exception, Exceptions, Outage, Period, Scope};
@@ -15,8 +17,6 @@ use super::plan::{Dice, Plan};
 use super::replicas::Ring;
 use super::report::Report;
 use crate::cluster::{Cluster, Server};
-use crate::engine::kernel::kernel;
-use crate::engine::{eventually, note, secs};
 
 /// The prefix of many keys that change in bursts, and are rarely read.
 pub const COLD: &str = "cold/";

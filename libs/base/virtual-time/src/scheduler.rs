@@ -13,7 +13,7 @@ use socket2::{Domain, Socket, Type};
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 
-use super::kernel::{Kernel, Pid, Turn, kernel};
+use crate::kernel::{Kernel, Pid, Turn, kernel};
 
 thread_local! {
     static RUNTIMES: RefCell<BTreeMap<Pid, Rc<LocalRuntime>>> = const { RefCell::new(BTreeMap::new()) };
@@ -74,9 +74,10 @@ pub fn listen(port: u16) -> TcpListener {
     socket.set_nonblocking(true).unwrap();
     kernel(|kernel| {
         let machine = kernel.process().machine;
-        kernel
-            .sockets
-            .insert(socket.as_raw_fd(), kernel.network.listen(machine, port));
+        kernel.sockets.insert(
+            socket.as_raw_fd(),
+            kernel.network.listen(machine, machine.address(port)),
+        );
     });
     TcpListener::from_std(socket.into()).unwrap()
 }

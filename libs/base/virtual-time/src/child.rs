@@ -11,8 +11,8 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::prelude::*;
 
-use super::kernel::{Kernel, kernel, note, stamp};
-use super::scheduler;
+use crate::kernel::{Kernel, kernel, note, stamp};
+use crate::scheduler;
 
 const SEED_VARIABLE: &str = "SIMULATED_SEED";
 /// The real time after which a run counts as stuck.
@@ -57,6 +57,9 @@ impl Runner {
             // The servers would take their settings from it.
             .env_clear()
             .env(SEED_VARIABLE, seed.to_string())
+            .env("TMPDIR", folder.path())
+            // Virtual time is the same on every machine.
+            .env("JUDGE_SPEED", "1")
             // The memory of the real process must not influence the run.
             .env("SERVICE_MEMORY", "64g")
             .envs(env::vars().filter(|(name, _)| name == "LLVM_PROFILE_FILE"))

@@ -2,19 +2,14 @@
 
 use std::time::Duration;
 
-use super::kernel::{Hardware, kernel, note, now};
-use super::network::{Link, Machine};
+use crate::kernel::{Hardware, kernel, note, now};
+use crate::network::{Link, Machine};
 
 impl Machine {
     /// Adds a machine with a correct clock and a fast disk.
     pub fn add() -> Self {
         kernel(|kernel| {
-            kernel.machines.push(Hardware {
-                read_time: Duration::from_micros(10),
-                sync_time: Duration::from_millis(1),
-                memory_bytes: 1 << 30,
-                ..Hardware::default()
-            });
+            kernel.machines.push(Hardware::fast());
             Self(u8::try_from(kernel.machines.len() - 1).expect("at most 255 machines"))
         })
     }

@@ -1,6 +1,7 @@
 //! Replacements for functions of the C library. The linker prefers them, so std, tokio, rand and SQLite call these.
 //!
-//! Outside the simulation's thread, each makes the real system call. Inside, `connect` never does, so no packet leaves the process.
+//! Outside the simulation's thread, each makes the real system call. Inside, `bind` and `connect` never do, so no packet
+//! enters or leaves the process.
 //!
 //! Safety: callers keep the contracts of the C functions, so their pointers are valid for the given lengths.
 #![expect(unsafe_code, unsafe_op_in_unsafe_fn, reason = "these are C functions")]
@@ -12,8 +13,8 @@ use std::{ptr, slice};
 use libc::{c_int, c_uint, c_void, epoll_event, iovec, sockaddr_in, socklen_t, syscall, timespec};
 use rand::RngExt;
 
-use super::kernel::{Kernel, try_kernel};
-use super::network::{CallResult, Machine, SocketId};
+use crate::kernel::{Kernel, try_kernel};
+use crate::network::{CallResult, SocketId};
 
 /// Runs `call` if `fd` is a simulated socket, and converts its result as C does.
 unsafe fn on_socket(fd: c_int, call: impl FnOnce(&mut Kernel, SocketId) -> CallResult<usize>) -> Option<i64> {
@@ -82,34 +83,77 @@ unsafe extern "C" fn epoll_ctl(epoll: c_int, operation: c_int, fd: c_int, event:
     simulated.unwrap_or_else(|| syscall(libc::SYS_epoll_ctl, epoll, operation, fd, event)) as c_int
 }
 
+unsafe fn read_address(address: *const sockaddr_in) -> CallResult<SocketAddrV4> {
+    if c_int::from((*address).sin_family) != libc::AF_INET {
+        return Err(libc::EAFNOSUPPORT);
+    }
+    let (ip, port) = (
+        u32::from_be((*address).sin_addr.s_addr),
+        u16::from_be((*address).sin_port),
+    );
+    Ok(SocketAddrV4::new(ip.into(), port))
+}
+
+unsafe fn write_address(value: SocketAddrV4, address: *mut sockaddr_in, length: *mut socklen_t) {
+    address.write(std::mem::zeroed());
+    (*address).sin_family = libc::AF_INET as _;
+    ((*address).sin_addr.s_addr, (*address).sin_port) = (value.ip().to_bits().to_be(), value.port().to_be());
+    *length = size_of::<sockaddr_in>() as _;
+}
+
 #[unsafe(no_mangle)]
 unsafe extern "C" fn connect(fd: c_int, address: *const sockaddr_in, length: socklen_t) -> c_int {
-    let simulated = try_kernel(|kernel| {
-        if c_int::from((*address).sin_family) != libc::AF_INET {
-            return fail(libc::EAFNOSUPPORT);
+    let simulated = try_kernel(|kernel| match read_address(address) {
+        Ok(to) => {
+            let from = kernel.process().machine;
+            kernel.sockets.insert(fd, kernel.network.connect(from, to));
+            fail(libc::EINPROGRESS)
         }
-        let to = SocketAddrV4::new(
-            u32::from_be((*address).sin_addr.s_addr).into(),
-            u16::from_be((*address).sin_port),
-        );
-        let from = kernel.process().machine;
-        kernel.sockets.insert(fd, kernel.network.connect(from, to));
-        fail(libc::EINPROGRESS)
+        Err(errno) => fail(errno),
     });
     simulated.unwrap_or_else(|| syscall(libc::SYS_connect, fd, address, length)) as c_int
 }
 
-unsafe fn write_address(machine: Machine, address: *mut sockaddr_in, length: *mut socklen_t) {
-    address.write(std::mem::zeroed());
-    (*address).sin_family = libc::AF_INET as _;
-    (*address).sin_addr.s_addr = machine.address(0).ip().to_bits().to_be();
-    *length = size_of::<sockaddr_in>() as _;
+#[unsafe(no_mangle)]
+unsafe extern "C" fn bind(fd: c_int, address: *const sockaddr_in, length: socklen_t) -> c_int {
+    let simulated = try_kernel(
+        |kernel| match read_address(address).and_then(|wanted| kernel.network.bind(wanted)) {
+            Ok(address) => {
+                kernel.bound.insert(fd, address);
+                0
+            }
+            Err(errno) => fail(errno),
+        },
+    );
+    simulated.unwrap_or_else(|| syscall(libc::SYS_bind, fd, address, length)) as c_int
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn listen(fd: c_int, backlog: c_int) -> c_int {
+    let simulated = try_kernel(|kernel| {
+        let (machine, address) = (
+            kernel.process().machine,
+            kernel.bound.remove(&fd).expect("a bound socket"),
+        );
+        kernel.sockets.insert(fd, kernel.network.listen(machine, address));
+        0
+    });
+    simulated.unwrap_or_else(|| syscall(libc::SYS_listen, fd, backlog)) as c_int
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn getsockname(fd: c_int, address: *mut sockaddr_in, length: *mut socklen_t) -> c_int {
+    let simulated = on_socket(fd, |kernel, id| {
+        write_address(kernel.network.addresses(id)[0], address, length);
+        Ok(0)
+    });
+    simulated.unwrap_or_else(|| syscall(libc::SYS_getsockname, fd, address, length)) as c_int
 }
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getpeername(fd: c_int, address: *mut sockaddr_in, length: *mut socklen_t) -> c_int {
     let simulated = on_socket(fd, |kernel, id| {
-        write_address(kernel.network.machines(id).1, address, length);
+        write_address(kernel.network.addresses(id)[1], address, length);
         Ok(0)
     });
     simulated.unwrap_or_else(|| syscall(libc::SYS_getpeername, fd, address, length)) as c_int
@@ -122,7 +166,7 @@ unsafe extern "C" fn accept4(fd: c_int, address: *mut sockaddr_in, length: *mut 
         let accepted = libc::socket(libc::AF_INET, libc::SOCK_STREAM | flags, 0);
         assert!(accepted >= 0, "cannot open a socket; raise `ulimit -n`");
         kernel.sockets.insert(accepted, id);
-        write_address(kernel.network.machines(id).1, address, length);
+        write_address(kernel.network.addresses(id)[1], address, length);
         Ok(accepted as usize)
     });
     simulated.unwrap_or_else(|| syscall(libc::SYS_accept4, fd, address, length, flags)) as c_int

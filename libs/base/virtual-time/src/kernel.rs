@@ -3,21 +3,20 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::net::SocketAddrV4;
 use std::os::fd::RawFd;
 use std::task::Waker;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use kvstore::internal::SimulatedDisk;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-use super::network::{CallResult, Loss, Machine, Network, SocketId};
+use crate::network::{CallResult, Loss, Machine, Network, SocketId};
 
 /// The Unix time at which every run begins.
 pub const START: Duration = Duration::from_secs(1_800_000_000);
 /// The monotonic clocks begin here, because programs subtract from them.
 const UPTIME: Duration = Duration::from_secs(1_000_000);
-const DISK_BYTES: u64 = 1 << 40;
 /// A process that polls this often without blocking would stop the virtual time for ever.
 const MAX_POLLS: u32 = 1_000_000;
 
@@ -44,6 +43,18 @@ pub struct Hardware {
     pub written_bytes: u64,
 }
 
+impl Hardware {
+    /// With a correct clock and a fast disk.
+    pub fn fast() -> Self {
+        Self {
+            read_time: Duration::from_micros(10),
+            sync_time: Duration::from_millis(1),
+            memory_bytes: 1 << 30,
+            ..Self::default()
+        }
+    }
+}
+
 pub struct Process {
     pub name: String,
     pub machine: Machine,
@@ -53,7 +64,7 @@ pub struct Process {
     /// The epoll tokens of its changed sockets.
     pub events: BTreeMap<SocketId, u64>,
     pub turns: u64,
-    writes_end: Duration,
+    pub(crate) writes_end: Duration,
 }
 
 /// Bytes that a client sends to a server, with the names of their processes.
@@ -86,6 +97,8 @@ pub struct Kernel {
     pub turn: Turn,
     /// Each simulated socket has the descriptor of a real one, which is never bound or connected.
     pub sockets: BTreeMap<RawFd, SocketId>,
+    /// The addresses of sockets between `bind` and `listen`.
+    pub bound: BTreeMap<RawFd, SocketAddrV4>,
     /// The process that waits for a socket, and its epoll token.
     pub interests: BTreeMap<SocketId, (Pid, u64)>,
     pub random: SmallRng,
@@ -98,19 +111,19 @@ impl Kernel {
         let mut random = SmallRng::seed_from_u64(seed);
         let mut kernel = Self {
             network: Network::new(random.random()),
-            machines: vec![Hardware::default()],
+            machines: vec![Hardware::fast()],
             processes: Vec::new(),
             running: BTreeSet::new(),
             current: Pid(0),
             turn: Turn::default(),
             sockets: BTreeMap::new(),
+            bound: BTreeMap::new(),
             interests: BTreeMap::new(),
             random,
             saboteur: None,
         };
         let test = kernel.add_process("test", Machine(0));
         KERNEL.set(Some(Box::leak(Box::new(RefCell::new(kernel)))));
-        kvstore::internal::SIMULATED_DISK.get_or_init(|| &Disk);
         test
     }
 
@@ -213,33 +226,4 @@ pub fn stamp() -> String {
 /// Adds a line to the output that a failed run shows.
 pub fn note(text: impl Display) {
     eprintln!("{} {text}", stamp());
-}
-
-struct Disk;
-
-impl SimulatedDisk for Disk {
-    fn reads_end(&self) -> Instant {
-        Instant::now() + kernel(|kernel| std::mem::take(&mut kernel.turn.disk_time))
-    }
-
-    fn writes_end(&self) -> Instant {
-        let left = kernel(|kernel| {
-            let (now, added) = (kernel.network.now, std::mem::take(&mut kernel.turn.disk_time));
-            let end = &mut kernel.process().writes_end;
-            *end = now.max(*end) + added;
-            *end - now
-        });
-        Instant::now() + left
-    }
-
-    fn volume(&self) -> (u64, u64) {
-        (DISK_BYTES, DISK_BYTES)
-    }
-
-    fn memory_bytes(&self) -> u64 {
-        kernel(|kernel| {
-            let machine = kernel.process().machine;
-            kernel.machines[usize::from(machine.0)].memory_bytes
-        })
-    }
 }

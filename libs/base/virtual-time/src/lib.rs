@@ -2,8 +2,12 @@
 //!
 //! Each simulated process has its own runtime. One runs at a time, until it would block in `epoll_wait`, and takes no virtual time. The
 //! scheduler then jumps to the earliest timer or packet. The test itself is one of the processes, on a machine without faults.
+//!
+//! It replaces functions of glibc, so the crate is empty on other systems.
+#![cfg(all(target_os = "linux", target_env = "gnu"))]
 
 pub mod child;
+pub mod disk;
 pub mod kernel;
 mod machine;
 pub mod network;

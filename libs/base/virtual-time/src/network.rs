@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{DefaultHasher, Hash};
 use std::net::{Ipv4Addr, SocketAddrV4};
+use std::ops::Range;
 use std::time::Duration;
 
 use rand::rngs::SmallRng;
@@ -11,6 +12,7 @@ use rand::{RngExt, SeedableRng};
 /// The unread bytes at which a sender has to wait.
 const WINDOW_BYTES: usize = 128 << 10;
 const PACKET_BYTES: usize = 16 << 10;
+const EPHEMERAL_PORTS: Range<u16> = 32_768..61_000;
 /// The longest time from healing a link to a connection's next retransmission.
 pub const RETRANSMIT_WITHIN: Duration = Duration::from_millis(400);
 
@@ -69,6 +71,8 @@ enum Packet {
 pub struct Socket {
     pub is_connected: bool,
     pub error: Option<i32>,
+    /// Without a port for the end that has connected.
+    address: Option<SocketAddrV4>,
     /// The listener that it has connected to.
     pub listener: Option<SocketId>,
     pub loss: Option<Loss>,
@@ -98,6 +102,7 @@ pub struct Network {
     /// The two ends of a connection are neighbours.
     sockets: Vec<(Machine, Socket)>,
     listeners: BTreeMap<SocketAddrV4, SocketId>,
+    used_ports: BTreeSet<u16>,
     /// When a socket's packets are due.
     arrivals: BTreeSet<(Duration, SocketId)>,
     held: BTreeSet<SocketId>,
@@ -121,6 +126,7 @@ impl Network {
             links: BTreeMap::new(),
             sockets: Vec::new(),
             listeners: BTreeMap::new(),
+            used_ports: BTreeSet::new(),
             arrivals: BTreeSet::new(),
             held: BTreeSet::new(),
             random: SmallRng::seed_from_u64(seed),
@@ -140,25 +146,58 @@ impl Network {
     }
 
     /// The machines of a socket and of its peer.
-    pub fn machines(&self, id: SocketId) -> (Machine, Machine) {
+    fn machines(&self, id: SocketId) -> (Machine, Machine) {
         (self.sockets[id.0].0, self.sockets[id.peer().0].0)
     }
 
-    fn new_pair(&mut self, machines: [Machine; 2]) -> SocketId {
-        self.sockets
-            .extend(machines.map(|machine| (machine, Socket::default())));
+    /// The addresses of a socket and of its peer.
+    pub fn addresses(&self, id: SocketId) -> [SocketAddrV4; 2] {
+        [id, id.peer()].map(|end| self.sockets[end.0].1.address.expect("set for each pair"))
+    }
+
+    fn new_pair(&mut self, ends: [(Machine, SocketAddrV4); 2]) -> SocketId {
+        self.sockets.extend(ends.map(|(machine, address)| {
+            let address = Some(address);
+            (
+                machine,
+                Socket {
+                    address,
+                    ..Socket::default()
+                },
+            )
+        }));
         SocketId(self.sockets.len() - 2)
     }
 
-    pub fn listen(&mut self, machine: Machine, port: u16) -> SocketId {
-        let id = self.new_pair([machine; 2]);
+    /// The address itself, or for port 0 one with a new port.
+    pub fn bind(&mut self, mut address: SocketAddrV4) -> CallResult<SocketAddrV4> {
+        while address.port() == 0 {
+            let port = self.random.random_range(EPHEMERAL_PORTS);
+            // A stopped server may return to its port.
+            if self.used_ports.insert(port) {
+                address.set_port(port);
+            }
+        }
+        if self.listeners.contains_key(&address) {
+            Err(libc::EADDRINUSE)
+        } else {
+            Ok(address)
+        }
+    }
+
+    pub fn listen(&mut self, machine: Machine, address: SocketAddrV4) -> SocketId {
+        let id = self.new_pair([(machine, address); 2]);
         self.socket(id).is_connected = true;
-        self.listeners.insert(machine.address(port), id);
+        self.listeners.insert(address, id);
         id
     }
 
     pub fn connect(&mut self, from: Machine, to: SocketAddrV4) -> SocketId {
-        let id = self.new_pair([from, Machine(to.ip().octets()[3])]);
+        let id = self.new_pair(if to.ip().is_loopback() {
+            [(from, SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0)), (from, to)]
+        } else {
+            [(from, from.address(0)), (Machine(to.ip().octets()[3]), to)]
+        });
         self.transmit(id, Packet::Connect(to));
         id
     }
