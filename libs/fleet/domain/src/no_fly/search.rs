@@ -2,6 +2,9 @@
 //!
 //! The search begins without obstacles. A step is checked when it is the most promising one. If an obstacle blocks it, the corners of that obstacle
 //! join the search. Leaving obstacles out can only shorten a route, so the first route whose steps are all free is the shortest.
+//!
+//! That does not hold for the route to a corner, which must arrive on a tangent: an obstacle that joins later may offer a shorter one. The
+//! corner then becomes a node again.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -75,8 +78,8 @@ enum Outcome {
 struct KnownObstacle<'a> {
     obstacle: &'a Obstacle,
     shape: &'a Shape,
-    /// For each corner, whether it is a node.
-    is_reached: Vec<bool>,
+    /// For each corner, the length of the route to its latest node; infinite if it has none.
+    reached_km: Vec<f64>,
 }
 
 /// A corner of a known obstacle.
@@ -86,7 +89,7 @@ struct CornerId {
     corner: usize,
 }
 
-/// A place to which the shortest route is known.
+/// A place to which a free route is known.
 #[derive(Clone, Copy)]
 struct Node {
     place: Position,
@@ -167,22 +170,23 @@ impl<'a> Search<'a> {
             let Some(step) = self.steps.pop() else {
                 return Outcome::NoWay;
             };
-            if step.to.is_some_and(|id| self.known[id.known].is_reached[id.corner]) {
-                continue;
-            }
             let from = self.nodes[step.node];
             let place = step.to.map_or(self.goal, |id| self.corner(id).place);
+            let km = from.km + from.place.km_to(&place);
+            if step.to.is_some_and(|id| !self.shortens(id, km)) {
+                continue;
+            }
             if !self.is_surely_free(from.corner, step.to) && !self.check(from.place.at, place.at) {
                 continue;
             }
             let Some(id) = step.to else {
                 return Outcome::Found(step.node);
             };
-            self.known[id.known].is_reached[id.corner] = true;
+            self.known[id.known].reached_km[id.corner] = km;
             self.add_node(Node {
                 place,
                 corner: Some(id),
-                km: from.km + from.place.km_to(&place),
+                km,
                 previous: step.node,
             });
         }
@@ -198,6 +202,11 @@ impl<'a> Search<'a> {
 
     fn corner(&self, id: CornerId) -> &'a Corner {
         &self.known[id.known].shape.corners[id.corner]
+    }
+
+    /// Whether a route of `km` to a corner is worth a node. The fallback search ignores gains within its weight, to stay fast.
+    fn shortens(&self, id: CornerId, km: f64) -> bool {
+        self.weight * km + EPS_KM < self.known[id.known].reached_km[id.corner]
     }
 
     /// How far an end may lie inside an outline.
@@ -231,7 +240,7 @@ impl<'a> Search<'a> {
         self.known.push(KnownObstacle {
             obstacle,
             shape,
-            is_reached: vec![false; shape.corners.len()],
+            reached_km: vec![f64::INFINITY; shape.corners.len()],
         });
         for node in 0..self.nodes.len() {
             self.queue_steps(node, self.known.len() - 1);
@@ -280,13 +289,14 @@ impl<'a> Search<'a> {
     }
 
     fn queue(&mut self, node: usize, to: CornerId) {
-        if self.known[to.known].is_reached[to.corner] {
+        let (from, there) = (&self.nodes[node], &self.corner(to).place);
+        let km = from.km + from.place.km_to(there);
+        if !self.shortens(to, km) {
             return;
         }
-        let (from, there) = (&self.nodes[node], &self.corner(to).place);
         self.work += STEP_WORK;
         self.steps.push(Step {
-            min_km: from.km + from.place.km_to(there) + self.weight * there.km_to(&self.goal),
+            min_km: km + self.weight * there.km_to(&self.goal),
             node,
             to: Some(to),
         });

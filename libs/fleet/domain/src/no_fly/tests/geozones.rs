@@ -361,6 +361,27 @@ fn routes_cross_a_country() {
     }
 }
 
+/// The search reaches the wide zone's southern corner around the west of the small zone, before it knows of the spike. The shortest route
+/// comes to that corner from the spike's tip.
+#[test]
+fn a_zone_that_is_found_late_can_shorten_the_route_to_a_corner() {
+    let wide = zone(&[
+        (41.9003, 12.4349),
+        (41.9271, 12.4687),
+        (41.9533, 12.3861),
+        (41.9463, 12.3686),
+        (41.9294, 12.3642),
+    ]);
+    let small = zone(&[(41.8865, 12.4224), (41.8995, 12.4119), (41.8970, 12.4070)]);
+    let spike = zone(&[(41.8947, 12.4273), (41.8968, 12.4558), (41.8832, 12.4558)]);
+    let exact = NoFly::new(vec![wide.clone(), small.clone(), spike.clone()]).unwrap();
+    assert!(!is_grown(&exact));
+    let zones = grown(vec![wide, small, spike.clone(), spike]);
+    let (from, to) = (Point::new(41.8681, 12.4013), Point::new(41.9554, 12.4220));
+    let (way, shortest) = (zones.way(from, to), exact.way(from, to));
+    assert!(way.km() < shortest.km() + 0.02, "{way:?} instead of {shortest:?}");
+}
+
 #[test]
 fn a_drifting_drone_that_cuts_corners_keeps_out() {
     let zones = cup();
