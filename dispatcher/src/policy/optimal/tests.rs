@@ -7,7 +7,7 @@ use domain::geo::Point;
 use domain::priority::Priority;
 use proptest::prelude::{Strategy, any, prop, prop_assert, prop_assert_eq, proptest};
 
-use super::{AGEING, City, Costs, LOOK_AHEAD_MIN, Plane, plan_within, settings};
+use super::{AGEING, City, Costs, DISTRUST, LOOK_AHEAD_MIN, Plane, plan_within, settings};
 use crate::policy::{Plan, Policy, Promise, Snapshot, fitness, may_be_taken_back};
 use crate::rules::Rules;
 use crate::testing::{drone, order, rules, zones};
@@ -518,6 +518,31 @@ proptest! {
         let best = try_all(&costs, 0, 0);
         // The policy measures on a plane and in milliseconds. Under a backlog loaded legs count too, which is tested with the library.
         prop_assert!(is_backlog || (total - best).abs() < 0.02 * f64::from(u32::try_from(costs.len()).unwrap()) + 1e-9, "{total} is not {best}");
+    }
+
+    /// Whatever the other orders, a higher priority does not lose its drone in a matching, or get one that costs more minutes.
+    #[test]
+    fn a_higher_priority_is_matched_no_later(
+        fleet in prop::collection::vec(drone_spec(), 1..6),
+        orders in prop::collection::vec((place(), place(), 0.1..12.0_f64, 0.0..100.0_f64), 1..6),
+    ) {
+        let (mut case, rules) = (case(&fleet, &orders), pooling());
+        let mut soonest_min = f64::INFINITY;
+        for priority in Priority::ALL {
+            case.orders[0].priority = Some(priority);
+            let order = &case.orders[0];
+            let minutes = case.ask(|snapshot| {
+                let plan = plan_within(snapshot, &rules, u64::MAX);
+                let pair = plan.pairs().find(|pair| pair.delivery_id == order.id)?;
+                let mut drone = City::new(snapshot, &[], &rules).fleet.into_iter().find(|drone| drone.record.id == pair.drone_id)?;
+                let distrust_min = if drone.is_free() { 0.0 } else { DISTRUST * rules.pace.minutes(-order.timestamp) };
+                drone.fly(order.origin, snapshot.zones, &rules);
+                Some(drone.free_in_min + distrust_min)
+            }).unwrap_or(f64::INFINITY);
+            // The policy rounds its costs.
+            prop_assert!(minutes <= soonest_min + 0.01, "{minutes} min as {priority}, {soonest_min} min below");
+            soonest_min = soonest_min.min(minutes);
+        }
     }
 
     /// Each pair costs what the documented formula says, and is allowed exactly if the formula allows it.

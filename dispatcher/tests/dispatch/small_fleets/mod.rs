@@ -2,5 +2,6 @@
 
 mod cases;
 mod estimates;
+mod priorities;
 mod properties;
 mod town;

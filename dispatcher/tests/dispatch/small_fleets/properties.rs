@@ -10,15 +10,13 @@ use domain::priority::Priority;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::town::{Defect, Town, at};
-use crate::support::{STEP_SEC, autoscale};
+use super::town::{Defect, Town, at, is_delayed, seeds};
+use crate::support::autoscale;
 
 /// Scans, confirmations and whole steps add up to this.
 const TOLERANCE_SEC: f64 = 2.0;
 
-fn seeds() -> std::ops::Range<u64> {
-    0..std::env::var("TOWN_SEEDS").map_or(60, |count| count.parse().unwrap())
-}
+const TOWNS: u64 = 60;
 
 fn place(rng: &mut StdRng) -> Point {
     at(rng.random_range(-6.0..6.0), rng.random_range(-6.0..6.0))
@@ -82,7 +80,7 @@ fn place_orders(town: &mut Town, count: u64, rng: &mut StdRng) -> Vec<String> {
 #[tokio::test]
 async fn an_order_that_waits_beside_an_unused_drone_is_picked_up_no_later_for_it() {
     let mut failures = Vec::new();
-    for seed in seeds() {
+    for seed in seeds(TOWNS) {
         let rng = &mut StdRng::seed_from_u64(seed);
         let mut town = troubled_town(rng).await;
         let mut ids = place_orders(&mut town, 1 + seed % 4, rng);
@@ -118,25 +116,36 @@ async fn an_order_that_waits_beside_an_unused_drone_is_picked_up_no_later_for_it
     assert!(failures.is_empty(), "{failures:#?}");
 }
 
-/// More seeds find rare exceptions where several orders compete: see docs/fleet/dispatch.md.
+/// The pickup seconds of one order under each of [`Priority::ALL`], among other orders or with those cancelled.
+async fn pickups_sec(seed: u64, has_rivals: bool) -> Vec<f64> {
+    let mut all = Vec::new();
+    for priority in Priority::ALL {
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let mut town = troubled_town(rng).await;
+        let mut ids = place_orders(&mut town, 1 + seed % 4, rng);
+        let id = ids.pop().unwrap();
+        town.edit_order(&id, |order| order.priority = Some(priority));
+        for rival in ids.iter().filter(|_| !has_rivals) {
+            town.edit_order(rival, |order| *order = order.cancel(town.world.now()).unwrap());
+        }
+        all.push(town.pickup_sec(&id).await);
+    }
+    all
+}
+
+/// `priorities.rs` has examples of the exception.
 #[tokio::test]
-async fn a_higher_priority_delays_a_pickup_by_at_most_one_round() {
-    let mut failures = Vec::new();
-    for seed in seeds() {
-        let mut soonest_sec = f64::INFINITY;
-        for priority in Priority::ALL {
-            let rng = &mut StdRng::seed_from_u64(seed);
-            let mut town = troubled_town(rng).await;
-            let id = place_orders(&mut town, 1 + seed % 4, rng).pop().unwrap();
-            town.edit_order(&id, |order| order.priority = Some(priority));
-            let sec = town.pickup_sec(&id).await;
-            if ((sec - soonest_sec) / STEP_SEC).round() > 1.0 {
-                failures.push(format!(
-                    "seed {seed}: {sec:.1} s as {priority}, {soonest_sec:.1} s below"
-                ));
-            }
-            soonest_sec = soonest_sec.min(sec);
+async fn a_higher_priority_delays_a_pickup_only_among_other_orders_and_rarely() {
+    let (towns, mut exceptions) = (seeds(TOWNS), Vec::new());
+    for seed in towns.clone() {
+        let among_others = pickups_sec(seed, true).await;
+        if is_delayed(&among_others) {
+            let alone = pickups_sec(seed, false).await;
+            assert!(!is_delayed(&alone), "seed {seed}: {alone:.1?} s without other orders");
+            exceptions.push(format!("seed {seed}: {among_others:.1?} s"));
         }
     }
-    assert!(failures.is_empty(), "{failures:#?}");
+    println!("{} exceptions: {exceptions:#?}", exceptions.len());
+    // Twice the documented share, and room for chance in a small sample.
+    assert!(exceptions.len() as u64 <= towns.end / 50 + 4);
 }

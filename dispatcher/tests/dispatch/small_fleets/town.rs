@@ -32,6 +32,17 @@ pub(super) struct Town {
     pub(super) defects: BTreeMap<u32, Defect>,
 }
 
+/// The seeds of a test's random towns: `TOWN_SEEDS` of them, or else `count`.
+pub(super) fn seeds(count: u64) -> std::ops::Range<u64> {
+    0..std::env::var("TOWN_SEEDS").map_or(count, |count| count.parse().unwrap())
+}
+
+/// Whether one of these pickup times, by rising priority, is more than a round later than one before it.
+pub(super) fn is_delayed(pickups_sec: &[f64]) -> bool {
+    let is_late = |sec: &f64, below: &f64| ((sec - below) / STEP_SEC).round() > 1.0;
+    (pickups_sec.iter().enumerate()).any(|(rank, sec)| pickups_sec[..rank].iter().any(|below| is_late(sec, below)))
+}
+
 /// A place relative to the middle of the town.
 pub(super) fn at(east_km: f64, north_km: f64) -> Point {
     let plane = Plane::around(ROME.center());
