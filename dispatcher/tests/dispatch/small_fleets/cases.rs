@@ -59,6 +59,21 @@ async fn no_order_waits_for_a_drone_that_stalls_or_is_silent() {
 }
 
 #[tokio::test]
+async fn an_order_waits_for_a_slow_charge_only_until_that_is_measured() {
+    let mut town = Town::new(&[at(0.0, 0.0), at(0.0, 11.0)]);
+    town.defects.insert(1, Defect::ChargesSlowly);
+    town.world
+        .edit_drone(1, |drone| *drone = drone.moved(at(3.0, 0.0), 25.0, false));
+    town.step().await;
+    let id = town.order(at(0.0, 1.0), at(0.0, 2.0), Priority::Normal);
+    // The first drone needs over 3 s to its charger. At the planned rate it would still be the first at the pickup.
+    town.run(4.0).await;
+    assert_eq!(town.world.status(&id), DeliveryStatus::Pending);
+    town.run(2.0).await;
+    assert_eq!(town.world.delivery(&id).drone_id.as_deref(), Some("drone-2"));
+}
+
+#[tokio::test]
 async fn a_charge_ends_for_an_order_unless_an_older_and_equally_urgent_one_needs_it() {
     for (priority, is_cancelled, is_first) in [
         (Priority::Critical, false, true),

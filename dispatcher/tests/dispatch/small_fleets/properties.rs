@@ -16,6 +16,9 @@ use crate::support::autoscale;
 /// Scans, confirmations and whole steps add up to this.
 const TOLERANCE_SEC: f64 = 2.0;
 
+/// The dispatcher knows the rate of a charge this long after its start.
+const MEASURED_AFTER_SEC: f64 = 2.0;
+
 const TOWNS: u64 = 60;
 
 fn place(rng: &mut StdRng) -> Point {
@@ -86,11 +89,22 @@ async fn an_order_that_waits_beside_an_unused_drone_is_picked_up_no_later_for_it
         let mut ids = place_orders(&mut town, 1 + seed % 4, rng);
         // By order and drone, when the drone would have arrived.
         let mut forgone = BTreeMap::new();
+        // By the number of a drone that charges slowly, when its latest charge began.
+        let mut began_at = BTreeMap::new();
         let end = town.world.now() + 2_000.0;
         while !ids.is_empty() && town.world.now() < end {
             town.step().await;
             let (world, now) = (&town.world, town.world.now());
             ids.retain(|id| world.delivery(id).picked_up_at.is_none());
+            // The exception: an order may have waited for a charge that only now turns out to be slow.
+            for (&number, _) in (town.defects.iter()).filter(|(_, defect)| **defect == Defect::ChargesSlowly) {
+                let drone = world.drone(number);
+                if drone.status != DroneStatus::Charging || !drone.is_at_its_charger() {
+                    began_at.insert(number, now);
+                } else if began_at.get(&number).is_some_and(|at| now < at + MEASURED_AFTER_SEC) {
+                    forgone.retain(|(id, _): &(String, String), _| world.status(id) != DeliveryStatus::Pending);
+                }
+            }
             for drone in world.fleet().into_iter().map(|drone| drone.wake().unwrap_or(drone)) {
                 for order in ids.iter().map(|id| world.delivery(id)) {
                     let pair = (order.id.clone(), drone.id.clone());
