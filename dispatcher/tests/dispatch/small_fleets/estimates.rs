@@ -6,7 +6,7 @@ use domain::priority::Priority;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::town::{Defect, Town, at};
+use super::town::{Defect, Town, at, seeds};
 use crate::support::autoscale;
 
 async fn reason(town: &mut Town, id: &str) -> String {
@@ -67,7 +67,9 @@ async fn a_slow_charge_is_estimated_at_its_real_rate() {
 #[tokio::test]
 async fn a_backlog_is_picked_up_when_it_was_forecast() {
     let (mut close, mut all) = (0, 0);
-    for seed in 0..12 {
+    // A town's estimates tend to be wrong together, so a few towns say little about the share.
+    let towns = seeds(120);
+    for seed in towns.clone() {
         let rng = &mut StdRng::seed_from_u64(seed);
         let mut place = || at(rng.random_range(-5.0..5.0), rng.random_range(-5.0..5.0));
         let mut town = Town::new(&(0..=seed % 3).map(|_| place()).collect::<Vec<_>>());
@@ -77,11 +79,11 @@ async fn a_backlog_is_picked_up_when_it_was_forecast() {
             if let Some(eta) = order.pickup_eta.filter(|_| order.waits_for.is_some()) {
                 let sec = town.pickup_sec(&order.id).await;
                 // A stored estimate may be this far from the latest one.
-                close += u32::from((eta - order.timestamp - sec).abs() <= (sec / 4.0).max(5.0));
+                close += u64::from((eta - order.timestamp - sec).abs() <= (sec / 4.0).max(5.0));
                 all += 1;
             }
         }
     }
     println!("{close} of {all} estimates were close");
-    assert!(all > 80 && close * 10 >= all * 9);
+    assert!(all > 7 * towns.end && close * 10 >= all * 9);
 }
