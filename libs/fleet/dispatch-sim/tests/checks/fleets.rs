@@ -178,15 +178,26 @@ fn heavy_parcels_need_heavy_drones() {
             assert_eq!(lifted > 0, heavier_may, "{name}: {lifted}");
         }
     }
-    // Letting heavier drones carry lighter parcels lowers the mean delivery time.
-    let mean = |heavier_may| {
+}
+
+/// The gain is small enough for chance to undo it in one run, and vanishes at a utilisation of 0.6.
+#[test]
+fn at_low_load_heavier_drones_for_lighter_parcels_shorten_deliveries() {
+    let sum_of_means = |heavier_may| -> f64 {
         let classes = classes(18, 900, heavier_may);
-        with_classes(&Optimal::default(), &reference, &classes)
-            .0
-            .to_deliver
-            .mean
+        let mean = |seed| {
+            let reference = Reference {
+                seed,
+                ..scenario(18, 0.3, 900)
+            };
+            with_classes(&Optimal::default(), &reference, &classes)
+                .0
+                .to_deliver
+                .mean
+        };
+        (1..=3).map(mean).sum()
     };
-    assert!(mean(true) < mean(false));
+    assert!(sum_of_means(true) < sum_of_means(false));
 }
 
 #[test]
