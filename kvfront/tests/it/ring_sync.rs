@@ -14,7 +14,7 @@ use register::command::{Answer, apply};
 use register::membership::ObservedNode;
 use register::paxos::proposer::{Limits, Outcome};
 use register::reconfiguration::{Document, Layout, Member};
-use register::{Ballot, Key, Reply, Request, RequestId};
+use register::{Ballot, Key, Reply, Request, RequestId, Standing};
 use serde_json::{Value, json};
 use service::Shutdown;
 use service::clock::system_clock;
@@ -27,6 +27,7 @@ use crate::support::{Client, Cluster, any_port, eventually, listen, now, until};
 crate::simulated::on_virtual_time!(
     no_request_fails_while_nodes_join_and_leave,
     a_rejected_operation_continues_under_the_newer_document,
+    a_refill_finds_the_document_that_the_lost_disk_may_have_chosen,
     a_document_that_was_chosen_but_never_announced_is_finished,
     a_dead_newcomer_costs_nothing_and_a_node_that_was_down_is_updated,
     nodes_of_an_older_release_serve_and_get_no_key_of_the_ring,
@@ -147,11 +148,11 @@ async fn a_rejected_operation_continues_under_the_newer_document() {
     assert!(matches!(coordinator.run_pinned(get()).await, Outcome::Unknown { .. }));
 }
 
-async fn a_document_that_was_chosen_but_never_announced_is_finished() {
-    let mut cluster = whole_cluster().await;
+/// Has the first node accept a document that adds a newcomer. Returns both.
+async fn propose_to_one_node(cluster: &mut Cluster) -> (Document, usize) {
     let first = cluster.ring().document().clone();
     let newcomer = cluster.start_spare().await;
-    let second = first_change(&cluster, &first).await;
+    let second = first_change(cluster, &first).await;
     let ballot = Ballot {
         time: now(),
         incarnation: 7,
@@ -168,6 +169,30 @@ async fn a_document_that_was_chosen_but_never_announced_is_finished() {
         .request(first.epoch, first.successor_key(), accept)
         .await;
     assert_eq!(reply, Reply::Accepted { reserved: false });
+    (second, newcomer)
+}
+
+async fn a_refill_finds_the_document_that_the_lost_disk_may_have_chosen() {
+    let mut cluster = whole_cluster().await;
+    let (second, _) = propose_to_one_node(&mut cluster).await;
+    cluster.stores[1].restart_on(&[]).await;
+    let store = &cluster.stores[1];
+    until("it votes again", async || {
+        let status = store.ring_reply().await.status;
+        status.standing == Standing::Voting
+    })
+    .await;
+    let document = store.ring_reply().await.document;
+    assert!(
+        document.is_some_and(|document| document.number >= second.number),
+        "it votes under the old one"
+    );
+    assert_eq!(cluster.client.value("k").await, Some(json!(1)));
+}
+
+async fn a_document_that_was_chosen_but_never_announced_is_finished() {
+    let mut cluster = whole_cluster().await;
+    let (second, newcomer) = propose_to_one_node(&mut cluster).await;
     cluster.stores[1].stop().await;
     let adopted = eventually("the newcomer has the document", || async {
         cluster.stores[newcomer].ring_reply().await.document

@@ -73,6 +73,16 @@ impl Runner {
             _ => Err(format!("{output}FAILED: the run ended with {}\n", child.status)),
         }
     }
+
+    /// Runs a seed that has passed with this output again, and compares the hashes of their traffic.
+    pub fn repeat(&self, seed: u64, output: String, log: Option<&str>) -> Result<String, String> {
+        match self.run(seed, log)?.lines().last() {
+            Some(totals) if Some(totals) != output.lines().last() => {
+                Err(format!("{output}FAILED: a second run differs: {totals}\n"))
+            }
+            _ => Ok(output),
+        }
+    }
 }
 
 fn run_here(seed: u64, test: impl AsyncFnOnce(u64) + Send + 'static) -> ! {

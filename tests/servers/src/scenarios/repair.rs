@@ -3,7 +3,7 @@
 use serde_json::json;
 use virtual_time::{eventually, ms, secs, simulate};
 
-use super::bulk::records;
+use super::bulk::{apply, put_of, records};
 use crate::cluster::{Cluster, Shape};
 
 #[test]
@@ -24,6 +24,28 @@ fn the_slowest_of_three_homes_gets_the_writes_that_it_missed() {
         for key in keys {
             eventually(key, secs(90), async || node.get(&format!("/kv/{key}")).await.ok()).await;
         }
+    });
+}
+
+#[test]
+fn one_comparison_repairs_more_keys_than_fit_a_page() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape {
+            rf: 3,
+            fronts: 1,
+            front_flags: "--repair-every-sec=86400".to_owned(),
+            ..Shape::default()
+        })
+        .await;
+        let node = &cluster.nodes[2];
+        node.kill();
+        apply(&cluster.fronts[0], 0..1_500, &put_of(1)).await;
+        node.start();
+        eventually("it has all keys", secs(30), async || match records(node).await {
+            1_500 => Ok(()),
+            count => Err(count.to_string()),
+        })
+        .await;
     });
 }
 

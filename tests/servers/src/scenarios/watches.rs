@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kv_client::{Kv, Options, WatchEvent};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
+use virtual_time::child::Runner;
 use virtual_time::{eventually, ms, now, secs, simulate};
 
 use super::bulk::apply;
@@ -288,6 +290,21 @@ fn a_kvfront_without_a_quorum_ends_and_rejects_watches_until_it_has_one() {
         recover(&cluster).await;
         Watcher::open(front, &watcher.position).await.expect_all_deletes().await;
     });
+}
+
+#[test]
+fn streams_end_in_the_same_order_in_each_process() {
+    let runner = Runner::new(async |_| {
+        let cluster = Cluster::start(Shape::default()).await;
+        let front = &cluster.fronts[0];
+        let mut watchers = join_all((0..100).map(|_| Watcher::open(front, ""))).await;
+        front.machine.isolate();
+        let still_open = join_all(watchers.iter_mut().map(|watcher| watcher.read_for(secs(10)))).await;
+        assert!(!still_open.contains(&true));
+    });
+    if let Err(output) = runner.run(1, None).and_then(|output| runner.repeat(1, output, None)) {
+        panic!("{output}");
+    }
 }
 
 #[test]

@@ -49,17 +49,6 @@ fn log_filter(text: &str) -> Result<String, ParseError> {
     text.parse::<Targets>().map(|_| text.to_owned())
 }
 
-/// Runs a seed that has passed again, in a new process, and compares the hashes of their traffic.
-pub fn repeat(runner: &Runner, seed: u64, output: String, log: Option<&str>) -> Result<String, String> {
-    let again = runner.run(seed, log)?;
-    match again.lines().last() {
-        Some(totals) if Some(totals) != output.lines().last() => {
-            Err(format!("{output}FAILED: a second run differs: {totals}\n"))
-        }
-        _ => Ok(output),
-    }
-}
-
 pub fn search(runner: &Runner) {
     let words = env::var(ARGUMENTS_VARIABLE).unwrap_or_else(|_| "--seeds 2".to_owned());
     let args = Args::parse_from(words.split_whitespace());
@@ -83,7 +72,7 @@ pub fn search(runner: &Runner) {
     let work = || {
         while let Some(seed) = next_seed() {
             let result = match runner.run(seed, args.log.as_deref()) {
-                Ok(output) if seed % REPEAT_EVERY == 0 => repeat(runner, seed, output, None),
+                Ok(output) if seed % REPEAT_EVERY == 0 => runner.repeat(seed, output, None),
                 result => result,
             };
             match result.map(|output| report.lock().unwrap().take_from(&output)) {

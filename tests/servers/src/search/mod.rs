@@ -53,7 +53,7 @@ fn a_seed_sends_the_same_bytes_at_the_same_times_in_each_process_and_with_logs()
         plan.watchers == 4 && plan.clients > 0 && plan.has_request_faults && plan.cold_keys == 60
     };
     for seed in (0..).filter(has_all_parts).take(2) {
-        let repeat = |output| command::repeat(&runner, seed, output, Some("debug"));
+        let repeat = |output| runner.repeat(seed, output, Some("debug"));
         if let Err(output) = runner.run(seed, None).and_then(repeat) {
             panic!("seed {seed}:\n{output}");
         }

@@ -67,10 +67,14 @@ pub fn fail_some(world: &World, dice: Dice) {
             late,
         ]);
         let (front, node) = (sent.client.to_owned(), sent.server.to_owned());
-        tracing::debug!("/internal/{route} from {front} to {node} fails: {loss:?}");
+        tracing::debug!(
+            "at {:.3?}, /internal/{route} from {front} to {node} fails: {loss:?}",
+            sent.at
+        );
         let silence = if loss == Loss::Silence { SILENCE } else { SUSPECTED_FOR };
         let (exception, lasts) = match route {
-            "exchange" => (Exception::Unusable { front, node }, silence),
+            // Operations wait while their node is sent a newer ring document.
+            "exchange" | "ring" => (Exception::Unusable { front, node }, silence),
             // After a jump, no operation begins until the nodes confirm the time. Each attempt waits for the slowest of them.
             "identity" => (Exception::Unusable { front, node }, SILENCE),
             _ => (Exception::Suspected { front, node }, silence),

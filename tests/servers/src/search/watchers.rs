@@ -50,6 +50,8 @@ struct Connection {
     is_resumed: bool,
     /// When the client began to read.
     read_since: Duration,
+    /// The time of its position then.
+    position_at: Duration,
 }
 
 impl Connection {
@@ -136,6 +138,7 @@ impl Watcher {
             opened,
             is_resumed,
             read_since: now(),
+            position_at: self.state.borrow().current_at,
         };
         let mut stalls_after = dice.one_in(3).then(|| dice.pick(&[0, 0, 1, 10, 100]));
         while max_events > 0 || self.is_checked.get() {
@@ -143,7 +146,7 @@ impl Watcher {
                 // A client that does not read falls behind those that share its prefix.
                 self.state.borrow_mut().connected_at = None;
                 drop(timeout(secs(10), self.stay_away(dice)).await);
-                connection.read_since = now();
+                (connection.read_since, connection.position_at) = (now(), self.state.borrow().current_at);
             }
             stalls_after = stalls_after.and_then(|events: u32| events.checked_sub(1));
             let Some(event) = stream.next().await else { break };
@@ -209,7 +212,11 @@ impl Watcher {
                 last.is_none_or(|last| last.version <= change.version),
                 "{name} goes back in {key}: {change:?} after {last:?}"
             );
-            let since = last.map_or(began, Change::made).saturating_sub(WRITE_TIME);
+            let mut since = last.map_or(began, Change::made).saturating_sub(WRITE_TIME);
+            if since < connection.read_since {
+                // A hole reaches from the position to the time at which the stream finds it.
+                since = since.min(connection.position_at);
+            }
             // A resumed stream reports a collected delete with a new tombstone.
             let is_old =
                 change.made() < connection.opened + WRITE_TIME || connection.is_resumed && change.value.is_none();
@@ -217,7 +224,7 @@ impl Watcher {
                 Some("the key's first event after connecting")
             } else {
                 let has_outage = world.has_outage(&(since..=now()));
-                has_outage.then_some("an outage since the key's last event")
+                has_outage.then_some("an outage or its hole since the last one")
             };
             assert!(
                 world.judge("a change is not conflated", !change.is_conflated, exception),
