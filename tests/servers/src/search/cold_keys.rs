@@ -1,5 +1,7 @@
 //! Many keys with one writer. No get heals them, so they show what the background jobs do.
 
+use std::cell::Cell;
+
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use virtual_time::note;
@@ -11,6 +13,7 @@ use super::world::{COLD, LIST, World};
 use crate::client::Response;
 
 const LIST_KEYS: usize = 80;
+const TRICKLE_KEYS: usize = 200;
 const BATCH_KEYS: usize = 400;
 const BATCH_BYTES: usize = 1 << 20;
 
@@ -20,9 +23,10 @@ fn names(world: &World) -> Vec<String> {
         .collect()
 }
 
-pub async fn create(world: &World, dice: &Dice) {
+/// Overwrites or deletes every key.
+pub async fn rewrite(world: &World, dice: &Dice, deleted_percent: usize) {
     let _only = world.cold_writer.lock().await;
-    write(world, dice, &names(world), 0).await;
+    write(world, dice, &names(world), deleted_percent).await;
 }
 
 /// Overwrites or deletes a share of the keys.
@@ -36,6 +40,17 @@ pub async fn change(world: &World, dice: Dice) {
     }
     drop(only);
     read(world, dice).await;
+}
+
+/// Overwrites a few keys at a time, each once, until the job is over. Some of them then fall between any two steps of that job.
+pub async fn trickle(world: &World, dice: Dice, is_over: &Cell<bool>) {
+    let mut keys = dice.shuffled(names(world));
+    keys.truncate(TRICKLE_KEYS);
+    for keys in keys.chunks(2).take_while(|_| !is_over.get()) {
+        let _only = world.cold_writer.lock().await;
+        send(world, &dice, keys, 20).await;
+        sleep(dice.time(&[0, 20, 60])).await;
+    }
 }
 
 pub async fn change_soon(world: &World, dice: Dice) {
@@ -119,6 +134,10 @@ async fn write(world: &World, dice: &Dice, keys: &[String], deleted_percent: usi
         keys.len(),
         keys[0]
     ));
+    send(world, dice, keys, deleted_percent).await;
+}
+
+async fn send(world: &World, dice: &Dice, keys: &[String], deleted_percent: usize) {
     for keys in keys.chunks(BATCH_KEYS.min(BATCH_BYTES / world.plan.value_bytes)) {
         let writes: Vec<_> = keys
             .iter()

@@ -20,7 +20,7 @@ const HEADER_BYTES: usize = 100;
 
 /// A rollback needs a witness, and the others record a node's progress every 2 s.
 async fn outdate_files(world: &World, dice: &Dice) {
-    cold_keys::create(world, &dice.fork()).await;
+    cold_keys::rewrite(world, &dice.fork(), 0).await;
     cold_keys::change(world, dice.fork()).await;
     sleep(secs(4)).await;
 }

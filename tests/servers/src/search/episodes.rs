@@ -1,7 +1,7 @@
 //! Episodes: outages, lost, damaged or wrong disks, and ring changes. Each begins as soon as all nodes vote again, while hints and tombstones still wait.
 
 use super::disks::{damage_disk, lose_disk, mount_wrong_disks, write_ahead};
-use super::outages::outage;
+use super::outages::{outage, relay};
 use super::plan::Dice;
 use super::rings::change_ring;
 use super::world::World;
@@ -13,6 +13,7 @@ enum Episode {
     Outage,
     /// Of any servers.
     WideOutage,
+    Relay,
     RingChange,
     LostDisk,
     DamagedDisk,
@@ -21,7 +22,7 @@ enum Episode {
 }
 
 pub async fn run_one(world: &World, dice: &Dice) {
-    use Episode::{DamagedDisk, FutureVersion, LostDisk, Outage, RingChange, WideOutage, WrongDisks};
+    use Episode::{DamagedDisk, FutureVersion, LostDisk, Outage, Relay, RingChange, WideOutage, WrongDisks};
     let (cluster, tolerance) = (world.cluster(), world.tolerance());
     let servers = dice.shuffled(cluster.servers().cloned().collect());
     let nodes = dice.shuffled(cluster.nodes);
@@ -32,7 +33,7 @@ pub async fn run_one(world: &World, dice: &Dice) {
     ]
     .concat();
     if tolerance > 0 {
-        episodes.extend([LostDisk, LostDisk, LostDisk, DamagedDisk, WrongDisks]);
+        episodes.extend([LostDisk, LostDisk, LostDisk, DamagedDisk, WrongDisks, Relay, Relay]);
         // The clock of a whole machine has to jump.
         if servers
             .iter()
@@ -47,6 +48,7 @@ pub async fn run_one(world: &World, dice: &Dice) {
     match world.pick(dice, "", &episodes) {
         Outage => outage(world, dice, &nodes[..1 + dice.below(tolerance.max(1))]).await,
         WideOutage => outage(world, dice, &servers[..1 + dice.below(servers.len())]).await,
+        Relay => relay(world, dice, &nodes[..3]).await,
         RingChange => change_ring(world, dice).await,
         LostDisk => lose_disk(world, dice, &nodes[0], &servers).await,
         DamagedDisk => damage_disk(world, dice, &nodes[0]).await,

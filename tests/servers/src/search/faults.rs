@@ -1,6 +1,7 @@
 //! Faults that pass, of one program or of its whole machine.
 
 use std::rc::Rc;
+use std::slice;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -78,23 +79,38 @@ pub async fn strike(world: &World, dice: Dice, servers: &[Rc<Server>], mut targe
         fault => (fault, on_machine(target.machine).cloned().collect()),
     };
     let faults: Vec<(Fault, Vec<Rc<Server>>)> = targets.iter().map(draw).collect();
-    join_all(
-        faults
-            .iter()
-            .map(|(fault, hit)| inflict(world, dice.fork(), *fault, hit, servers)),
-    )
-    .await;
+    let start = async |(fault, hit): &(Fault, Vec<Rc<Server>>)| {
+        let dice = dice.fork();
+        sleep(dice.time(&[0, 5, 30, 300])).await;
+        // Each rejected write reopens the node's files, which takes much real time.
+        let duration = dice.time(if *fault == FailedSyncs {
+            &[400, 3_000]
+        } else {
+            &DURATIONS_MS
+        });
+        inflict(world, dice, *fault, hit, servers, duration).await;
+    };
+    join_all(faults.iter().map(start)).await;
 }
 
-async fn inflict(world: &World, dice: Dice, fault: Fault, hit: &[Rc<Server>], servers: &[Rc<Server>]) {
-    sleep(dice.time(&[0, 5, 30, 300])).await;
-    // Each rejected write reopens the node's files, which takes much real time.
-    let durations_ms = if fault == Fault::FailedSyncs {
-        &[400, 3_000][..]
-    } else {
-        &DURATIONS_MS
-    };
-    let (server, machine, duration) = (&hit[0], hit[0].machine, dice.time(durations_ms));
+/// Makes one node unavailable, from now on and for exactly this long.
+pub async fn take_down(world: &World, dice: Dice, node: &Rc<Server>, duration: Duration) {
+    let (fault, servers) = (
+        dice.pick(&[Fault::Kill, Fault::Pause]),
+        Vec::from_iter(world.cluster().servers().cloned()),
+    );
+    inflict(world, dice, fault, slice::from_ref(node), &servers, duration).await;
+}
+
+async fn inflict(
+    world: &World,
+    dice: Dice,
+    fault: Fault,
+    hit: &[Rc<Server>],
+    servers: &[Rc<Server>],
+    duration: Duration,
+) {
+    let (server, machine) = (&hit[0], hit[0].machine);
     note(format_args!(
         "{fault:?} of {} for {duration:.3?}",
         Vec::from_iter(hit.iter().map(|server| &*server.name)).join(", ")

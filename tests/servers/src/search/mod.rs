@@ -64,7 +64,7 @@ async fn run(seed: u64) {
     let dice = &Dice::new(seed);
     let world = World::start(dice).await;
     dormant::create(&world).await;
-    cold_keys::create(&world, &dice.fork()).await;
+    cold_keys::rewrite(&world, &dice.fork(), 0).await;
     let watchers: Vec<_> = (0..world.plan.watchers)
         .map(|_| Watcher::start(&world, dice.fork()))
         .collect();

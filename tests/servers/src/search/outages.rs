@@ -1,16 +1,18 @@
 //! Outages, and what happens right after them.
 
 use std::rc::Rc;
+use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::join;
 use tokio::time::sleep;
-use virtual_time::secs;
+use virtual_time::{ms, secs};
 
 use super::cold_keys::{self, change_soon};
-use super::faults::strike;
+use super::faults::{strike, take_down};
 use super::plan::Dice;
-use super::requests;
-use super::world::World;
+use super::world::{COLD, World};
+use super::{requests, scans};
 use crate::cluster::Server;
 
 pub async fn outage(world: &World, dice: &Dice, targets: &[Rc<Server>]) {
@@ -48,4 +50,28 @@ pub async fn outage(world: &World, dice: &Dice, targets: &[Rc<Server>]) {
         }
         _ => {}
     }
+}
+
+/// Each of these nodes fails just before the previous one returns. So hints and stale copies outlast several outages, and the collection of
+/// later tombstones.
+pub async fn relay(world: &World, dice: &Dice, nodes: &[Rc<Server>]) {
+    let mut begins = Duration::ZERO;
+    let legs = nodes.iter().map(|node| {
+        let (dice, wait) = (dice.fork(), begins);
+        let duration = if dice.one_in(3) {
+            secs(4)
+        } else {
+            world.plan.tombstone_keep + secs(10)
+        };
+        begins += duration - ms(20);
+        async move {
+            sleep(wait).await;
+            join!(take_down(world, dice.fork(), node, duration), async {
+                sleep(ms(1_500)).await;
+                scans::scan(world, &dice, COLD).await;
+                cold_keys::rewrite(world, &dice, 30).await;
+            });
+        }
+    });
+    join_all(legs).await;
 }

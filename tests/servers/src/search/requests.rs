@@ -11,6 +11,7 @@ use virtual_time::{ms, note, now};
 use super::exceptions::Exception;
 use super::plan::Dice;
 use super::world::World;
+use crate::cluster::Server;
 
 /// A kvfront suspects a node for a while after a broken connection.
 const SUSPECTED_FOR: Duration = ms(300);
@@ -19,12 +20,17 @@ const SILENCE: Duration = ms(3_100);
 
 /// Lets requests fail for some time, if this run has that fault. Each route has its own chance.
 pub fn fail_some(world: &World, dice: Dice) {
+    fail_some_to(world, dice, &world.cluster().nodes);
+}
+
+/// Like [`fail_some`]. In half of the cases, only requests to one of these nodes fail.
+pub fn fail_some_to(world: &World, dice: Dice, nodes: &[Rc<Server>]) {
     if !world.plan.has_request_faults || dice.one_in(4) {
         return;
     }
     let until = now() + dice.time(&[4_000, 12_000, 30_000]);
     // With one node, all promises still hold.
-    let only = dice.one_in(2).then(|| dice.pick(&world.cluster().nodes).name.clone());
+    let only = dice.one_in(2).then(|| dice.pick(nodes).name.clone());
     note(format_args!(
         "requests to {} fail until {until:.3?}",
         only.as_deref().unwrap_or("all nodes")
@@ -42,8 +48,8 @@ pub fn fail_some(world: &World, dice: Dice) {
             return None;
         }
         let per_mille = *chances.entry(route.to_owned()).or_insert_with(|| {
-            // All clients need this route, and no job gets far beside a node that is always suspected.
-            let is_busy = route == "exchange" || route == "node?all_clear";
+            // All clients need this route, and no job gets far if all nodes are always suspected.
+            let is_busy = only.is_none() && ["exchange", "node?all_clear"].contains(&route);
             dice.pick(if is_busy {
                 &[0, 0, 5, 20, 100]
             } else {

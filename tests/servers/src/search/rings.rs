@@ -1,12 +1,13 @@
 //! Ring changes under faults.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::slice;
 
 use serde_json::{Value, json};
 use tokio::join;
 use tokio::time::sleep;
-use virtual_time::{Machine, eventually, note, secs};
+use virtual_time::{Machine, eventually, ms, note, now, secs};
 
 use super::disks::{damage_disk, other_disk, swap_disk};
 use super::exceptions::{Exception, Scope};
@@ -126,14 +127,29 @@ async fn move_to(world: &World, dice: &Dice, nodes: Vec<Rc<Server>>, rf: usize, 
     let _feeds = Vec::from_iter(leaving.map(|node| world.exceptions.begin(Exception::LostFeed(node.name.clone()))));
     body["rf"] = rf.into();
     let number = begin(&old.fronts[0], &body).await;
-    requests::fail_some(world, dice.fork());
-    let (writer, phase) = (dice.fork(), dice.pick(&["copying", "joint"]));
+    // Newcomers come last. Copies that they miss are left to the joint phase.
+    requests::fail_some_to(world, dice.fork(), &nodes[nodes.len() - 1..]);
+    let (writer, reader, phase) = (dice.fork(), dice.fork(), dice.pick(&["copying", "joint"]));
+    let (is_settled, began) = (Cell::new(false), now());
     join!(
         async {
-            notice(&nodes[0], "phase", writer.pick(&["copying", "joint"])).await;
-            if !writer.one_in(3) {
-                cold_keys::change(world, writer).await;
+            match writer.below(5) {
+                0 => {}
+                1 | 2 => cold_keys::trickle(world, writer, &is_settled).await,
+                _ => {
+                    notice(&nodes[0], "phase", writer.pick(&["copying", "joint"])).await;
+                    cold_keys::change(world, writer).await;
+                }
             }
+        },
+        async {
+            // The cleanup would soon make up for a key that the new ring lacks.
+            while !is_settled.get() && now() < began + secs(20) {
+                sleep(ms(30)).await;
+                is_settled.set(old.fronts[0].get("/ring/change").await.body["phase"] == "settled");
+            }
+            is_settled.set(true);
+            cold_keys::read(world, reader).await;
         },
         async {
             notice(&nodes[0], "phase", phase).await;

@@ -100,7 +100,8 @@ impl Watcher {
     async fn run(self: Rc<Self>, dice: Dice) {
         let is_steady = dice.one_in(3);
         loop {
-            let max_events = if is_steady {
+            // A resume would also restart whatever is stuck in the server.
+            let max_events = if is_steady || dice.one_in(8) {
                 usize::MAX
             } else {
                 1 + dice.below(dice.pick(&[3, 50, 1_000]))
