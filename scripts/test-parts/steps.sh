@@ -85,7 +85,7 @@ step_unit() {
     awk -F'\t' '$1 ~ /\/(distributor|workflow)\/Cargo.toml$/ && $2 == "it" { print $0 "\tTEST_POSTGRES=1" }' "$TEST_PROGRAMS" |
       scripts/test-parts/run-programs "$LOGS/unit-postgres" || code=$?
   fi
-  # Each of these tests runs a whole cluster, which misses the KV's 2 s deadline with less than about a tenth of a core.
+  # Each of these tests runs a whole cluster. On real time, that misses the KV's 2 s deadline with less than about a tenth of a core.
   grep -F "$clusters" "$TEST_PROGRAMS" | scripts/test-parts/run-programs "$LOGS/unit-clusters" || code=$?
   {
     # Integration tests take longest, so they start first.

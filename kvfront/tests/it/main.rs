@@ -1,5 +1,5 @@
 //! kvfront over nodes in this process: real kvstores on port 0 with databases in temporary folders, and stand-ins that misbehave on
-//! command. One binary, every test on its own cluster.
+//! command. One binary, every test on its own cluster. Those that mostly wait run [on virtual time](simulated).
 
 #![expect(
     clippy::unwrap_used,

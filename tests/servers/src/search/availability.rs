@@ -14,6 +14,7 @@ use crate::cluster::Server;
 
 /// A request's 2 s, and the way to its kvfront and back.
 const DEADLINE: Duration = ms(2_050);
+/// How long a kvfront uses a reserved ballot, which a later plain write may have passed.
 const RESERVED_FOR: Duration = secs(1);
 /// A first attempt's ballot may be this much older than its id: a reserved ballot, and twice the clock skew.
 const FIRST_BALLOT_WITHIN: Duration = secs(2);
@@ -44,9 +45,15 @@ struct Request {
 }
 
 #[derive(Default)]
+struct KeyRequests {
+    requests: Vec<Request>,
+    /// How many of them were checked. They still explain later ones.
+    judged: usize,
+}
+
+#[derive(Default)]
 pub struct Availability {
-    /// By key, with the number of those that were judged.
-    requests: RefCell<BTreeMap<String, (Vec<Request>, usize)>>,
+    keys: RefCell<BTreeMap<String, KeyRequests>>,
     pub has_unknown_delete: Cell<bool>,
 }
 
@@ -78,11 +85,11 @@ pub fn add(world: &World, front: &Server, key: &str, line: &str, kind: Kind, res
     let all = &world.availability;
     all.has_unknown_delete
         .update(|has| has || request.is_delete && request.is_unknown);
-    all.requests
+    all.keys
         .borrow_mut()
         .entry(key.to_owned())
         .or_default()
-        .0
+        .requests
         .push(request);
 }
 
@@ -98,7 +105,7 @@ pub fn check_deadline(world: &World, front: &Server, line: &str, response: &Resp
 }
 
 pub fn check(world: &World) {
-    for (key, (requests, judged)) in world.availability.requests.borrow_mut().iter_mut() {
+    for (key, KeyRequests { requests, judged }) in world.availability.keys.borrow_mut().iter_mut() {
         for request in &requests[std::mem::replace(judged, requests.len())..] {
             let promise = match request.kind {
                 Kind::Range => "a scan or watch succeeds",
@@ -132,40 +139,40 @@ fn why_unknown(world: &World, request: &Request, all: &[Request]) -> Option<&'st
         Kind::Retry(first) => (first.saturating_sub(FIRST_BALLOT_WITHIN), *request.period.end()),
     };
     let is_retry = matches!(request.kind, Kind::Retry(_));
-    let changes = all
-        .iter()
-        .filter(|other| (other.is_applied || other.is_unknown) && *other.period.start() <= to);
-    let recent = || changes.clone().filter(|other| from < *other.period.end());
-    let lineage_begins = recent()
-        .map(|other| *other.period.start())
-        .min()
-        .unwrap_or(to)
-        .max(from);
-    // No record is left of a key that was never written, or whose tombstone was collected.
-    let last = changes
-        .clone()
-        .rfind(|other| other.is_applied && !other.is_delete && *other.period.end() < from);
-    let is_collected = |delete: &Request| {
-        let is_last = last.is_some_and(|last| last.period.start() <= delete.period.end()) || delete.is_unknown;
-        delete.is_delete && is_last && *delete.period.start() + world.plan.tombstone_keep <= to
+    let may_be_applied = |other: &&Request| (other.is_applied || other.is_unknown) && *other.period.start() <= to;
+    let changes = Vec::from_iter(all.iter().filter(may_be_applied));
+    let ended_after = |time: Duration| changes.iter().filter(move |other| time < *other.period.end());
+    let has_outage = world.has_outage(&(from.saturating_sub(DEADLINE)..=to));
+    let hidden_since = match request.kind {
+        Kind::Conditional if has_outage => from.saturating_sub(RESERVED_FOR),
+        _ => from,
     };
-    // Only a handoff or a refill raises a floor so far.
-    let has_outage = || world.has_outage(&(from.saturating_sub(DEADLINE)..=to));
-    let is_foreign_plain = |other: &Request| other.kind == Kind::Plain && (is_retry || other.front != request.front);
-    let passes_reservation = |other: &Request| is_foreign_plain(other) && from <= *other.period.end() + RESERVED_FOR;
-    if recent().any(is_foreign_plain)
-        || request.kind == Kind::Conditional && changes.clone().any(passes_reservation) && has_outage()
-    {
-        Some("unknown: another plain write")
-    } else if request.kind == Kind::Plain {
-        let is_refill = |exception: &Exception| *exception == Exception::Refill;
-        let has_refill = world.exceptions.held(&request.period, is_refill);
-        has_refill.then_some("unknown: a refill begins")
-    } else if (last.is_none() || changes.clone().any(is_collected)) && has_outage() {
-        Some("unknown: a dropped record")
-    } else if is_retry && (recent().count() > LINEAGE_MAX || lineage_begins + ms(LINEAGE_KEEP_MS) < to) {
-        Some("unknown: an exhausted lineage")
-    } else {
-        None
+    // A kvfront's own changes of a key take turns.
+    if ended_after(hidden_since).any(|other| other.kind == Kind::Plain && (is_retry || other.front != request.front)) {
+        return Some("unknown: another plain write");
     }
+    if request.kind == Kind::Plain {
+        let has_refill = world
+            .exceptions
+            .held(&request.period, |exception| *exception == Exception::Refill);
+        return has_refill.then_some("unknown: a refill begins");
+    }
+    // Only a handoff or a refill raises a floor past the change.
+    if has_outage && may_have_no_record(&changes, from, to.saturating_sub(world.plan.tombstone_keep)) {
+        return Some("unknown: a dropped record");
+    }
+    let is_forgotten = |other: &&Request| from.max(*other.period.start()) + ms(LINEAGE_KEEP_MS) < to;
+    let is_exhausted = ended_after(from).count() > LINEAGE_MAX || ended_after(from).any(is_forgotten);
+    (is_retry && is_exhausted).then_some("unknown: an exhausted lineage")
+}
+
+/// Whether the key was not written before `from`, or has been deleted since then and by `collected_up_to`.
+fn may_have_no_record(changes: &[&Request], from: Duration, collected_up_to: Duration) -> bool {
+    let is_put = |change: &&&Request| change.is_applied && !change.is_delete && *change.period.end() < from;
+    changes.iter().rfind(is_put).is_none_or(|put| {
+        let mut deletes = changes
+            .iter()
+            .filter(|change| change.is_delete && *change.period.start() <= collected_up_to);
+        deletes.any(|delete| delete.is_unknown || put.period.start() <= delete.period.end())
+    })
 }
