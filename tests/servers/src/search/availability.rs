@@ -8,7 +8,7 @@ use register::state::{LINEAGE_KEEP_MS, LINEAGE_MAX};
 use virtual_time::{ms, secs};
 
 use super::exceptions::{Exception, Period, Scope};
-use super::world::{COLD, LIST, World};
+use super::world::{BRIEF, COLD, LIST, World};
 use crate::client::{NO_RESPONSE, NOT_SENT, Response};
 use crate::cluster::Server;
 
@@ -110,7 +110,7 @@ pub fn check(world: &World) {
             let promise = match request.kind {
                 Kind::Range => "a scan or watch succeeds",
                 Kind::Retry(_) => "a retry with an id succeeds",
-                _ if key.starts_with(COLD) || key.starts_with(LIST) => "a write in a batch succeeds",
+                _ if [COLD, LIST, BRIEF].iter().any(|prefix| key.starts_with(prefix)) => "a write in a batch succeeds",
                 _ => "a request for a contended key succeeds",
             };
             let exception = if !world

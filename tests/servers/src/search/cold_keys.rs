@@ -4,15 +4,16 @@ use std::cell::Cell;
 
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use virtual_time::note;
+use virtual_time::{note, secs};
 
 use super::availability::{self, Kind};
 use super::plan::Dice;
 use super::scans::{self, MAX_LIMIT, Scan};
-use super::world::{COLD, LIST, World};
+use super::world::{BRIEF, COLD, LIST, World};
 use crate::client::Response;
 
 const LIST_KEYS: usize = 80;
+const NEW_KEYS: usize = 6;
 const TRICKLE_KEYS: usize = 200;
 const BATCH_KEYS: usize = 400;
 const BATCH_BYTES: usize = 1 << 20;
@@ -36,7 +37,10 @@ pub async fn change(world: &World, dice: Dice) {
         delete_prefix(world, &dice, &keys[0][..COLD.len() + dice.pick(&[1, 2, 3])]).await;
     } else {
         let count = keys.len() / dice.pick(&[1, 2, 10, 10]);
-        write(world, &dice, &keys[..count], dice.pick(&[0, 0, 30, 30, 30, 90, 100])).await;
+        // Unlike the others, a new key may have no record on a home that misses its write.
+        let new = (0..NEW_KEYS).map(|_| format!("{COLD}new{}", world.new_id()));
+        let keys = Vec::from_iter(keys.into_iter().take(count).chain(new));
+        write(world, &dice, &keys, dice.pick(&[0, 0, 30, 30, 30, 90, 100])).await;
     }
     drop(only);
     read(world, dice).await;
@@ -48,7 +52,7 @@ pub async fn trickle(world: &World, dice: Dice, is_over: &Cell<bool>) {
     keys.truncate(TRICKLE_KEYS);
     for keys in keys.chunks(2).take_while(|_| !is_over.get()) {
         let _only = world.cold_writer.lock().await;
-        send(world, &dice, keys, 20).await;
+        send(world, &dice, keys, 20, None).await;
         sleep(dice.time(&[0, 20, 60])).await;
     }
 }
@@ -56,6 +60,14 @@ pub async fn trickle(world: &World, dice: Dice, is_over: &Cell<bool>) {
 pub async fn change_soon(world: &World, dice: Dice) {
     sleep(dice.time(&[0, 30, 400, 1_500])).await;
     change(world, dice).await;
+}
+
+/// Writes more keys than a node reports as expired at once.
+pub async fn expire_many(world: &World, dice: Dice) {
+    if world.plan.watchers > 0 && dice.one_in(2) {
+        let keys = (0..dice.pick(&[40, 120])).map(|_| format!("{BRIEF}{}", world.new_id()));
+        send(world, &dice, &Vec::from_iter(keys), 0, Some(dice.pick(&[1, 2, 5]))).await;
+    }
 }
 
 /// Repeats one scan of a separate, sparse list, with few changes in between. Its pages are cached, and end among tombstones.
@@ -134,17 +146,17 @@ async fn write(world: &World, dice: &Dice, keys: &[String], deleted_percent: usi
         keys.len(),
         keys[0]
     ));
-    send(world, dice, keys, deleted_percent).await;
+    send(world, dice, keys, deleted_percent, None).await;
 }
 
-async fn send(world: &World, dice: &Dice, keys: &[String], deleted_percent: usize) {
+async fn send(world: &World, dice: &Dice, keys: &[String], deleted_percent: usize, ttl_sec: Option<u64>) {
     for keys in keys.chunks(BATCH_KEYS.min(BATCH_BYTES / world.plan.value_bytes)) {
         let writes: Vec<_> = keys
             .iter()
             .map(|key| (key, (dice.below(100) >= deleted_percent).then(|| world.new_id())))
             .collect();
         let ops = writes.iter().map(|&(key, id)| match id {
-            Some(id) => json!({"op": "put", "key": key, "value": world.value(key, id)}),
+            Some(id) => json!({"op": "put", "key": key, "value": world.value(key, id), "ttl_sec": ttl_sec}),
             None => json!({"op": "delete", "key": key}),
         });
         let front = world.any_front(dice);
@@ -161,10 +173,13 @@ async fn send(world: &World, dice: &Dice, keys: &[String], deleted_percent: usiz
                 "DELETE in a batch"
             };
             availability::add(world, &front, key, line, Kind::Plain, &response);
-            if let Some(id) = id.filter(|_| status == 200) {
+            if let Some(id) = id.filter(|_| status == 200 && ttl_sec.is_none()) {
                 world.history.add_version(key, id, &response);
             }
             world.history.add_write(key, &response, id);
+            if let Some((id, ttl_sec)) = id.zip(ttl_sec) {
+                world.history.add_expiry(key, id, &response, secs(ttl_sec));
+            }
         }
     }
 }

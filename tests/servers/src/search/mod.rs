@@ -4,11 +4,11 @@
 //! |---|---|
 //! | `plan.rs`, `world.rs` | The settings of a run, and its shared state |
 //! | `episodes.rs`, `outages.rs`, `disks.rs`, `rings.rs`, `faults.rs`, `requests.rs` | What breaks, and when |
-//! | `hot_keys.rs`, `cold_keys.rs`, `dormant.rs`, `scans.rs` | The clients |
+//! | `hot_keys.rs`, `cold_keys.rs`, `dormant.rs`, `scans.rs`, `watchers.rs` | The clients |
 //! | `exceptions.rs` | Which promises a fault lifts, and for how long |
 //! | `history.rs` | Checks that responses are linearizable |
 //! | `availability.rs` | Checks that requests succeed, and end in time |
-//! | `watchers.rs` | Checks that streams are ordered and complete |
+//! | `events.rs` | Checks that streams are ordered and complete |
 //! | `replicas.rs` | Checks what the nodes store, and that all servers come to rest |
 //! | `command.rs`, `report.rs` | `scripts/simulate-servers`, and its summary |
 
@@ -18,6 +18,7 @@ mod command;
 mod disks;
 mod dormant;
 mod episodes;
+mod events;
 mod exceptions;
 mod faults;
 mod history;
@@ -65,12 +66,13 @@ async fn run(seed: u64) {
     let world = World::start(dice).await;
     dormant::create(&world).await;
     cold_keys::rewrite(&world, &dice.fork(), 0).await;
+    tokio::task::spawn_local(replicas::keep_checking_quorums(world.clone()));
     let watchers: Vec<_> = (0..world.plan.watchers)
         .map(|_| Watcher::start(&world, dice.fork()))
         .collect();
     let check_at_rest = async |prefix: &str| {
         let stored = replicas::wait_for_rest(&world, prefix).await;
-        requests::stop_failing();
+        requests::stop_failing(&world);
         world.check();
         join_all(watchers.iter().map(|watcher| watcher.check(prefix, &stored))).await;
     };
@@ -78,7 +80,8 @@ async fn run(seed: u64) {
         let (clients, episode) = (dice.fork(), dice.fork());
         tokio::join!(
             hot_keys::beside(&world, &clients, episodes::run_one(&world, &episode)),
-            cold_keys::poll_list(&world, dice.fork())
+            cold_keys::poll_list(&world, dice.fork()),
+            cold_keys::expire_many(&world, dice.fork())
         );
         if dice.one_in(3) {
             check_at_rest(COLD).await;

@@ -111,7 +111,7 @@ impl Plan {
             scans_cold_keys: dice.one_in(2),
             has_periodic_repair,
             has_clock_faults: dice.one_in(3),
-            has_request_faults: dice.one_in(2),
+            has_request_faults: !dice.one_in(3),
             tombstone_keep: secs(keep_sec),
             jitter: dice.time(&[1, 1, 8]),
             sync_time: dice.time(&[1, 3, 15]),

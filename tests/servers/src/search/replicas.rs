@@ -2,22 +2,26 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use linearizability::Op;
 use register::Key;
 use register::partition::partition_of;
 use serde::Deserialize;
+use tokio::time::{sleep, timeout};
 use virtual_time::kernel::{Kernel, kernel};
-use virtual_time::{eventually, note, now, secs};
+use virtual_time::{eventually, ms, note, now, secs};
 
 use super::dormant;
+use super::exceptions::Exception;
 use super::history::entry;
 use super::world::{COLD, REPAIR_TIME, World};
 use crate::cluster::Server;
 
 /// The most that a server at rest wakes in a second.
 const IDLE_TURNS: u64 = 200;
+const LISTED_WITHIN: Duration = ms(300);
 
 /// The id of each key's value.
 pub type Values = BTreeMap<String, u32>;
@@ -37,8 +41,8 @@ struct Range {
 }
 
 impl Ring {
-    pub async fn fetch(front: &Server) -> Rc<Self> {
-        Rc::new(serde_json::from_value(front.get("/ring").await.ok().unwrap()).unwrap())
+    pub async fn fetch(front: &Server) -> Result<Rc<Self>, String> {
+        Ok(Rc::new(serde_json::from_value(front.get("/ring").await.ok()?).unwrap()))
     }
 
     /// The key's homes, then its spares.
@@ -57,13 +61,9 @@ impl Ring {
     }
 
     /// The values of each node.
-    async fn copies(&self, world: &World, prefix: &str) -> Result<Vec<Values>, String> {
-        try_join_all((0..self.nodes.len()).map(|node| values_of(world, self.server(world, node), prefix))).await
-    }
-
-    fn server(&self, world: &World, node: usize) -> Rc<Server> {
-        let mut servers = world.cluster().nodes.into_iter();
-        servers.find(|server| server.name == self.nodes[node]).unwrap()
+    async fn copies(&self, world: &World, nodes: &[Rc<Server>], prefix: &str) -> Result<Vec<Values>, String> {
+        let server = |name: &String| nodes.iter().find(|server| server.name == *name).unwrap();
+        try_join_all(self.nodes.iter().map(|name| values_of(world, server(name), prefix))).await
     }
 
     fn describe(&self, key: &str, copies: &[Values]) -> String {
@@ -80,7 +80,7 @@ impl Ring {
     }
 }
 
-async fn values_of(world: &World, node: Rc<Server>, prefix: &str) -> Result<Values, String> {
+async fn values_of(world: &World, node: &Server, prefix: &str) -> Result<Values, String> {
     let (mut values, mut after) = (Values::new(), String::new());
     loop {
         let page = node.get(&format!("/kv?prefix={prefix}&limit=1000{after}")).await.ok()?;
@@ -98,11 +98,41 @@ async fn values_of(world: &World, node: Rc<Server>, prefix: &str) -> Result<Valu
 /// While all nodes vote, each acknowledged write is on a quorum, or the next lost disk could take it along. This is checked as soon as a job
 /// reports its end, before another one makes up for it.
 pub async fn check_quorums(world: &World) {
-    let ring = world.ring.borrow().clone();
+    let (ring, _no_writer) = (world.ring.borrow().clone(), world.cold_writer.lock().await);
+    if let Some(error) = find_minority(world, &ring, &world.cluster().nodes).await.unwrap() {
+        panic!("{error}");
+    }
+}
+
+/// Like [`check_quorums`] at any time. It does nothing unless these nodes respond at once, and none may have lost data.
+pub async fn try_quorums(world: &World, ring: &Ring, nodes: &[Rc<Server>]) {
+    let (_no_writer, began) = (world.cold_writer.lock().await, now());
+    let is_lost = |exception: &Exception| matches!(exception, Exception::LostFeed(name) if ring.nodes.contains(name));
+    if let Ok(Ok(Some(error))) = timeout(LISTED_WITHIN, find_minority(world, ring, nodes)).await {
+        assert!(world.exceptions.held(&(began..=now()), is_lost), "{error}");
+    }
+}
+
+/// Checks the quorums again and again while requests fail, because a retry or another job soon hides what an error path has dropped.
+pub async fn keep_checking_quorums(world: Rc<World>) {
+    // Longer listings would take most of the real time.
+    while world.plan.cold_keys * world.plan.value_bytes < 5_000 {
+        sleep(ms(700)).await;
+        if now() < world.requests_fail_until.get() + secs(2)
+            && world.exceptions.ring_changes(&(now()..=now())).is_empty()
+        {
+            let (ring, nodes) = (world.ring.borrow().clone(), world.cluster().nodes);
+            try_quorums(&world, &ring, &nodes).await;
+        }
+    }
+}
+
+/// Describes an acknowledged write that is on no quorum.
+async fn find_minority(world: &World, ring: &Ring, nodes: &[Rc<Server>]) -> Result<Option<String>, String> {
     // A copy may move between the requests to two nodes, but not in two listings in a row.
-    let mut suspects = world.history.keys(COLD);
-    for is_last in [false, true] {
-        let copies = ring.copies(world, COLD).await.unwrap();
+    let (mut suspects, mut error) = (world.history.keys(COLD), None);
+    for _ in 0..2 {
+        let copies = ring.copies(world, nodes, COLD).await?;
         suspects.retain(|key| {
             let (history, list) = (world.history.of(key), ring.list(key));
             let holders = list
@@ -110,20 +140,17 @@ pub async fn check_quorums(world: &World) {
                 .filter(|&&node| copies[node].get(key).copied() == history.last_written);
             !history.is_in_doubt && holders.count() <= list.len() / 2
         });
-        let Some(key) = suspects.first() else { return };
-        let value = world.history.of(key).last_written;
-        assert!(
-            !is_last,
-            "the acknowledged {value:?} is on no quorum: {}",
-            ring.describe(key, &copies)
-        );
+        let Some(key) = suspects.first() else { return Ok(None) };
+        let (value, copies) = (world.history.of(key).last_written, ring.describe(key, &copies));
+        error = Some(format!("the acknowledged {value:?} is on no quorum: {copies}"));
     }
+    Ok(error)
 }
 
 /// Waits until no hint is left, and each key is on exactly its homes. For the empty prefix, the tombstones have to go too.
 pub async fn wait_for_rest(world: &World, prefix: &str) -> Values {
     // Writes with an unknown outcome may still be on their way.
-    tokio::time::sleep(secs(1)).await;
+    sleep(secs(1)).await;
     let (ring, cluster, keys) = (world.ring.borrow().clone(), world.cluster(), world.history.keys(prefix));
     let at_rest = async || {
         for front in &cluster.fronts {
@@ -135,7 +162,7 @@ pub async fn wait_for_rest(world: &World, prefix: &str) -> Values {
                 ));
             }
         }
-        let (copies, mut values, mut error) = (ring.copies(world, prefix).await?, Values::new(), None);
+        let (copies, mut values, mut error) = (ring.copies(world, &cluster.nodes, prefix).await?, Values::new(), None);
         for key in &keys {
             let list = ring.list(key);
             let (homes, value) = (&list[..ring.rf], copies[list[0]].get(key));
@@ -150,7 +177,7 @@ pub async fn wait_for_rest(world: &World, prefix: &str) -> Values {
             }
         }
         if let Some(error) = error {
-            tokio::time::sleep(secs(2)).await;
+            sleep(secs(2)).await;
             return Err(error);
         }
         Ok((values, copies))
@@ -200,7 +227,7 @@ pub async fn check_idle() {
     };
     eventually("the servers are idle", secs(30), async || {
         kernel(take);
-        tokio::time::sleep(secs(1)).await;
+        sleep(secs(1)).await;
         let (turns, name) = kernel(take);
         (turns <= IDLE_TURNS)
             .then_some(())

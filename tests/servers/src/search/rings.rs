@@ -122,6 +122,8 @@ async fn move_to(world: &World, dice: &Dice, nodes: Vec<Rc<Server>>, rf: usize, 
         swap_disk(world, dice, victim, &disk).await;
         notice(victim, "standing", "filling").await;
     }
+    // A check of the old ring's quorums may be in progress.
+    drop(world.cold_writer.lock().await);
     let _change = world.exceptions.begin(Exception::RingChange(rings));
     let leaving = old.nodes.iter().filter(|node| !is_in(&nodes, node));
     let _feeds = Vec::from_iter(leaving.map(|node| world.exceptions.begin(Exception::LostFeed(node.name.clone()))));
@@ -143,12 +145,19 @@ async fn move_to(world: &World, dice: &Dice, nodes: Vec<Rc<Server>>, rf: usize, 
             }
         },
         async {
-            // The cleanup would soon make up for a key that the new ring lacks.
-            while !is_settled.get() && now() < began + secs(20) {
+            let mut status = Value::Null;
+            while status["phase"] != "settled" && now() < began + secs(40) {
                 sleep(ms(30)).await;
-                is_settled.set(old.fronts[0].get("/ring/change").await.body["phase"] == "settled");
+                status = old.fronts[0].get("/ring/change").await.body;
             }
             is_settled.set(true);
+            // The cleanup would soon make up for a key that the new ring lacks.
+            if status["phase"] == "settled"
+                && status["number"].as_u64() >= number
+                && let Ok(ring) = Ring::fetch(&old.fronts[0]).await
+            {
+                replicas::try_quorums(world, &ring, &[&old.nodes[..], &nodes].concat()).await;
+            }
             cold_keys::read(world, reader).await;
         },
         async {
@@ -195,7 +204,7 @@ async fn move_to(world: &World, dice: &Dice, nodes: Vec<Rc<Server>>, rf: usize, 
         old.fronts
             .iter()
             .for_each(|front| drop(front.flags.replace(flags.clone())));
-        world.ring.replace(Ring::fetch(&old.fronts[0]).await);
+        world.ring.replace(Ring::fetch(&old.fronts[0]).await.unwrap());
         world.cluster.borrow_mut().nodes = nodes;
     }
 }

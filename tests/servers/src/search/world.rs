@@ -24,6 +24,8 @@ pub const COLD: &str = "cold/";
 pub const HOT: &str = "hot/";
 /// The prefix of keys that are written once, and expire.
 pub const EXPIRING: &str = "ttl/";
+/// The prefix of keys that expire in bursts, and are not read.
+pub const BRIEF: &str = "brief/";
 /// The prefix of a sparse list that is scanned again and again.
 pub const LIST: &str = "list/";
 /// The name of the lock that all clients share.
@@ -42,6 +44,7 @@ pub struct World {
     pub report: Rc<RefCell<Report>>,
     /// The cold keys have one writer at a time.
     pub cold_writer: Mutex<()>,
+    pub requests_fail_until: Cell<Duration>,
     last_id: Cell<u32>,
 }
 
@@ -55,13 +58,14 @@ impl World {
             node.machine.hardware(|disk| disk.sync_time = plan.sync_time);
         }
         Rc::new(Self {
-            ring: Ring::fetch(&cluster.fronts[0]).await.into(),
+            ring: Ring::fetch(&cluster.fronts[0]).await.unwrap().into(),
             cluster: cluster.into(),
             history: History::new(plan.skew()),
             availability: Availability::default(),
             exceptions: Exceptions::default(),
             report: Rc::default(),
             cold_writer: Mutex::default(),
+            requests_fail_until: Cell::default(),
             last_id: 0.into(),
             plan,
         })
