@@ -100,7 +100,8 @@ pub async fn swap_disk(world: &World, dice: &Dice, node: &Rc<Server>, files: &Fi
 pub async fn lose_disk(world: &World, dice: &Dice, node: &Rc<Server>, servers: &[Rc<Server>]) {
     swap_disk(world, dice, node, &other_disk(world, dice, node).await).await;
     notice(node, "standing", "filling").await;
-    requests::fail_some(world, dice.fork());
+    let sources_or_itself = dice.pick(&[world.cluster().nodes, vec![Rc::clone(node)]]);
+    requests::fail_some(world, dice, requests::REFILL, &sources_or_itself);
     // Any point of the refill.
     let cluster = world.cluster();
     let keys = dice.below(world.plan.cold_keys * world.rf() / cluster.nodes.len()) as u64;

@@ -44,7 +44,7 @@ pub async fn run_one(world: &World, dice: &Dice) {
             episodes.push(FutureVersion);
         }
     }
-    requests::fail_some(world, dice.fork());
+    requests::fail_some(world, dice, requests::CLIENTS, &nodes);
     match world.pick(dice, "", &episodes) {
         Outage => outage(world, dice, &nodes[..1 + dice.below(tolerance.max(1))]).await,
         WideOutage => outage(world, dice, &servers[..1 + dice.below(servers.len())]).await,

@@ -226,7 +226,10 @@ impl Events {
     pub fn check_progress(&self, connection: &Connection) {
         let (world, since) = (&self.world, now().saturating_sub(STUCK_AFTER));
         let is_idle = connection.read_since.max(self.busy_at) < since && !self.blind.is_empty();
+        // A power cut closes no connection.
+        let may_be_dead = world.is_stalled(&connection.front, &(connection.opened..=now()));
         if is_idle
+            && !may_be_dead
             && world
                 .exceptions
                 .has_quorum(&connection.front, &world.scope(None), &(since..=now()))

@@ -64,6 +64,7 @@ fn a_seed_sends_the_same_bytes_at_the_same_times_in_each_process_and_with_logs()
 async fn run(seed: u64) {
     let dice = &Dice::new(seed);
     let world = World::start(dice).await;
+    requests::install(world.clone(), dice.fork());
     dormant::create(&world).await;
     cold_keys::rewrite(&world, &dice.fork(), 0).await;
     tokio::task::spawn_local(replicas::keep_checking_quorums(world.clone()));
@@ -72,7 +73,7 @@ async fn run(seed: u64) {
         .collect();
     let check_at_rest = async |prefix: &str| {
         let stored = replicas::wait_for_rest(&world, prefix).await;
-        requests::stop_failing(&world);
+        world.failing.take();
         world.check();
         join_all(watchers.iter().map(|watcher| watcher.check(prefix, &stored))).await;
     };
@@ -90,9 +91,10 @@ async fn run(seed: u64) {
     }
     note("the episodes have ended");
     // For the collection of the tombstones.
-    requests::fail_some(&world, dice.fork());
+    requests::fail_some(&world, dice, requests::REPAIR, &world.cluster().nodes);
     tokio::time::sleep(world.history.last_expiry().saturating_sub(now())).await;
     check_at_rest("").await;
+    requests::uninstall();
     replicas::check_idle().await;
     dormant::check(&world).await;
     scans::scan(&world, dice, "").await;

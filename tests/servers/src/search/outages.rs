@@ -21,7 +21,7 @@ pub async fn outage(world: &World, dice: &Dice, targets: &[Rc<Server>]) {
         strike(world, dice.fork(), &servers, targets.to_vec(), world.tolerance()),
         change_soon(world, dice.fork())
     );
-    requests::fail_some(world, dice.fork());
+    requests::fail_some(world, dice, requests::REPAIR, &world.cluster().nodes);
     // These meet stale copies, and race with the handoff.
     match dice.below(5) {
         0 => change_soon(world, dice.fork()).await,

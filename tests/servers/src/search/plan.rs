@@ -103,11 +103,15 @@ impl Plan {
                 node_flags,
                 front_flags,
             },
-            episodes: 2 + dice.below(3),
+            episodes: if cold_keys * value_bytes < 5_000 {
+                3 + dice.below(4)
+            } else {
+                2 + dice.below(2)
+            },
             cold_keys,
             value_bytes,
             clients: dice.below(4),
-            watchers: dice.pick(&[0, 0, 2, 4]),
+            watchers: dice.pick(&[0, 0, 1, 2, 4]),
             scans_cold_keys: dice.one_in(2),
             has_periodic_repair,
             has_clock_faults: dice.one_in(3),

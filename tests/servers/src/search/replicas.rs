@@ -118,8 +118,7 @@ pub async fn keep_checking_quorums(world: Rc<World>) {
     // Longer listings would take most of the real time.
     while world.plan.cold_keys * world.plan.value_bytes < 5_000 {
         sleep(ms(700)).await;
-        if now() < world.requests_fail_until.get() + secs(2)
-            && world.exceptions.ring_changes(&(now()..=now())).is_empty()
+        if now() < world.failing.borrow().until + secs(2) && world.exceptions.ring_changes(&(now()..=now())).is_empty()
         {
             let (ring, nodes) = (world.ring.borrow().clone(), world.cluster().nodes);
             try_quorums(&world, &ring, &nodes).await;

@@ -1,4 +1,6 @@
 //! The general fault: single requests from a kvfront to a node fail, before or after their effect. It reaches the error paths of all jobs.
+//!
+//! A job gets nowhere while all its routes fail, so most faults are aimed at a few routes of the job that is about to run.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -8,94 +10,156 @@ use virtual_time::kernel::{Sent, kernel};
 use virtual_time::network::Loss;
 use virtual_time::{ms, note, now};
 
-use super::exceptions::Exception;
+use super::exceptions::{Exception, Period};
 use super::plan::Dice;
 use super::world::World;
 use crate::cluster::Server;
+
+/// The routes of each job. Those that move its data are listed more than once.
+pub const REFILL: &[&str] = &["refill", "refill", "refill", "exchange", "node", "page"];
+pub const RING_CHANGE: &[&str] = &["exchange", "exchange", "page", "page", "hashes", "ring"];
+pub const REPAIR: &[&str] = &["exchange", "exchange", "page", "page", "hashes"];
+pub const CLIENTS: &[&str] = &["exchange", "scan?validate", "changes", "changes", "expired", "page"];
 
 /// A kvfront suspects a node for a while after a broken connection.
 const SUSPECTED_FOR: Duration = ms(300);
 /// The longest timeout of a connection.
 const SILENCE: Duration = ms(3_100);
 /// A burst outlasts the retries of an operation.
-const BURST_MS: u64 = 2_300;
-const BURST_EVERY_MS: u64 = 6_000;
+const BURST: Duration = ms(2_300);
 /// A sweep begins again after this many requests in a row have passed.
 const SWEEP_STEPS: usize = 10;
 
 /// Which requests of a route fail.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 enum Pattern {
     PerMille(usize),
     /// One more passes after each failure. So a job that starts over fails at each of its steps in turn, and not only at the first ones.
     Sweep,
-    /// All of them, for a while.
-    Bursts,
+    /// Once this many have passed, all of them for a [`BURST`]. So an operation fails between any two others.
+    BurstAfter(usize),
 }
 
 impl Pattern {
-    fn draw(dice: &Dice, route: &str, has_one_node: bool) -> Self {
-        use Pattern::{Bursts, PerMille, Sweep};
-        dice.pick(match route {
-            // No job gets far if all nodes are always suspected.
-            "node?all_clear" if !has_one_node => &[PerMille(0), PerMille(0), PerMille(20), PerMille(100)][..],
-            "exchange" if !has_one_node => &[PerMille(0), PerMille(0), PerMille(20), Bursts, Bursts],
-            "exchange" => &[PerMille(0), PerMille(100), PerMille(500), Sweep, Bursts],
-            _ => &[
-                PerMille(0),
-                PerMille(50),
-                PerMille(200),
-                PerMille(500),
-                Sweep,
-                Sweep,
-                Sweep,
-            ],
-        })
+    fn draw(dice: &Dice, route: &str, is_aimed: bool) -> Self {
+        use Pattern::{BurstAfter, PerMille, Sweep};
+        match route {
+            "exchange" | "node?all_clear" if !is_aimed => PerMille(dice.pick(&[0, 0, 20, 100])),
+            _ if !is_aimed => dice.pick(&[PerMille(0), PerMille(50), PerMille(200), Sweep]),
+            "exchange" if dice.one_in(2) => BurstAfter(dice.pick(&[2, 5, 20, 60]) + dice.below(3)),
+            _ => dice.pick(&[PerMille(200), PerMille(400), Sweep]),
+        }
     }
 }
 
-/// Lets requests fail for some time, if this run has that fault. Each route has its own pattern.
-pub fn fail_some(world: &World, dice: Dice) {
-    fail_some_to(world, dice, &world.cluster().nodes);
+/// The requests of one route from one kvfront to one node.
+#[derive(Default)]
+struct Flow {
+    passed: usize,
+    step: usize,
+    fails_until: Duration,
 }
 
-/// Like [`fail_some`]. In half of the cases, only requests to one of these nodes fail.
-pub fn fail_some_to(world: &World, dice: Dice, nodes: &[Rc<Server>]) {
-    if !world.plan.has_request_faults || dice.one_in(6) {
+impl Flow {
+    fn fails(&mut self, pattern: Pattern, dice: &Dice, now: Duration) -> bool {
+        let fails = match pattern {
+            _ if now < self.fails_until => return true,
+            Pattern::PerMille(chance) => dice.below(1_000) < chance,
+            Pattern::Sweep => self.passed == self.step,
+            Pattern::BurstAfter(count) => self.passed == count,
+        };
+        self.passed += 1;
+        if fails {
+            (self.passed, self.step) = (0, (self.step + 1) % SWEEP_STEPS);
+            if let Pattern::BurstAfter(_) = pattern {
+                self.fails_until = now + BURST;
+            }
+        }
+        fails
+    }
+}
+
+/// The requests that fail at present.
+#[derive(Default)]
+pub struct Failing {
+    pub until: Duration,
+    /// With one node, all promises still hold.
+    only: Option<String>,
+    /// Empty for all routes.
+    aimed_at: Vec<&'static str>,
+    patterns: BTreeMap<String, Pattern>,
+    flows: BTreeMap<[String; 3], Flow>,
+    /// By kvfront, when all its operations fail.
+    blackouts: BTreeMap<String, Period>,
+}
+
+impl Failing {
+    fn fails(&mut self, dice: &Dice, route: &str, sent: &Sent<'_>) -> bool {
+        if route == "exchange"
+            && self
+                .blackouts
+                .get(sent.client)
+                .is_some_and(|period| period.contains(&sent.at))
+        {
+            return true;
+        }
+        let is_aimed = self.aimed_at.contains(&route);
+        let is_hit =
+            (is_aimed || self.aimed_at.is_empty()) && self.only.as_ref().is_none_or(|only| only == sent.server);
+        is_hit && sent.at < self.until && {
+            let pattern = self
+                .patterns
+                .entry(route.to_owned())
+                .or_insert_with(|| Pattern::draw(dice, route, is_aimed));
+            let flow = self.flows.entry([route, sent.client, sent.server].map(str::to_owned));
+            flow.or_default().fails(*pattern, dice, sent.at)
+        }
+    }
+}
+
+/// Lets requests of a job fail for some time, if this run has that fault. Those to one of `nodes` may be the only ones.
+pub fn fail_some(world: &World, dice: &Dice, routes: &[&'static str], nodes: &[Rc<Server>]) {
+    if !world.plan.has_request_faults {
         return;
     }
-    let until = now() + dice.time(&[6_000, 12_000, 30_000]);
-    world.requests_fail_until.set(until);
-    // With one node, all promises still hold.
-    let only = dice.one_in(2).then(|| dice.pick(nodes).name.clone());
+    let failing = Failing {
+        until: now() + dice.time(&[6_000, 12_000, 30_000]),
+        only: dice.one_in(2).then(|| dice.pick(nodes).name.clone()),
+        aimed_at: dice.shuffled(routes.to_vec())[..dice.pick(&[0, 1, 1, 2, 3])].to_vec(),
+        ..Failing::default()
+    };
+    let (routes, only, until) = (&failing.aimed_at, failing.only.as_deref(), failing.until);
+    let routes = if routes.is_empty() {
+        "all routes".to_owned()
+    } else {
+        routes.join(", ")
+    };
     note(format_args!(
-        "requests to {} fail until {until:.3?}",
-        only.as_deref().unwrap_or("all nodes")
+        "requests to {} fail until {until:.3?}: {routes}",
+        only.unwrap_or("all nodes")
     ));
-    let (exceptions, report) = (world.exceptions.clone(), Rc::clone(&world.report));
-    let (mut patterns, mut sweeps) = (BTreeMap::new(), BTreeMap::new());
+    world.failing.replace(failing);
+}
+
+/// Lets the operations fail that a client is about to cause, if this run has that fault. Its kvfront still sees the nodes.
+pub fn black_out(world: &World, dice: &Dice, front: &Server) {
+    if world.plan.has_request_faults {
+        let begins = now() + dice.time(&[0, 0, 10, 300]);
+        note(format_args!("the operations of {} fail from {begins:.3?}", front.name));
+        world
+            .failing
+            .borrow_mut()
+            .blackouts
+            .insert(front.name.clone(), begins..=begins + BURST);
+    }
+}
+
+pub fn install(world: Rc<World>, dice: Dice) {
     let saboteur = move |sent: Sent<'_>| {
-        if sent.at > until || only.as_ref().is_some_and(|only| only != sent.server) {
-            return None;
-        }
-        let (route, front, node) = (route_of(sent.bytes)?, sent.client.to_owned(), sent.server.to_owned());
-        let draw = || Pattern::draw(&dice, route, only.is_some());
-        let fails = match *patterns.entry(route.to_owned()).or_insert_with(draw) {
-            Pattern::PerMille(chance) => dice.below(1_000) < chance,
-            Pattern::Bursts => (until - sent.at).as_millis() as u64 % BURST_EVERY_MS < BURST_MS,
-            Pattern::Sweep => {
-                let sweep = sweeps.entry((route.to_owned(), front.clone(), node.clone()));
-                let (passed, step) = sweep.or_insert((0, 0));
-                let fails = passed == step;
-                (*passed, *step) = if fails {
-                    (0, (*step + 1) % SWEEP_STEPS)
-                } else {
-                    (*passed + 1, *step)
-                };
-                fails
-            }
-        };
-        report
+        let route = route_of(sent.bytes)?;
+        let fails = world.failing.borrow_mut().fails(&dice, route, &sent);
+        world
+            .report
             .borrow_mut()
             .count(format_args!("failed /internal/{route}"), fails);
         if !fails {
@@ -107,6 +171,7 @@ pub fn fail_some_to(world: &World, dice: Dice, nodes: &[Rc<Server>]) {
             6 => Loss::Silence,
             _ => Loss::Late(dice.time(&[20, 400, 3_000])),
         };
+        let (front, node) = (sent.client.to_owned(), sent.server.to_owned());
         tracing::debug!(
             "at {:.3?}, /internal/{route} from {front} to {node} fails: {loss:?}",
             sent.at
@@ -119,10 +184,14 @@ pub fn fail_some_to(world: &World, dice: Dice, nodes: &[Rc<Server>]) {
             "identity" => (Exception::Unusable { front, node }, SILENCE),
             _ => (Exception::Suspected { front, node }, silence),
         };
-        exceptions.add(exception, sent.at..=sent.at + lasts);
+        world.exceptions.add(exception, sent.at..=sent.at + lasts);
         Some(loss)
     };
     kernel(|kernel| kernel.saboteur = Some(Box::new(saboteur)));
+}
+
+pub fn uninstall() {
+    kernel(|kernel| kernel.saboteur = None);
 }
 
 /// The route of a request that begins with these bytes. A parameter that names an action makes a route of its own.
@@ -131,9 +200,4 @@ fn route_of(bytes: &[u8]) -> Option<&str> {
         .strip_prefix(b"POST /internal/")?
         .split(|byte| b" =".contains(byte));
     str::from_utf8(parts.next()?).ok()
-}
-
-pub fn stop_failing(world: &World) {
-    world.requests_fail_until.set(now());
-    kernel(|kernel| kernel.saboteur = None);
 }

@@ -130,14 +130,14 @@ async fn move_to(world: &World, dice: &Dice, nodes: Vec<Rc<Server>>, rf: usize, 
     body["rf"] = rf.into();
     let number = begin(&old.fronts[0], &body).await;
     // Newcomers come last. Copies that they miss are left to the joint phase.
-    requests::fail_some_to(world, dice.fork(), &nodes[nodes.len() - 1..]);
+    requests::fail_some(world, dice, requests::RING_CHANGE, &nodes[nodes.len() - 1..]);
     let (writer, reader, phase) = (dice.fork(), dice.fork(), dice.pick(&["copying", "joint"]));
     let (is_settled, began) = (Cell::new(false), now());
     join!(
         async {
-            match writer.below(5) {
+            match writer.below(6) {
                 0 => {}
-                1 | 2 => cold_keys::trickle(world, writer, &is_settled).await,
+                1..4 => cold_keys::trickle(world, writer, &is_settled).await,
                 _ => {
                     notice(&nodes[0], "phase", writer.pick(&["copying", "joint"])).await;
                     cold_keys::change(world, writer).await;

@@ -11,6 +11,7 @@ use super::availability::{self, Kind};
 use super::events::{CATCH_UP_TIME, Connection, Events};
 use super::plan::Dice;
 use super::replicas::Values;
+use super::requests;
 use super::world::{COLD, HOT, World};
 
 pub struct Watcher {
@@ -20,6 +21,7 @@ pub struct Watcher {
     connected_at: Cell<Option<Duration>>,
     /// While this is set, it stays connected.
     is_checked: Cell<bool>,
+    blackouts_left: Cell<usize>,
 }
 
 impl Watcher {
@@ -29,6 +31,7 @@ impl Watcher {
             events: Events::new(world, dice.pick(&["", "", "", COLD, "cold/00", HOT])).into(),
             connected_at: None.into(),
             is_checked: false.into(),
+            blackouts_left: dice.below(3).into(),
         });
         tokio::task::spawn_local(Rc::clone(&watcher).run(dice));
         watcher
@@ -70,6 +73,13 @@ impl Watcher {
                 events.position.as_ref().map(|id| format!("&after={id}")),
             )
         };
+        let mut until = opened;
+        if after.is_some() && !self.is_checked.get() && self.blackouts_left.get() > 0 && dice.one_in(3) {
+            self.blackouts_left.update(|left| left - 1);
+            requests::black_out(&self.world, dice, &front);
+            // It stays for long enough to show whether the stream recovers.
+            until = now() + secs(14);
+        }
         let mut stream = match front
             .watch(&format!("/watch?prefix={prefix}{}", after.as_deref().unwrap_or("")))
             .await
@@ -88,7 +98,7 @@ impl Watcher {
         };
         let (mut connection, mut checks) = (begin_reading(), interval(secs(2)));
         let mut stalls_after = dice.one_in(3).then(|| dice.pick(&[0, 0, 1, 10, 100]));
-        while max_events > 0 || self.is_checked.get() {
+        while max_events > 0 || now() < until || self.is_checked.get() {
             if stalls_after == Some(0) && !self.is_checked.get() {
                 // A client that does not read falls behind those that share its prefix.
                 self.connected_at.set(None);

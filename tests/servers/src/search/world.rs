@@ -16,6 +16,7 @@ use super::history::History;
 use super::plan::{Dice, Plan};
 use super::replicas::Ring;
 use super::report::Report;
+use super::requests::Failing;
 use crate::cluster::{Cluster, Server};
 
 /// The prefix of many keys that change in bursts, and are rarely read.
@@ -41,10 +42,10 @@ pub struct World {
     pub history: History,
     pub availability: Availability,
     pub exceptions: Exceptions,
-    pub report: Rc<RefCell<Report>>,
+    pub report: RefCell<Report>,
     /// The cold keys have one writer at a time.
     pub cold_writer: Mutex<()>,
-    pub requests_fail_until: Cell<Duration>,
+    pub failing: RefCell<Failing>,
     last_id: Cell<u32>,
 }
 
@@ -63,9 +64,9 @@ impl World {
             history: History::new(plan.skew()),
             availability: Availability::default(),
             exceptions: Exceptions::default(),
-            report: Rc::default(),
+            report: RefCell::default(),
             cold_writer: Mutex::default(),
-            requests_fail_until: Cell::default(),
+            failing: RefCell::default(),
             last_id: 0.into(),
             plan,
         })
