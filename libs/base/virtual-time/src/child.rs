@@ -3,8 +3,10 @@
 //! The child is this test program again, with only the calling test selected.
 
 use std::hash::Hasher;
+use std::io::{Write, stderr};
+use std::os::unix::process::parent_id;
 use std::process::{Command, exit};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{env, fmt, thread};
 
 use tracing_subscriber::filter::Targets;
@@ -18,7 +20,7 @@ const SEED_VARIABLE: &str = "SIMULATED_SEED";
 /// The real time after which a run counts as stuck.
 const RUN_TIMEOUT: Duration = Duration::from_secs(900);
 /// The real time for which the virtual time may stand still.
-const SPIN_TIMEOUT: Duration = Duration::from_secs(25);
+const SPIN_TIMEOUT: Duration = Duration::from_secs(50);
 const STACK_BYTES: usize = 64 << 20;
 
 /// Runs the calling test in a simulation. `LOG=debug` adds the servers' logs to its output, and `SIMULATE_SEED` picks other delays.
@@ -89,10 +91,9 @@ fn run_here(seed: u64, test: impl AsyncFnOnce(u64) + Send + 'static) -> ! {
     // Any panic fails the run, even one that a server would survive.
     std::panic::set_hook(Box::new(|panic| {
         let place = panic.location().map(ToString::to_string).unwrap_or_default();
-        note(format_args!(
-            "FAILED at {place}: {}",
-            panic.payload_as_str().unwrap_or_default()
-        ));
+        let message = panic.payload_as_str().unwrap_or_default();
+        // `note` would panic too once the parent is gone.
+        drop(writeln!(stderr(), "{} FAILED at {place}: {message}", stamp()));
         exit(1);
     }));
     if let Ok(filter) = env::var("LOG") {
@@ -113,11 +114,16 @@ fn run_here(seed: u64, test: impl AsyncFnOnce(u64) + Send + 'static) -> ! {
         exit(0);
     });
     simulation.unwrap();
-    let mut before = None;
-    for _ in 0..RUN_TIMEOUT.as_secs() / SPIN_TIMEOUT.as_secs() {
-        thread::sleep(SPIN_TIMEOUT);
+    let (parent, began) = (parent_id(), Instant::now());
+    let mut last_step = (Duration::ZERO, began);
+    while began.elapsed() < RUN_TIMEOUT {
+        thread::sleep(Duration::from_millis(500));
+        assert_eq!(parent_id(), parent, "the test program has ended");
         let (now, name) = scheduler::CURRENT_TURN.lock().unwrap().clone();
-        assert!(before.replace(now) != Some(now), "{name} spins at {now:.3?}");
+        if now != last_step.0 {
+            last_step = (now, Instant::now());
+        }
+        assert!(last_step.1.elapsed() < SPIN_TIMEOUT, "{name} spins at {now:.3?}");
     }
     panic!("the run did not end within {RUN_TIMEOUT:?} of real time");
 }

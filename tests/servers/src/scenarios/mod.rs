@@ -4,6 +4,7 @@ mod backlogs;
 mod bulk;
 mod clocks;
 mod deadlines;
+mod failed_requests;
 mod hardware;
 mod large_rings;
 mod memory;

@@ -166,7 +166,7 @@ impl Outage {
         self.feeds.push(self.exceptions.begin(exception));
     }
 
-    /// The fault has passed. Each exception lasts until its node votes, and its kvfront knows that.
+    /// The fault has passed. Each exception lasts until its node votes on all keys, and its kvfront knows that.
     pub fn end(self) {
         let (feeds, ended) = (Rc::new(self.feeds), now());
         for (front, node, lasting) in self.links {
@@ -190,6 +190,9 @@ impl Outage {
 
 async fn is_usable(front: &Server, node: &Server) -> bool {
     if node.get("/ready/voting").await.status != 200 || front.get("/ready").await.status != 200 {
+        return false;
+    }
+    if node.get("/status").await.body["damage"]["keys"].as_u64() > Some(0) {
         return false;
     }
     let report = front.get("/cluster").await.body;

@@ -104,8 +104,10 @@ impl Failing {
             return true;
         }
         let is_aimed = self.aimed_at.contains(&route);
-        let is_hit =
-            (is_aimed || self.aimed_at.is_empty()) && self.only.as_ref().is_none_or(|only| only == sent.server);
+        let is_spared = self.only.as_ref().is_some_and(|only| only != sent.server);
+        // A job may read from other nodes than it writes to.
+        let reads_elsewhere = route == "page" && self.aimed_at.contains(&"exchange");
+        let is_hit = (is_aimed || self.aimed_at.is_empty()) && (!is_spared || reads_elsewhere);
         is_hit && sent.at < self.until && {
             let pattern = self
                 .patterns
