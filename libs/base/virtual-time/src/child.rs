@@ -6,6 +6,7 @@ use std::hash::Hasher;
 use std::io::{Write, stderr};
 use std::os::unix::process::parent_id;
 use std::process::{Command, exit};
+use std::str::FromStr;
 use std::time::{Duration, Instant};
 use std::{env, fmt, thread};
 
@@ -25,11 +26,20 @@ const STACK_BYTES: usize = 64 << 20;
 
 /// Runs the calling test in a simulation. `LOG=debug` adds the servers' logs to its output, and `SIMULATE_SEED` picks other delays.
 pub fn simulate(test: impl AsyncFnOnce() + Send + 'static) {
-    let seed = env::var("SIMULATE_SEED").map_or(1, |seed| seed.parse().expect("SIMULATE_SEED is a number"));
+    let seed = variable("SIMULATE_SEED", "a whole number").unwrap_or(1);
     match Runner::new(async |_| test().await).run(seed, env::var("LOG").ok().as_deref()) {
         Ok(output) => println!("{output}"),
         Err(output) => panic!("{output}"),
     }
+}
+
+/// An environment variable, if it is set. Panics if it is invalid.
+pub fn variable<T: FromStr>(name: &str, expected: &str) -> Option<T> {
+    let text = env::var(name).ok()?;
+    Some(
+        text.parse()
+            .unwrap_or_else(|_| panic!("{name}: got {text:?}; expected {expected}")),
+    )
 }
 
 /// Runs one test with any seeds.
@@ -52,7 +62,7 @@ impl Runner {
 
     /// Returns the run's output. After a success, its last line has the totals and the hash of all traffic.
     pub fn run(&self, seed: u64, log: Option<&str>) -> Result<String, String> {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = tempfile::TempDir::with_prefix("virtual-time-").unwrap();
         let child = Command::new("/proc/self/exe")
             .args([&self.test_name, "--exact", "--nocapture", "--include-ignored"])
             .current_dir(&folder)
@@ -96,13 +106,12 @@ fn run_here(seed: u64, test: impl AsyncFnOnce(u64) + Send + 'static) -> ! {
         drop(writeln!(stderr(), "{} FAILED at {place}: {message}", stamp()));
         exit(1);
     }));
-    if let Ok(filter) = env::var("LOG") {
+    if let Some(filter) = variable::<Targets>("LOG", "a filter such as kvfront=debug") {
         let timer: fn(&mut Writer<'_>) -> fmt::Result = |line| line.write_str(&stamp());
         let lines = tracing_subscriber::fmt::layer()
             .with_ansi(false)
             .with_timer(timer)
             .with_writer(std::io::stderr);
-        let filter: Targets = filter.parse().expect("LOG is a filter such as kvfront=debug");
         tracing_subscriber::registry().with(lines).with(filter).init();
     }
     // Only a new thread has not drawn the keys of its hash maps yet.

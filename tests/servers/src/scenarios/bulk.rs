@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use virtual_time::child::Runner;
+use virtual_time::child::{Runner, variable};
 use virtual_time::{eventually, ms, now, secs};
 
 use crate::cluster::{Cluster, Files, Server};
@@ -13,7 +13,7 @@ use crate::cluster::{Cluster, Files, Server};
 /// Runs the calling test with a tenth of `size`, and with all of it. `SIMULATE_SCALE` multiplies both.
 pub fn at_two_sizes(size: u64, test: impl AsyncFnOnce(u64) + Send + 'static) {
     let runner = Runner::new(test);
-    let scale = std::env::var("SIMULATE_SCALE").map_or(1, |scale| scale.parse().expect("SIMULATE_SCALE is a number"));
+    let scale = variable("SIMULATE_SCALE", "a whole number").unwrap_or(1);
     for size in [scale * size / 10, scale * size] {
         // The size is the seed too.
         match runner.run(size, std::env::var("LOG").ok().as_deref()) {

@@ -7,7 +7,7 @@ use std::time::Instant;
 use std::{env, thread};
 
 use clap::Parser;
-use tracing_subscriber::filter::{ParseError, Targets};
+use tracing_subscriber::filter::Targets;
 use virtual_time::child::Runner;
 
 use super::report::Report;
@@ -17,6 +17,7 @@ const ARGUMENTS_VARIABLE: &str = "SIMULATE_SERVERS";
 const DEFAULT_SEEDS: u64 = 100;
 /// One in so many seeds runs twice. A seed that does not repeat itself could not replay a failure either.
 const REPEAT_EVERY: u64 = 16;
+const LOGGING_CRATES: [&str; 5] = ["kvfront", "kvstore", "service", "http_client", "servers"];
 
 /// Runs the real kvfronts and kvstores under simulated faults, and checks their guarantees (docs/kv/server-simulation.md)
 #[derive(Parser)]
@@ -45,8 +46,21 @@ struct Args {
     coverage: bool,
 }
 
-fn log_filter(text: &str) -> Result<String, ParseError> {
-    text.parse::<Targets>().map(|_| text.to_owned())
+fn log_filter(text: &str) -> Result<String, String> {
+    let targets = text.parse::<Targets>().map_err(|error| error.to_string())?;
+    // A misspelt level would pass as the name of a crate.
+    let is_known = |target: &str| {
+        LOGGING_CRATES
+            .iter()
+            .any(|name| target.split("::").next() == Some(name))
+    };
+    match targets.iter().find(|(target, _)| !is_known(target)) {
+        Some((target, _)) => Err(format!(
+            "got {target:?}; expected a level, or one of {}",
+            LOGGING_CRATES.join(", ")
+        )),
+        None => Ok(text.to_owned()),
+    }
 }
 
 pub fn search(runner: &Runner) {
@@ -79,7 +93,9 @@ pub fn search(runner: &Runner) {
                 Ok(events) if count == 1 => print!("{events}"),
                 Ok(_) => {}
                 Err(events) => {
-                    println!("\n{events}error: seed {seed} fails; replay: scripts/simulate-servers --seed {seed}");
+                    println!(
+                        "\nseed {seed}:\n{events}error: seed {seed} fails; replay: scripts/simulate-servers --seed {seed}"
+                    );
                     failed.lock().unwrap().push(seed);
                 }
             }
@@ -90,8 +106,11 @@ pub fn search(runner: &Runner) {
         .or(thread::available_parallelism().ok())
         .map_or(1, NonZeroUsize::get);
     thread::scope(|scope| (0..jobs).for_each(|_| drop(scope.spawn(work))));
-    print!("{}", report.into_inner().unwrap());
     let failed = failed.into_inner().unwrap();
+    // It would push the only failure off the screen.
+    if failed.is_empty() || args.keep_going {
+        print!("{}", report.into_inner().unwrap());
+    }
     println!(
         "seeds: {} run in {:.0?}, {} failed",
         started.into_inner(),

@@ -67,6 +67,8 @@ pub struct Events {
     pub position: Option<String>,
     /// No feed that was lost before this time matters to the position.
     pub current_at: Duration,
+    /// The nodes that were down when it began or had a gap. The position has no cursor for them, as if their feeds were lost.
+    unread: BTreeSet<String>,
     /// When an event last showed that the stream works through a backlog.
     busy_at: Duration,
     /// The times whose changes it may have missed: before its first event, and in each gap. A client would scan at the end of each.
@@ -82,6 +84,7 @@ impl Events {
             prefix,
             position: None,
             current_at: Duration::ZERO,
+            unread: BTreeSet::new(),
             busy_at: Duration::ZERO,
             blind: Vec::new(),
             changes: BTreeMap::new(),
@@ -92,12 +95,13 @@ impl Events {
         let (world, name) = (&self.world, &self.name);
         if self.position.replace(id.expect("every event has an id")).is_none() {
             self.blind.push(Duration::ZERO..=now());
-            self.current_at = connection.opened;
+            (self.current_at, self.unread) = (connection.opened, self.down_nodes(connection));
             return assert_eq!(kind, "position", "the first event of {name}");
         }
         let calm = now().saturating_sub(HOLES_END_WITHIN)..=now();
         if connection.read_since < *calm.start() && !world.has_outage(&calm) {
             self.current_at = self.current_at.max(*calm.start());
+            self.unread.clear();
         }
         let since = self.current_at;
         assert!(
@@ -111,7 +115,7 @@ impl Events {
         if kind == "gap" {
             note(format_args!("{name} gets a gap: {data}"));
             self.blind.push(since..=now());
-            self.current_at = since.max(connection.made_since());
+            (self.current_at, self.unread) = (since.max(connection.made_since()), self.down_nodes(connection));
         } else if kind == "change" {
             self.receive_change(connection, &data);
         }
@@ -151,13 +155,15 @@ impl Events {
             // A hole reaches from the position to the time at which the stream finds it.
             since = since.min(connection.position_at);
         }
-        // A resumed stream reports a collected delete with a new tombstone.
-        let is_old = change.made() < connection.opened + WRITE_TIME || connection.is_resumed && change.value.is_none();
-        let exception = if is_old && last.is_none_or(|last| last.opened < connection.opened) {
+        // A resumed stream reports a collected delete with a new tombstone. Its position may also have one bound for all the versions
+        // that any earlier outage left undecided.
+        let is_in_doubt = connection.is_resumed && (change.value.is_none() || world.has_outage(&(began..=now())));
+        let is_first = last.is_none_or(|last| last.opened < connection.opened);
+        let exception = if is_first && (is_in_doubt || change.made() < connection.opened + WRITE_TIME) {
             Some("the key's first event after connecting")
         } else {
             let has_outage = world.has_outage(&(since..=now()));
-            has_outage.then_some("an outage or its hole since the last one")
+            has_outage.then_some("a fault since the key's previous event")
         };
         assert!(
             world.judge("a change is not conflated", !change.is_conflated, exception),
@@ -166,34 +172,36 @@ impl Events {
         changes.push(change);
     }
 
+    /// The nodes that the kvfront may have been unable to read when it made the current event.
+    fn down_nodes(&self, connection: &Connection) -> BTreeSet<String> {
+        let (world, period) = (&self.world, connection.made_since()..=now());
+        world
+            .exceptions
+            .unusable_nodes(&connection.front, &world.scope(None), &period)
+    }
+
     /// What allows a gap after a position from this time.
     fn why_gap(&self, connection: &Connection, since: Duration) -> Option<&'static str> {
         let (world, period) = (&self.world, since..=now());
-        let lost = BTreeSet::from_iter(world.exceptions.during(&period, |exception| match exception {
+        let mut lost = BTreeSet::from_iter(world.exceptions.during(&period, |exception| match exception {
             Exception::LostFeed(node) => Some(node.clone()),
             _ => None,
         }));
+        lost.extend(self.unread.iter().cloned());
         let changes = world.exceptions.ring_changes(&period);
         let quorums = changes.iter().flatten().map(Scope::quorum);
         let quorum = quorums.fold(world.scope(None).quorum(), usize::min);
-        let down = || {
-            world.exceptions.unusable_nodes(
-                &connection.front,
-                &world.scope(None),
-                &(connection.made_since()..=now()),
-            )
-        };
         if changes.len() > 1 {
             Some("two ring changes")
         } else if lost.len() >= quorum {
             Some("a quorum of feeds is lost")
         } else if lost.is_empty() {
             None
-        } else if lost.union(&down()).count() >= quorum {
-            Some("a quorum of feeds is lost or down")
+        } else if lost.union(&self.down_nodes(connection)).count() >= quorum {
+            Some("a feed is lost, and other nodes are down")
         } else {
             let may_be_undecided = connection.is_resumed && world.availability.has_unknown_delete.get();
-            may_be_undecided.then_some("a lost feed, resumed after an unknown delete")
+            may_be_undecided.then_some("a feed is lost, and a delete is unknown")
         }
     }
 

@@ -74,7 +74,7 @@ impl Ring {
             .zip(copies)
             .filter_map(|(name, values)| Some((name, values.get(key)?)));
         format!(
-            "{key} has the list {list:?} and the copies {:?}",
+            "{key} has the list {list:?}, and these nodes hold values of it: {:?}",
             BTreeMap::from_iter(found)
         )
     }
@@ -141,7 +141,8 @@ async fn find_minority(world: &World, ring: &Ring, nodes: &[Rc<Server>]) -> Resu
         });
         let Some(key) = suspects.first() else { return Ok(None) };
         let (value, copies) = (world.history.of(key).last_written, ring.describe(key, &copies));
-        error = Some(format!("the acknowledged {value:?} is on no quorum: {copies}"));
+        let write = value.map_or("delete".to_owned(), |id| format!("value {id}"));
+        error = Some(format!("the acknowledged {write} is on no quorum: {copies}"));
     }
     Ok(error)
 }

@@ -67,24 +67,24 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "{:44} {:>8} {:>8}",
-            "promise, and its exceptions", "cases", "excused"
+            "{:44} {:>8} {:>8} {:>8}",
+            "promise, and its exceptions", "cases", "covered", "excused"
         )?;
         for (promise, exceptions) in &self.promises {
             let all: u64 = exceptions.values().map(|cases| cases.all).sum();
             writeln!(f, "{promise:44} {all:8}")?;
             for (exception, cases) in exceptions.iter().filter(|(exception, _)| *exception != CHECKED) {
                 let percent = 100.0 * cases.all as f64 / all as f64;
-                writeln!(f, "  {exception:42} {percent:6.1} % {:8}", cases.broken)?;
+                writeln!(f, "  {exception:51} {percent:6.1} % {:8}", cases.broken)?;
             }
         }
         let (reached, missed): (Vec<_>, Vec<_>) = self.faults.iter().partition(|(_, count)| **count > 0);
         let reached = Vec::from_iter(reached.iter().map(|(fault, count)| format!("{fault} ({count})")));
         let missed = Vec::from_iter(missed.iter().map(|(fault, _)| fault.as_str()));
-        writeln!(f, "reached: {}", reached.join(", "))?;
+        writeln!(f, "faults caused: {}", reached.join(", "))?;
         writeln!(
             f,
-            "not reached: {}",
+            "faults not reached: {}",
             if missed.is_empty() {
                 "-".into()
             } else {

@@ -163,7 +163,7 @@ pub fn install(world: Rc<World>, dice: Dice) {
         world
             .report
             .borrow_mut()
-            .count(format_args!("failed /internal/{route}"), fails);
+            .count(format_args!("loss of /internal/{route}"), fails);
         if !fails {
             return None;
         }

@@ -22,7 +22,7 @@ use crate::cluster::{Files, Program, Server, Shape, front_flags};
 /// What happens to a ring change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Overlap {
-    Nothing,
+    NoFault,
     Outage,
     Abandoned,
     /// It begins during a refill.
@@ -94,9 +94,10 @@ async fn move_to(world: &World, dice: &Dice, nodes: Vec<Rc<Server>>, rf: usize, 
     let tolerance = rings[1]
         .tolerance()
         .min(world.tolerance() - usize::from(dead.is_some()));
-    let mut overlaps = vec![Overlap::Nothing, Overlap::Outage, Overlap::Outage];
+    let mut overlaps = vec![Overlap::NoFault, Overlap::Outage, Overlap::Outage];
     overlaps.extend(dead.is_none().then_some(Overlap::Abandoned));
-    if tolerance > 0 {
+    // A refill would wait for the dead node.
+    if tolerance > 0 && dead.is_none() {
         overlaps.extend([
             Overlap::Refill,
             Overlap::LostDisk,
@@ -163,7 +164,7 @@ async fn move_to(world: &World, dice: &Dice, nodes: Vec<Rc<Server>>, rf: usize, 
         async {
             notice(&nodes[0], "phase", phase).await;
             match overlap {
-                Overlap::Nothing | Overlap::Refill => {}
+                Overlap::NoFault | Overlap::Refill => {}
                 Overlap::Outage => strike(world, dice.fork(), &servers, vec![dice.pick(&servers)], tolerance).await,
                 Overlap::Abandoned => {
                     note("abandon the change");
