@@ -1,13 +1,12 @@
 //! Requests have to succeed, and to end in time, unless an [exception](super::exceptions) applies.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use register::state::{LINEAGE_KEEP_MS, LINEAGE_MAX};
 use virtual_time::{ms, secs};
 
-use super::exceptions::{Exception, Period, Scope};
+use super::exceptions::Exception;
+use super::responses::{KeyRequests, Kind, Request};
 use super::world::{BRIEF, COLD, LIST, World};
 use crate::client::{NO_RESPONSE, NOT_SENT, Response};
 use crate::cluster::Server;
@@ -18,44 +17,6 @@ const DEADLINE: Duration = ms(2_050);
 const RESERVED_FOR: Duration = secs(1);
 /// A first attempt's ballot may be this much older than its id: a reserved ballot, and twice the clock skew.
 const FIRST_BALLOT_WITHIN: Duration = secs(2);
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
-    /// Needs a quorum of every list: a scan, a watch, or a count or delete by prefix.
-    Range,
-    Get,
-    /// A put or delete without condition or id.
-    Plain,
-    /// Any other change, also the first attempt with an id.
-    Conditional,
-    /// A later attempt of a change that was first sent at this time.
-    Retry(Duration),
-}
-
-struct Request {
-    front: String,
-    kind: Kind,
-    is_delete: bool,
-    scope: Scope,
-    period: Period,
-    is_unknown: bool,
-    /// It has changed the key.
-    is_applied: bool,
-    failure: Option<String>,
-}
-
-#[derive(Default)]
-struct KeyRequests {
-    requests: Vec<Request>,
-    /// How many of them were checked. They still explain later ones.
-    judged: usize,
-}
-
-#[derive(Default)]
-pub struct Availability {
-    keys: RefCell<BTreeMap<String, KeyRequests>>,
-    pub has_unknown_delete: Cell<bool>,
-}
 
 /// Records a response. `line` is the request's method and path.
 pub fn add(world: &World, front: &Server, key: &str, line: &str, kind: Kind, response: &Response) {
@@ -82,7 +43,7 @@ pub fn add(world: &World, front: &Server, key: &str, line: &str, kind: Kind, res
         is_applied: response.body["ok"] == true,
         failure,
     };
-    let all = &world.availability;
+    let all = &world.responses;
     all.has_unknown_delete
         .update(|has| has || request.is_delete && request.is_unknown);
     all.keys
@@ -105,7 +66,7 @@ pub fn check_deadline(world: &World, front: &Server, line: &str, response: &Resp
 }
 
 pub fn check(world: &World) {
-    for (key, KeyRequests { requests, judged }) in world.availability.keys.borrow_mut().iter_mut() {
+    for (key, KeyRequests { requests, judged }) in world.responses.keys.borrow_mut().iter_mut() {
         for request in &requests[std::mem::replace(judged, requests.len())..] {
             let promise = match request.kind {
                 Kind::Range => "a scan or watch succeeds",

@@ -6,8 +6,9 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 use virtual_time::{note, secs};
 
-use super::availability::{self, Kind};
+use super::availability;
 use super::plan::Dice;
+use super::responses::Kind;
 use super::scans::{self, MAX_LIMIT, Scan};
 use super::world::{BRIEF, COLD, LIST, World};
 use crate::client::Response;

@@ -200,7 +200,7 @@ impl Events {
         } else if lost.union(&self.down_nodes(connection)).count() >= quorum {
             Some("a feed is lost, and other nodes are down")
         } else {
-            let may_be_undecided = connection.is_resumed && world.availability.has_unknown_delete.get();
+            let may_be_undecided = connection.is_resumed && world.responses.has_unknown_delete.get();
             may_be_undecided.then_some("a feed is lost, and a delete is unknown")
         }
     }

@@ -181,17 +181,15 @@ async fn inflict(
         }
         Fault::WrongClock => machine.set_clock_offset_ms(0),
     }
-    tokio::task::spawn_local(async move {
-        if matches!(fault, Fault::Suspend | Fault::WrongClock) {
-            sleep(CLOCK_NOTICED_WITHIN).await;
-        }
-        outage.end();
-    });
     tokio::task::spawn_local(async {
         // The clients' held packets take this long to be sent again.
         sleep(RETRANSMIT_WITHIN).await;
         drop(stalled);
     });
+    if matches!(fault, Fault::Suspend | Fault::WrongClock) {
+        sleep(CLOCK_NOTICED_WITHIN).await;
+    }
+    outage.end();
 }
 
 /// Excuses exactly the pairs of a kvfront and a node that this fault comes between.

@@ -10,9 +10,10 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 use virtual_time::{ms, now, secs};
 
-use super::availability::{self, Kind};
+use super::availability;
 use super::history::{LOCK_TTL, entry};
 use super::plan::Dice;
+use super::responses::Kind;
 use super::scans;
 use super::world::{EXPIRING, HOT, LOCK, World};
 use crate::client::Response;

@@ -2,12 +2,12 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `plan.rs`, `world.rs` | The settings of a run, and its shared state |
-//! | `episodes.rs`, `outages.rs`, `disks.rs`, `rings.rs`, `faults.rs`, `requests.rs` | What breaks, and when |
+//! | `plan.rs`, `world.rs`, `placement.rs` | The settings of a run, and its shared state |
+//! | `episodes.rs`, `outages.rs`, `disks.rs`, `rings.rs`, `faults.rs`, `requests.rs`, `patterns.rs` | What breaks, and when |
 //! | `hot_keys.rs`, `cold_keys.rs`, `dormant.rs`, `scans.rs`, `watchers.rs` | The clients |
 //! | `exceptions.rs` | Which promises a fault lifts, and for how long |
 //! | `history.rs` | Checks that responses are linearizable |
-//! | `availability.rs` | Checks that requests succeed, and end in time |
+//! | `responses.rs`, `availability.rs` | Checks that requests succeed, and end in time |
 //! | `events.rs` | Checks that streams are ordered and complete |
 //! | `replicas.rs` | Checks what the nodes store, and that all servers come to rest |
 //! | `command.rs`, `report.rs` | `scripts/simulate-servers`, and its summary |
@@ -24,10 +24,13 @@ mod faults;
 mod history;
 mod hot_keys;
 mod outages;
+mod patterns;
+mod placement;
 mod plan;
 mod replicas;
 mod report;
 mod requests;
+mod responses;
 mod rings;
 mod scans;
 mod watchers;
@@ -74,7 +77,7 @@ async fn run(seed: u64) {
     let check_at_rest = async |prefix: &str| {
         let stored = replicas::wait_for_rest(&world, prefix).await;
         world.failing.take();
-        world.check();
+        check(&world);
         join_all(watchers.iter().map(|watcher| watcher.check(prefix, &stored))).await;
     };
     for _ in 0..world.plan.episodes {
@@ -87,7 +90,7 @@ async fn run(seed: u64) {
         if dice.one_in(3) {
             check_at_rest(COLD).await;
         }
-        world.check();
+        check(&world);
     }
     note("the episodes have ended");
     // For the collection of the tombstones.
@@ -98,6 +101,12 @@ async fn run(seed: u64) {
     replicas::check_idle().await;
     dormant::check(&world).await;
     scans::scan(&world, dice, "").await;
-    world.check();
+    check(&world);
     eprintln!("{}", world.report.borrow().to_line());
+}
+
+/// Judges the requests so far. None may be in progress.
+fn check(world: &World) {
+    world.history.check();
+    availability::check(world);
 }

@@ -103,7 +103,7 @@ impl Plan {
                 node_flags,
                 front_flags,
             },
-            episodes: if cold_keys * value_bytes < 5_000 {
+            episodes: if is_small(cold_keys, value_bytes) {
                 3 + dice.below(4)
             } else {
                 2 + dice.below(2)
@@ -126,4 +126,9 @@ impl Plan {
     pub fn skew(&self) -> Duration {
         if self.has_clock_faults { secs(1) } else { ms(5) }
     }
+}
+
+/// Whether a run with this much data takes little real time.
+pub fn is_small(cold_keys: usize, value_bytes: usize) -> bool {
+    cold_keys * value_bytes < 5_000
 }

@@ -6,9 +6,6 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use linearizability::Op;
-use register::Key;
-use register::partition::partition_of;
-use serde::Deserialize;
 use tokio::time::{sleep, timeout};
 use virtual_time::kernel::{Kernel, kernel};
 use virtual_time::{eventually, ms, note, now, secs};
@@ -16,6 +13,8 @@ use virtual_time::{eventually, ms, note, now, secs};
 use super::dormant;
 use super::exceptions::Exception;
 use super::history::entry;
+use super::placement::Ring;
+use super::plan::is_small;
 use super::world::{COLD, REPAIR_TIME, World};
 use crate::cluster::Server;
 
@@ -26,58 +25,23 @@ const LISTED_WITHIN: Duration = ms(300);
 /// The id of each key's value.
 pub type Values = BTreeMap<String, u32>;
 
-/// The body of `GET /ring`.
-#[derive(Deserialize)]
-pub struct Ring {
-    pub rf: usize,
-    pub nodes: Vec<String>,
-    ranges: Vec<Range>,
+/// The values of each node.
+async fn copies_of(ring: &Ring, world: &World, nodes: &[Rc<Server>], prefix: &str) -> Result<Vec<Values>, String> {
+    let server = |name: &String| nodes.iter().find(|server| server.name == *name).unwrap();
+    try_join_all(ring.nodes.iter().map(|name| values_of(world, server(name), prefix))).await
 }
 
-#[derive(Deserialize)]
-struct Range {
-    from: usize,
-    nodes: Vec<usize>,
-}
-
-impl Ring {
-    pub async fn fetch(front: &Server) -> Result<Rc<Self>, String> {
-        Ok(Rc::new(serde_json::from_value(front.get("/ring").await.ok()?).unwrap()))
-    }
-
-    /// The key's homes, then its spares.
-    fn list(&self, key: &str) -> &[usize] {
-        self.list_of(&Key::data(key))
-    }
-
-    pub fn list_of(&self, key: &Key) -> &[usize] {
-        let partition = partition_of(key);
-        &self.ranges[self.ranges.partition_point(|range| range.from <= partition) - 1].nodes
-    }
-
-    /// If some of the homes are a quorum, a write that misses another one leaves no hint.
-    fn has_quorum_within_homes(&self) -> bool {
-        self.ranges[0].nodes.len() / 2 + 1 < self.rf
-    }
-
-    /// The values of each node.
-    async fn copies(&self, world: &World, nodes: &[Rc<Server>], prefix: &str) -> Result<Vec<Values>, String> {
-        let server = |name: &String| nodes.iter().find(|server| server.name == *name).unwrap();
-        try_join_all(self.nodes.iter().map(|name| values_of(world, server(name), prefix))).await
-    }
-
-    fn describe(&self, key: &str, copies: &[Values]) -> String {
-        let list: Vec<_> = self.list(key).iter().map(|&node| &self.nodes[node]).collect();
-        let found = self
-            .nodes
-            .iter()
-            .zip(copies)
-            .filter_map(|(name, values)| Some((name, values.get(key)?)));
-        format!(
-            "{key} has the list {list:?}, and these nodes hold values of it: {:?}",
-            BTreeMap::from_iter(found)
-        )
-    }
+fn describe(ring: &Ring, key: &str, copies: &[Values]) -> String {
+    let list: Vec<_> = ring.list(key).iter().map(|&node| &ring.nodes[node]).collect();
+    let found = ring
+        .nodes
+        .iter()
+        .zip(copies)
+        .filter_map(|(name, values)| Some((name, values.get(key)?)));
+    format!(
+        "{key} has the list {list:?}, and these nodes hold values of it: {:?}",
+        BTreeMap::from_iter(found)
+    )
 }
 
 async fn values_of(world: &World, node: &Server, prefix: &str) -> Result<Values, String> {
@@ -98,7 +62,8 @@ async fn values_of(world: &World, node: &Server, prefix: &str) -> Result<Values,
 /// While all nodes vote, each acknowledged write is on a quorum, or the next lost disk could take it along. This is checked as soon as a job
 /// reports its end, before another one makes up for it.
 pub async fn check_quorums(world: &World) {
-    let (ring, _no_writer) = (world.ring.borrow().clone(), world.cold_writer.lock().await);
+    let _no_writer = world.cold_writer.lock().await;
+    let ring = world.ring.borrow().clone();
     if let Some(error) = find_minority(world, &ring, &world.cluster().nodes).await.unwrap() {
         panic!("{error}");
     }
@@ -116,7 +81,10 @@ pub async fn try_quorums(world: &World, ring: &Ring, nodes: &[Rc<Server>]) {
 /// Checks the quorums again and again while requests fail, because a retry or another job soon hides what an error path has dropped.
 pub async fn keep_checking_quorums(world: Rc<World>) {
     // Longer listings would take most of the real time.
-    while world.plan.cold_keys * world.plan.value_bytes < 5_000 {
+    if !is_small(world.plan.cold_keys, world.plan.value_bytes) {
+        return;
+    }
+    loop {
         sleep(ms(700)).await;
         if now() < world.failing.borrow().until + secs(2) && world.exceptions.ring_changes(&(now()..=now())).is_empty()
         {
@@ -131,7 +99,7 @@ async fn find_minority(world: &World, ring: &Ring, nodes: &[Rc<Server>]) -> Resu
     // A copy may move between the requests to two nodes, but not in two listings in a row.
     let (mut suspects, mut error) = (world.history.keys(COLD), None);
     for _ in 0..2 {
-        let copies = ring.copies(world, nodes, COLD).await?;
+        let copies = copies_of(ring, world, nodes, COLD).await?;
         suspects.retain(|key| {
             let (history, list) = (world.history.of(key), ring.list(key));
             let holders = list
@@ -140,7 +108,7 @@ async fn find_minority(world: &World, ring: &Ring, nodes: &[Rc<Server>]) -> Resu
             !history.is_in_doubt && holders.count() <= list.len() / 2
         });
         let Some(key) = suspects.first() else { return Ok(None) };
-        let (value, copies) = (world.history.of(key).last_written, ring.describe(key, &copies));
+        let (value, copies) = (world.history.of(key).last_written, describe(ring, key, &copies));
         let write = value.map_or("delete".to_owned(), |id| format!("value {id}"));
         error = Some(format!("the acknowledged {write} is on no quorum: {copies}"));
     }
@@ -162,13 +130,17 @@ pub async fn wait_for_rest(world: &World, prefix: &str) -> Values {
                 ));
             }
         }
-        let (copies, mut values, mut error) = (ring.copies(world, &cluster.nodes, prefix).await?, Values::new(), None);
+        let (copies, mut values, mut error) = (
+            copies_of(&ring, world, &cluster.nodes, prefix).await?,
+            Values::new(),
+            None,
+        );
         for key in &keys {
             let list = ring.list(key);
             let (homes, value) = (&list[..ring.rf], copies[list[0]].get(key));
             values.extend(value.map(|id| (key.clone(), *id)));
             if (0..copies.len()).any(|node| copies[node].get(key) != value.filter(|_| homes.contains(&node))) {
-                error = Some(ring.describe(key, &copies));
+                error = Some(describe(&ring, key, &copies));
                 // An unfinished write leaves no hint.
                 let lacks_hint = world.history.of(key).is_in_doubt || ring.has_quorum_within_homes();
                 if lacks_hint && !world.plan.has_periodic_repair {

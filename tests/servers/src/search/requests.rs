@@ -2,7 +2,6 @@
 //!
 //! A job gets nowhere while all its routes fail, so most faults are aimed at a few routes of the job that is about to run.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -10,7 +9,8 @@ use virtual_time::kernel::{Sent, kernel};
 use virtual_time::network::Loss;
 use virtual_time::{ms, note, now};
 
-use super::exceptions::{Exception, Period};
+use super::exceptions::Exception;
+use super::patterns::{BURST, Failing};
 use super::plan::Dice;
 use super::world::World;
 use crate::cluster::Server;
@@ -25,99 +25,6 @@ pub const CLIENTS: &[&str] = &["exchange", "scan?validate", "changes", "changes"
 const SUSPECTED_FOR: Duration = ms(300);
 /// The longest timeout of a connection.
 const SILENCE: Duration = ms(3_100);
-/// A burst outlasts the retries of an operation.
-const BURST: Duration = ms(2_300);
-/// A sweep begins again after this many requests in a row have passed.
-const SWEEP_STEPS: usize = 10;
-
-/// Which requests of a route fail.
-#[derive(Debug, Clone, Copy)]
-enum Pattern {
-    PerMille(usize),
-    /// One more passes after each failure. So a job that starts over fails at each of its steps in turn, and not only at the first ones.
-    Sweep,
-    /// Once this many have passed, all of them for a [`BURST`]. So an operation fails between any two others.
-    BurstAfter(usize),
-}
-
-impl Pattern {
-    fn draw(dice: &Dice, route: &str, is_aimed: bool) -> Self {
-        use Pattern::{BurstAfter, PerMille, Sweep};
-        match route {
-            "exchange" | "node?all_clear" if !is_aimed => PerMille(dice.pick(&[0, 0, 20, 100])),
-            _ if !is_aimed => dice.pick(&[PerMille(0), PerMille(50), PerMille(200), Sweep]),
-            "exchange" if dice.one_in(2) => BurstAfter(dice.pick(&[2, 5, 20, 60]) + dice.below(3)),
-            _ => dice.pick(&[PerMille(200), PerMille(400), Sweep]),
-        }
-    }
-}
-
-/// The requests of one route from one kvfront to one node.
-#[derive(Default)]
-struct Flow {
-    passed: usize,
-    step: usize,
-    fails_until: Duration,
-}
-
-impl Flow {
-    fn fails(&mut self, pattern: Pattern, dice: &Dice, now: Duration) -> bool {
-        let fails = match pattern {
-            _ if now < self.fails_until => return true,
-            Pattern::PerMille(chance) => dice.below(1_000) < chance,
-            Pattern::Sweep => self.passed == self.step,
-            Pattern::BurstAfter(count) => self.passed == count,
-        };
-        self.passed += 1;
-        if fails {
-            (self.passed, self.step) = (0, (self.step + 1) % SWEEP_STEPS);
-            if let Pattern::BurstAfter(_) = pattern {
-                self.fails_until = now + BURST;
-            }
-        }
-        fails
-    }
-}
-
-/// The requests that fail at present.
-#[derive(Default)]
-pub struct Failing {
-    pub until: Duration,
-    /// With one node, all promises still hold.
-    only: Option<String>,
-    /// Empty for all routes.
-    aimed_at: Vec<&'static str>,
-    patterns: BTreeMap<String, Pattern>,
-    flows: BTreeMap<[String; 3], Flow>,
-    /// By kvfront, when all its operations fail.
-    blackouts: BTreeMap<String, Period>,
-}
-
-impl Failing {
-    fn fails(&mut self, dice: &Dice, route: &str, sent: &Sent<'_>) -> bool {
-        if route == "exchange"
-            && self
-                .blackouts
-                .get(sent.client)
-                .is_some_and(|period| period.contains(&sent.at))
-        {
-            return true;
-        }
-        let is_aimed = self.aimed_at.contains(&route);
-        let is_spared = self.only.as_ref().is_some_and(|only| only != sent.server);
-        // A job may read from other nodes than it writes to.
-        let reads_elsewhere = route == "page" && self.aimed_at.contains(&"exchange");
-        let is_hit = (is_aimed || self.aimed_at.is_empty()) && (!is_spared || reads_elsewhere);
-        is_hit && sent.at < self.until && {
-            let pattern = self
-                .patterns
-                .entry(route.to_owned())
-                .or_insert_with(|| Pattern::draw(dice, route, is_aimed));
-            let flow = self.flows.entry([route, sent.client, sent.server].map(str::to_owned));
-            flow.or_default().fails(*pattern, dice, sent.at)
-        }
-    }
-}
 
 /// Lets requests of a job fail for some time, if this run has that fault. Those to one of `nodes` may be the only ones.
 pub fn fail_some(world: &World, dice: &Dice, routes: &[&'static str], nodes: &[Rc<Server>]) {

@@ -5,9 +5,10 @@ use std::rc::Rc;
 
 use linearizability::Op;
 
-use super::availability::{self, Kind};
+use super::availability;
 use super::history::entry;
 use super::plan::Dice;
+use super::responses::Kind;
 use super::world::World;
 use crate::cluster::Server;
 

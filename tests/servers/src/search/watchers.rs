@@ -7,11 +7,12 @@ use std::time::Duration;
 use tokio::time::{interval, sleep, timeout};
 use virtual_time::{eventually, ms, now, secs};
 
-use super::availability::{self, Kind};
+use super::availability;
 use super::events::{CATCH_UP_TIME, Connection, Events};
 use super::plan::Dice;
 use super::replicas::Values;
 use super::requests;
+use super::responses::Kind;
 use super::world::{COLD, HOT, World};
 
 pub struct Watcher {

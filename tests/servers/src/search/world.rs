@@ -10,13 +10,13 @@ use tokio::sync::Mutex;
 use virtual_time::kernel::kernel;
 use virtual_time::{eventually, note, secs};
 
-use super::availability::{self, Availability};
 use super::exceptions::{Exception, Exceptions, Outage, Period, Scope};
 use super::history::History;
+use super::patterns::Failing;
+use super::placement::Ring;
 use super::plan::{Dice, Plan};
-use super::replicas::Ring;
 use super::report::Report;
-use super::requests::Failing;
+use super::responses::Responses;
 use crate::cluster::{Cluster, Server};
 
 /// The prefix of many keys that change in bursts, and are rarely read.
@@ -40,7 +40,7 @@ pub struct World {
     pub cluster: RefCell<Cluster>,
     pub ring: RefCell<Rc<Ring>>,
     pub history: History,
-    pub availability: Availability,
+    pub responses: Responses,
     pub exceptions: Exceptions,
     pub report: RefCell<Report>,
     /// The cold keys have one writer at a time.
@@ -62,7 +62,7 @@ impl World {
             ring: Ring::fetch(&cluster.fronts[0]).await.unwrap().into(),
             cluster: cluster.into(),
             history: History::new(plan.skew()),
-            availability: Availability::default(),
+            responses: Responses::default(),
             exceptions: Exceptions::default(),
             report: RefCell::default(),
             cold_writer: Mutex::default(),
@@ -182,11 +182,5 @@ impl World {
         .await;
         self.exceptions.end_all();
         note("all servers have recovered");
-    }
-
-    /// Judges the requests so far. None may be in progress.
-    pub fn check(&self) {
-        self.history.check();
-        availability::check(self);
     }
 }
