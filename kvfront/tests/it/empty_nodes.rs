@@ -1,6 +1,6 @@
 //! Nodes restart without their files, as with unmounted volumes.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::support::{Client, Cluster, until};
 
@@ -25,15 +25,15 @@ async fn stop_all(cluster: &mut Cluster) {
     }
 }
 
-async fn assert_no_new_cluster(client: &Client) {
+async fn assert_no_new_cluster(cluster: &Cluster) {
+    let (client, has_silent_node) = (&cluster.client, cluster.stores.iter().any(|store| !store.is_running()));
+    let names_it = |body: &Value| body.to_string().contains("restart all kvfronts");
     until("it names the way out", async || {
         let (status, response) = client.get("/kv/k").await;
         assert_eq!(status, 503, "{response}");
         let (status, ready) = client.get("/ready").await;
-        status == 503
-            && [response, ready]
-                .iter()
-                .all(|body| body.to_string().contains("restart all kvfronts"))
+        // A get reports only its last error, which may be that of the silent node.
+        status == 503 && names_it(&ready) && (names_it(&response) || has_silent_node)
     })
     .await;
     assert_eq!(client.put_raw("/kv/k", r#"{"value":2}"#).await.0, 503);
@@ -47,7 +47,7 @@ async fn a_running_kvfront_waits_for_the_disks_of_all_nodes_or_of_two_beside_a_s
         for store in &mut cluster.stores[..empty] {
             store.restart_on(&[]).await;
         }
-        assert_no_new_cluster(&cluster.client).await;
+        assert_no_new_cluster(&cluster).await;
         for (store, disk) in cluster.stores.iter_mut().zip(&disks) {
             store.restart_on(disk).await;
         }
@@ -67,7 +67,7 @@ async fn a_new_kvfront_creates_a_cluster_with_another_id() {
         for store in &mut cluster.stores {
             store.restart_on(&[]).await;
         }
-        assert_no_new_cluster(&cluster.client).await;
+        assert_no_new_cluster(&cluster).await;
         let restarted = Client::ready(&cluster.addrs(), &flags).await;
         assert_eq!(restarted.value("k").await, None);
         assert_eq!(
