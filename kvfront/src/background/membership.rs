@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::discovery::NO_DATA;
 use super::report::Report;
-use super::status_poll::{may_plan, query_all, votes};
+use super::status_poll::{has_document, may_plan, query_all, votes};
 use super::worker::{Worker, WorkerState, sleep_or_update};
 use crate::coordinator::Coordinator;
 use crate::transport::check_voting;
@@ -112,8 +112,10 @@ impl Membership {
             let mut any_changed = false;
             for (node, statuses) in join_all(sent).await {
                 for status in statuses {
-                    any_changed |= seen[node].status.as_ref() != Some(&status);
-                    seen[node].status = Some(status);
+                    // The node may have lost its disk since it was polled.
+                    let status = Some(status).filter(|status| has_document(&coordinator, status));
+                    any_changed |= seen[node].status != status;
+                    seen[node].status = status;
                 }
             }
             if !any_changed {

@@ -53,17 +53,19 @@ pub(super) async fn query_all(coordinator: &Coordinator) -> Vec<ObservedNode> {
 }
 
 /// A wiped or new node responds under any document. It counts as unresponsive until it has adopted this one, which records its history.
+/// Admitted or refilled without that, it would take the next document for another cluster's.
+pub(super) fn has_document(coordinator: &Coordinator, status: &NodeStatus) -> bool {
+    coordinator.ring.document().number == 1 || status.epoch == Some(coordinator.ring.epoch())
+}
+
 async fn query(coordinator: &Coordinator, node: usize) -> Option<(NodeStatus, bool)> {
     let status = async || coordinator.transport.poll_status(node).await.ok();
-    let has_document = |(status, _): &(NodeStatus, bool)| {
-        coordinator.ring.document().number == 1 || status.epoch == Some(coordinator.ring.epoch())
-    };
     let first = status().await?;
-    if has_document(&first) {
+    if has_document(coordinator, &first.0) {
         return Some(first);
     }
     coordinator.transport.push_ring(node).await.ok()?;
-    status().await.filter(has_document)
+    status().await.filter(|(status, _)| has_document(coordinator, status))
 }
 
 pub(super) fn votes(status: Option<&NodeStatus>) -> bool {

@@ -204,3 +204,50 @@ fn new_locks_are_acquired_while_the_floors_rise() {
         futures_util::future::join_all((0..500).map(acquire)).await;
     });
 }
+
+#[test]
+fn a_node_that_is_salvaged_within_a_round_of_membership_gets_the_ring_document_before_its_refill() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape {
+            fronts: 1,
+            ..Shape::default()
+        })
+        .await;
+        let (node, front) = (&cluster.nodes[0], &cluster.fronts[0]);
+        front.request("PUT /ring", json!({"rf": 3})).await.ok().unwrap();
+        let number = eventually("the change ends", secs(30), async || {
+            let status = front.get("/ring/change").await.ok()?;
+            (status["phase"] == "settled")
+                .then_some(status["number"].clone())
+                .ok_or(status.to_string())
+        })
+        .await;
+        // A round then takes long from the first node's status to the requests that are planned with it.
+        cluster.nodes[1].machine.link(|link| link.delay = ms(150));
+        for round in 0..20 {
+            apply(front, 0..20, &put_of(1)).await;
+            sleep(ms(100 * round)).await;
+            node.stop().await;
+            let mut files = node.copy_files();
+            // With damage to both the keys and the segments, the node counts as a lost disk, but it keeps its identity.
+            files.0.retain(|(path, _)| path.as_os_str() == "n0/kv.db");
+            let database = &mut files.0[0].1;
+            for at in 0..database.len() {
+                if database[at..].starts_with(b"k0000") {
+                    database[at] = 0xff;
+                }
+            }
+            node.replace_files(&files);
+            node.start();
+            eventually("it votes", secs(30), async || {
+                let status = node.get("/status").await.ok()?;
+                assert!(
+                    status["standing"] == "blank" || status["document"] == number,
+                    "{status}"
+                );
+                node.get("/ready/voting").await.ok()
+            })
+            .await;
+        }
+    });
+}
