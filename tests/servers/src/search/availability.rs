@@ -7,7 +7,7 @@ use virtual_time::{ms, secs};
 
 use super::exceptions::Exception;
 use super::responses::{KeyRequests, Kind, Request};
-use super::world::{BRIEF, COLD, LIST, World};
+use super::world::{BRIEF, COLD, FENCED, LIST, World};
 use crate::client::{NO_RESPONSE, NOT_SENT, Response};
 use crate::cluster::Server;
 
@@ -81,7 +81,7 @@ pub fn check(world: &World) {
                 Some("no quorum")
             } else {
                 // These excuse only an unknown outcome.
-                why_unknown(world, request, requests).filter(|_| request.failure.is_none() || request.is_unknown)
+                why_unknown(world, key, request, requests).filter(|_| request.failure.is_none() || request.is_unknown)
             };
             assert!(
                 world.judge(promise, request.failure.is_none(), exception),
@@ -93,7 +93,7 @@ pub fn check(world: &World) {
 }
 
 /// What may have hidden the outcome of a change, among all requests for its key.
-fn why_unknown(world: &World, request: &Request, all: &[Request]) -> Option<&'static str> {
+fn why_unknown(world: &World, key: &str, request: &Request, all: &[Request]) -> Option<&'static str> {
     let (from, to) = match request.kind {
         Kind::Range | Kind::Get => return None,
         Kind::Plain | Kind::Conditional => request.period.clone().into_inner(),
@@ -104,9 +104,11 @@ fn why_unknown(world: &World, request: &Request, all: &[Request]) -> Option<&'st
     let changes = Vec::from_iter(all.iter().filter(may_be_applied));
     let ended_after = |time: Duration| changes.iter().filter(move |other| time < *other.period.end());
     let has_outage = world.has_outage(&(from.saturating_sub(DEADLINE)..=to));
-    let hidden_since = match request.kind {
-        Kind::Conditional if has_outage => from.saturating_sub(RESERVED_FOR),
-        _ => from,
+    let may_be_reserved = request.kind == Kind::Conditional || request.kind == Kind::Plain && key == FENCED;
+    let hidden_since = if may_be_reserved && has_outage {
+        from.saturating_sub(RESERVED_FOR)
+    } else {
+        from
     };
     // A kvfront's own changes of a key take turns.
     if ended_after(hidden_since).any(|other| other.kind == Kind::Plain && (is_retry || other.front != request.front)) {

@@ -15,12 +15,11 @@ use super::history::{LOCK_TTL, entry};
 use super::plan::Dice;
 use super::responses::Kind;
 use super::scans;
-use super::world::{EXPIRING, HOT, LOCK, World};
+use super::world::{EXPIRING, FENCED, HOT, LOCK, World};
 use crate::client::Response;
 
 const REGISTERS: [&str; 2] = ["hot/a", "hot/b"];
 const COUNTER: &str = "hot/counter";
-const FENCED: &str = "hot/fenced";
 /// As in `kv_client`, retries follow after growing pauses, and begin within this time.
 const RETRY_WITHIN: Duration = secs(3);
 const RETRY_PAUSES_MS: [u64; 4] = [75, 150, 300, 600];

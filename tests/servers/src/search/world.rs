@@ -29,6 +29,8 @@ pub const EXPIRING: &str = "ttl/";
 pub const BRIEF: &str = "brief/";
 /// The prefix of a sparse list that is scanned again and again.
 pub const LIST: &str = "list/";
+/// The only contended key that has a fence.
+pub const FENCED: &str = "hot/fenced";
 /// The name of the lock that all clients share.
 pub const LOCK: &str = "lock";
 /// The longest time for any repair, once no fault is left.
