@@ -104,8 +104,12 @@ fn why_unknown(world: &World, key: &str, request: &Request, all: &[Request]) -> 
     let changes = Vec::from_iter(all.iter().filter(may_be_applied));
     let ended_after = |time: Duration| changes.iter().filter(move |other| time < *other.period.end());
     let has_outage = world.has_outage(&(from.saturating_sub(DEADLINE)..=to));
-    let may_be_reserved = request.kind == Kind::Conditional || request.kind == Kind::Plain && key == FENCED;
-    let hidden_since = if may_be_reserved && has_outage {
+    // Such a change may have a lower ballot than an earlier plain write: a reserved one, or one of a clock that is behind.
+    let may_be_lower = match request.kind {
+        Kind::Plain => key == FENCED || world.plan.has_clock_faults,
+        kind => kind == Kind::Conditional,
+    };
+    let hidden_since = if may_be_lower && has_outage {
         from.saturating_sub(RESERVED_FOR)
     } else {
         from

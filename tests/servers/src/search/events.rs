@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use linearizability::{Op, Value};
+use register::state::LINEAGE_KEEP_MS;
 use virtual_time::kernel::START;
 use virtual_time::{ms, note, now, secs};
 
@@ -159,7 +160,9 @@ impl Events {
         // that any earlier outage left undecided.
         let is_in_doubt = connection.is_resumed && (change.value.is_none() || world.has_outage(&(began..=now())));
         let is_first = last.is_none_or(|last| last.opened < connection.opened);
-        let exception = if is_first && (is_in_doubt || change.made() < connection.opened + WRITE_TIME) {
+        // Its lineage may name a change that was in progress when the stream began.
+        let is_early = change.made() < connection.opened + WRITE_TIME + ms(LINEAGE_KEEP_MS);
+        let exception = if is_first && (is_in_doubt || is_early) {
             Some("the key's first event after connecting")
         } else {
             let has_outage = world.has_outage(&(since..=now()));
