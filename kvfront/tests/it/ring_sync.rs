@@ -27,7 +27,7 @@ use crate::support::{Client, Cluster, any_port, eventually, listen, now, until};
 crate::simulated::on_virtual_time!(
     no_request_fails_while_nodes_join_and_leave,
     a_rejected_operation_continues_under_the_newer_document,
-    a_refill_finds_the_document_that_the_lost_disk_may_have_chosen,
+    a_wiped_node_votes_only_under_the_document_that_its_disk_may_have_chosen,
     a_document_that_was_chosen_but_never_announced_is_finished,
     a_dead_newcomer_costs_nothing_and_a_node_that_was_down_is_updated,
     nodes_of_an_older_release_serve_and_get_no_key_of_the_ring,
@@ -172,7 +172,7 @@ async fn propose_to_one_node(cluster: &mut Cluster) -> (Document, usize) {
     (second, newcomer)
 }
 
-async fn a_refill_finds_the_document_that_the_lost_disk_may_have_chosen() {
+async fn a_wiped_node_votes_only_under_the_document_that_its_disk_may_have_chosen() {
     let mut cluster = whole_cluster().await;
     let (second, _) = propose_to_one_node(&mut cluster).await;
     cluster.stores[1].restart_on(&[]).await;
