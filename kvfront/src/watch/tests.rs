@@ -42,6 +42,15 @@ pub(super) fn ring() -> RingView {
     }
 }
 
+/// The list of every key in [`ring`].
+pub(super) fn preference() -> Arc<Preference> {
+    Arc::new(Preference {
+        nodes: vec![0, 1, 2],
+        names: ["x", "y", "z"].map(Arc::from).to_vec(),
+        lists: register::Lists::one(2, 3),
+    })
+}
+
 #[derive(Debug, Default)]
 struct Node {
     records: BTreeMap<Key, Record>,
@@ -326,11 +335,7 @@ impl Watch {
             merger: Merger::new(ring(), &start),
             start,
             got: Vec::new(),
-            preference: Arc::new(Preference {
-                nodes: vec![0, 1, 2],
-                names: ["x", "y", "z"].map(Arc::from).to_vec(),
-                lists: register::Lists::one(2, 3),
-            }),
+            preference: preference(),
             holes: BTreeSet::new(),
             gaps: 0,
             first_id: 0,

@@ -175,13 +175,12 @@ impl Merger {
 #[cfg(test)]
 mod tests {
     use register::message::AcceptedChange;
-    use register::{Lineage, Lists, RequestId, State};
+    use register::{Lineage, RequestId, State};
 
     use super::super::super::open_key::HOLD_MS;
     use super::super::super::position::Position;
-    use super::super::super::tests::ring;
+    use super::super::super::tests::{preference, ring};
     use super::*;
-    use crate::ring::Preference;
 
     /// The node's feed reports a state that was made by changes at these times.
     fn report(merger: &mut Merger, node: usize, changes_ms: &[u64]) {
@@ -203,12 +202,7 @@ mod tests {
             accepted: version,
             state,
         };
-        let preference = Preference {
-            nodes: vec![0, 1, 2],
-            names: ["x", "y", "z"].map(Arc::from).to_vec(),
-            lists: Lists::one(2, 3),
-        };
-        merger.record_from_feed(0, node, &Arc::new(change), &Arc::new(preference));
+        merger.record_from_feed(0, node, &Arc::new(change), &preference());
     }
 
     fn deliveries(merger: &mut Merger, now_ms: u64) -> Vec<(u64, bool)> {

@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use register::message::{AcceptedChange, Held};
 use register::paxos::acceptor::held;
-use register::{Ballot, HlcTime, Key, Lineage, Lists, State};
+use register::{Ballot, HlcTime, Key, Lineage, State};
 
 use super::super::open_key::HOLD_MS;
 use super::super::position::{Cursor, Position};
-use super::super::tests::ring;
+use super::super::tests::{preference, ring};
 use super::Merger;
-use crate::ring::Preference;
 
 const START: Cursor = Cursor {
     incarnation: 1,
@@ -66,12 +65,7 @@ fn report_delete(merger: &mut Merger) {
         accepted: version,
         state,
     };
-    let preference = Preference {
-        nodes: vec![0, 1, 2],
-        names: ["x", "y", "z"].map(Arc::from).to_vec(),
-        lists: Lists::one(2, 3),
-    };
-    merger.record_from_feed(0, 1, &Arc::new(change), &Arc::new(preference));
+    merger.record_from_feed(0, 1, &Arc::new(change), &preference());
 }
 
 /// The version that is delivered after a resolution finds no records, and these floors.
