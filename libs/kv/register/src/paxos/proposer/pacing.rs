@@ -54,6 +54,19 @@ impl Operation {
         true
     }
 
+    /// The time of a write that the timers follow, or 0.
+    ///
+    /// Rule: while the round has not tried a suspected node, that is at most a quarter of the time left. The measurement leaves this node
+    /// out, so it may be that of a single slow one. But the suspected node may have lost only one connection, and respond at once.
+    fn pace_ms(&self, cx: &Context<'_>) -> u64 {
+        let write_ms = self.pacing.as_ref().map_or(0, |pacing| pacing.write_ms);
+        if self.round.unsent().any(|rank| self.members.suspected[rank]) {
+            write_ms.min(self.deadline_unix_ms.saturating_sub(cx.now_unix_ms) / 4)
+        } else {
+            write_ms
+        }
+    }
+
     /// Sets a deferred timer for the spares, once a node has responded.
     pub(super) fn set_deferred_spare_timer(&mut self, cx: &mut Context<'_>) {
         if let Some(pacing) = &mut self.pacing
@@ -65,7 +78,7 @@ impl Operation {
             let usual_ms = if self.round.request.is_read() {
                 0
             } else {
-                pacing.write_ms
+                self.pace_ms(cx)
             };
             let late_ms = (2 * elapsed_ms.max(usual_ms)).max(cx.coordinator.limits.spare_after_ms);
             cx.wake(Timer::Spare.number(self.round.number), late_ms - elapsed_ms);
@@ -91,7 +104,7 @@ impl Operation {
     pub(super) fn duel_round_ms(&self, cx: &Context<'_>) -> Option<u64> {
         // A refill's floor is no competitor, and neither is a write that shares this one's turn. A read or a repair of this coordinator is.
         let is_competitor = ![0, u64::MAX].contains(&self.round.higher.incarnation) && !self.concurrent;
-        let write_ms = self.pacing.as_ref()?.write_ms;
+        let write_ms = self.pace_ms(cx);
         (is_competitor && write_ms > cx.coordinator.limits.backoff_ms && !Mutant::FixedBackoff.is_active())
             .then_some(write_ms)
     }

@@ -163,6 +163,11 @@ impl Round {
         self.ranks(|slot| *slot == Slot::Waiting)
     }
 
+    /// Nodes that were not sent the request.
+    pub(super) fn unsent(&self) -> impl Iterator<Item = usize> {
+        self.ranks(|slot| *slot == Slot::Unsent)
+    }
+
     /// Nodes that accepted.
     pub(super) fn acked(&self) -> impl Iterator<Item = usize> + Clone {
         self.ranks(|slot| matches!(slot, Slot::Acked { .. }))

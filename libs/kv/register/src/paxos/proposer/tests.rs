@@ -82,6 +82,8 @@ struct Cluster {
     now_ms: u64,
     fate: Fates,
     suspected: [bool; NODES],
+    /// The measured time of a write. Without it, operations use fixed timers.
+    write_ms: Option<u64>,
     /// Rounds that the last operation sent something in.
     rounds: usize,
 }
@@ -93,6 +95,7 @@ impl Cluster {
             now_ms: 1_700_000_000_000,
             fate: Box::new(|_, _| Fate::Arrives),
             suspected: [false; NODES],
+            write_ms: None,
             rounds: 0,
         }
     }
@@ -116,6 +119,9 @@ impl Cluster {
             ..Self::members()
         };
         let mut operation = Operation::new(key(), command, retry, Consistency::Quorum, members, true);
+        if let Some(write_ms) = self.write_ms {
+            operation = operation.paced(write_ms);
+        }
         let actions = operation.handle(coordinator, self.now_ms, Event::Start);
         let outcome = self.carry_on(coordinator, &mut operation, actions);
         (operation, outcome)

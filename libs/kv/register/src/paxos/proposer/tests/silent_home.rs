@@ -43,6 +43,25 @@ fn a_stale_reservation_does_not_hide_the_outcome_of_other_changes() {
 }
 
 #[test]
+fn a_slow_home_is_not_awaited_until_the_deadline_while_a_healthy_node_is_suspected() {
+    let cases = [(1, false), (1, true), (2, false), (2, true)];
+    for ((suspected, has_reservation), write_ms) in cases.into_iter().flat_map(|case| [(case, 700), (case, 1_500)]) {
+        let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
+        (cluster.fate, cluster.suspected[0]) = (silent(0), true);
+        let mut other = coordinator(2);
+        let first = if has_reservation { &mut one } else { &mut other };
+        answer(cluster.run(first, put("0"), never(1)));
+        answer(cluster.run(&mut other, cas(0.into(), "1"), never(2)));
+        // The slow home is one of the two nodes that are not suspected, so it sets the pace.
+        cluster.suspected = [0, 1, 2].map(|rank| rank == suspected);
+        cluster.write_ms = Some(write_ms);
+        let outcome = cluster.run(&mut one, cas(1.into(), "2"), never(3));
+        assert!(answer(outcome).reports_change());
+        assert_eq!((cluster.value(1), cluster.value(2)), (Some("2"), Some("2")));
+    }
+}
+
+#[test]
 fn a_put_follows_that_of_a_coordinator_whose_clock_is_ahead() {
     let mut cluster = Cluster::new();
     (cluster.fate, cluster.suspected[1]) = (silent(1), true);
