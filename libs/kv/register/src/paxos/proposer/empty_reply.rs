@@ -22,12 +22,14 @@ impl Operation {
 
     /// Records the floors that the prepare at `ballot` found. Returns true if the prepare must be repeated, because one of them is new.
     ///
-    /// If the previous prepare saw the same floors, each dropped state was on the homes before this round began, or was never chosen.
+    /// A node that drops a record raises its floor above the record's promise. So if an earlier prepare saw the same floor there, each
+    /// dropped state was on the homes before this round began, or was never chosen. The floors of all earlier prepares are kept, because
+    /// each may get the replies of another quorum.
     pub(super) fn record_new_floors(&mut self, evidence: &Evidence, ballot: Ballot) -> bool {
         let is_new = |(rank, floor): (&usize, &Ballot)| self.unresolved.get(rank) != Some(floor);
         let must_repeat = self.may_miss_state(evidence) && evidence.unresolved.iter().any(is_new);
         if must_repeat {
-            self.unresolved.clone_from(&evidence.unresolved);
+            self.unresolved.extend(&evidence.unresolved);
             self.seen = self.seen.max(ballot);
         }
         must_repeat

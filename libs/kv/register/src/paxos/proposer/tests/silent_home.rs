@@ -100,3 +100,23 @@ fn a_blind_write_lists_the_changes_that_it_knows_and_rules_out_no_other() {
     );
     assert_eq!(lineage.blind_root(), Some(versions[2]));
 }
+
+#[test]
+fn a_prepare_is_repeated_once_for_each_floor_although_each_round_has_another_quorum() {
+    let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
+    let floor = one.clock.ballot(cluster.now_ms);
+    cluster.nodes.fill((None, floor));
+    // Each round begins with a request to the first home. The homes miss the rounds in turn.
+    let round = std::cell::Cell::new(0);
+    cluster.fate = Box::new(move |rank, _| {
+        round.update(|round| round + usize::from(rank == 0));
+        assert!(round.get() <= 4, "three prepares and an accept suffice");
+        if rank == round.get() % HOMES {
+            Fate::Lost
+        } else {
+            Fate::Arrives
+        }
+    });
+    let outcome = cluster.run(&mut one, cas(serde_json::Value::Null, "1"), never(1));
+    assert!(answer(outcome).reports_change());
+}
