@@ -2,14 +2,15 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::time::Duration;
 
 use serde_json::json;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use virtual_time::kernel::{Sent, kernel};
 use virtual_time::network::Loss;
 use virtual_time::{Machine, eventually, ms, now, secs, simulate};
 
-use super::bulk::{apply, key, put_of, restart_on, until_voting};
+use super::bulk::{apply, key, put_of, restart_on};
 use crate::cluster::{Cluster, Files, Program, Server, Shape};
 
 /// From now on, loses the requests of this route for which `is_lost` holds. Returns their count.
@@ -32,63 +33,103 @@ fn has_content(sent: &Sent<'_>) -> bool {
     length.is_some_and(|length| length.parse::<usize>().unwrap() > 40)
 }
 
-/// The only node is replaced, while a second kvfront writes keys that do not reach the newcomer.
-#[test]
-fn a_ring_change_outlasts_a_failed_listing_in_the_joint_phase() {
-    simulate(async || {
-        let cluster = Cluster::start(Shape {
-            nodes: 1,
-            rf: 1,
-            front_flags: "--repair-keys-per-sec=100".to_owned(),
-            ..Shape::default()
-        })
-        .await;
-        let (driver, writer) = (&cluster.fronts[0], &cluster.fronts[1]);
-        let newcomer = Server::new(Program::Kvstore, "new", Machine::add(), "");
-        apply(driver, 1_000..1_200, &put_of(1)).await;
-        // The other one takes the lease meanwhile.
-        writer.pause();
-        writer.machine.cut(newcomer.machine);
-        driver.machine.link(|link| link.delay = ms(10));
-        let body = json!({"nodes": [newcomer.entry()]});
-        eventually("it begins", secs(5), async || {
-            driver.request("PUT /ring", body.clone()).await.ok()
-        })
-        .await;
-        sleep(ms(500)).await;
-        writer.resume();
-        let mut written = Vec::new();
-        let write = async {
-            for key in (0..1_000).map(key) {
-                written.extend((writer.put(&key, 1).await.status == 200).then_some(key));
-                sleep(ms(20)).await;
-            }
-        };
-        let until_joint = async { while cluster.nodes[0].get("/status").await.body["phase"] != "joint" {} };
-        tokio::select! {
-            () = write => panic!("the change has not reached its joint phase"),
-            () = until_joint => {}
+async fn until_joint(node: &Server) {
+    while node.get("/status").await.body["phase"] != "joint" {}
+}
+
+/// Replaces the only node, while a second kvfront overwrites some of the keys without reaching the newcomer. The listings of the joint
+/// phase fail for `failing`. Returns how many did.
+async fn replace_beside_a_writer(keys: u64, failing: Duration) -> usize {
+    let cluster = Cluster::start(Shape {
+        nodes: 1,
+        rf: 1,
+        front_flags: format!("--repair-keys-per-sec={}", keys / 2),
+        ..Shape::default()
+    })
+    .await;
+    let (driver, writer) = (&cluster.fronts[0], &cluster.fronts[1]);
+    let newcomer = Server::new(Program::Kvstore, "new", Machine::add(), "");
+    apply(driver, 0..keys, &put_of(1)).await;
+    // The other one takes the lease meanwhile.
+    writer.pause();
+    writer.machine.cut(newcomer.machine);
+    driver.machine.link(|link| link.delay = ms(10));
+    let body = json!({"nodes": [newcomer.entry()]});
+    eventually("it begins", secs(5), async || {
+        driver.request("PUT /ring", body.clone()).await.ok()
+    })
+    .await;
+    sleep(ms(500)).await;
+    writer.resume();
+    let mut written = Vec::new();
+    let write = async {
+        // The step spreads them over the whole range.
+        for key in (0..2_000).map(|number| key(number * 997 % keys)) {
+            written.extend((writer.put(&key, 1).await.status == 200).then_some(key));
+            sleep(ms(20)).await;
         }
-        writer.kill();
-        let until = now() + ms(600);
-        let lost = lose("page", move |sent| sent.at < until);
-        eventually("it completes", secs(120), async || {
-            let status = driver.get("/ring/change").await.ok()?;
-            (status["last_change"] == "completed")
-                .then_some(())
-                .ok_or(status.to_string())
-        })
-        .await;
-        assert!(lost.get() > 0 && !written.is_empty());
-        for key in written {
-            driver.get(&format!("/kv/{key}")).await.ok().expect(&key);
-        }
-    });
+    };
+    tokio::select! {
+        () = write => panic!("the change has not reached its joint phase"),
+        () = until_joint(&cluster.nodes[0]) => {}
+    }
+    writer.kill();
+    let until = now() + failing;
+    let lost = lose("page", move |sent| sent.at < until);
+    eventually("it completes", secs(120), async || {
+        let status = driver.get("/ring/change").await.ok()?;
+        (status["last_change"] == "completed")
+            .then_some(())
+            .ok_or(status.to_string())
+    })
+    .await;
+    // Before the cleanup makes up for the verification.
+    driver.kill();
+    assert!(!written.is_empty());
+    for key in written {
+        let copy = newcomer.get(&format!("/kv/{key}")).await;
+        assert_eq!(copy.body["value"]["data"], 1, "{key}: {copy}");
+    }
+    lost.get()
 }
 
 #[test]
-fn a_refill_retries_the_keys_that_it_could_not_commit_again() {
+fn a_ring_change_outlasts_a_failed_listing_in_the_joint_phase() {
+    simulate(async || assert!(replace_beside_a_writer(200, ms(600)).await > 0));
+}
+
+/// A node ends a page after visiting 4,096 keys, however few of them it has listed.
+#[test]
+fn a_ring_change_finds_the_few_keys_that_differ_among_many() {
+    simulate(async || assert_eq!(replace_beside_a_writer(6_000, Duration::ZERO).await, 0));
+}
+
+#[test]
+fn the_old_ring_soon_serves_again_if_the_newcomers_die_in_the_joint_phase() {
     simulate(async || {
+        let cluster = Cluster::start(Shape::default()).await;
+        let front = &cluster.fronts[0];
+        let newcomers = ["new0", "new1"].map(|name| Server::new(Program::Kvstore, name, Machine::add(), ""));
+        apply(front, 0..100, &put_of(1)).await;
+        for front in &cluster.fronts {
+            front.machine.link(|link| link.delay = ms(10));
+        }
+        let body = json!({"nodes": Vec::from_iter(cluster.nodes.iter().chain(&newcomers).map(|node| node.entry()))});
+        eventually("it begins", secs(5), async || {
+            front.request("PUT /ring", body.clone()).await.ok()
+        })
+        .await;
+        until_joint(&cluster.nodes[0]).await;
+        newcomers.iter().for_each(|node| node.kill());
+        sleep(secs(2)).await;
+        assert_eq!(front.get("/ring/change").await.body["phase"], "copying");
+        assert_eq!(front.get("/count").await.body["count"], 100);
+    });
+}
+
+/// Refills a node whose keys cannot be committed again for some seconds. Its kvfront may crash meanwhile.
+fn refill_through_failures(has_crash: bool) {
+    simulate(async move || {
         let cluster = Cluster::start(Shape {
             fronts: 1,
             front_flags: "--hint-flush-sec=3600 --repair-every-sec=86400".to_owned(),
@@ -107,7 +148,14 @@ fn a_refill_retries_the_keys_that_it_could_not_commit_again() {
         let until = now() + secs(4);
         let lost = lose("exchange", move |sent| sent.at < until && has_content(sent));
         restart_on(node, &Files::default());
-        until_voting(node, secs(30)).await;
+        if has_crash {
+            sleep(secs(3)).await;
+            assert_eq!(node.get("/status").await.body["standing"], "filling");
+            front.kill();
+            front.start();
+        }
+        let until_voting = async { while node.get("/ready/voting").await.status != 200 {} };
+        timeout(secs(30), until_voting).await.expect("the node votes");
         // Before a handoff or a comparison makes up for the refill.
         front.kill();
         assert!(lost.get() > 0 && !own.is_empty());
@@ -115,4 +163,14 @@ fn a_refill_retries_the_keys_that_it_could_not_commit_again() {
             node.get(&format!("/kv/{key}")).await.ok().expect(&key);
         }
     });
+}
+
+#[test]
+fn a_refill_retries_the_keys_that_it_could_not_commit_again() {
+    refill_through_failures(false);
+}
+
+#[test]
+fn a_refill_that_is_taken_over_skips_none_of_those_keys() {
+    refill_through_failures(true);
 }

@@ -3,8 +3,8 @@
 use serde_json::json;
 use virtual_time::{eventually, ms, secs, simulate};
 
-use super::bulk::{apply, put_of, records};
-use crate::cluster::{Cluster, Shape};
+use super::bulk::{apply, key, put_of, records};
+use crate::cluster::{Cluster, Server, Shape};
 
 #[test]
 fn the_slowest_of_three_homes_gets_the_writes_that_it_missed() {
@@ -23,6 +23,35 @@ fn the_slowest_of_three_homes_gets_the_writes_that_it_missed() {
         node.start();
         for key in keys {
             eventually(key, secs(90), async || node.get(&format!("/kv/{key}")).await.ok()).await;
+        }
+    });
+}
+
+#[test]
+fn hints_reach_their_home_while_another_spare_stays_down() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape {
+            nodes: 5,
+            rf: 3,
+            ..Shape::default()
+        })
+        .await;
+        let (front, home, spare) = (&cluster.fronts[0], &cluster.nodes[0], &cluster.nodes[1]);
+        let mut keys = Vec::new();
+        for key in (0..40).map(key) {
+            let explained = front.get(&format!("/explain/{key}")).await.ok().unwrap();
+            let is_home = |node: &Server| (0..3).any(|rank| explained["nodes"][rank]["name"] == *node.name);
+            keys.extend((is_home(home) && !is_home(spare)).then_some(key));
+        }
+        assert!(!keys.is_empty());
+        spare.kill();
+        home.kill();
+        for key in &keys {
+            front.put(key, 1).await.ok().unwrap();
+        }
+        home.start();
+        for key in &keys {
+            eventually(key, secs(20), async || home.get(&format!("/kv/{key}")).await.ok()).await;
         }
     });
 }

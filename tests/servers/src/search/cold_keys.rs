@@ -1,16 +1,19 @@
 //! Many keys with one writer. No get heals them, so they show what the background jobs do.
 
 use std::cell::Cell;
+use std::time::Duration;
 
+use linearizability::Op;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use virtual_time::{note, secs};
 
-use super::availability;
+use super::history::entry;
 use super::plan::Dice;
 use super::responses::Kind;
 use super::scans::{self, MAX_LIMIT, Scan};
 use super::world::{BRIEF, COLD, LIST, World};
+use super::{availability, requests};
 use crate::client::Response;
 
 const LIST_KEYS: usize = 80;
@@ -108,18 +111,16 @@ pub async fn read(world: &World, dice: Dice) {
     check_count(world, COLD, &response, "count");
 }
 
-/// The keys up to the response's `next`.
-fn covered(world: &World, prefix: &str, response: &Response) -> Vec<String> {
-    let next = response.body["next"].as_str().filter(|_| response.status == 200);
-    let keys = world.history.keys(prefix).into_iter();
-    keys.filter(|key| next.is_none_or(|next| key.as_str() <= next))
-        .collect()
+/// Whether a client that continues after this response leaves the key behind. An error has a `next` too.
+fn is_passed(key: &str, response: &Response) -> bool {
+    let next = response.body["next"].as_str();
+    next.map_or(response.status == 200, |next| key <= next)
 }
 
 fn check_count(world: &World, prefix: &str, response: &Response, field: &str) {
     let (mut least, mut most) = (0, 0);
-    for key in covered(world, prefix, response) {
-        let history = world.history.of(&key);
+    for key in world.history.keys(prefix).iter().filter(|key| is_passed(key, response)) {
+        let history = world.history.of(key);
         least += u64::from(history.last_written.is_some() && !history.is_in_doubt && !response.is_unknown());
         most += u64::from(history.last_written.is_some() || history.is_in_doubt);
     }
@@ -133,11 +134,20 @@ fn check_count(world: &World, prefix: &str, response: &Response, field: &str) {
 async fn delete_prefix(world: &World, dice: &Dice, prefix: &str) {
     note(format_args!("delete the prefix {prefix}"));
     let front = world.any_front(dice);
+    if !dice.one_in(3) {
+        requests::black_out(world, dice, &front);
+    }
     let response = front.request(&format!("DELETE /kv?prefix={prefix}"), Value::Null).await;
     availability::add(world, &front, prefix, "DELETE /kv", Kind::Range, &response);
     check_count(world, prefix, &response, "deleted");
-    for key in covered(world, prefix, &response) {
-        world.history.add_write(&key, &response, None);
+    // An error rolls nothing back, so keys after its `next` may be gone too.
+    let is_partial = response.status != 200 && (response.is_unknown() || response.body["deleted"].as_u64() > Some(0));
+    for key in world.history.keys(prefix) {
+        let is_passed = is_passed(&key, &response);
+        if is_passed || is_partial {
+            let latest = if is_passed { response.received } else { Duration::MAX };
+            world.history.add(&key, entry(response.sent, latest, Op::Write(None)));
+        }
     }
 }
 

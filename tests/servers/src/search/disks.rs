@@ -6,10 +6,10 @@ use std::slice;
 use serde_json::Value;
 use tokio::join;
 use tokio::time::sleep;
-use virtual_time::{note, secs};
+use virtual_time::{ms, note, secs};
 
 use super::cold_keys::{self, change_soon};
-use super::faults::{CLOCK_NOTICED_WITHIN, notice, notice_in, strike};
+use super::faults::{CLOCK_NOTICED_WITHIN, notice, notice_in, restart_fronts, strike, take_down};
 use super::plan::Dice;
 use super::requests;
 use super::world::World;
@@ -18,11 +18,21 @@ use crate::cluster::{Files, Server};
 /// SQLite's header. A node does not start if its format number is damaged.
 const HEADER_BYTES: usize = 100;
 
-/// A rollback needs a witness, and the others record a node's progress every 2 s.
+/// What else is wrong when a node loses its disk.
+#[derive(Debug, Clone, Copy)]
+enum Overlap {
+    NoFault,
+    /// Another node has just missed writes, so some of them are left on a single node.
+    StaleNode,
+    /// Only the other nodes can tell that its files are old.
+    NewKvfronts,
+}
+
+/// A rollback needs a witness, and the others record a node's progress every 2 s. Some files also miss the collection of tombstones.
 async fn outdate_files(world: &World, dice: &Dice) {
     cold_keys::rewrite(world, &dice.fork(), 0).await;
     cold_keys::change(world, dice.fork()).await;
-    sleep(secs(4)).await;
+    sleep(dice.pick(&[secs(4), world.plan.tombstone_keep + secs(8)])).await;
 }
 
 /// Too many nodes for a refill start on old or empty disks, and then return on their own.
@@ -98,8 +108,37 @@ pub async fn swap_disk(world: &World, dice: &Dice, node: &Rc<Server>, files: &Fi
 }
 
 pub async fn lose_disk(world: &World, dice: &Dice, node: &Rc<Server>, servers: &[Rc<Server>]) {
-    swap_disk(world, dice, node, &other_disk(world, dice, node).await).await;
+    use Overlap::{NewKvfronts, NoFault, StaleNode};
+    match world.pick(
+        dice,
+        "LostDisk with ",
+        &[NoFault, NoFault, StaleNode, StaleNode, NewKvfronts],
+    ) {
+        NoFault => swap_disk(world, dice, node, &other_disk(world, dice, node).await).await,
+        StaleNode => {
+            let (files, mut others) = (other_disk(world, dice, node).await, world.cluster().nodes);
+            others.retain(|other| other.name != node.name);
+            let stale = dice.pick(&others);
+            join!(take_down(world, dice.fork(), &stale, secs(2)), async {
+                sleep(ms(500)).await;
+                cold_keys::rewrite(world, &dice.fork(), 30).await;
+            });
+            swap_disk(world, dice, node, &files).await;
+        }
+        NewKvfronts => {
+            // The nodes cannot record each other's progress while those requests fail.
+            world.failing.take();
+            let files = node.copy_files();
+            outdate_files(world, dice).await;
+            swap_disk(world, dice, node, &files).await;
+            restart_fronts(world, dice, servers).await;
+        }
+    }
     notice(node, "standing", "filling").await;
+    if dice.one_in(4) {
+        // Its refill begins again, on whatever the first one has left.
+        take_down(world, dice.fork(), node, dice.time(&[0, 400])).await;
+    }
     let sources_or_itself = dice.pick(&[world.cluster().nodes, vec![Rc::clone(node)]]);
     requests::fail_some(world, dice, requests::REFILL, &sources_or_itself);
     // Any point of the refill.
@@ -112,7 +151,8 @@ pub async fn lose_disk(world: &World, dice: &Dice, node: &Rc<Server>, servers: &
     if !dice.one_in(4) {
         notice_in(&cluster.fronts[0], "/cluster", has_reached).await;
     }
-    match dice.below(5) {
+    match dice.below(7) {
+        5.. => restart_fronts(world, dice, servers).await,
         2.. => {
             strike(
                 world,

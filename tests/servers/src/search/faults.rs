@@ -102,6 +102,22 @@ pub async fn take_down(world: &World, dice: Dice, node: &Rc<Server>, duration: D
     inflict(world, dice, fault, slice::from_ref(node), &servers, duration).await;
 }
 
+/// Kills and starts all kvfronts at once. Their jobs have to continue from what the nodes store.
+pub async fn restart_fronts(world: &World, dice: &Dice, servers: &[Rc<Server>]) {
+    let fronts = servers.iter().filter(|server| server.program == Program::Kvfront);
+    let restart = |front| {
+        inflict(
+            world,
+            dice.fork(),
+            Fault::Kill,
+            slice::from_ref(front),
+            servers,
+            Duration::ZERO,
+        )
+    };
+    join_all(fronts.map(restart)).await;
+}
+
 async fn inflict(
     world: &World,
     dice: Dice,

@@ -14,8 +14,8 @@ use super::availability;
 use super::history::{LOCK_TTL, entry};
 use super::plan::Dice;
 use super::responses::Kind;
-use super::scans;
 use super::world::{EXPIRING, FENCED, HOT, LOCK, World};
+use super::{requests, scans};
 use crate::client::Response;
 
 const REGISTERS: [&str; 2] = ["hot/a", "hot/b"];
@@ -96,6 +96,9 @@ impl Client<'_> {
         let (sent, mut number, mut pauses_ms) = (now(), 1, RETRY_PAUSES_MS.into_iter());
         let attempt = async |number: u32| {
             let front = self.world.any_front(&self.dice);
+            if open.is_some() && self.dice.one_in(40) {
+                requests::black_out(self.world, &self.dice, &front);
+            }
             let response = front.request_with_id(line, &body, id.map(|id| (id, number))).await;
             let is_late_increment = key == COUNTER && id.is_some() && now() >= sent + FIRST_INCREMENT_WITHIN;
             let kind = if number == 1 && !is_late_increment {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use virtual_time::kernel::Sent;
 use virtual_time::ms;
+use virtual_time::network::Loss;
 
 use super::exceptions::Period;
 use super::plan::Dice;
@@ -63,6 +64,22 @@ impl Flow {
     }
 }
 
+/// A time in which the operations of one kvfront fail on some nodes, all in the same way.
+pub struct Blackout {
+    pub period: Period,
+    pub nodes: Vec<String>,
+    pub loss: Loss,
+}
+
+pub fn draw_loss(dice: &Dice) -> Loss {
+    match dice.below(8) {
+        0..4 => Loss::Request,
+        4..6 => Loss::Response,
+        6 => Loss::Silence,
+        _ => Loss::Late(dice.time(&[20, 400, 3_000])),
+    }
+}
+
 /// The requests that fail at present.
 #[derive(Default)]
 pub struct Failing {
@@ -73,20 +90,24 @@ pub struct Failing {
     pub aimed_at: Vec<&'static str>,
     pub patterns: BTreeMap<String, Pattern>,
     pub flows: BTreeMap<[String; 3], Flow>,
-    /// By kvfront, when all its operations fail.
-    pub blackouts: BTreeMap<String, Period>,
+    /// By kvfront.
+    pub blackouts: BTreeMap<String, Blackout>,
 }
 
 impl Failing {
-    pub fn fails(&mut self, dice: &Dice, route: &str, sent: &Sent<'_>) -> bool {
-        if route == "exchange"
-            && self
-                .blackouts
-                .get(sent.client)
-                .is_some_and(|period| period.contains(&sent.at))
+    /// How this request fails, if it does.
+    pub fn loss(&mut self, dice: &Dice, route: &str, sent: &Sent<'_>) -> Option<Loss> {
+        if let Some(blackout) = self.blackouts.get(sent.client)
+            && route == "exchange"
+            && blackout.period.contains(&sent.at)
+            && blackout.nodes.iter().any(|node| node == sent.server)
         {
-            return true;
+            return Some(blackout.loss);
         }
+        self.fails(dice, route, sent).then(|| draw_loss(dice))
+    }
+
+    fn fails(&mut self, dice: &Dice, route: &str, sent: &Sent<'_>) -> bool {
         let is_aimed = self.aimed_at.contains(&route);
         let is_spared = self.only.as_ref().is_some_and(|only| only != sent.server);
         // A job may read from other nodes than it writes to.

@@ -10,7 +10,7 @@ use virtual_time::network::Loss;
 use virtual_time::{ms, note, now};
 
 use super::exceptions::Exception;
-use super::patterns::{BURST, Failing};
+use super::patterns::{BURST, Blackout, Failing, draw_loss};
 use super::plan::Dice;
 use super::world::World;
 use crate::cluster::Server;
@@ -50,36 +50,37 @@ pub fn fail_some(world: &World, dice: &Dice, routes: &[&'static str], nodes: &[R
     world.failing.replace(failing);
 }
 
-/// Lets the operations fail that a client is about to cause, if this run has that fault. Its kvfront still sees the nodes.
+/// Lets the operations fail that a client is about to cause, if this run has that fault. Its kvfront's other requests still pass.
 pub fn black_out(world: &World, dice: &Dice, front: &Server) {
-    if world.plan.has_request_faults {
-        let begins = now() + dice.time(&[0, 0, 10, 300]);
-        note(format_args!("the operations of {} fail from {begins:.3?}", front.name));
-        world
-            .failing
-            .borrow_mut()
-            .blackouts
-            .insert(front.name.clone(), begins..=begins + BURST);
+    if !world.plan.has_request_faults {
+        return;
     }
+    let all = world.scope(None);
+    let mut nodes = dice.shuffled(all.nodes.clone());
+    if dice.one_in(2) {
+        // In a larger ring, some keys keep their quorum.
+        nodes.truncate(all.tolerance() + 1 + dice.below(nodes.len() - all.list + 1) / 2);
+    }
+    let (begins, loss) = (now() + dice.time(&[0, 0, 3, 10, 300]), draw_loss(dice));
+    note(format_args!(
+        "the operations of {} on {} fail from {begins:.3?}: {loss:?}",
+        front.name,
+        nodes.join(", ")
+    ));
+    let period = begins..=begins + BURST;
+    let blackouts = &mut world.failing.borrow_mut().blackouts;
+    blackouts.insert(front.name.clone(), Blackout { period, nodes, loss });
 }
 
 pub fn install(world: Rc<World>, dice: Dice) {
     let saboteur = move |sent: Sent<'_>| {
         let route = route_of(sent.bytes)?;
-        let fails = world.failing.borrow_mut().fails(&dice, route, &sent);
+        let loss = world.failing.borrow_mut().loss(&dice, route, &sent);
         world
             .report
             .borrow_mut()
-            .count(format_args!("loss of /internal/{route}"), fails);
-        if !fails {
-            return None;
-        }
-        let loss = match dice.below(8) {
-            0..4 => Loss::Request,
-            4..6 => Loss::Response,
-            6 => Loss::Silence,
-            _ => Loss::Late(dice.time(&[20, 400, 3_000])),
-        };
+            .count(format_args!("loss of /internal/{route}"), loss.is_some());
+        let loss = loss?;
         let (front, node) = (sent.client.to_owned(), sent.server.to_owned());
         tracing::debug!(
             "at {:.3?}, /internal/{route} from {front} to {node} fails: {loss:?}",

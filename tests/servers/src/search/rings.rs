@@ -11,7 +11,7 @@ use virtual_time::{Machine, eventually, ms, note, now, secs};
 
 use super::disks::{damage_disk, other_disk, swap_disk};
 use super::exceptions::{Exception, Scope};
-use super::faults::{notice, strike};
+use super::faults::{notice, restart_fronts, strike};
 use super::outages::outage;
 use super::placement::Ring;
 use super::plan::{Dice, MAX_NODES, MAX_RF};
@@ -24,6 +24,7 @@ use crate::cluster::{Files, Program, Server, Shape, front_flags};
 enum Overlap {
     NoFault,
     Outage,
+    NewKvfronts,
     Abandoned,
     /// It begins during a refill.
     Refill,
@@ -94,7 +95,7 @@ async fn move_to(world: &World, dice: &Dice, nodes: Vec<Rc<Server>>, rf: usize, 
     let tolerance = rings[1]
         .tolerance()
         .min(world.tolerance() - usize::from(dead.is_some()));
-    let mut overlaps = vec![Overlap::NoFault, Overlap::Outage, Overlap::Outage];
+    let mut overlaps = vec![Overlap::NoFault, Overlap::Outage, Overlap::Outage, Overlap::NewKvfronts];
     overlaps.extend(dead.is_none().then_some(Overlap::Abandoned));
     // A refill would wait for the dead node.
     if tolerance > 0 && dead.is_none() {
@@ -166,6 +167,10 @@ async fn move_to(world: &World, dice: &Dice, nodes: Vec<Rc<Server>>, rf: usize, 
             match overlap {
                 Overlap::NoFault | Overlap::Refill => {}
                 Overlap::Outage => strike(world, dice.fork(), &servers, vec![dice.pick(&servers)], tolerance).await,
+                Overlap::NewKvfronts => {
+                    sleep(dice.time(&[0, 20, 300])).await;
+                    restart_fronts(world, dice, &servers).await;
+                }
                 Overlap::Abandoned => {
                     note("abandon the change");
                     world.any_front(dice).request("DELETE /ring/change", Value::Null).await;
