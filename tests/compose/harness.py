@@ -26,7 +26,9 @@ from one_process import Checks, wait_for  # noqa: E402, F401
 
 LOG = ROOT / "target" / "test-logs" / "compose-system.log"
 UNHARDENED = LOG.with_name("compose-unhardened.yml")
+KEEP_NETWORK = LOG.with_name("compose-keep-network.yml")
 PROJECT = f"ddtest{os.getpid()}"
+NETWORK = f"{PROJECT}_default"
 IMAGE = "dronedispatch:test"
 GATEWAYS = 3
 ACCEPTED = (201, 200)  # a new order with a key gets 200 if it was slow enough to be repeated inside the system
@@ -76,6 +78,11 @@ def compose_commands():
     if not found:
         raise Failed("neither `docker compose` nor `docker-compose` is there")
     return found
+
+
+def containers_on(network):
+    """The names of the containers that are attached to a network."""
+    return command(["docker", "network", "inspect", "-f", "{{range .Containers}}{{.Name}} {{end}}", network]).split()
 
 
 def free_ports(count):
@@ -170,7 +177,19 @@ class System:
     def down(self, *arguments):
         """Stops and removes the containers; returns the seconds it took."""
         begin = time.monotonic()
-        self.compose("down", *arguments)
+        try:
+            self.compose("down", *arguments)
+        except Failed as error:
+            if "has active endpoints" not in str(error):
+                raise
+            if attached := containers_on(NETWORK):
+                raise Failed(f"{error}\nstill on the network: {attached}") from error
+            # Docker can miscount a network's endpoints until it restarts (https://github.com/moby/moby/issues/43286).
+            # Compose then ends before it removes the volumes, unless the network is not its own.
+            print(f"# Docker cannot remove the empty network {NETWORK}; it stays", flush=True)
+            external = {"networks": {"default": {"external": True, "name": NETWORK}}}
+            KEEP_NETWORK.write_text(json.dumps(external), encoding="utf-8")
+            self.compose("-f", KEEP_NETWORK, "down", *arguments)
         return time.monotonic() - begin
 
     def containers(self, service):
@@ -239,7 +258,7 @@ class System:
             print(f"# running at {self.lb}; end it with: docker-compose -p {PROJECT} --profile four-nodes down -v", flush=True)
             return
         with contextlib.suppress(Failed):
-            self.compose("down", "-v", "--remove-orphans", "-t", "2")
+            self.down("-v", "--remove-orphans", "-t", "2")
         subprocess.run(["docker", "rmi", "-f", IMAGE], capture_output=True, timeout=COMMAND_SEC, check=False)
 
 
