@@ -12,6 +12,7 @@ use service::internal::fail_check;
 use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 
+use crate::clock::NodeClock;
 use crate::config::Config;
 use crate::http;
 use crate::internal::run_blocking;
@@ -26,6 +27,9 @@ const STORAGE_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The clock's health check fails if it is not updated for this long.
 const CLOCK_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A starting node waits at most this long for the wall clock to reach its own.
+const MAX_START_DELAY: Duration = Duration::from_secs(2);
 
 impl Node {
     /// Serves until `shutdown`, then finishes the requests in progress and closes the database.
@@ -139,6 +143,15 @@ fn until_next_check() -> Duration {
     every - Duration::from_micros((since_epoch().subsec_micros() % (CHECK_EVERY_MS * 1_000)).into())
 }
 
+/// A refill's floor is ahead of all clocks on purpose, and a node's clock resumes at its stored floor. Coordinators would adopt that time,
+/// so locks and values would expire early or late.
+async fn wait_out_brief_lead(clock: &NodeClock) {
+    let lead = Duration::from_millis(clock.last().unix_ms().saturating_sub(clock.now_unix_ms()));
+    if !lead.is_zero() && lead <= MAX_START_DELAY {
+        tokio::time::sleep(lead).await;
+    }
+}
+
 /// Runs a node until `shutdown`.
 ///
 /// # Errors
@@ -156,6 +169,7 @@ pub fn run_with_clock(config: Config, listener: TcpListener, shutdown: Shutdown,
         service::auth::keep_closed(&config.door.security, &config.db_file)?;
         let node = run_blocking(move || Node::open(&config, wall)).await;
         let node = node.context("the task that opens the database failed")??;
+        wait_out_brief_lead(node.store().clock()).await;
         node.serve(listener, shutdown).await;
         Ok(())
     })

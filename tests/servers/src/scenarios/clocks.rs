@@ -3,9 +3,11 @@
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use virtual_time::{eventually, ms, secs, simulate};
+use virtual_time::kernel::START;
+use virtual_time::{eventually, ms, now, secs, simulate};
 
-use crate::cluster::{Cluster, Placement, Server, Shape};
+use super::bulk::restart_on;
+use crate::cluster::{Cluster, Files, Placement, Server, Shape};
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -269,4 +271,28 @@ fn the_only_machine_serves_while_its_clock_is_set_forward_and_slewed_back() {
         }
     };
     simulate(async move || the_only_machine_was_ahead(HOUR_MS, slew).await);
+}
+
+#[test]
+fn locks_keep_to_the_clock_although_a_node_restarts_as_its_refill_begins() {
+    simulate(async || {
+        let cluster = start(Placement::Apart, 3, 2).await;
+        let (node, front) = (&cluster.nodes[0], &cluster.fronts[0]);
+        restart_on(node, &Files::default());
+        while node.get("/status").await.body["standing"] != "filling" {
+            sleep(ms(5)).await;
+        }
+        node.kill();
+        node.start();
+        for number in 0..100 {
+            let line = format!("POST /lock/acquire/{number}");
+            // One may be in flight when the floors rise.
+            if let Ok(grant) = front.request(&line, json!({"ttl_sec": 1})).await.ok() {
+                let latest = START + now() + secs(1);
+                assert!(grant["expires_at"].as_f64().unwrap() <= latest.as_secs_f64(), "{grant}");
+            }
+            sleep(ms(20)).await;
+        }
+        recovers(&cluster).await;
+    });
 }
