@@ -198,6 +198,8 @@ impl Events {
             Some("two ring changes")
         } else if lost.len() >= quorum {
             Some("a quorum of feeds is lost")
+        } else if changes.len() == 1 && lost.union(&self.down_nodes(connection)).count() >= quorum {
+            Some("a ring change, and a quorum is down")
         } else if lost.is_empty() {
             None
         } else if lost.union(&self.down_nodes(connection)).count() >= quorum {

@@ -147,12 +147,12 @@ async fn inflict(
         Fault::Cut => {
             for other in servers
                 .iter()
-                .filter(|other| other.program != server.program && dice.one_in(2))
+                .filter(|other| other.program != server.program && other.machine != machine && dice.one_in(2))
             {
                 let (from, to) = dice.pick(&[(machine, other.machine), (other.machine, machine)]);
                 from.cut(to);
                 separate(&mut outage, servers, |front, node| {
-                    from != to && [[from, to], [to, from]].contains(&[front.machine, node.machine])
+                    [[from, to], [to, from]].contains(&[front.machine, node.machine])
                 });
             }
         }

@@ -25,6 +25,8 @@ pub const CLIENTS: &[&str] = &["exchange", "scan?validate", "changes", "changes"
 const SUSPECTED_FOR: Duration = ms(300);
 /// The longest timeout of a connection.
 const SILENCE: Duration = ms(3_100);
+/// Each late request holds a socket, and all servers share the open files of one real process.
+const MAX_LATE: usize = 200;
 
 /// Lets requests of a job fail for some time, if this run has that fault. Those to one of `nodes` may be the only ones.
 pub fn fail_some(world: &World, dice: &Dice, routes: &[&'static str], nodes: &[Rc<Server>]) {
@@ -73,14 +75,21 @@ pub fn black_out(world: &World, dice: &Dice, front: &Server) {
 }
 
 pub fn install(world: Rc<World>, dice: Dice) {
+    let mut late_arrivals = Vec::new();
     let saboteur = move |sent: Sent<'_>| {
         let route = route_of(sent.bytes)?;
         let loss = world.failing.borrow_mut().loss(&dice, route, &sent);
         world
             .report
             .borrow_mut()
-            .count(format_args!("loss of /internal/{route}"), loss.is_some());
-        let loss = loss?;
+            .count(format_args!("failed request to /internal/{route}"), loss.is_some());
+        let mut loss = loss?;
+        late_arrivals.retain(|arrival| *arrival > sent.at);
+        match loss {
+            Loss::Late(_) if late_arrivals.len() >= MAX_LATE => loss = Loss::Request,
+            Loss::Late(delay) => late_arrivals.push(sent.at + delay),
+            _ => {}
+        }
         let (front, node) = (sent.client.to_owned(), sent.server.to_owned());
         tracing::debug!(
             "at {:.3?}, /internal/{route} from {front} to {node} fails: {loss:?}",
