@@ -4,13 +4,13 @@
 
 use std::hash::Hasher;
 use std::io::{Write, stderr};
-use std::os::unix::process::parent_id;
+use std::os::unix::process::{CommandExt, parent_id};
 use std::process::{Command, exit};
 use std::str::FromStr;
 use std::time::{Duration, Instant};
-use std::{env, fmt, thread};
+use std::{env, fmt, fs, thread};
 
-use tracing_subscriber::filter::Targets;
+use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::prelude::*;
 
@@ -18,6 +18,9 @@ use crate::kernel::{Kernel, kernel, note, stamp};
 use crate::scheduler;
 
 const SEED_VARIABLE: &str = "SIMULATED_SEED";
+const FOLDER_VARIABLE: &str = "SIMULATED_FOLDER";
+/// All servers of a run share the open files of its process.
+const MIN_OPEN_FILES: u64 = 4_096;
 /// The real time after which a run counts as stuck.
 const RUN_TIMEOUT: Duration = Duration::from_secs(900);
 /// The real time for which the virtual time may stand still.
@@ -53,6 +56,11 @@ impl Runner {
         if let Ok(seed) = env::var(SEED_VARIABLE) {
             run_here(seed.parse().unwrap(), test);
         }
+        let open_files = rlimit::increase_nofile_limit(MIN_OPEN_FILES).unwrap();
+        assert!(
+            open_files >= MIN_OPEN_FILES,
+            "ulimit -Hn: got {open_files}; expected at least {MIN_OPEN_FILES} open files"
+        );
         let test_name = thread::current()
             .name()
             .expect("a test's thread has its name")
@@ -62,14 +70,17 @@ impl Runner {
 
     /// Returns the run's output. After a success, its last line has the totals and the hash of all traffic.
     pub fn run(&self, seed: u64, log: Option<&str>) -> Result<String, String> {
-        let folder = tempfile::TempDir::with_prefix("virtual-time-").unwrap();
+        let folder = tempfile::TempDir::with_prefix("virtual-time-")
+            .unwrap_or_else(|error| panic!("TMPDIR: {error}; expected a folder that can be written"));
         let child = Command::new("/proc/self/exe")
             .args([&self.test_name, "--exact", "--nocapture", "--include-ignored"])
             .current_dir(&folder)
+            // After Ctrl-C, it notices that its parent is gone, and removes its folder.
+            .process_group(0)
             // The servers would take their settings from it.
             .env_clear()
             .env(SEED_VARIABLE, seed.to_string())
-            .env("TMPDIR", folder.path())
+            .envs([FOLDER_VARIABLE, "TMPDIR"].map(|name| (name, folder.path())))
             // Virtual time is the same on every machine.
             .env("JUDGE_SPEED", "1")
             // The memory of the real process must not influence the run.
@@ -104,9 +115,9 @@ fn run_here(seed: u64, test: impl AsyncFnOnce(u64) + Send + 'static) -> ! {
         let message = panic.payload_as_str().unwrap_or_default();
         // `note` would panic too once the parent is gone.
         drop(writeln!(stderr(), "{} FAILED at {place}: {message}", stamp()));
-        exit(1);
+        end(1);
     }));
-    if let Some(filter) = variable::<Targets>("LOG", "a filter such as kvfront=debug") {
+    if let Some(LogFilter(filter)) = variable("LOG", "a level, or a filter such as kvfront=debug") {
         let timer: fn(&mut Writer<'_>) -> fmt::Result = |line| line.write_str(&stamp());
         let lines = tracing_subscriber::fmt::layer()
             .with_ansi(false)
@@ -120,7 +131,7 @@ fn run_here(seed: u64, test: impl AsyncFnOnce(u64) + Send + 'static) -> ! {
         scheduler::spawn(pid, async move { test(seed).await });
         scheduler::run_until_end_of(pid);
         note(kernel(|kernel| totals(kernel)));
-        exit(0);
+        end(0);
     });
     simulation.unwrap();
     let (parent, began) = (parent_id(), Instant::now());
@@ -135,6 +146,27 @@ fn run_here(seed: u64, test: impl AsyncFnOnce(u64) + Send + 'static) -> ! {
         assert!(last_step.1.elapsed() < SPIN_TIMEOUT, "{name} spins at {now:.3?}");
     }
     panic!("the run did not end within {RUN_TIMEOUT:?} of real time");
+}
+
+fn end(status: i32) -> ! {
+    drop(env::var_os(FOLDER_VARIABLE).map(fs::remove_dir_all));
+    exit(status)
+}
+
+/// Levels, each for all crates or as `CRATE=LEVEL`.
+pub struct LogFilter(pub Targets);
+
+impl FromStr for LogFilter {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        // A misspelt level would pass as the name of a crate.
+        let has_level = |part: &str| part.contains('=') || part.parse::<LevelFilter>().is_ok();
+        let targets = text.parse().ok().filter(|_| text.split(',').all(has_level));
+        targets
+            .map(Self)
+            .ok_or("expected a level, or a filter such as kvfront=debug")
+    }
 }
 
 fn totals(kernel: &Kernel) -> String {

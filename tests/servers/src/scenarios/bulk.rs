@@ -1,5 +1,6 @@
 //! Helpers of the scenarios whose cost must not grow with the data.
 
+use std::num::NonZeroU16;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use crate::cluster::{Cluster, Files, Server};
 /// Runs the calling test with a tenth of `size`, and with all of it. `SIMULATE_SCALE` multiplies both.
 pub fn at_two_sizes(size: u64, test: impl AsyncFnOnce(u64) + Send + 'static) {
     let runner = Runner::new(test);
-    let scale = variable("SIMULATE_SCALE", "a whole number").unwrap_or(1);
+    let scale = variable("SIMULATE_SCALE", "a whole number from 1 to 65535");
+    let scale = scale.map_or(1, |scale: NonZeroU16| u64::from(scale.get()));
     for size in [scale * size / 10, scale * size] {
         // The size is the seed too.
         match runner.run(size, std::env::var("LOG").ok().as_deref()) {

@@ -116,21 +116,21 @@ fn why_unknown(world: &World, key: &str, request: &Request, all: &[Request]) -> 
     };
     // A kvfront's own changes of a key take turns.
     if ended_after(hidden_since).any(|other| other.kind == Kind::Plain && (is_retry || other.front != request.front)) {
-        return Some("unknown: another plain write");
+        return Some("unknown outcome: another plain write");
     }
     if request.kind == Kind::Plain {
         let has_refill = world
             .exceptions
             .held(&request.period, |exception| *exception == Exception::Refill);
-        return has_refill.then_some("unknown: a refill begins");
+        return has_refill.then_some("unknown outcome: a refill begins");
     }
     // Only a handoff or a refill raises a floor past the change.
     if has_outage && may_have_no_record(&changes, from, to.saturating_sub(world.plan.tombstone_keep)) {
-        return Some("unknown: a dropped record");
+        return Some("unknown outcome: the key has no record");
     }
     let is_forgotten = |other: &&Request| from.max(*other.period.start()) + ms(LINEAGE_KEEP_MS) < to;
     let is_exhausted = ended_after(from).count() > LINEAGE_MAX || ended_after(from).any(is_forgotten);
-    (is_retry && is_exhausted).then_some("unknown: an exhausted lineage")
+    (is_retry && is_exhausted).then_some("unknown outcome: the lineage is too short")
 }
 
 /// Whether the key was not written before `from`, or has been deleted since then and by `collected_up_to`.

@@ -1,14 +1,15 @@
 //! Runs seeds on all cores, and reports those that fail.
 
+use std::io::{Write, stdout};
 use std::num::NonZeroUsize;
+use std::process::exit;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
-use std::{env, thread};
+use std::{env, fmt, thread};
 
 use clap::Parser;
-use tracing_subscriber::filter::Targets;
-use virtual_time::child::Runner;
+use virtual_time::child::{LogFilter, Runner};
 
 use super::report::Report;
 
@@ -33,12 +34,12 @@ struct Args {
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..))]
     sec: Option<u64>,
     /// Seeds that run at once [default: one for each core]
-    #[arg(long, value_name = "N")]
-    jobs: Option<NonZeroUsize>,
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
     /// Continue after a failure
     #[arg(long)]
     keep_going: bool,
-    /// Add logs to the events, such as `info`, `kvfront=debug` or, for the clients' requests, `servers=debug`
+    /// Add logs to the events of a single or failed seed, such as `info`, `kvfront=debug` or, for the clients' requests, `servers=debug`
     #[arg(long, value_name = "FILTER", value_parser = log_filter)]
     log: Option<String>,
     /// Also list the lines of kvfront's background jobs, ring changes, scans and watches that no seed has reached; needs llvm-tools
@@ -47,19 +48,22 @@ struct Args {
 }
 
 fn log_filter(text: &str) -> Result<String, String> {
-    let targets = text.parse::<Targets>().map_err(|error| error.to_string())?;
-    // A misspelt level would pass as the name of a crate.
+    let LogFilter(targets) = text.parse()?;
     let is_known = |target: &str| {
         LOGGING_CRATES
             .iter()
             .any(|name| target.split("::").next() == Some(name))
     };
     match targets.iter().find(|(target, _)| !is_known(target)) {
-        Some((target, _)) => Err(format!(
-            "got {target:?}; expected a level, or one of {}",
-            LOGGING_CRATES.join(", ")
-        )),
+        Some((target, _)) => Err(format!("got {target:?}; expected one of {}", LOGGING_CRATES.join(", "))),
         None => Ok(text.to_owned()),
+    }
+}
+
+/// Ends the search if nobody reads its output any more, as after `| head`.
+fn print(text: impl fmt::Display) {
+    if write!(stdout(), "{text}").is_err() {
+        exit(1);
     }
 }
 
@@ -72,7 +76,7 @@ pub fn search(runner: &Runner) {
         .or(args.sec.and(Some(u64::MAX)))
         .or(args.seed.and(Some(1)))
         .unwrap_or(DEFAULT_SEEDS);
-    println!("starting at seed {first}");
+    print(format_args!("starting at seed {first}\n"));
     let (began, started, failed) = (Instant::now(), AtomicU64::new(0), Mutex::new(Vec::new()));
     let next_seed = || {
         let is_wanted = args.sec.is_none_or(|sec| began.elapsed().as_secs() < sec)
@@ -90,32 +94,30 @@ pub fn search(runner: &Runner) {
                 result => result,
             };
             match result.map(|output| report.lock().unwrap().take_from(&output)) {
-                Ok(events) if count == 1 => print!("{events}"),
+                Ok(events) if count == 1 => print(events),
                 Ok(_) => {}
                 Err(events) => {
-                    println!(
-                        "\nseed {seed}:\n{events}error: seed {seed} fails; replay: scripts/simulate-servers --seed {seed}"
-                    );
+                    print(format_args!(
+                        "\nseed {seed}:\n{events}error: seed {seed} fails; replay: scripts/simulate-servers --seed {seed}\n"
+                    ));
                     failed.lock().unwrap().push(seed);
                 }
             }
         }
     };
-    let jobs = args
-        .jobs
-        .or(thread::available_parallelism().ok())
-        .map_or(1, NonZeroUsize::get);
+    let cores = thread::available_parallelism().map_or(1, NonZeroUsize::get);
+    let jobs = args.jobs.map_or(cores, usize::from);
     thread::scope(|scope| (0..jobs).for_each(|_| drop(scope.spawn(work))));
     let failed = failed.into_inner().unwrap();
     // It would push the only failure off the screen.
     if failed.is_empty() || args.keep_going {
-        print!("{}", report.into_inner().unwrap());
+        print(report.into_inner().unwrap());
     }
-    println!(
-        "seeds: {} run in {:.0?}, {} failed",
+    print(format_args!(
+        "seeds: {} run in {:.0?}, {} failed\n",
         started.into_inner(),
         began.elapsed(),
         failed.len()
-    );
+    ));
     assert!(failed.is_empty(), "failed seeds: {failed:?}");
 }

@@ -1,5 +1,7 @@
 //! Episodes: outages, lost, damaged or wrong disks, and ring changes. Each begins as soon as all nodes vote again, while hints and tombstones still wait.
 
+use virtual_time::note;
+
 use super::disks::{damage_disk, lose_disk, mount_wrong_disks, write_ahead};
 use super::outages::{outage, relay};
 use super::plan::Dice;
@@ -45,7 +47,9 @@ pub async fn run_one(world: &World, dice: &Dice) {
         }
     }
     requests::fail_some(world, dice, requests::CLIENTS, &nodes);
-    match world.pick(dice, "", &episodes) {
+    let episode = world.pick(dice, "", &episodes);
+    note(format_args!("episode: {episode:?}"));
+    match episode {
         Outage => outage(world, dice, &nodes[..1 + dice.below(tolerance.max(1))]).await,
         WideOutage => outage(world, dice, &servers[..1 + dice.below(servers.len())]).await,
         Relay => relay(world, dice, &nodes[..3]).await,

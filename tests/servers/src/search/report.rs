@@ -67,15 +67,16 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "{:44} {:>8} {:>8} {:>8}",
-            "promise, and its exceptions", "cases", "covered", "excused"
+            "{:44} {:>8} {:>8} {:>8} {:>8}",
+            "promise, and its exceptions", "cases", "tested", "covered", "excused"
         )?;
         for (promise, exceptions) in &self.promises {
             let all: u64 = exceptions.values().map(|cases| cases.all).sum();
-            writeln!(f, "{promise:44} {all:8}")?;
+            let tested = exceptions.get(CHECKED).map_or(0, |cases| cases.all);
+            writeln!(f, "{promise:44} {all:8} {:6.1} %", 100.0 * tested as f64 / all as f64)?;
             for (exception, cases) in exceptions.iter().filter(|(exception, _)| *exception != CHECKED) {
                 let percent = 100.0 * cases.all as f64 / all as f64;
-                writeln!(f, "  {exception:51} {percent:6.1} % {:8}", cases.broken)?;
+                writeln!(f, "  {exception:60} {percent:6.1} % {:8}", cases.broken)?;
             }
         }
         let (reached, missed): (Vec<_>, Vec<_>) = self.faults.iter().partition(|(_, count)| **count > 0);
