@@ -7,7 +7,7 @@ use virtual_time::{ms, secs};
 
 use super::exceptions::Exception;
 use super::responses::{KeyRequests, Kind, Request};
-use super::world::{BRIEF, COLD, FENCED, LIST, World};
+use super::world::{BRIEF, COLD, FENCED, LIST, LOCK, World};
 use crate::client::{NO_RESPONSE, NOT_SENT, Response};
 use crate::cluster::Server;
 
@@ -74,11 +74,10 @@ pub fn check(world: &World) {
                 _ if [COLD, LIST, BRIEF].iter().any(|prefix| key.starts_with(prefix)) => "a write in a batch succeeds",
                 _ => "a request for a contended key succeeds",
             };
-            let exception = if !world
-                .exceptions
-                .has_quorum(&request.front, &request.scope, &request.period)
-            {
+            let exception = if !has_quorum(world, request) {
                 Some("no quorum")
+            } else if waits_for_quorum(world, request, requests) {
+                Some("it waits for a change without a quorum")
             } else {
                 // These excuse only an unknown outcome.
                 why_unknown(world, key, request, requests).filter(|_| request.failure.is_none() || request.is_unknown)
@@ -90,6 +89,20 @@ pub fn check(world: &World) {
             );
         }
     }
+}
+
+fn has_quorum(world: &World, request: &Request) -> bool {
+    world
+        .exceptions
+        .has_quorum(&request.front, &request.scope, &request.period)
+}
+
+/// A kvfront's own changes of a key take turns, and an earlier one may wait for a silent node until its deadline.
+fn waits_for_quorum(world: &World, request: &Request, all: &[Request]) -> bool {
+    let is_change = |request: &Request| !matches!(request.kind, Kind::Range | Kind::Get);
+    let is_ahead = |other: &&Request| other.front == request.front && other.period.contains(request.period.start());
+    let has_failed = |other: &Request| is_change(other) && other.failure.is_some() && !has_quorum(world, other);
+    is_change(request) && all.iter().filter(is_ahead).any(has_failed)
 }
 
 /// What may have hidden the outcome of a change, among all requests for its key.
@@ -124,8 +137,9 @@ fn why_unknown(world: &World, key: &str, request: &Request, all: &[Request]) -> 
             .held(&request.period, |exception| *exception == Exception::Refill);
         return has_refill.then_some("unknown outcome: a refill begins");
     }
-    // Only a handoff or a refill raises a floor past the change.
-    if has_outage && may_have_no_record(&changes, from, to.saturating_sub(world.plan.tombstone_keep)) {
+    // Only a handoff, a refill or the collection of the key's own tombstone raises a floor past the change.
+    let may_raise_floor = has_outage || key == LOCK || changes.iter().any(|change| change.is_delete);
+    if may_raise_floor && may_have_no_record(key, &changes, from, to.saturating_sub(world.plan.tombstone_keep)) {
         return Some("unknown outcome: the key has no record");
     }
     let is_forgotten = |other: &&Request| from.max(*other.period.start()) + ms(LINEAGE_KEEP_MS) < to;
@@ -134,12 +148,13 @@ fn why_unknown(world: &World, key: &str, request: &Request, all: &[Request]) -> 
 }
 
 /// Whether the key was not written before `from`, or has been deleted since then and by `collected_up_to`.
-fn may_have_no_record(changes: &[&Request], from: Duration, collected_up_to: Duration) -> bool {
+fn may_have_no_record(key: &str, changes: &[&Request], from: Duration, collected_up_to: Duration) -> bool {
     let is_put = |change: &&&Request| change.is_applied && !change.is_delete && *change.period.end() < from;
     changes.iter().rfind(is_put).is_none_or(|put| {
         let mut deletes = changes
             .iter()
-            .filter(|change| change.is_delete && *change.period.start() <= collected_up_to);
+            // A lock's release or expiry leaves a tombstone too.
+            .filter(|change| (change.is_delete || key == LOCK) && *change.period.start() <= collected_up_to);
         deletes.any(|delete| delete.is_unknown || put.period.start() <= delete.period.end())
     })
 }
