@@ -34,6 +34,7 @@ const MAX_START_DELAY: Duration = Duration::from_secs(2);
 impl Node {
     /// Serves until `shutdown`, then finishes the requests in progress and closes the database.
     pub async fn serve(self, listener: TcpListener, shutdown: Shutdown) {
+        wait_out_brief_lead(self.store.clock()).await;
         let tasks = Tasks::new(shutdown.child());
         self.watch_storage(&tasks);
         self.watch_clock(&tasks);
@@ -169,7 +170,6 @@ pub fn run_with_clock(config: Config, listener: TcpListener, shutdown: Shutdown,
         service::auth::keep_closed(&config.door.security, &config.db_file)?;
         let node = run_blocking(move || Node::open(&config, wall)).await;
         let node = node.context("the task that opens the database failed")??;
-        wait_out_brief_lead(node.store().clock()).await;
         node.serve(listener, shutdown).await;
         Ok(())
     })

@@ -279,20 +279,27 @@ fn locks_keep_to_the_clock_although_a_node_restarts_as_its_refill_begins() {
         let cluster = start(Placement::Apart, 3, 2).await;
         let (node, front) = (&cluster.nodes[0], &cluster.fronts[0]);
         restart_on(node, &Files::default());
-        while node.get("/status").await.body["standing"] != "filling" {
-            sleep(ms(5)).await;
-        }
+        eventually("the refill begins", secs(10), async || {
+            let status = node.get("/status").await;
+            (status.body["standing"] == "filling")
+                .then_some(())
+                .ok_or(status.to_string())
+        })
+        .await;
         node.kill();
         node.start();
+        let mut granted = 0;
         for number in 0..100 {
             let line = format!("POST /lock/acquire/{number}");
-            // One may be in flight when the floors rise.
             if let Ok(grant) = front.request(&line, json!({"ttl_sec": 1})).await.ok() {
                 let latest = START + now() + secs(1);
                 assert!(grant["expires_at"].as_f64().unwrap() <= latest.as_secs_f64(), "{grant}");
+                granted += 1;
             }
             sleep(ms(20)).await;
         }
+        // One may be in flight when the floors rise.
+        assert!(granted >= 99, "only {granted} locks were granted");
         recovers(&cluster).await;
     });
 }

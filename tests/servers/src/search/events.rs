@@ -194,15 +194,16 @@ impl Events {
         let changes = world.exceptions.ring_changes(&period);
         let quorums = changes.iter().flatten().map(Scope::quorum);
         let quorum = quorums.fold(world.scope(None).quorum(), usize::min);
+        let lacks_quorum = lost.union(&self.down_nodes(connection)).count() >= quorum;
         if changes.len() > 1 {
             Some("two ring changes")
         } else if lost.len() >= quorum {
             Some("a quorum of feeds is lost")
-        } else if changes.len() == 1 && lost.union(&self.down_nodes(connection)).count() >= quorum {
+        } else if changes.len() == 1 && lacks_quorum {
             Some("a ring change, and a quorum is down")
         } else if lost.is_empty() {
             None
-        } else if lost.union(&self.down_nodes(connection)).count() >= quorum {
+        } else if lacks_quorum {
             Some("a feed is lost, and other nodes are down")
         } else {
             let may_be_undecided = connection.is_resumed && world.responses.has_unknown_delete.get();
