@@ -13,19 +13,21 @@ use register::membership::{NodeRequest, NodeStatus};
 use register::message::{
     HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest, RingReply,
 };
+use register::rollback::KnownCommits;
 use register::rollback::internal::Amendment;
 use register::timing::{Access, Window};
 use register::{Epoch, HlcTime, Key};
-use serde::Serialize;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
 use super::Transport;
-use super::connection::{encode, unreadable};
+use super::connection::encode;
 use super::health::SelfReport;
 use super::link::Timeouts;
 use super::node::Node;
 use super::post_error::PostError;
+use super::request::{NodeResponse, Received, Request, postcard_response};
+use super::route::Route;
 use super::send_queue::lock;
 use crate::clocks::millis;
 
@@ -48,25 +50,13 @@ pub struct CallError {
     pub reason: String,
 }
 
-/// A response that carries the node's clock.
-pub(super) trait NodeResponse: Sized {
-    fn read(body: Bytes) -> Result<Self, postcard::Error>;
-    fn clock(&self) -> HlcTime;
-
-    /// Adds what newer nodes send beside the body.
-    fn read_headers(&mut self, _: &HeaderMap) {}
-
-    /// The node's status, if this responds to a membership request.
-    fn status(&self) -> Option<&NodeStatus> {
-        None
+impl CallError {
+    pub(super) fn of(node: usize) -> impl FnOnce(PostError) -> Self {
+        move |error| Self {
+            node,
+            reason: error.to_string(),
+        }
     }
-}
-
-/// A response, with its size and the time since its request was sent.
-pub(super) struct Timed<R> {
-    pub(super) reply: R,
-    bytes: usize,
-    took: Duration,
 }
 
 /// A page in ascending key order.
@@ -75,8 +65,6 @@ pub(crate) struct KeyPage {
     pub(crate) readable: PageReply,
     /// The keys in its range whose records the node cannot read. They are not absent.
     pub(crate) damaged: Vec<Key>,
-    /// See [`HINTS_HEADER`].
-    hints: Option<usize>,
 }
 
 impl KeyPage {
@@ -88,55 +76,37 @@ impl KeyPage {
 }
 
 impl NodeResponse for KeyPage {
-    fn read(body: Bytes) -> Result<Self, postcard::Error> {
+    fn read(body: Bytes) -> Result<Self, PostError> {
         let (readable, rest) = postcard::take_from_bytes(&body)?;
         let damaged = if rest.is_empty() {
             Vec::new()
         } else {
             postcard::from_bytes(rest)?
         };
-        Ok(Self {
-            readable,
-            damaged,
-            hints: None,
-        })
+        Ok(Self { readable, damaged })
     }
 
-    fn read_headers(&mut self, headers: &HeaderMap) {
-        self.hints = headers
-            .get(HINTS_HEADER)
-            .and_then(|count| count.to_str().ok()?.parse().ok());
-    }
-
-    fn clock(&self) -> HlcTime {
-        self.readable.clock
+    fn clock(&self) -> Option<HlcTime> {
+        Some(self.readable.clock)
     }
 }
 
 impl NodeResponse for (NodeEnvelopeReply, Option<AllClear>) {
-    fn read(body: Bytes) -> Result<Self, postcard::Error> {
+    fn read(body: Bytes) -> Result<Self, PostError> {
         let (reply, rest) = postcard::take_from_bytes(&body)?;
         Ok((reply, serde_json::from_slice(rest).ok()))
     }
 
-    fn clock(&self) -> HlcTime {
-        self.0.clock
+    fn clock(&self) -> Option<HlcTime> {
+        Some(self.0.clock)
     }
 
-    fn status(&self) -> Option<&NodeStatus> {
-        Some(&self.0.status)
+    fn compare_files(&self, node: &Node, at_send: &KnownCommits, headers: &HeaderMap) {
+        node.compare_status(at_send, &self.0.status, headers);
     }
 }
 
-impl NodeResponse for HashReply {
-    fn read(body: Bytes) -> Result<Self, postcard::Error> {
-        postcard::from_bytes(&body)
-    }
-
-    fn clock(&self) -> HlcTime {
-        self.clock
-    }
-}
+postcard_response!(HashReply);
 
 impl Transport {
     /// Requests one page of at most `limit` records, or fewer if that many are too large or take too long.
@@ -145,13 +115,12 @@ impl Transport {
     /// There was no usable response in time.
     /// A page in key order also fails if it meets a damaged record.
     pub async fn page(&self, node: usize, list: List, limit: u32) -> Result<PageReply, CallError> {
-        Ok(self.page_at("/internal/page", node, list, limit).await?.readable)
+        Ok(self.request_page(node, list, limit, None).await?.reply.readable)
     }
 
     /// Like [`Self::page`], for lists in ascending key order. It names damaged keys instead of failing.
     pub(crate) async fn key_page(&self, node: usize, list: List, limit: u32) -> Result<KeyPage, CallError> {
-        self.page_at(&format!("/internal/page?{LIST_DAMAGED}"), node, list, limit)
-            .await
+        Ok(self.request_page(node, list, limit, Some(LIST_DAMAGED)).await?.reply)
     }
 
     /// A page of a node's hints, and the number of all of them, unless the node is of an older release.
@@ -161,16 +130,30 @@ impl Transport {
         after_commit: u64,
         limit: u32,
     ) -> Result<(PageReply, Option<usize>), CallError> {
-        let page = self
-            .page_at("/internal/page", node, List::Hints { after_commit }, limit)
-            .await?;
-        Ok((page.readable, page.hints))
+        let page = self.request_page(node, List::Hints { after_commit }, limit, None);
+        let Received { reply, headers, .. } = page.await?;
+        let hints = headers.get(HINTS_HEADER);
+        Ok((
+            reply.readable,
+            hints.and_then(|count| count.to_str().ok()?.parse().ok()),
+        ))
     }
 
-    async fn page_at(&self, path: &str, node: usize, list: List, limit: u32) -> Result<KeyPage, CallError> {
+    async fn request_page(
+        &self,
+        node: usize,
+        list: List,
+        limit: u32,
+        query: Option<&str>,
+    ) -> Result<Received<KeyPage>, CallError> {
         let target = &self.nodes[node];
-        let fetch = |permits, limit, timeouts| {
-            let request = PageRequest {
+        let route = match list {
+            List::Keys { .. } => Route::Page,
+            List::Hints { .. } => Route::HintPage,
+            List::Ended { .. } | List::Leaves { .. } => Route::LongPage,
+        };
+        let fetch = |limit, timeouts| {
+            let page = PageRequest {
                 clock: self.clocks.tick(),
                 sender: self.clocks.incarnation(),
                 epoch: self.ring.epoch(),
@@ -178,30 +161,20 @@ impl Transport {
                 limit,
             };
             async move {
-                target
-                    .call::<_, KeyPage>(permits, request.epoch, "page", path, &request, timeouts)
-                    .await
+                let request = Request::new(route, page.epoch, encode(&page)?, timeouts);
+                target.call::<KeyPage>(Request { query, ..request }).await
             }
         };
-        let paged = |permits| {
-            let fetch = move |limit, timeouts| fetch(permits, limit, timeouts);
-            target.paged(&target.list_records, limit, fetch, |page| page.readable.records.len())
+        let page = if route == Route::LongPage {
+            // Its time says nothing about the link.
+            fetch(limit, Timeouts::long(LONG_CALL_TIMEOUT)).await
+        } else {
+            let records = |page: &KeyPage| page.readable.records.len();
+            target.paged(&target.list_records, limit, fetch, records).await
         };
-        let page = match &list {
-            List::Keys { .. } => paged(&target.calls).await,
-            List::Hints { .. } => paged(&target.background_calls).await,
-            // The node may have to visit all its records for these. Their time says nothing about the link.
-            List::Ended { .. } | List::Leaves { .. } => {
-                let page = fetch(&target.long_calls, limit, Timeouts::long(LONG_CALL_TIMEOUT)).await;
-                page.map(|page| page.reply)
-            }
-        };
-        let page = page.map_err(|e| CallError {
-            node,
-            reason: e.to_string(),
-        })?;
+        let page = page.map_err(CallError::of(node))?;
         // No records, but not at the end either: the listing would never get any further.
-        if page.continues_after().is_none() && !page.readable.end {
+        if page.reply.continues_after().is_none() && !page.reply.readable.end {
             let reason = "the node sent an empty page".to_owned();
             return Err(CallError { node, reason });
         }
@@ -223,16 +196,16 @@ impl Transport {
         request: NodeRequest,
         amendment: Option<Amendment>,
     ) -> Result<NodeEnvelopeReply, CallError> {
-        let query = amendment.map(|amendment| format!("?{}", amendment.to_query()));
-        let path = format!("/internal/node{}", query.unwrap_or_default());
-        Ok(self.call_node_at(&path, node, request).await?.0)
+        let query = amendment.map(Amendment::to_query);
+        let response = self.nodes[node].call_writer(self.ring.epoch(), query.as_deref(), request);
+        Ok(response.await.map_err(CallError::of(node))?.0)
     }
 
     /// A node's status, and whether it is all clear under this document. If so, its disk status and its ring report are renewed too.
     pub(crate) async fn poll_status(&self, node: usize) -> Result<(NodeStatus, bool), CallError> {
-        let (path, asked_at) = (format!("/internal/node?{}", AllClear::QUERY), Instant::now());
-        let (NodeEnvelopeReply { clock, status, .. }, all_clear) =
-            self.call_node_at(&path, node, NodeRequest::Status).await?;
+        let asked_at = Instant::now();
+        let response = self.nodes[node].call_writer(self.ring.epoch(), Some(AllClear::QUERY), NodeRequest::Status);
+        let (NodeEnvelopeReply { clock, status, .. }, all_clear) = response.await.map_err(CallError::of(node))?;
         let Some(all_clear) =
             all_clear.filter(|_| status.epoch == Some(self.ring.epoch()) && !self.needs_ring_push(node))
         else {
@@ -255,19 +228,6 @@ impl Transport {
         Ok((status, true))
     }
 
-    async fn call_node_at(
-        &self,
-        path: &str,
-        node: usize,
-        request: NodeRequest,
-    ) -> Result<(NodeEnvelopeReply, Option<AllClear>), CallError> {
-        let response = self.nodes[node].call_writer(self.ring.epoch(), path, request).await;
-        response.map_err(|e| CallError {
-            node,
-            reason: e.to_string(),
-        })
-    }
-
     /// Requests hashes of a node's Merkle trees: the leaves of these partitions, or the root of each.
     ///
     /// # Errors
@@ -279,22 +239,9 @@ impl Transport {
             epoch: self.ring.epoch(),
             partitions,
         };
-        let target = &self.nodes[node];
-        let response = target.call(
-            &target.background_calls,
-            request.epoch,
-            "hashes",
-            "/internal/hashes",
-            &request,
-            Timeouts::SHORT,
-        );
-        Ok(response
-            .await
-            .map_err(|e| CallError {
-                node,
-                reason: e.to_string(),
-            })?
-            .reply)
+        let body = encode(&request).map_err(CallError::of(node))?;
+        let response = self.nodes[node].call(Request::new(Route::Hashes, request.epoch, body, Timeouts::SHORT));
+        Ok(response.await.map_err(CallError::of(node))?.reply)
     }
 }
 
@@ -303,7 +250,7 @@ impl Node {
     pub(super) async fn call_writer(
         &self,
         epoch: Epoch,
-        path: &str,
+        query: Option<&str>,
         request: NodeRequest,
     ) -> Result<(NodeEnvelopeReply, Option<AllClear>), PostError> {
         // These verify and drop records in many steps, so their time says nothing about a write.
@@ -315,14 +262,14 @@ impl Node {
             epoch,
             request,
         };
-        let timeouts = if is_long {
-            Timeouts::long(LONG_CALL_TIMEOUT)
+        let (route, timeouts) = if is_long {
+            (Route::LongMembership, Timeouts::long(LONG_CALL_TIMEOUT))
         } else {
-            Timeouts::exchange(Access::Write)
+            (Route::Membership, Timeouts::exchange(Access::Write))
         };
-        let Timed::<(NodeEnvelopeReply, _)> { reply, bytes, took } = self
-            .call(&self.background_calls, epoch, "node", path, &envelope, timeouts)
-            .await?;
+        let request = Request::new(route, epoch, encode(&envelope)?, timeouts);
+        let Received::<(NodeEnvelopeReply, _)> { reply, bytes, took, .. } =
+            self.call(Request { query, ..request }).await?;
         let NodeEnvelopeReply { clock, done, status } = &reply.0;
         if commits && *done {
             self.link().measure(Access::Write, bytes, took);
@@ -343,13 +290,13 @@ impl Node {
 
     /// Fetches a page of as many records as the link carries in a moment, and at most `wanted`. A request cannot limit the bytes, so a page
     /// that proves too large is requested again with one record, and the next ones grow from there.
-    pub(super) async fn paged<R, F: Future<Output = Result<Timed<R>, PostError>>>(
+    pub(super) async fn paged<R, F: Future<Output = Result<Received<R>, PostError>>>(
         &self,
         window: &Mutex<Window>,
         wanted: u32,
         fetch: impl Fn(u32, Timeouts) -> F,
         records: fn(&R) -> usize,
-    ) -> Result<R, PostError> {
+    ) -> Result<Received<R>, PostError> {
         let mut limit = wanted.min(u32::try_from(lock(window).size()).unwrap_or(u32::MAX));
         loop {
             let body = if limit > 1 {
@@ -366,22 +313,23 @@ impl Node {
             )
             .await
             {
-                Ok(Timed { reply, bytes, took }) => {
-                    self.downlink.record(None, bytes / records(&reply).max(1));
+                Ok(page) => {
+                    let (count, bytes) = (records(&page.reply), page.bytes);
+                    self.downlink.record(None, bytes / count.max(1));
                     let round_trip_ms = self.link().timing().typical_ms(Access::Read).unwrap_or(0);
-                    let took_ms = if bytes < SMALL_PAGE_BYTES { 0 } else { millis(took) };
+                    let took_ms = if bytes < SMALL_PAGE_BYTES { 0 } else { millis(page.took) };
                     lock(window).record(
-                        records(&reply) as u64,
+                        count as u64,
                         took_ms,
                         PAGE_TARGET_MS + round_trip_ms.min(PAGE_TARGET_MS),
                     );
-                    return Ok(reply);
+                    return Ok(page);
                 }
                 Err(error) => {
                     let is_too_large = match error {
                         PostError::TooLarge { .. } => true,
                         // A node that responds to probes meanwhile needs too long to read that many records.
-                        PostError::TimedOut(_) => self.health.has_read_within(Timeouts::SHORT.lost_after * 3 / 4),
+                        PostError::TimedOut(_) => self.health().has_read_within(Timeouts::SHORT.lost_after * 3 / 4),
                         _ => false,
                     };
                     if !is_too_large || limit <= 1 {
@@ -394,57 +342,33 @@ impl Node {
         }
     }
 
-    /// Makes one call as soon as a permit is free. A timeout on the permit does not count against the node, which was never contacted.
-    pub(super) async fn call<Q: Serialize, R: NodeResponse>(
-        &self,
-        permits: &Semaphore,
-        epoch: Epoch,
-        name: &'static str,
-        path: &str,
-        request: &Q,
-        timeouts: Timeouts,
-    ) -> Result<Timed<R>, PostError> {
-        let max_wait = self.link().permit_timeout(timeouts);
-        let Ok(permit) = timeout(max_wait, permits.acquire()).await else {
+    /// Sends a request over one of the idle connections, once it is its turn.
+    pub(super) async fn call<R: NodeResponse>(&self, request: Request<'_>) -> Result<Received<R>, PostError> {
+        let _turn = match request.route {
+            Route::Scan | Route::Page => Some(self.turn(&self.calls, &request).await?),
+            Route::LongPage => Some(self.turn(&self.long_calls, &request).await?),
+            // Their failure would hide a full disk or damage, so they do not wait behind the long steps of a refill.
+            Route::Disk | Route::Damage => None,
+            _ => Some(self.turn(&self.background_calls, &request).await?),
+        };
+        let mut slot = lock(&self.idle_connections).pop();
+        let result = self.request(&mut slot, request).await;
+        lock(&self.idle_connections).extend(slot.filter(|_| result.is_ok()));
+        result
+    }
+
+    /// A timeout here does not count against the node, which was never contacted.
+    async fn turn<'a>(&self, queue: &'a Semaphore, request: &Request<'_>) -> Result<SemaphorePermit<'a>, PostError> {
+        let max_wait = match request.access() {
+            Some(_) => self.link().permit_timeout(),
+            None => request.timeouts.lost_after,
+        };
+        let Ok(permit) = timeout(max_wait, queue.acquire()).await else {
+            self.metrics.node_error(&self.backend.name, request.route.name());
             let wait_ms = max_wait.as_millis();
             let reason = format!("too many requests are queued for this node: no free slot within {wait_ms} ms");
-            self.record_rejection(name, &reason);
             return Err(PostError::unsent(reason));
         };
-        let _permit = permit.map_err(|_| PostError::unsent("kvfront is stopping"))?;
-        let sent_at = Instant::now();
-        let mut slot = lock(&self.idle_connections).pop();
-        let result: Result<Timed<R>, PostError> = async {
-            let at_send = self.health.commits();
-            let (head, body) = self
-                .post(&mut slot, epoch, path, encode(request)?, timeouts)
-                .await?
-                .into_parts();
-            let (bytes, took) = (body.len(), sent_at.elapsed());
-            let mut reply = R::read(body).map_err(unreadable)?;
-            reply.read_headers(&head.headers);
-            self.observe(reply.clock())?;
-            match reply.status() {
-                // Never discarded, because the refill begins with it.
-                Some(status) => self.compare_status(&at_send, status, &head.headers),
-                None => self.check_commit(&at_send, &head.headers)?,
-            }
-            Ok(Timed { reply, bytes, took })
-        }
-        .await;
-        match &result {
-            Ok(_) => {
-                if let Some(connection) = slot {
-                    lock(&self.idle_connections).push(connection);
-                }
-            }
-            // The node is healthy: it rejected the request, or the response was too large.
-            Err(PostError::TooLarge { .. } | PostError::Outdated { .. }) => {}
-            Err(error) => match timeouts.access {
-                Some(access) if !error.is_rejection() => self.failed(name, access, error),
-                _ => self.record_rejection(name, &error.to_string()),
-            },
-        }
-        result
+        permit.map_err(|_| PostError::unsent("kvfront is stopping"))
     }
 }

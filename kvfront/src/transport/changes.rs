@@ -13,10 +13,10 @@ use register::message::{ChangesReply, ChangesRequest};
 use tokio::time::Instant;
 
 use super::Transport;
-use super::connection::{Connection, connected, encode, unreadable};
+use super::connection::{Connection, connected, encode};
 use super::error::NodeError;
 use super::post_error::PostError;
-use super::rejection::is_ring_rejection;
+use super::rejection::{Cause, ErrorResponse};
 
 /// The path of the feed.
 const CHANGES_PATH: &str = "/internal/changes";
@@ -131,16 +131,19 @@ impl ChangesClient {
             .headers()
             .get(FeedRun::HEADER)
             .and_then(|run| FeedRun::parse(run.to_str().ok()?));
+        let rejection = (response.status() != StatusCode::OK).then(|| ErrorResponse::of(&response));
         let (status, body) = (response.status(), response.into_body());
-        if is_ring_rejection(status, &body) {
+        if let Some(rejection) = rejection.filter(|rejection| rejection.cause() == Some(Cause::Ring)) {
             // The caller retries, under this document or under the newer one that this finds.
-            transport.nodes[node].reconcile(request.epoch, &body).await?;
+            transport.nodes[node]
+                .reconcile(request.epoch, &rejection.detail)
+                .await?;
         }
         if status != StatusCode::OK {
             let detail: String = String::from_utf8_lossy(&body).chars().take(200).collect();
             return Err(NodeError::Status { status, detail });
         }
-        let mut reply: ChangesReply = postcard::from_bytes(&body).map_err(unreadable)?;
+        let mut reply: ChangesReply = postcard::from_bytes(&body).map_err(PostError::from)?;
         transport.clocks.observe(reply.clock)?;
         self.slot = slot;
 

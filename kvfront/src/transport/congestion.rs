@@ -67,14 +67,14 @@ impl Transport {
     /// Such a node cannot tell a message from a duplicate. So like a silent one, it would leave the outcome of a stale accept unknown.
     fn awaits_admission(&self, node: usize) -> bool {
         matches!(
-            self.nodes[node].health.standing(),
+            self.nodes[node].health().standing(),
             Some(Standing::Blank | Standing::Returned)
         )
     }
 
     /// Whether the node's refill rules this ballot out. Its rejection would not prove that, as its lost disk may have had a duplicate.
     pub(crate) fn is_below_refill(&self, node: usize, ballot: Ballot) -> bool {
-        matches!(self.nodes[node].health.standing(), Some(Standing::Filling { above }) if ballot <= above)
+        matches!(self.nodes[node].health().standing(), Some(Standing::Filling { above }) if ballot <= above)
     }
 
     /// The part that makes a node slow, if that is known.

@@ -239,12 +239,6 @@ pub(super) async fn connected<'a>(
     slot.as_mut().ok_or_else(|| PostError::unsent("no connection"))
 }
 
-/// The error for a response that cannot be decoded.
-#[expect(clippy::needless_pass_by_value, reason = "the shape `map_err` takes")]
-pub(super) fn unreadable(error: postcard::Error) -> PostError {
-    PostError::sent(format!("cannot decode the response: {error}"))
-}
-
 pub(super) fn encode<T: serde::Serialize>(message: &T) -> Result<Bytes, PostError> {
     encode_sized(message, 0)
 }

@@ -5,10 +5,12 @@ use register::Key;
 use register::damage::{Abstain, DamageReply, DamageRequest};
 
 use super::Transport;
-use super::connection::{encode, unreadable};
+use super::connection::encode;
 use super::error::NodeError;
-use super::link::{REQUEST_TIMEOUT, Timeouts};
+use super::link::Timeouts;
 use super::post_error::PostError;
+use super::request::{Request, postcard_response};
+use super::route::Route;
 use super::send_queue::lock;
 
 /// Damaged keys per page.
@@ -16,6 +18,8 @@ const PAGE_KEYS: u32 = 1_024;
 
 /// The remedy if too many nodes wait for a refill.
 const TOO_MANY_LOST: &str = "too many disks are lost or old for a refill: start these nodes on their newest files; if those are gone, save all nodes with `dronedispatch backup --from-nodes`, then restore that file into a new, empty cluster";
+
+postcard_response!(DamageReply);
 
 impl Transport {
     /// One page of a node's damaged keys; `None` if the request fails, as it always does with an older release.
@@ -93,7 +97,6 @@ impl Transport {
         known.unrestorable = keys.min(known.keys);
     }
 
-    /// A failure is not counted against the node, because an older one fails each poll.
     async fn request_damage(
         &self,
         node: usize,
@@ -110,15 +113,8 @@ impl Transport {
             limit,
         };
         let node = &self.nodes[node];
-        let mut slot = lock(&node.idle_connections).pop();
-        let (body, timeouts) = (encode(&request)?, Timeouts::long(REQUEST_TIMEOUT));
-        let body = node
-            .post(&mut slot, request.epoch, "/internal/damage", body, timeouts)
-            .await?
-            .into_body();
-        lock(&node.idle_connections).extend(slot);
-        let reply: DamageReply = postcard::from_bytes(&body).map_err(unreadable)?;
-        node.observe(reply.clock)?;
+        let request = Request::new(Route::Damage, request.epoch, encode(&request)?, Timeouts::SHORT);
+        let reply: DamageReply = node.call(request).await?.reply;
         let (status, mut known) = (reply.status.clone(), lock(&node.damage));
         *known = NodeDamage {
             keys: status.keys,

@@ -5,11 +5,25 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use kv_api::internal::{Capacity, MemoryStatus};
 use kv_api::{DiskState, DiskStatus};
+use register::HlcTime;
 
 use super::Transport;
-use super::link::{REQUEST_TIMEOUT, Timeouts};
+use super::link::Timeouts;
 use super::node::KnownDisk;
+use super::post_error::PostError;
+use super::request::{NodeResponse, Request};
+use super::route::Route;
 use super::send_queue::lock;
+
+impl NodeResponse for Capacity {
+    fn read(body: Bytes) -> Result<Self, PostError> {
+        serde_json::from_slice(&body).map_err(|error| PostError::Undecodable(error.to_string()))
+    }
+
+    fn clock(&self) -> Option<HlcTime> {
+        None
+    }
+}
 
 impl KnownDisk {
     pub(super) fn set(&self, status: Capacity) {
@@ -25,21 +39,12 @@ fn has_full_disk(status: Capacity) -> bool {
 }
 
 impl Transport {
-    /// Fetches a node's disk status. A failure does not make it suspected.
+    /// Fetches a node's disk status.
     pub(crate) async fn refresh_disk(&self, node: usize) {
-        let node = &self.nodes[node];
-        let mut slot = lock(&node.idle_connections).pop();
-        let timeouts = Timeouts::long(REQUEST_TIMEOUT);
-        let response = node
-            .post(&mut slot, self.ring.epoch(), "/internal/disk", Bytes::new(), timeouts)
-            .await;
-        lock(&node.idle_connections).extend(slot.filter(|_| response.is_ok()));
-        node.disk.set(
-            response
-                .ok()
-                .and_then(|response| serde_json::from_slice(response.body()).ok())
-                .unwrap_or_default(),
-        );
+        let request = Request::new(Route::Disk, self.ring.epoch(), Bytes::new(), Timeouts::SHORT);
+        let response = self.nodes[node].call(request).await;
+        let capacity = response.map(|response| response.reply);
+        self.nodes[node].disk.set(capacity.unwrap_or_default());
     }
 
     /// The last disk status; `None` if that request failed, as it always does with an older release.

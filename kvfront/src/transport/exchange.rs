@@ -5,19 +5,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
+use http::HeaderMap;
 use register::membership::NodeRequest;
+use register::rollback::KnownCommits;
 use register::timing::Access;
-use register::{Envelope, EnvelopeReply, Epoch, Key, Reply, Request};
+use register::{Envelope, EnvelopeReply, Epoch, HlcTime, Key, Reply, Request};
 use service::Shutdown;
 
-use super::connection::{Connection, encode_sized, unreadable};
+use super::connection::{Connection, encode_sized};
 use super::health::SelfReport;
 use super::identity::state::IdentityState;
 use super::link::{BULK_BYTES, EXCHANGE_TIMEOUT, Timeouts};
 use super::node::{MessageKind, Node};
 use super::post_error::PostError;
-use super::rejection::is_ring_rejection;
+use super::request::{self, NodeResponse, Received};
 use super::rollback::{REFILL_NOT_RECORDED, ROLLED_BACK};
+use super::route::Route;
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Ticket};
 
 /// The probe interval for a suspected node.
@@ -28,8 +32,20 @@ const FIRST_PROBE_AFTER: Duration = Duration::from_millis(125);
 const PROBE_UNKNOWN_EVERY: Duration = Duration::from_millis(50);
 /// A node is probed after serving no read for this long.
 const PROBE_QUIET_AFTER: Duration = Duration::from_secs(2);
-/// The path envelopes go to.
-const EXCHANGE_PATH: &str = "/internal/exchange";
+
+impl NodeResponse for EnvelopeReply {
+    fn read(body: Bytes) -> Result<Self, PostError> {
+        Ok(postcard::from_bytes(&body)?)
+    }
+
+    fn clock(&self) -> Option<HlcTime> {
+        Some(self.clock)
+    }
+
+    fn compare_files(&self, node: &Node, at_send: &KnownCommits, _: &HeaderMap) {
+        node.compare_reply(at_send, self);
+    }
+}
 
 impl Node {
     /// Sends one envelope, and completes the ticket of each message in it.
@@ -72,8 +88,6 @@ impl Node {
         requests: Vec<(Key, Request)>,
         bytes: usize,
     ) -> Result<EnvelopeReply, PostError> {
-        let expected = requests.len();
-        let sent_at = tokio::time::Instant::now();
         let has_writes = requests.iter().any(|(_, request)| !request.is_read());
         let access = if has_writes { Access::Write } else { Access::Read };
         let timeouts = match kind {
@@ -85,70 +99,48 @@ impl Node {
             },
             MessageKind::Bulk => self.link().envelope_timeouts(access),
         };
-        let exchange = async {
-            let at_send = self.health.commits();
-            // More writes would hide the rollback from other kvfronts.
-            if at_send.rolled_back().is_some() {
-                return Err(PostError::unsent(ROLLED_BACK));
-            }
-            let envelope = self.envelope(epoch, requests);
-            let request = encode_sized(&envelope, bytes)?;
-            let keys: Vec<Key> = envelope.requests.into_iter().map(|(key, _)| key).collect();
-            let (head, response) = self
-                .post(slot, epoch, EXCHANGE_PATH, request, timeouts)
-                .await?
-                .into_parts();
-            let reply = self.read_reply(&response)?;
-            self.compare_reply(&at_send, &reply);
-            self.check_commit(&at_send, &head.headers)?;
-            let count = reply.replies.len();
-            if count != expected {
-                return Err(PostError::sent(format!(
-                    "the node sent {count} replies to {expected} requests"
-                )));
-            }
-            if self.link().is_narrow() {
-                self.record_sizes(&keys, &reply.replies);
-            }
-            // The node that happens to send a large value does not lag behind one that sends its digest.
-            if kind != MessageKind::Bulk
-                && response.len() < BULK_BYTES / 4
-                && access.is_measured_by(reply.replies.iter())
-            {
-                self.link().measure(access, bytes + response.len(), sent_at.elapsed());
-            }
-            Ok(reply)
-        };
-        self.writes_in_flight.fetch_add(has_writes.into(), Ordering::Relaxed);
-        let result = exchange.await;
-        self.writes_in_flight.fetch_sub(has_writes.into(), Ordering::Relaxed);
-        match &result {
-            Ok(reply) => self.record_response(
-                access,
-                epoch,
-                SelfReport {
-                    clock: reply.clock,
-                    round_trip: sent_at.elapsed(),
-                    incarnation: reply.incarnation,
-                    commit: reply.commit,
-                    floor: reply.floor,
-                    standing: reply.standing,
-                },
-            ),
-            Err(PostError::Outdated { .. }) => {}
-            Err(PostError::TooLarge { .. }) => *slot = None,
-            Err(error) => {
-                *slot = None;
-                self.failed("exchange", access, error);
-            }
+        // More writes would hide the rollback from other kvfronts.
+        if self.health().commits().rolled_back().is_some() {
+            let error = PostError::unsent(ROLLED_BACK);
+            *slot = None;
+            self.record_failure(Route::Envelope, access, &error);
+            return Err(error);
         }
-        result
-    }
-
-    /// Decodes a reply, and merges the node's clock into ours.
-    fn read_reply(&self, body: &[u8]) -> Result<EnvelopeReply, PostError> {
-        let reply: EnvelopeReply = postcard::from_bytes(body).map_err(unreadable)?;
-        self.observe(reply.clock)?;
+        let envelope = self.envelope(epoch, requests);
+        let request = request::Request::new(Route::Envelope, epoch, encode_sized(&envelope, bytes)?, timeouts);
+        let keys: Vec<Key> = envelope.requests.into_iter().map(|(key, _)| key).collect();
+        self.writes_in_flight.fetch_add(has_writes.into(), Ordering::Relaxed);
+        let received = self.request::<EnvelopeReply>(slot, request).await;
+        self.writes_in_flight.fetch_sub(has_writes.into(), Ordering::Relaxed);
+        let Received {
+            reply,
+            bytes: reply_bytes,
+            took,
+            ..
+        } = received?;
+        if reply.replies.len() != keys.len() {
+            let (count, expected) = (reply.replies.len(), keys.len());
+            let error = PostError::sent(format!("the node sent {count} replies to {expected} requests"));
+            *slot = None;
+            self.record_failure(Route::Envelope, access, &error);
+            return Err(error);
+        }
+        if self.link().is_narrow() {
+            self.record_sizes(&keys, &reply.replies);
+        }
+        // The node that happens to send a large value does not lag behind one that sends its digest.
+        if kind != MessageKind::Bulk && reply_bytes < BULK_BYTES / 4 && access.is_measured_by(reply.replies.iter()) {
+            self.link().measure(access, bytes + reply_bytes, took);
+        }
+        let report = SelfReport {
+            clock: reply.clock,
+            round_trip: took,
+            incarnation: reply.incarnation,
+            commit: reply.commit,
+            floor: reply.floor,
+            standing: reply.standing,
+        };
+        self.record_response(access, epoch, report);
         Ok(reply)
     }
 
@@ -179,26 +171,17 @@ impl Node {
             drop(self.send_envelope(slot, MessageKind::Read, epoch, Vec::new(), 0).await);
             if self.link().timing().is_disk_hung() && self.writes_in_flight.load(Ordering::Relaxed) == 0 {
                 // This passes through the node's writer, so it shows a recovery even if no client writes.
-                drop(self.call_writer(epoch, "/internal/node", NodeRequest::Status).await);
+                drop(self.call_writer(epoch, None, NodeRequest::Status).await);
             }
-        } else if let Err(error) = self.reach(slot, epoch).await {
-            *slot = None;
-            self.failed("exchange", Access::Read, &error);
-        } else {
+        } else if matches!(self.reach(slot, epoch).await, Ok(()) | Err(PostError::Outdated { .. })) {
             self.own.recheck.notify_one();
         }
     }
 
     async fn reach(&self, slot: &mut Option<Connection>, epoch: Epoch) -> Result<(), PostError> {
         let body = encode_sized(&self.envelope(epoch, Vec::new()), 0)?;
-        let response = self
-            .post_connected(slot, None, EXCHANGE_PATH, body, Timeouts::SHORT)
-            .await?;
-        if is_ring_rejection(response.status(), response.body()) {
-            return Ok(());
-        }
-        self.check_status(response.status(), response.body())?;
-        self.read_reply(response.body()).map(drop)
+        let request = request::Request::new(Route::Reach, epoch, body, Timeouts::SHORT);
+        self.request::<EnvelopeReply>(slot, request).await.map(drop)
     }
 }
 
@@ -237,15 +220,15 @@ pub(super) async fn run_probe(node: Arc<Node>, stop: Shutdown) {
     let mut slot = None;
     let work = async {
         loop {
-            if node.health.needs_probe(PROBE_QUIET_AFTER) {
+            if node.health().needs_probe(PROBE_QUIET_AFTER) {
                 node.probe(&mut slot).await;
             }
-            let pause = if !node.health.is_clock_known() {
+            let pause = if !node.health().is_clock_known() {
                 PROBE_UNKNOWN_EVERY
-            } else if node.health.needs_probe(PROBE_QUIET_AFTER) {
+            } else if node.health().needs_probe(PROBE_QUIET_AFTER) {
                 PROBE_SUSPECTED_EVERY
             } else {
-                node.health.until_probe_needed(PROBE_QUIET_AFTER).await;
+                node.health().until_probe_needed(PROBE_QUIET_AFTER).await;
                 FIRST_PROBE_AFTER
             };
             tokio::time::sleep(pause).await;

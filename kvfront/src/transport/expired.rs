@@ -1,4 +1,4 @@
-//! A node's expired keys, requested by long polling. A poll that waits is no sign that the node is down, so nothing here suspects it.
+//! A node's expired keys, requested by long polling.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -8,14 +8,18 @@ use register::expiry::{ExpiredReply, ExpiredRequest};
 use register::scan::Partitions;
 
 use super::Transport;
-use super::connection::{Connection, encode, unreadable};
+use super::connection::{Connection, encode};
 use super::error::NodeError;
 use super::link::Timeouts;
+use super::request::{Request, postcard_response};
+use super::route::Route;
 
 /// How long a node waits for an expiry before it responds with none.
 const POLL_WAIT_MS: u32 = 5_000;
 /// The wait, and two seconds for the response.
 const POLL_TIMEOUT: Duration = Duration::from_millis(POLL_WAIT_MS as u64 + 2_000);
+
+postcard_response!(ExpiredReply);
 
 /// A connection for the expired keys of one node, one request at a time.
 #[derive(Debug, Default)]
@@ -42,22 +46,12 @@ impl ExpiredClient {
             wait_ms: POLL_WAIT_MS,
         };
         let node = &transport.nodes[node];
-        // Taken, so that a connection whose request failed or was cancelled is not used again.
-        let mut slot = self.slot.take();
-        let exchange = async {
-            let (body, timeouts) = (encode(&request)?, Timeouts::long(POLL_TIMEOUT));
-            let body = node
-                .post(&mut slot, request.epoch, "/internal/expired", body, timeouts)
-                .await?
-                .into_body();
-            let reply: ExpiredReply = postcard::from_bytes(&body).map_err(unreadable)?;
-            node.observe(reply.clock)?;
-            Ok::<_, NodeError>(reply.keys)
-        };
-        let keys = exchange.await;
-        node.reports_expiry.store(keys.is_ok(), Ordering::Relaxed);
-        self.slot = slot.filter(|_| keys.is_ok());
-        keys
+        let timeouts = Timeouts::long(POLL_TIMEOUT);
+        let request = Request::new(Route::Expired, request.epoch, encode(&request)?, timeouts);
+        let response = node.request::<ExpiredReply>(&mut self.slot, request).await;
+        node.reports_expiry.store(response.is_ok(), Ordering::Relaxed);
+        self.slot.take_if(|_| response.is_err());
+        Ok(response?.reply.keys)
     }
 }
 

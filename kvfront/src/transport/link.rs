@@ -35,8 +35,8 @@ const PERMIT_TIMEOUT: Duration = Duration::from_millis(900);
 /// How long a node may take to respond.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Timeouts {
-    /// The node is suspected when such a request is overdue. `None` for calls that may take long.
-    pub(super) access: Option<Access>,
+    /// The node's usual time for this kind decides when the response is overdue.
+    pub(super) access: Access,
     /// The response counts as lost after this much silence, besides the time for the upload.
     pub(super) lost_after: Duration,
     /// The longest time for a body whose bytes keep arriving.
@@ -45,23 +45,20 @@ pub(super) struct Timeouts {
 
 impl Timeouts {
     /// For calls that normally complete at once.
-    pub(super) const SHORT: Self = Self {
-        access: Some(Access::Read),
-        ..Self::long(REQUEST_TIMEOUT)
-    };
+    pub(super) const SHORT: Self = Self::long(REQUEST_TIMEOUT);
 
     /// For envelopes, and for calls that wait for the node's writer.
     pub(super) const fn exchange(access: Access) -> Self {
         Self {
-            access: Some(access),
+            access,
             ..Self::long(EXCHANGE_TIMEOUT)
         }
     }
 
-    /// For calls that may take long. Silence does not make the node suspected.
+    /// For calls that may take long.
     pub(super) const fn long(lost_after: Duration) -> Self {
         Self {
-            access: None,
+            access: Access::Read,
             lost_after,
             body: BODY_TIMEOUT,
         }
@@ -224,12 +221,12 @@ impl Link {
         }
     }
 
-    /// The longest wait of a call for its turn.
-    pub(super) fn permit_timeout(&self, timeouts: Timeouts) -> Duration {
-        match timeouts.access {
-            None => timeouts.lost_after,
-            Some(_) if self.bottleneck().is_some() => 4 * PERMIT_TIMEOUT,
-            Some(_) => PERMIT_TIMEOUT,
+    /// The longest wait of a short call for its turn.
+    pub(super) fn permit_timeout(&self) -> Duration {
+        if self.bottleneck().is_some() {
+            4 * PERMIT_TIMEOUT
+        } else {
+            PERMIT_TIMEOUT
         }
     }
 
@@ -311,7 +308,7 @@ mod tests {
         tokio::time::advance(NARROW_FOR).await;
         assert_eq!(verdict(&link), (None, [false, false]));
         assert_eq!(link.transfer_time(400_000, 0), Duration::ZERO);
-        assert_eq!(link.permit_timeout(Timeouts::SHORT), PERMIT_TIMEOUT);
+        assert_eq!(link.permit_timeout(), PERMIT_TIMEOUT);
     }
 
     #[tokio::test(start_paused = true)]

@@ -8,11 +8,12 @@
 //! have only one lane, so they arrive in queue order as long as each envelope gets its response: reordering blind writes to one key would
 //! cost more than a second lane gains. Only large values have a lane of their own.
 //!
-//! - A Paxos message passes through `send_queue`, `exchange`, `node` and `connection`.
+//! - Every request passes through `request` and `connection`. `route` has its rules, and the table of exceptions.
+//! - A Paxos message passes through `send_queue` and `exchange` first.
 //! - Other requests: `calls`, `scan`, `ring_call`, `clock`, `damage`, `disk`, `refill`, and the long polls `changes` and `expired`.
 //! - `link`: a node's measured speed and its timeouts. `health`: failure detection. `congestion` and `downlink`: full links.
 //! - `identity`: checks that a URL leads to the right node.
-//! - `pool`: the tasks of each node. `rejection`: a node's error responses.
+//! - `node`: what is known of each node. `pool`: its tasks. `rejection`: a node's error responses.
 //! - `post_error`: the failure of one request. `error`: a failure as the callers see it.
 
 mod calls;
@@ -34,8 +35,10 @@ mod pool;
 mod post_error;
 mod refill;
 mod rejection;
+mod request;
 mod ring_call;
 mod rollback;
+mod route;
 mod scan;
 mod send_queue;
 #[cfg(test)]
@@ -208,7 +211,7 @@ impl Transport {
     /// Waits until each node of the newest ring has responded or failed once, or for `limit`. Until then a new node counts as suspected.
     pub async fn until_tried(self: &Arc<Self>, limit: Duration) {
         let mut updates = self.updates();
-        let are_tried = |(): &()| !self.latest().nodes.iter().any(|node| node.health.is_untried());
+        let are_tried = |(): &()| !self.latest().nodes.iter().any(|node| node.health().is_untried());
         drop(timeout(limit, updates.wait_for(are_tried)).await);
     }
 
@@ -276,25 +279,25 @@ impl Transport {
     /// True while a node is suspected to be down.
     #[must_use]
     pub fn is_suspected(&self, node: usize) -> bool {
-        self.nodes[node].health.is_suspected()
+        self.nodes[node].health().is_suspected()
     }
 
     /// Whether a node responds and votes.
     pub(crate) fn is_available(&self, node: usize) -> bool {
-        let status = self.nodes[node].health.status();
+        let status = self.nodes[node].health().status();
         !status.suspected && status.standing == Some(Standing::Voting)
     }
 
     /// True while messages to and from a node fail because the clocks are too far apart.
     #[must_use]
     pub fn is_skewed(&self, node: usize) -> bool {
-        self.nodes[node].health.is_skewed()
+        self.nodes[node].health().is_skewed()
     }
 
     /// True once a node has voted, and its clock has been learnt.
     #[must_use]
     pub fn is_clock_known(&self, node: usize) -> bool {
-        self.nodes[node].health.is_clock_known()
+        self.nodes[node].health().is_clock_known()
     }
 
     /// How many nodes there are.
@@ -312,7 +315,7 @@ impl Transport {
     /// A node's status, and the number of messages queued for it.
     #[must_use]
     pub fn status(&self, node: usize) -> (NodeStatus, usize) {
-        let mut status = self.nodes[node].health.status();
+        let mut status = self.nodes[node].health().status();
         self.add_clock_fault(node, &mut status);
         (status, self.nodes[node].waiting())
     }
@@ -336,7 +339,7 @@ impl Transport {
     /// The highest commit number that a node has shown under this incarnation while it voted, since this kvfront started.
     #[must_use]
     pub fn commit_shown(&self, node: usize, incarnation: u64) -> Option<u64> {
-        self.nodes[node].health.commit_shown(incarnation)
+        self.nodes[node].health().commit_shown(incarnation)
     }
 
     /// Stops lanes and probes. Messages in flight fail as possibly delivered.

@@ -1,27 +1,22 @@
-//! The client of one node: its send queues and health, and the steps of a request to it.
+//! One node of the ring: its send queues, and what this kvfront knows of it.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
-use bytes::Bytes;
-use http::{HeaderValue, Response, StatusCode};
-use hyper::body::Body;
-use register::duplicates::is_rejection_final;
 use register::message::RingReply;
 use register::timing::{Access, NodeTiming, Window};
 use register::{Epoch, Standing};
 use tokio::sync::{Semaphore, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-use super::connection::{Connection, connected, read_body};
+use super::connection::Connection;
 use super::downlink::Downlink;
-use super::health::{Health, HealthChange, SelfReport, clock_rejection_ms};
+use super::health::{Health, HealthChange, SelfReport};
 use super::identity::cluster::OwnCluster;
 use super::identity::state::{Confirmed, IdentityState};
-use super::link::{BULK_BYTES, Link, Timeouts};
+use super::link::{BULK_BYTES, Link};
 use super::post_error::PostError;
-use super::rejection::{REJECTED_CLOCK, REJECTED_IDENTITY, RejectionBody, is_ring_rejection};
+use super::request::Endpoint;
 use super::ring_call::{RingCallError, RingCaller};
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Queue, lock};
 use crate::clocks::{ClockFault, Clocks};
@@ -34,9 +29,6 @@ pub(super) const CALLS_PER_NODE: usize = 4;
 const BACKGROUND_CALLS_PER_NODE: usize = 4;
 /// Long calls in progress to one node at a time.
 const LONG_CALLS_PER_NODE: usize = 2;
-
-/// The most retries of a message after updating its node's ring document. One is enough unless the node is replaced meanwhile.
-const RING_REPEATS_MAX: usize = 2;
 
 /// The kind of messages that a lane carries. Reads do not wait for the disk, so they must not queue behind writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -103,7 +95,7 @@ pub(super) struct Node {
     /// The records of a page, for scans and for other lists.
     pub(super) scan_records: Mutex<Window>,
     pub(super) list_records: Mutex<Window>,
-    pub(super) health: Health,
+    pub(super) endpoint: Endpoint,
     pub(super) clocks: Arc<Clocks>,
     pub(super) metrics: Arc<CoordinatorMetrics>,
     pub(super) newest: Arc<NewestRing>,
@@ -141,6 +133,7 @@ impl Node {
     ) -> Self {
         Self {
             ring_calls: own.caller(&backend),
+            endpoint: Endpoint::new(backend.clone(), own.credentials.clone(), Arc::clone(&own.clocks)),
             clock_fault: Mutex::default(),
             backend,
             identity_state: watch::Sender::new(if own.identifies_nodes() {
@@ -153,7 +146,6 @@ impl Node {
             downlink,
             scan_records: Mutex::new(Window::new(u64::MAX, 1)),
             list_records: Mutex::new(Window::new(u64::MAX, 1)),
-            health: Health::new(),
             clocks: Arc::clone(&own.clocks),
             own,
             metrics,
@@ -175,8 +167,12 @@ impl Node {
         }
     }
 
+    pub(super) const fn health(&self) -> &Health {
+        &self.endpoint.health
+    }
+
     pub(super) const fn link(&self) -> &Link {
-        &self.health.link
+        &self.endpoint.health.link
     }
 
     pub(super) fn queue(&self, kind: MessageKind) -> &Queue {
@@ -188,41 +184,13 @@ impl Node {
         self.queues.iter().map(Queue::len).sum()
     }
 
-    /// Posts a message that was made under `epoch`, and returns a 200. A node that has an older ring document receives the
-    /// newest, and gets the message again. That is not sending twice, because it did nothing the first time.
-    pub(super) async fn post(
-        &self,
-        slot: &mut Option<Connection>,
-        epoch: Epoch,
-        path: &str,
-        body: Bytes,
-        timeouts: Timeouts,
-    ) -> Result<Response<Bytes>, PostError> {
-        let addressee = self.addressee().await?;
-        self.check_name().await?;
-        // If so, any other document is a newer one.
-        let has_had_ring = *lock(&self.voted_under) == Some(epoch);
-        let (mut repeats, mut is_final) = (0, true);
-        loop {
-            let response = self.post_connected(slot, addressee.as_ref(), path, body.clone(), timeouts);
-            let response = response.await.map_err(|error| error.final_if(is_final))?;
-            // After a sleep, the node's clock would look too far ahead.
-            self.clocks.until_verdict().await;
-            if repeats == RING_REPEATS_MAX || !is_ring_rejection(response.status(), response.body()) {
-                let checked = self.check_status(response.status(), response.body());
-                return checked.map(|()| response).map_err(|error| error.final_if(is_final));
-            }
-            repeats += 1;
-            is_final &= is_rejection_final(has_had_ring, RejectionBody::of(response.body()).duplicate);
-            // Boxed: it is rare, and the future of every message would be larger for it.
-            let reconciled = Box::pin(self.reconcile(epoch, response.body())).await;
-            reconciled.map_err(|error| error.final_if(is_final))?;
-        }
+    pub(super) fn has_voted_under(&self, epoch: Epoch) -> bool {
+        *lock(&self.voted_under) == Some(epoch)
     }
 
     /// Handles the rejection of a message under `epoch`: adopts the node's document if that is newer, or else sends it ours. `Ok` if the
     /// node now accepts such messages.
-    pub(super) async fn reconcile(&self, epoch: Epoch, body: &[u8]) -> Result<(), PostError> {
+    pub(super) async fn reconcile(&self, epoch: Epoch, detail: &str) -> Result<(), PostError> {
         let ring = self.newest.get();
         if ring.epoch() != epoch {
             return Err(PostError::Outdated { is_final: true });
@@ -231,7 +199,6 @@ impl Node {
         if self.newest.get().epoch() != epoch {
             return Err(PostError::Outdated { is_final: true });
         }
-        let detail = RejectionBody::of(body).detail;
         let reason = match (self.ring_calls.rejection(), reply) {
             (Some(rejection), _) => rejection,
             (None, Ok(reply)) if reply.status.epoch == Some(epoch) => return Ok(()),
@@ -254,160 +221,29 @@ impl Node {
             *lock(&self.confirmed) = confirmed;
         }
         if let Some(document) = &reply.document {
-            let has_voted = self.health.commit_shown(reply.status.incarnation).is_some();
+            let has_voted = self.health().commit_shown(reply.status.incarnation).is_some();
             self.newest.offer_from_node(document, has_voted);
         }
         if let Some(reason) = self.ring_calls.rejection() {
             if before.as_ref() != Some(&reason) {
                 tracing::error!(node = %self.backend, reason, "the node cannot be used");
             }
-            self.suspect(&reason, NodeTiming::failed);
+            self.endpoint.suspect(&reason, NodeTiming::failed);
         }
         Ok(reply)
     }
 
-    /// Posts over the connection in `slot`, opening one when there is none. A kept-alive connection that turns out to be closed before
-    /// anything was written is replaced once: that is not sending twice.
-    pub(super) async fn post_connected(
-        &self,
-        slot: &mut Option<Connection>,
-        addressee: Option<&HeaderValue>,
-        path: &str,
-        body: Bytes,
-        timeouts: Timeouts,
-    ) -> Result<Response<Bytes>, PostError> {
-        // A power cut closes no connection. Each idle one would lose a request, long after the node has returned.
-        slot.take_if(|connection| self.health.has_lost_request_since(connection.responded_at));
-        let (kept_alive, sent_at) = (slot.is_some(), Instant::now());
-        let result = match self.post_once(slot, addressee, path, body.clone(), timeouts).await {
-            Err(error) if kept_alive && !error.may_take_effect() => {
-                *slot = None;
-                self.post_once(slot, addressee, path, body, timeouts).await
-            }
-            result => result,
-        };
-        if matches!(result, Err(PostError::Sent(_) | PostError::TimedOut(_))) {
-            self.health.record_lost_request(sent_at);
-        }
-        result
-    }
-
-    async fn post_once(
-        &self,
-        slot: &mut Option<Connection>,
-        addressee: Option<&HeaderValue>,
-        path: &str,
-        body: Bytes,
-        timeouts: Timeouts,
-    ) -> Result<Response<Bytes>, PostError> {
-        if slot.is_none()
-            && let Some(reason) = self.health.why_down()
-        {
-            return Err(PostError::unsent(reason));
-        }
-        let connecting = std::pin::pin!(connected(slot, &self.backend.authority, &self.own.credentials));
-        let connection = self
-            .suspect_if_overdue(timeouts.access.and(Some(Access::Read)), Duration::ZERO, connecting)
-            .await;
-        let connection = connection.inspect_err(|_| self.health.pause_connecting())?;
-        let (sent_at, sent_bytes) = (Instant::now(), body.len());
-        let upload = Duration::from_millis(NodeTiming::upload_ms(sent_bytes as u64));
-        let head = std::pin::pin!(timeout(
-            timeouts.lost_after + upload,
-            connection.send(&self.backend.authority, addressee, path, body)
-        ));
-        let head = self.suspect_if_overdue(timeouts.access, upload, head).await;
-        let head = head.map_err(|_| PostError::TimedOut(timeouts.lost_after + upload))??;
-        let link = self.link();
-        link.record_head(head.body().size_hint().lower());
-        let on_progress = |received, elapsed| link.record_progress(received, elapsed);
-        let response = read_body(head, timeouts.lost_after, timeouts.body, on_progress).await?;
-        link.record_transfer(timeouts.access, sent_bytes, response.body().len(), sent_at.elapsed());
-        Ok(response)
-    }
-
-    /// Waits for a step of a request, and suspects the node if that takes far longer than usual.
-    async fn suspect_if_overdue<T>(
-        &self,
-        access: Option<Access>,
-        upload: Duration,
-        mut step: impl Future<Output = T> + Unpin,
-    ) -> T {
-        if let Some(access) = access {
-            let limit = self.link().overdue_after(access, upload);
-            if let Ok(result) = timeout(limit, &mut step).await {
-                return result;
-            }
-            self.suspect(&format!("no answer for {} ms", limit.as_millis()), |timing| {
-                timing.overdue(access)
-            });
-        }
-        step.await
-    }
-
-    /// Turns any status but 200 into an error with the node's explanation.
-    pub(super) fn check_status(&self, status: StatusCode, body: &[u8]) -> Result<(), PostError> {
-        if status == StatusCode::OK {
-            return Ok(());
-        }
-        let RejectionBody {
-            detail,
-            rejected,
-            duplicate,
-        } = RejectionBody::of(body);
-        let is_final = is_rejection_final(false, duplicate);
-        Err(match status {
-            StatusCode::CONFLICT if rejected.as_deref() == Some(REJECTED_IDENTITY) => {
-                self.own.recheck.notify_one();
-                PostError::rejected(detail).final_if(is_final)
-            }
-            // The node rejected the whole message because of our clock or our ring, before it handled any request.
-            StatusCode::CONFLICT => {
-                if rejected.as_deref() == Some(REJECTED_CLOCK) {
-                    self.record_clock_skew(clock_rejection_ms(&detail).map(|ours_ahead_ms| -ours_ahead_ms));
-                }
-                PostError::rejected(format!("the node rejects this kvfront: {detail}")).final_if(is_final)
-            }
-            // Every copy of the message gets these.
-            StatusCode::NOT_FOUND => {
-                PostError::Unsupported(format!("the node rejected the request with {status}: {detail}"))
-            }
-            StatusCode::BAD_REQUEST
-            | StatusCode::UNAUTHORIZED
-            | StatusCode::FORBIDDEN
-            | StatusCode::PAYLOAD_TOO_LARGE
-            | StatusCode::METHOD_NOT_ALLOWED => {
-                PostError::rejected(format!("the node rejected the request with {status}: {detail}"))
-            }
-            _ => PostError::sent(format!("the node answered {status}: {detail}")),
-        })
-    }
-
-    pub(super) fn observe(&self, clock: register::HlcTime) -> Result<(), PostError> {
-        self.clocks.observe(clock).map_err(|error| {
-            let ahead_ms = clock.unix_ms().cast_signed();
-            self.record_clock_skew(Some(ahead_ms.wrapping_sub(self.clocks.now_unix_ms().cast_signed())));
-            PostError::sent(error.to_string())
-        })
-    }
-
-    /// Records excessive clock skew. The node's clock is ahead by `ahead_ms` (negative: behind).
-    fn record_clock_skew(&self, ahead_ms: Option<i64>) {
-        self.metrics.clock_rejection(&self.backend.name);
-        self.health.skewed(ahead_ms);
-    }
-
     pub(super) fn record_response(&self, access: Access, epoch: Epoch, report: SelfReport) {
         self.record_ring(epoch, report.standing);
-        self.publish(self.health.record_response(access, report, self.clocks.now_unix_ms()));
+        self.publish(self.health().record_response(access, report, self.clocks.now_unix_ms()));
     }
 
     /// Records the report of the node's writer. It does not clear a suspicion caused by envelopes that fail, or are still overdue.
     pub(super) fn reported(&self, epoch: Epoch, report: SelfReport) {
         self.record_ring(epoch, report.standing);
-        self.publish(self.health.reported(report, self.clocks.now_unix_ms()));
+        self.publish(self.health().reported(report, self.clocks.now_unix_ms()));
         if self.writes_in_flight.load(Ordering::Relaxed) == 0 {
-            self.publish(self.health.writer_responded());
+            self.publish(self.health().writer_responded());
         }
     }
 
@@ -424,27 +260,6 @@ impl Node {
         }
         if updates.recovered || updates.changed {
             self.updates.send_replace(());
-        }
-    }
-
-    /// Records a rejection that says nothing about the node's health.
-    pub(super) fn record_rejection(&self, call: &'static str, reason: &str) {
-        self.metrics.node_error(&self.backend.name, call);
-        tracing::debug!(node = %self.backend, call, reason, "the node rejected a request");
-    }
-
-    /// Records a failure in health and metrics.
-    pub(super) fn failed(&self, call: &'static str, access: Access, error: &PostError) {
-        self.metrics.node_error(&self.backend.name, call);
-        self.suspect(&error.to_string(), |timing| match error {
-            PostError::TimedOut(_) => timing.timed_out(access),
-            _ => timing.failed(),
-        });
-    }
-
-    fn suspect(&self, reason: &str, record: impl FnOnce(&mut NodeTiming)) {
-        if self.health.suspect_by(reason, record) {
-            tracing::warn!(node = %self.backend, reason, "node suspected");
         }
     }
 }

@@ -2,6 +2,12 @@
 
 use std::time::Duration;
 
+use http::StatusCode;
+use register::duplicates::is_rejection_final;
+use register::paxos::ballot::SkewError;
+
+use super::rejection::ErrorResponse;
+
 /// The failure of a request. A rejection `is_final` if it [holds for every copy](register::duplicates) of the request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum PostError {
@@ -21,12 +27,16 @@ pub(super) enum PostError {
         received: u64,
         elapsed: Duration,
     },
-    /// The node rejected the request before processing it.
+    /// The node is not the expected one, or rejects the ring document.
     #[error("{reason}")]
     Rejected { reason: String, is_final: bool },
-    /// The node is of a release without this route.
-    #[error("{0}")]
-    Unsupported(String),
+    #[error("{response}")]
+    Status { response: ErrorResponse, is_final: bool },
+    #[error("cannot decode the response: {0}")]
+    Undecodable(String),
+    /// The response has a clock that is too far ahead.
+    #[error(transparent)]
+    Skew(#[from] SkewError),
     /// The node rejected it, and this kvfront has a newer ring document by now. The node is healthy.
     #[error("the ring has changed")]
     Outdated { is_final: bool },
@@ -54,26 +64,49 @@ impl PostError {
         match self {
             _ if is_final => self,
             Self::Unsent(reason) => Self::Sent(reason),
-            Self::Rejected { reason, .. } | Self::Unsupported(reason) => Self::Rejected { reason, is_final },
+            Self::Rejected { reason, .. } => Self::Rejected { reason, is_final },
+            Self::Status { response, .. } => Self::Status { response, is_final },
             Self::Outdated { .. } => Self::Outdated { is_final },
-            Self::Sent(_) | Self::TimedOut(_) | Self::TooLarge { .. } => self,
+            Self::Sent(_) | Self::TimedOut(_) | Self::TooLarge { .. } | Self::Undecodable(_) | Self::Skew(_) => self,
         }
     }
 
     /// False when the request certainly has no effect, even if it arrives twice.
     pub(super) const fn may_take_effect(&self) -> bool {
         match self {
-            Self::Unsent(_) | Self::Unsupported(_) => false,
-            Self::Rejected { is_final, .. } | Self::Outdated { is_final } => !*is_final,
-            Self::Sent(_) | Self::TimedOut(_) | Self::TooLarge { .. } => true,
+            Self::Unsent(_) => false,
+            Self::Rejected { is_final, .. } | Self::Status { is_final, .. } | Self::Outdated { is_final } => !*is_final,
+            Self::Sent(_) | Self::TimedOut(_) | Self::TooLarge { .. } | Self::Undecodable(_) | Self::Skew(_) => true,
         }
     }
 
     pub(super) const fn is_rejection(&self) -> bool {
-        matches!(
-            self,
-            Self::Rejected { .. } | Self::Unsupported(_) | Self::Outdated { .. }
-        )
+        match self {
+            Self::Status { response, .. } => response.is_rejection(),
+            _ => matches!(self, Self::Rejected { .. } | Self::Outdated { .. }),
+        }
+    }
+
+    /// Whether the node is of a release without this route.
+    pub(super) fn is_unsupported(&self) -> bool {
+        matches!(self, Self::Status { response, .. } if response.status == StatusCode::NOT_FOUND)
+    }
+}
+
+impl From<ErrorResponse> for PostError {
+    fn from(response: ErrorResponse) -> Self {
+        let is_final = match response.status {
+            // The node's clock, ring or identity may have been another when a duplicate arrived.
+            StatusCode::CONFLICT => is_rejection_final(false, response.duplicate),
+            _ => response.is_rejection(),
+        };
+        Self::Status { response, is_final }
+    }
+}
+
+impl From<postcard::Error> for PostError {
+    fn from(error: postcard::Error) -> Self {
+        Self::Undecodable(error.to_string())
     }
 }
 

@@ -4,25 +4,27 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use register::HlcTime;
-use register::repair::refill::internal::messages::{PATH, RefillRequest, Step};
+use register::repair::refill::internal::messages::{RefillRequest, Step};
 use serde::de::DeserializeOwned;
 
 use super::Transport;
-use super::calls::NodeResponse;
+use super::connection::encode;
 use super::error::NodeError;
 use super::link::Timeouts;
 use super::post_error::PostError;
+use super::request::{NodeResponse, Request};
+use super::route::Route;
 
-/// A step may take several syncs. A slow one must not make the last nodes of a quorum suspected.
+/// A step may take several syncs.
 const TIMEOUTS: Timeouts = Timeouts::long(Duration::from_secs(10));
 
 impl<T: DeserializeOwned> NodeResponse for (HlcTime, T) {
-    fn read(body: Bytes) -> Result<Self, postcard::Error> {
-        postcard::from_bytes(&body)
+    fn read(body: Bytes) -> Result<Self, PostError> {
+        Ok(postcard::from_bytes(&body)?)
     }
 
-    fn clock(&self) -> HlcTime {
-        self.0
+    fn clock(&self) -> Option<HlcTime> {
+        Some(self.0)
     }
 }
 
@@ -31,7 +33,7 @@ impl Transport {
     pub(crate) async fn can_copy(&self, node: usize) -> Result<bool, NodeError> {
         match self.post_step(node, Step::Probe).await {
             Ok(()) => Ok(true),
-            Err(PostError::Unsupported(_)) => Ok(false),
+            Err(error) if error.is_unsupported() => Ok(false),
             Err(error) => Err(error.into()),
         }
     }
@@ -48,15 +50,7 @@ impl Transport {
             epoch: self.ring.epoch(),
             step,
         };
-        let node = &self.nodes[node];
-        let call = node.call::<_, (HlcTime, T)>(
-            &node.background_calls,
-            request.epoch,
-            "refill",
-            PATH,
-            &request,
-            TIMEOUTS,
-        );
-        Ok(call.await?.reply.1)
+        let request = Request::new(Route::Refill, request.epoch, encode(&request)?, TIMEOUTS);
+        Ok(self.nodes[node].call::<(HlcTime, T)>(request).await?.reply.1)
     }
 }

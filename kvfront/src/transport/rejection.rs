@@ -1,33 +1,79 @@
-//! The JSON body with which a node rejects a request.
+//! A node's response with another status than 200.
 
-use http::StatusCode;
+use std::fmt;
 
-/// [`RejectionBody::rejected`] for clock skew.
-pub(super) const REJECTED_CLOCK: &str = "clock";
-/// [`RejectionBody::rejected`] when the request was meant for another node.
-pub(super) const REJECTED_IDENTITY: &str = "identity";
-/// [`RejectionBody::rejected`] when the node has another ring document.
-const REJECTED_RING: &str = "ring";
+use bytes::Bytes;
+use http::{Response, StatusCode};
+use serde::Deserialize;
 
-#[derive(Default, serde::Deserialize)]
+use super::health::clock_rejection_ms;
+
+/// The reason why a node has processed no part of a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Cause {
+    /// The sender's clock, or a ballot in the message, is too far ahead.
+    Clock,
+    /// The request was meant for another node.
+    Identity,
+    /// The node has another ring document.
+    Ring,
+    #[serde(other)]
+    Other,
+}
+
+/// The status, and the fields of the JSON body. They are empty if it is no such body.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub(super) struct RejectionBody {
+pub(super) struct ErrorResponse {
+    #[serde(skip)]
+    pub(super) status: StatusCode,
     pub(super) detail: String,
-    /// The reason why no part of the message was processed; missing if some part may have been.
-    #[serde(rename = "refused")]
-    pub(super) rejected: Option<String>,
+    refused: Option<Cause>,
     /// The node may have accepted another copy of the message.
     pub(super) duplicate: bool,
 }
 
-impl RejectionBody {
-    /// Parses a body. The result is empty if it is not a rejection.
-    pub(super) fn of(body: &[u8]) -> Self {
-        serde_json::from_slice(body).unwrap_or_default()
+impl ErrorResponse {
+    pub(super) fn of(response: &Response<Bytes>) -> Self {
+        Self {
+            status: response.status(),
+            ..serde_json::from_slice(response.body()).unwrap_or_default()
+        }
+    }
+
+    pub(super) fn cause(&self) -> Option<Cause> {
+        self.refused.filter(|_| self.status == StatusCode::CONFLICT)
+    }
+
+    /// How far our clock is ahead of the node's, if that is the cause.
+    pub(super) fn sender_ahead_ms(&self) -> Option<i64> {
+        clock_rejection_ms(&self.detail)
+    }
+
+    /// Whether the node has done nothing with this copy of the request.
+    pub(super) const fn is_rejection(&self) -> bool {
+        matches!(
+            self.status,
+            StatusCode::BAD_REQUEST
+                | StatusCode::UNAUTHORIZED
+                | StatusCode::FORBIDDEN
+                | StatusCode::NOT_FOUND
+                | StatusCode::METHOD_NOT_ALLOWED
+                | StatusCode::CONFLICT
+                | StatusCode::PAYLOAD_TOO_LARGE
+        )
     }
 }
 
-/// Whether a response says that the node did nothing, because it has another ring document.
-pub(super) fn is_ring_rejection(status: StatusCode, body: &[u8]) -> bool {
-    status == StatusCode::CONFLICT && RejectionBody::of(body).rejected.as_deref() == Some(REJECTED_RING)
+impl fmt::Display for ErrorResponse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { status, detail, .. } = self;
+        match *status {
+            _ if self.cause() == Some(Cause::Identity) => f.write_str(detail),
+            StatusCode::CONFLICT => write!(f, "the node rejects this kvfront: {detail}"),
+            _ if self.is_rejection() => write!(f, "the node rejected the request with {status}: {detail}"),
+            _ => write!(f, "the node answered {status}: {detail}"),
+        }
+    }
 }

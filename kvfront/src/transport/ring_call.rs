@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use super::connection::{Connection, connected, encode};
 use super::link::{EXCHANGE_TIMEOUT, REQUEST_TIMEOUT};
 use super::post_error::PostError;
-use super::rejection::{REJECTED_CLOCK, RejectionBody};
+use super::rejection::{Cause, ErrorResponse};
 use super::send_queue::lock;
 use crate::clocks::Clocks;
 use crate::ring::Backend;
@@ -176,21 +176,21 @@ impl RingCaller {
             );
             return Err(RingCallError::Refused(reason));
         }
-        let (head, body) = match connection.post(authority, addressee, path, body, silence).await {
+        let response = match connection.post(authority, addressee, path, body, silence).await {
             Err(error) if error.is_rejection() => return Err(RingCallError::Refused(error.to_string())),
-            response => response?.into_parts(),
+            response => response?,
         };
-        let reply = match head.status {
-            StatusCode::OK => postcard::from_bytes(&body).map_err(|_| no_kvstore())?,
+        let reply = match response.status() {
+            StatusCode::OK => postcard::from_bytes(response.body()).map_err(|_| no_kvstore())?,
             StatusCode::NOT_FOUND => return Err(RingCallError::Unsupported),
-            StatusCode::CONFLICT if RejectionBody::of(&body).rejected.as_deref() == Some(REJECTED_CLOCK) => {
+            _ if ErrorResponse::of(&response).cause() == Some(Cause::Clock) => {
                 let reason = "its clock is too far behind this kvfront's (MAX_CLOCK_SKEW_MS)";
                 return Err(RingCallError::Refused(reason.to_owned()));
             }
             status => return Err(RingCallError::Refused(format!("it answered {status}"))),
         };
         *lock(&self.idle) = slot;
-        Ok((reply, head.headers))
+        Ok((reply, response.into_parts().0.headers))
     }
 
     /// Keeps a reply, unless one to a later request has overtaken it.

@@ -32,9 +32,9 @@ impl Node {
         let is_behind = at_send.highest(incarnation) > Some(commit);
         if is_behind && self.newest.get().list_len() == 1 {
             tracing::warn!(node = %self.backend, "the node has gone back to an older state, and no other node has its keys: later writes are lost");
-            self.health.update_commits(|known| *known = KnownCommits::default());
+            self.health().update_commits(|known| *known = KnownCommits::default());
         } else if is_behind || at_send.rolled_back().is_some() {
-            self.health.update_commits(compare);
+            self.health().update_commits(compare);
             if at_send.rolled_back().is_none() {
                 self.updates.send_replace(());
             }
@@ -69,7 +69,7 @@ impl Node {
         }
         let before = lock(&self.voted_as).replace((status.generation, status.incarnation));
         if let Some((_, replaced)) = before.filter(|(generation, _)| *generation < status.generation) {
-            self.health.update_commits(|known| known.record(replaced, u64::MAX));
+            self.health().update_commits(|known| known.record(replaced, u64::MAX));
         }
     }
 
@@ -85,7 +85,7 @@ impl Node {
                 known.compare(at_send, incarnation, commit)
             });
         }
-        if self.health.commits().discards(at_send) {
+        if self.health().commits().discards(at_send) {
             return Err(PostError::sent(ROLLED_BACK));
         }
         Ok(())
@@ -100,7 +100,7 @@ fn parse_header(headers: &HeaderMap) -> Option<(u64, u64)> {
 impl Transport {
     /// What this kvfront knows of each node's commits.
     pub(crate) fn known_commits(&self) -> Vec<KnownCommits> {
-        self.nodes.iter().map(|node| node.health.commits()).collect()
+        self.nodes.iter().map(|node| node.health().commits()).collect()
     }
 
     /// See [`KnownRefill`]. An incarnation that counted once keeps counting.

@@ -8,9 +8,12 @@ use register::scan::{Partitions, ScanHead, ScanRange, ScanRecord, ScanRequest};
 use serde::Serialize;
 
 use super::Transport;
-use super::calls::{CallError, NodeResponse, Timed};
+use super::calls::CallError;
+use super::connection::encode;
 use super::link::Timeouts;
 use super::post_error::PostError;
+use super::request::{NodeResponse, Received, Request};
+use super::route::Route;
 use super::send_queue::lock;
 
 /// The minimum size of a scan record with an accepted state: two strings, a ballot and a digest.
@@ -52,7 +55,7 @@ pub(crate) struct ScanPage {
 }
 
 impl NodeResponse for ScanPage {
-    fn read(body: Bytes) -> Result<Self, postcard::Error> {
+    fn read(body: Bytes) -> Result<Self, PostError> {
         let (head, rest) = postcard::take_from_bytes(&body)?;
         let (validation, records) = match rest {
             [VALIDATION_TAG, rest @ ..] => postcard::take_from_bytes(rest).map(|(found, rest)| (Some(found), rest))?,
@@ -68,8 +71,8 @@ impl NodeResponse for ScanPage {
         })
     }
 
-    fn clock(&self) -> HlcTime {
-        self.head.clock
+    fn clock(&self) -> Option<HlcTime> {
+        Some(self.head.clock)
     }
 }
 
@@ -181,10 +184,7 @@ impl Transport {
         let target = &self.nodes[node];
         let fetch = |limit, timeouts| self.scan_once(node, range.clone(), limit, cached, timeouts);
         let page = target.paged(&target.scan_records, limit, fetch, |page| page.head.records as usize);
-        page.await.map_err(|e| CallError {
-            node,
-            reason: e.to_string(),
-        })
+        Ok(page.await.map_err(CallError::of(node))?.reply)
     }
 
     async fn scan_once(
@@ -194,7 +194,7 @@ impl Transport {
         limit: u32,
         cached: Option<&ScanPage>,
         timeouts: Timeouts,
-    ) -> Result<Timed<ScanPage>, PostError> {
+    ) -> Result<Received<ScanPage>, PostError> {
         // A short page of a slow moment would be confirmed again and again.
         let cached = cached.filter(|cached| cached.head.end || cached.limit >= limit);
         let cached = cached.filter(|cached| cached.with_values == range.tell);
@@ -209,10 +209,12 @@ impl Transport {
             Some(condition) => Message::Conditional(&request, condition),
             None => Message::Plain(&request),
         };
-        let (target, path) = (&self.nodes[node], format!("/internal/scan?{VALIDATE}"));
         let mut response = loop {
-            let call = target.call::<_, ScanPage>(&target.calls, request.epoch, "scan", &path, &message, timeouts);
-            match call.await {
+            let call = Request {
+                query: Some(VALIDATE),
+                ..Request::new(Route::Scan, request.epoch, encode(&message)?, timeouts)
+            };
+            match self.nodes[node].call::<ScanPage>(call).await {
                 // An older node may have taken the place of the one that sent the cached page.
                 Err(error) if error.is_rejection() && matches!(message, Message::Conditional(..)) => {
                     message = Message::Plain(&request)

@@ -26,7 +26,7 @@ impl Node {
             IdentityState::Pending => Err(PostError::unsent("no answer to the identity request")),
             // The probes' error is newer.
             IdentityState::Unreached(reason) => Err(PostError::unsent(
-                self.health.status().error.unwrap_or_else(|| reason.to_string()),
+                self.health().status().error.unwrap_or_else(|| reason.to_string()),
             )),
             IdentityState::Denied(reason) => Err(PostError::rejected(&**reason)),
             IdentityState::Granted(addressee) => Ok(addressee.clone()),
@@ -35,7 +35,7 @@ impl Node {
 
     /// Binds this kvfront to a new cluster as soon as the node votes. The next survey may come too late for that.
     pub(in crate::transport) fn join_cluster(&self) {
-        let status = self.health.status();
+        let status = self.health().status();
         if status.standing == Some(Standing::Voting)
             && let Some(incarnation) = status.incarnation
             && let IdentityState::Granted(Some(addressee)) = &*self.identity_state.borrow()
@@ -88,7 +88,7 @@ impl Transport {
     pub(crate) fn deny(&self, node: usize, reason: &str) -> bool {
         // Any node responds to the identity request, so no error would close a connection to a wrong one.
         self.nodes[node].ring_calls.disconnect();
-        self.nodes[node].health.suspect(reason);
+        self.nodes[node].health().suspect(reason);
         self.nodes[node].set_identity_state(&IdentityState::Denied(reason.into()))
     }
 
