@@ -58,8 +58,8 @@ async fn stored(backends: &[Backend], own: &OwnCluster) -> Result<Document, NoSt
     let deadline = Instant::now() + SEEDS_TIMEOUT;
     loop {
         // New connections, because the last ones may have led to wrong nodes.
-        let callers: Vec<_> = backends.iter().map(|backend| own.caller(backend)).collect();
-        let results = join_all(callers.iter().map(|caller| caller.identify())).await;
+        let endpoints: Vec<_> = backends.iter().map(|backend| own.endpoint(backend)).collect();
+        let results = join_all(endpoints.iter().map(|endpoint| endpoint.identify())).await;
         let is_late = Instant::now() >= deadline;
         let (mut responses, mut failures) = (Vec::new(), Vec::new());
         for (backend, result) in backends.iter().zip(results) {

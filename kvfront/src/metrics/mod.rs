@@ -25,7 +25,21 @@ const ENVELOPE_BOUNDS: [f64; 13] = [
 ];
 
 /// The values of the label `call`.
-const NODE_CALLS: [&str; 5] = ["exchange", "page", "scan", "node", "hashes"];
+pub(crate) const NODE_CALLS: [&str; 13] = [
+    "exchange",
+    "scan",
+    "page",
+    "hashes",
+    "node",
+    "refill",
+    "disk",
+    "damage",
+    "expired",
+    "changes",
+    "ring",
+    "identity",
+    "set-aside",
+];
 
 /// The kinds of register operations, for the label `op`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -353,7 +353,7 @@ impl Node {
         };
         let mut slot = lock(&self.idle_connections).pop();
         let result = self.request(&mut slot, request).await;
-        lock(&self.idle_connections).extend(slot.filter(|_| result.is_ok()));
+        lock(&self.idle_connections).extend(slot);
         result
     }
 

@@ -1,25 +1,22 @@
 //! Long-polls a node's change feed, over a dedicated connection.
 //!
-//! A poll that waits for a change is no sign of a failure, so it never makes the node suspected.
-//!
 //! The page size adapts like a congestion window. Over a slow link, a page that timed out once would time out on every retry.
 
 use std::time::Duration;
 
-use http::StatusCode;
 use kv_api::internal::FeedRun;
 use register::HlcTime;
 use register::message::{ChangesReply, ChangesRequest};
 use tokio::time::Instant;
 
 use super::Transport;
-use super::connection::{Connection, connected, encode};
+use super::connection::{Connection, encode};
 use super::error::NodeError;
+use super::link::Timeouts;
 use super::post_error::PostError;
-use super::rejection::{Cause, ErrorResponse};
+use super::request::{Received, Request, postcard_response};
+use super::route::Route;
 
-/// The path of the feed.
-const CHANGES_PATH: &str = "/internal/changes";
 /// The silence allowed in a response, on top of the requested wait.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Most changes per request.
@@ -71,10 +68,11 @@ pub(crate) struct Polled {
     pub(crate) as_of: Option<SentAt>,
 }
 
+postcard_response!(ChangesReply);
+
 /// A connection for the feed of one node, one request at a time.
 #[derive(Debug)]
 pub(crate) struct ChangesClient {
-    /// Taken out during a request, so that a failed or cancelled one closes its connection.
     slot: Option<Connection>,
     /// Most changes in the next response.
     limit: u32,
@@ -90,14 +88,14 @@ impl Default for ChangesClient {
 }
 
 impl ChangesClient {
-    /// Requests a part of a node's feed, and merges the clock of its response.
+    /// Requests a part of a node's feed.
     pub(crate) async fn poll(
         &mut self,
         transport: &Transport,
         node: usize,
         range: FeedRange,
     ) -> Result<Polled, NodeError> {
-        let (mut slot, requested_at) = (self.slot.take(), Instant::now());
+        let requested_at = Instant::now();
         let request = ChangesRequest {
             clock: transport.clocks.tick(),
             sender: transport.clocks.incarnation(),
@@ -107,46 +105,16 @@ impl ChangesClient {
             limit: self.limit,
             wait_ms: u32::try_from(range.wait.as_millis()).unwrap_or(u32::MAX),
         };
-        let body = encode(&request)?;
-        let authority = &transport.nodes[node].backend.authority;
-        let exchange = async {
-            let addressee = transport.nodes[node].addressee().await?;
-            let connection = connected(&mut slot, authority, &transport.nodes[node].own.credentials).await?;
-            connection
-                .post(
-                    authority,
-                    addressee.as_ref(),
-                    CHANGES_PATH,
-                    body,
-                    range.wait + RESPONSE_TIMEOUT,
-                )
-                .await
-        };
-        let response = exchange.await;
+        let timeouts = Timeouts::long(range.wait + RESPONSE_TIMEOUT);
+        let poll = Request::new(Route::Changes, request.epoch, encode(&request)?, timeouts);
+        let response = transport.nodes[node].request(&mut self.slot, poll).await;
         if matches!(response, Err(PostError::TimedOut(_) | PostError::TooLarge { .. })) {
             self.limit = 1;
         }
-        let response = response?;
-        let run = response
-            .headers()
+        let Received::<ChangesReply> { mut reply, headers, .. } = response?;
+        let run = headers
             .get(FeedRun::HEADER)
             .and_then(|run| FeedRun::parse(run.to_str().ok()?));
-        let rejection = (response.status() != StatusCode::OK).then(|| ErrorResponse::of(&response));
-        let (status, body) = (response.status(), response.into_body());
-        if let Some(rejection) = rejection.filter(|rejection| rejection.cause() == Some(Cause::Ring)) {
-            // The caller retries, under this document or under the newer one that this finds.
-            transport.nodes[node]
-                .reconcile(request.epoch, &rejection.detail)
-                .await?;
-        }
-        if status != StatusCode::OK {
-            let detail: String = String::from_utf8_lossy(&body).chars().take(200).collect();
-            return Err(NodeError::Status { status, detail });
-        }
-        let mut reply: ChangesReply = postcard::from_bytes(&body).map_err(PostError::from)?;
-        transport.clocks.observe(reply.clock)?;
-        self.slot = slot;
-
         let bytes: usize = reply.changes.iter().map(|change| change.state.size_bytes()).sum();
         let is_complete = reply.changes.len() < self.limit as usize && bytes < UNTRUNCATED_MAX_BYTES;
         // The time of a complete page says nothing, because it includes the wait.

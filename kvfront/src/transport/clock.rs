@@ -1,14 +1,13 @@
 //! Reads a node's clocks, even if they are too far off for any other message, and explains the resulting failures.
 
-use kv_http::internal::{SET_ASIDE_PATH, SetAside, SetBack, WALL_CLOCK_HEADER};
+use kv_http::internal::{SetAside, SetBack, WALL_CLOCK_HEADER};
+use register::Epoch;
 use register::identity::IdentityReport;
-use register::message::{RingReply, RingRequest};
-use register::{Epoch, HlcTime};
 
-use super::connection::encode;
-use super::ring_call::{RING_PATH, identity_report, parse_header};
+use super::ring_call::{identity_report, parse_header};
+use super::route::Route;
 use super::send_queue::lock;
-use super::{NodeStatus, REQUEST_TIMEOUT, RingCallError, Transport};
+use super::{NodeStatus, RingCallError, Transport};
 use crate::clocks::{ClockError, ClockFault};
 
 /// The result of reading a node's clocks.
@@ -22,24 +21,18 @@ impl Transport {
     /// Compares a node's clocks with this machine's. Neither side merges the other's.
     pub(crate) async fn read_clock(&self, node: usize) -> Result<NodeTime, RingCallError> {
         let (is_identified, node) = (self.is_identified(node), &self.nodes[node]);
-        let request = RingRequest {
-            clock: HlcTime::ZERO,
-            sender: self.clocks.incarnation(),
-            epoch: Epoch::default(),
-            adoption: None,
-        };
         let (sent_ms, max_skew_ms) = (self.clocks.wall_unix_ms(), self.clocks.max_skew_ms());
         let response = node
-            .ring_calls
-            .post::<RingReply>(None, RING_PATH, encode(&request)?, REQUEST_TIMEOUT);
-        let (reply, headers) = response.await.inspect_err(|_| *lock(&node.clock_fault) = None)?;
+            .endpoint
+            .ring_call(Some(node), Route::ReadClock, Epoch::default(), None);
+        let response = response.await.inspect_err(|_| *lock(&node.clock_fault) = None)?;
         // Any node responds, so no error would close a connection to a wrong one.
         if !is_identified {
-            node.ring_calls.disconnect();
+            node.endpoint.disconnect();
         }
-        let hybrid_ms = reply.clock.unix_ms();
+        let hybrid_ms = response.reply.clock.unix_ms();
         // An older release does not report its wall clock.
-        let wall_ms = parse_header(&headers, WALL_CLOCK_HEADER)?.unwrap_or(hybrid_ms);
+        let wall_ms = parse_header(&response.headers, WALL_CLOCK_HEADER)?.unwrap_or(hybrid_ms);
         // The node has read its clock at some time during the round trip.
         let own_ms = wall_ms.max(sent_ms).min(self.clocks.wall_unix_ms());
         let fault = if wall_ms.abs_diff(own_ms) > max_skew_ms {
@@ -52,17 +45,18 @@ impl Transport {
         *lock(&node.clock_fault) = fault;
         Ok(NodeTime {
             fault,
-            report: identity_report(reply, &headers)?,
+            report: identity_report(response)?,
         })
     }
 
     /// Returns whether the node complies. It need not be identified, because the request names its incarnation.
     pub(crate) async fn set_aside(&self, node: usize, request: SetAside) -> Result<bool, RingCallError> {
-        let calls = &self.nodes[node].ring_calls;
-        Ok(calls
-            .post(None, SET_ASIDE_PATH, encode(&request)?, REQUEST_TIMEOUT)
+        let node = &self.nodes[node];
+        Ok(node
+            .endpoint
+            .call(Some(node), Route::SetAside, &request, false)
             .await?
-            .0)
+            .reply)
     }
 
     /// The finding of the last [`Self::read_clock`].

@@ -20,7 +20,6 @@ use hyper_util::rt::TokioIo;
 use register::identity::IDENTITY_HEADER;
 use tokio::time::{Instant, timeout};
 
-use super::link::BODY_TIMEOUT;
 use super::post_error::PostError;
 
 /// The longest wait for DNS. A slower lookup continues, and serves the next attempt.
@@ -88,26 +87,6 @@ impl Connection {
     /// True when the peer has closed the connection.
     pub(super) fn is_closed(&self) -> bool {
         self.sender.is_closed()
-    }
-
-    /// Sends one request and reads the whole response, unless the node is silent for `silence`. The caller drops the connection after any
-    /// error.
-    pub(super) async fn post(
-        &mut self,
-        authority: &str,
-        addressee: Option<&HeaderValue>,
-        path: &str,
-        body: Bytes,
-        silence: Duration,
-    ) -> Result<Response<Bytes>, PostError> {
-        let head = timeout(silence, self.send(authority, addressee, path, body)).await;
-        read_body(
-            head.map_err(|_| PostError::TimedOut(silence))??,
-            silence,
-            BODY_TIMEOUT,
-            |_, _| (),
-        )
-        .await
     }
 
     /// Sends one request and reads the head of the response. The caller sets the time limit.

@@ -3,6 +3,7 @@
 use kv_api::NodeDamage;
 use register::Key;
 use register::damage::{Abstain, DamageReply, DamageRequest};
+use register::timing::Access;
 
 use super::Transport;
 use super::connection::encode;
@@ -104,6 +105,10 @@ impl Transport {
         after: Option<Key>,
         limit: u32,
     ) -> Result<DamageReply, PostError> {
+        let timeouts = match abstain {
+            Some(_) => Timeouts::exchange(Access::Write),
+            None => Timeouts::SHORT,
+        };
         let request = DamageRequest {
             clock: self.clocks.tick(),
             sender: self.clocks.incarnation(),
@@ -113,7 +118,7 @@ impl Transport {
             limit,
         };
         let node = &self.nodes[node];
-        let request = Request::new(Route::Damage, request.epoch, encode(&request)?, Timeouts::SHORT);
+        let request = Request::new(Route::Damage, request.epoch, encode(&request)?, timeouts);
         let reply: DamageReply = node.call(request).await?.reply;
         let (status, mut known) = (reply.status.clone(), lock(&node.damage));
         *known = NodeDamage {

@@ -17,7 +17,8 @@ use super::send_queue::lock;
 
 impl NodeResponse for Capacity {
     fn read(body: Bytes) -> Result<Self, PostError> {
-        serde_json::from_slice(&body).map_err(|error| PostError::Undecodable(error.to_string()))
+        // An older node sends `null` if its file system reports no size.
+        Ok(serde_json::from_slice(&body).unwrap_or_default())
     }
 
     fn clock(&self) -> Option<HlcTime> {

@@ -2,9 +2,6 @@
 
 use std::time::Duration;
 
-use http::StatusCode;
-use register::paxos::ballot::SkewError;
-
 use super::calls::CallError;
 use super::health::NotVoting;
 use super::post_error::PostError;
@@ -17,10 +14,6 @@ pub(crate) enum NodeError {
     Failed { reason: String },
     #[error("no answer within {} s", .0.as_secs())]
     Timeout(Duration),
-    #[error("the node answered {status}: {detail}")]
-    Status { status: StatusCode, detail: String },
-    #[error(transparent)]
-    ClockSkew(#[from] SkewError),
     #[error(transparent)]
     NotVoting(#[from] NotVoting),
     #[error("suspected to be down")]

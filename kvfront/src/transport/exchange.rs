@@ -20,7 +20,7 @@ use super::link::{BULK_BYTES, EXCHANGE_TIMEOUT, Timeouts};
 use super::node::{MessageKind, Node};
 use super::post_error::PostError;
 use super::request::{self, NodeResponse, Received};
-use super::rollback::{REFILL_NOT_RECORDED, ROLLED_BACK};
+use super::rollback::REFILL_NOT_RECORDED;
 use super::route::Route;
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Ticket};
 
@@ -99,13 +99,6 @@ impl Node {
             },
             MessageKind::Bulk => self.link().envelope_timeouts(access),
         };
-        // More writes would hide the rollback from other kvfronts.
-        if self.health().commits().rolled_back().is_some() {
-            let error = PostError::unsent(ROLLED_BACK);
-            *slot = None;
-            self.record_failure(Route::Envelope, access, &error);
-            return Err(error);
-        }
         let envelope = self.envelope(epoch, requests);
         let request = request::Request::new(Route::Envelope, epoch, encode_sized(&envelope, bytes)?, timeouts);
         let keys: Vec<Key> = envelope.requests.into_iter().map(|(key, _)| key).collect();

@@ -50,7 +50,6 @@ impl ExpiredClient {
         let request = Request::new(Route::Expired, request.epoch, encode(&request)?, timeouts);
         let response = node.request::<ExpiredReply>(&mut self.slot, request).await;
         node.reports_expiry.store(response.is_ok(), Ordering::Relaxed);
-        self.slot.take_if(|_| response.is_err());
         Ok(response?.reply.keys)
     }
 }

@@ -87,7 +87,8 @@ struct State {
     clock_ahead_ms: Option<i64>,
     clock_refusals: u64,
     error: Option<String>,
-    down_until: Option<Instant>,
+    /// The end of the pause after a failed connection attempt, and its error.
+    down_until: Option<(Instant, String)>,
     /// When the newest request was sent whose connection then broke or stayed silent.
     lost_request_at: Option<Instant>,
     commits: KnownCommits,
@@ -191,8 +192,8 @@ impl Health {
     }
 
     /// No connection could be made: do not try again for a moment.
-    pub(super) fn pause_connecting(&self) {
-        lock(&self.state).down_until = Some(Instant::now() + RECONNECT_PAUSE);
+    pub(super) fn pause_connecting(&self, reason: String) {
+        lock(&self.state).down_until = Some((Instant::now() + RECONNECT_PAUSE, reason));
     }
 
     /// Records that the connection of a request broke or stayed silent.
@@ -209,8 +210,8 @@ impl Health {
     /// Why no connection should be tried right now.
     pub(super) fn why_down(&self) -> Option<String> {
         let state = lock(&self.state);
-        let down = state.down_until.is_some_and(|until| Instant::now() < until);
-        down.then(|| state.error.clone().unwrap_or_else(|| "cannot connect".to_owned()))
+        let (until, reason) = state.down_until.as_ref()?;
+        (Instant::now() < *until).then(|| reason.clone())
     }
 
     /// Whether the node is suspected or skewed, or has served no read for `silence`. Only reads show the time of the link alone.

@@ -17,7 +17,7 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest silence in an envelope to a slow node, or in a call that writes: just over an operation's deadline.
 pub(super) const EXCHANGE_TIMEOUT: Duration = Duration::from_millis(2_100);
 /// The longest time for the body of a response that cannot be made smaller.
-pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(20);
+const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 /// A fast node that takes this long for an envelope is suspected, so that spares are used at once. The response may still arrive.
 pub(crate) const SUSPECT_AFTER: Duration = Duration::from_millis(SUSPECT_AFTER_MS);
 /// A value of this size travels apart from small ones. It takes 0.1 s at 10 Mbit/s.

@@ -39,6 +39,8 @@ mod request;
 mod ring_call;
 mod rollback;
 mod route;
+#[cfg(test)]
+mod route_tests;
 mod scan;
 mod send_queue;
 #[cfg(test)]
@@ -67,7 +69,7 @@ pub(crate) use self::health::check_voting;
 pub(crate) use self::identity::cluster::{ForeignNode, OwnCluster};
 pub use self::link::REQUEST_TIMEOUT;
 pub(crate) use self::link::{BULK_BYTES, SUSPECT_AFTER};
-pub(crate) use self::ring_call::RingCaller;
+pub(crate) use self::request::Endpoint;
 pub use self::ring_call::{RingCallError, RingReport};
 pub(crate) use self::scan::ScanPage;
 pub use self::send_queue::Mailbox;

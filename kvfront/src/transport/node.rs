@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
+use futures_util::future::BoxFuture;
 use register::message::RingReply;
 use register::timing::{Access, NodeTiming, Window};
 use register::{Epoch, Standing};
@@ -17,7 +18,7 @@ use super::identity::state::{Confirmed, IdentityState};
 use super::link::{BULK_BYTES, Link};
 use super::post_error::PostError;
 use super::request::Endpoint;
-use super::ring_call::{RingCallError, RingCaller};
+use super::ring_call::{RingCallError, RingResults};
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Queue, lock};
 use crate::clocks::{ClockFault, Clocks};
 use crate::metrics::CoordinatorMetrics;
@@ -99,7 +100,7 @@ pub(super) struct Node {
     pub(super) clocks: Arc<Clocks>,
     pub(super) metrics: Arc<CoordinatorMetrics>,
     pub(super) newest: Arc<NewestRing>,
-    pub(super) ring_calls: RingCaller,
+    pub(super) ring_calls: RingResults,
     /// The last comparison of its clocks with ours.
     pub(super) clock_fault: Mutex<Option<ClockFault>>,
     pub(super) confirmed: Mutex<Option<Confirmed>>,
@@ -132,8 +133,8 @@ impl Node {
         downlink: Arc<Downlink>,
     ) -> Self {
         Self {
-            ring_calls: own.caller(&backend),
-            endpoint: Endpoint::new(backend.clone(), own.credentials.clone(), Arc::clone(&own.clocks)),
+            ring_calls: RingResults::default(),
+            endpoint: own.endpoint(&backend),
             clock_fault: Mutex::default(),
             backend,
             identity_state: watch::Sender::new(if own.identifies_nodes() {
@@ -211,12 +212,22 @@ impl Node {
     }
 
     /// Fetches the node's document, and adopts it if it is newer. With `push`, sends it the document of `ring` first.
-    pub(super) async fn fetch_ring(&self, ring: &Ring, push: bool) -> Result<RingReply, RingCallError> {
-        let addressee = self.addressee().await?;
+    pub(super) fn fetch_ring<'a>(
+        &'a self,
+        ring: &'a Ring,
+        push: bool,
+    ) -> BoxFuture<'a, Result<RingReply, RingCallError>> {
+        // Boxed, because it is a request within a request. It is rare, and the future of every message would be larger for it.
+        Box::pin(self.exchange_documents(ring, push))
+    }
+
+    async fn exchange_documents(&self, ring: &Ring, push: bool) -> Result<RingReply, RingCallError> {
+        // Before the name is confirmed, which may send the document to another URL.
+        self.addressee().await?;
         let adoption = push.then(|| ring.adoption_for(&self.backend.name)).flatten();
         let confirmed = if push { self.confirm_name(ring).await? } else { None };
         let before = self.ring_calls.rejection();
-        let reply = self.ring_calls.call(addressee.as_ref(), ring.epoch(), adoption).await?;
+        let reply = self.ring_call(ring.epoch(), adoption).await?;
         if confirmed.is_some() && reply.rejected.is_none() {
             *lock(&self.confirmed) = confirmed;
         }

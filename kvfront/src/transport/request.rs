@@ -1,11 +1,12 @@
 //! The one way to send a request to a node. [`super::route`] has its rules and their exceptions.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use http_client::Credentials;
+use http_client::internal::leads_to;
 use hyper::body::Body;
 use register::duplicates::is_rejection_final;
 use register::rollback::KnownCommits;
@@ -19,6 +20,7 @@ use super::link::Timeouts;
 use super::node::Node;
 use super::post_error::PostError;
 use super::rejection::{Cause, ErrorResponse};
+use super::rollback::ROLLED_BACK;
 use super::route::{Route, Rule};
 use crate::clocks::Clocks;
 use crate::ring::Backend;
@@ -93,8 +95,10 @@ pub(super) struct Received<R> {
 pub(crate) struct Endpoint {
     backend: Backend,
     credentials: Credentials,
-    clocks: Arc<Clocks>,
+    pub(super) clocks: Arc<Clocks>,
     pub(super) health: Health,
+    /// The idle connection of the [ring calls](super::ring_call).
+    pub(super) ring_connection: Mutex<Option<Connection>>,
 }
 
 impl Endpoint {
@@ -104,6 +108,7 @@ impl Endpoint {
             credentials,
             clocks,
             health: Health::new(),
+            ring_connection: Mutex::default(),
         }
     }
 
@@ -119,6 +124,9 @@ impl Endpoint {
         // Taken, so that a request that fails or is cancelled closes its connection.
         let mut connection = slot.take();
         let result = async {
+            if route.follows(Rule::Rollback) && at_send.rolled_back().is_some() {
+                return Err(PostError::unsent(ROLLED_BACK));
+            }
             let (head, body) = self.post(member, &mut connection, &request).await?.into_parts();
             let (headers, bytes, took) = (head.headers, body.len(), sent_at.elapsed());
             let reply = R::read(body)?;
@@ -183,8 +191,7 @@ impl Endpoint {
             repeats += 1;
             is_final &= is_rejection_final(has_had_ring, rejection.duplicate);
             let node = under(Rule::Document).ok_or(PostError::Outdated { is_final })?;
-            // Boxed: it is rare, and the future of every message would be larger for it.
-            let reconciled = Box::pin(node.reconcile(request.epoch, &rejection.detail)).await;
+            let reconciled = node.reconcile(request.epoch, &rejection.detail).await;
             reconciled.map_err(|error| error.final_if(is_final))?;
         }
     }
@@ -228,7 +235,13 @@ impl Endpoint {
         let connection = self
             .suspect_if_overdue(access.and(Some(Access::Read)), Duration::ZERO, connecting)
             .await;
-        let connection = connection.inspect_err(|_| self.health.pause_connecting())?;
+        let connection = connection.inspect_err(|error| self.health.pause_connecting(error.to_string()))?;
+        // A node that needs an identity cannot prove that it is ours, so only DNS can.
+        if request.route == Route::Assign && !Box::pin(leads_to(authority, connection.addr)).await {
+            let addr = connection.addr;
+            let reason = format!("DNS no longer leads to {addr}, and the node there has no identity");
+            return Err(PostError::rejected(reason));
+        }
         let with_query = request.query.map(|query| format!("{}?{query}", request.route.path()));
         let path = with_query.as_deref().unwrap_or(request.route.path());
         let (sent_at, sent_bytes) = (Instant::now(), request.body.len());

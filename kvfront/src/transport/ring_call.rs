@@ -1,33 +1,27 @@
-//! `POST /internal/ring`: fetches a node's ring document, or sends it a newer one. The response also has the node's identity.
-//!
-//! A failure says nothing about the node's health: a node of an older release does not know the call.
+//! The *ring calls*: a node's ring document, its identity and its clocks. A node serves them under any document. They share one
+//! connection, and may also go to a URL that is not in the ring.
 
 use std::str::FromStr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, StatusCode};
-use http_client::Credentials;
-use http_client::internal::leads_to;
-use register::Epoch;
-use register::identity::{Assignment, IDENTITY_HEADER, IdentityReport, PROCESS_HEADER, ProcessId};
+use http::{HeaderMap, HeaderValue};
+use register::identity::{IDENTITY_HEADER, IdentityReport, PROCESS_HEADER, ProcessId};
 use register::message::{RingReply, RingRequest};
 use register::reconfiguration::{Adoption, AdoptionError};
-use serde::de::DeserializeOwned;
+use register::{Epoch, HlcTime};
+use serde::Serialize;
 use tokio::time::Instant;
 
-use super::connection::{Connection, connected, encode};
-use super::link::{EXCHANGE_TIMEOUT, REQUEST_TIMEOUT};
+use super::connection::encode;
+use super::link::{EXCHANGE_TIMEOUT, REQUEST_TIMEOUT, Timeouts};
+use super::node::Node;
 use super::post_error::PostError;
-use super::rejection::{Cause, ErrorResponse};
+use super::rejection::Cause;
+use super::request::{Endpoint, NodeResponse, Received, Request, postcard_response};
+use super::route::{Route, Rule};
 use super::send_queue::lock;
-use crate::clocks::Clocks;
-use crate::ring::Backend;
-
-pub(super) const RING_PATH: &str = "/internal/ring";
-const IDENTITY_PATH: &str = "/internal/identity";
 
 /// Why there is no [`RingReply`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -45,7 +39,16 @@ pub enum RingCallError {
 
 impl From<PostError> for RingCallError {
     fn from(error: PostError) -> Self {
-        Self::Failed(error.to_string())
+        match error {
+            _ if error.is_unsupported() => Self::Unsupported,
+            PostError::Status { response, .. } => Self::Refused(match response.cause() {
+                Some(Cause::Clock) => "its clock is too far behind this kvfront's (MAX_CLOCK_SKEW_MS)".to_owned(),
+                _ => format!("it answered {}", response.status),
+            }),
+            PostError::Undecodable(_) => no_kvstore(),
+            PostError::Rejected { .. } | PostError::Skew(_) => Self::Refused(error.to_string()),
+            _ => Self::Failed(error.to_string()),
+        }
     }
 }
 
@@ -58,13 +61,101 @@ pub struct RingReport {
     pub asked_at: Instant,
 }
 
-/// Makes ring calls to one address, and keeps the last result.
-#[derive(Debug)]
-pub(crate) struct RingCaller {
-    backend: Backend,
-    credentials: Credentials,
-    clocks: Arc<Clocks>,
-    idle: Mutex<Option<Connection>>,
+postcard_response!(RingReply);
+
+/// Whether the node has complied.
+impl NodeResponse for bool {
+    fn read(body: Bytes) -> Result<Self, PostError> {
+        Ok(postcard::from_bytes(&body)?)
+    }
+
+    fn clock(&self) -> Option<HlcTime> {
+        None
+    }
+}
+
+impl Endpoint {
+    /// Requests the identity of a node that need not be in the ring. This changes nothing, so it may go to any URL.
+    pub(crate) async fn identify(&self) -> Result<IdentityReport, RingCallError> {
+        // Under no epoch, so that the reply has the document.
+        identity_report(self.ring_call(None, Route::Identify, Epoch::default(), None).await?)
+    }
+
+    /// Closes the connection, so that the next call resolves the name again.
+    pub(super) fn disconnect(&self) {
+        *lock(&self.ring_connection) = None;
+    }
+
+    /// `POST /internal/ring`, which is idempotent.
+    pub(super) async fn ring_call(
+        &self,
+        member: Option<&Node>,
+        route: Route,
+        epoch: Epoch,
+        adoption: Option<Adoption>,
+    ) -> Result<Received<RingReply>, RingCallError> {
+        let writes = adoption.is_some();
+        let request = RingRequest {
+            // No node rejects zero.
+            clock: if route.follows(Rule::Clock) {
+                self.clocks.tick()
+            } else {
+                HlcTime::ZERO
+            },
+            sender: self.clocks.incarnation(),
+            epoch,
+            adoption,
+        };
+        self.call(member, route, &request, writes).await
+    }
+
+    pub(super) async fn call<R: NodeResponse>(
+        &self,
+        member: Option<&Node>,
+        route: Route,
+        message: &(impl Serialize + Sync),
+        writes: bool,
+    ) -> Result<Received<R>, RingCallError> {
+        let timeouts = Timeouts::long(if writes { EXCHANGE_TIMEOUT } else { REQUEST_TIMEOUT });
+        let request = Request::new(route, Epoch::default(), encode(message)?, timeouts);
+        let mut slot = lock(&self.ring_connection).take();
+        let received = self.request(member, &mut slot, request).await?;
+        *lock(&self.ring_connection) = slot;
+        Ok(received)
+    }
+}
+
+impl Node {
+    /// See [`Endpoint::identify`].
+    pub(super) async fn identify(&self) -> Result<IdentityReport, RingCallError> {
+        let response = self
+            .endpoint
+            .ring_call(Some(self), Route::Identify, Epoch::default(), None);
+        identity_report(response.await?)
+    }
+
+    /// Fetches the node's document, or sends it one, and keeps the result.
+    pub(super) async fn ring_call(&self, epoch: Epoch, adoption: Option<Adoption>) -> Result<RingReply, RingCallError> {
+        let (asked_at, is_push, known) = (Instant::now(), adoption.is_some(), &self.ring_calls);
+        let response = self.endpoint.ring_call(Some(self), Route::Ring, epoch, adoption).await;
+        if matches!(response, Err(RingCallError::Unsupported)) {
+            *lock(&known.last) = None;
+        }
+        let reply = response?.reply;
+        known.record(reply.clone(), asked_at);
+        if reply.rejected.is_some() {
+            self.endpoint.disconnect();
+        }
+        if is_push {
+            known.set_rejection(reply.rejected.clone());
+        }
+        Ok(reply)
+    }
+}
+
+/// The results of a member's ring calls.
+#[derive(Debug, Default)]
+pub(super) struct RingResults {
     last: Mutex<Option<RingReport>>,
     /// The node's rejection of the last document sent to it.
     rejection: Mutex<Option<AdoptionError>>,
@@ -72,127 +163,7 @@ pub(crate) struct RingCaller {
     has_rejected: AtomicBool,
 }
 
-impl RingCaller {
-    pub(crate) fn new(backend: Backend, credentials: Credentials, clocks: Arc<Clocks>) -> Self {
-        Self {
-            backend,
-            credentials,
-            clocks,
-            idle: Mutex::default(),
-            last: Mutex::default(),
-            rejection: Mutex::default(),
-            has_rejected: AtomicBool::new(false),
-        }
-    }
-
-    /// Requests the node's identity. This changes nothing, so it may go to any node.
-    pub(crate) async fn identify(&self) -> Result<IdentityReport, RingCallError> {
-        // Under no epoch, so that the reply has the document.
-        let (reply, headers) = self.exchange(None, Epoch::default(), None).await?;
-        identity_report(reply, &headers)
-    }
-
-    /// Closes the connection, so that the next call resolves the name again.
-    pub(super) fn disconnect(&self) {
-        *lock(&self.idle) = None;
-    }
-
-    /// Assigns an identity. Returns whether the node has it afterwards.
-    pub(super) async fn assign(&self, assignment: &Assignment) -> Result<bool, RingCallError> {
-        Ok(self
-            .post(None, IDENTITY_PATH, encode(assignment)?, EXCHANGE_TIMEOUT)
-            .await?
-            .0)
-    }
-
-    /// One idempotent call under `epoch`.
-    pub(super) async fn call(
-        &self,
-        addressee: Option<&HeaderValue>,
-        epoch: Epoch,
-        adoption: Option<Adoption>,
-    ) -> Result<RingReply, RingCallError> {
-        let (asked_at, is_push) = (Instant::now(), adoption.is_some());
-        let result = self.exchange(addressee, epoch, adoption).await.map(|(reply, _)| reply);
-        match &result {
-            Ok(reply) => {
-                self.record(reply.clone(), asked_at);
-                if reply.rejected.is_some() {
-                    self.disconnect();
-                }
-                if is_push {
-                    lock(&self.rejection).clone_from(&reply.rejected);
-                    self.has_rejected.store(reply.rejected.is_some(), Ordering::Relaxed);
-                }
-            }
-            Err(RingCallError::Unsupported) => *lock(&self.last) = None,
-            Err(RingCallError::Refused(_) | RingCallError::Failed(_)) => {}
-        }
-        result
-    }
-
-    async fn exchange(
-        &self,
-        addressee: Option<&HeaderValue>,
-        epoch: Epoch,
-        adoption: Option<Adoption>,
-    ) -> Result<(RingReply, HeaderMap), RingCallError> {
-        let silence = if adoption.is_some() {
-            EXCHANGE_TIMEOUT
-        } else {
-            REQUEST_TIMEOUT
-        };
-        let request = RingRequest {
-            clock: self.clocks.tick(),
-            sender: self.clocks.incarnation(),
-            epoch,
-            adoption,
-        };
-        let (reply, headers) = self
-            .post::<RingReply>(addressee, RING_PATH, encode(&request)?, silence)
-            .await?;
-        self.clocks.until_verdict().await;
-        let observed = self.clocks.observe(reply.clock);
-        observed
-            .inspect_err(|_| self.disconnect())
-            .map_err(|skew| RingCallError::Refused(skew.to_string()))?;
-        Ok((reply, headers))
-    }
-
-    pub(super) async fn post<R: DeserializeOwned>(
-        &self,
-        addressee: Option<&HeaderValue>,
-        path: &str,
-        body: Bytes,
-        silence: Duration,
-    ) -> Result<(R, HeaderMap), RingCallError> {
-        let (authority, mut slot) = (&self.backend.authority, lock(&self.idle).take());
-        let connection = connected(&mut slot, authority, &self.credentials).await?;
-        // A node that needs an identity cannot prove that it is ours, so only DNS can.
-        if path == IDENTITY_PATH && !leads_to(authority, connection.addr).await {
-            let reason = format!(
-                "DNS no longer leads to {}, and the node there has no identity",
-                connection.addr
-            );
-            return Err(RingCallError::Refused(reason));
-        }
-        let response = match connection.post(authority, addressee, path, body, silence).await {
-            Err(error) if error.is_rejection() => return Err(RingCallError::Refused(error.to_string())),
-            response => response?,
-        };
-        let reply = match response.status() {
-            StatusCode::OK => postcard::from_bytes(response.body()).map_err(|_| no_kvstore())?,
-            StatusCode::NOT_FOUND => return Err(RingCallError::Unsupported),
-            _ if ErrorResponse::of(&response).cause() == Some(Cause::Clock) => {
-                let reason = "its clock is too far behind this kvfront's (MAX_CLOCK_SKEW_MS)";
-                return Err(RingCallError::Refused(reason.to_owned()));
-            }
-            status => return Err(RingCallError::Refused(format!("it answered {status}"))),
-        };
-        *lock(&self.idle) = slot;
-        Ok((reply, response.into_parts().0.headers))
-    }
-
+impl RingResults {
     /// Keeps a reply, unless one to a later request has overtaken it.
     pub(super) fn record(&self, reply: RingReply, asked_at: Instant) {
         let mut last = lock(&self.last);
@@ -206,6 +177,12 @@ impl RingCaller {
         lock(&self.last).clone()
     }
 
+    pub(super) fn set_rejection(&self, rejection: Option<AdoptionError>) {
+        let mut known = lock(&self.rejection);
+        self.has_rejected.store(rejection.is_some(), Ordering::Relaxed);
+        *known = rejection;
+    }
+
     /// Describes the node's rejection of the last document sent to it, if any.
     pub(super) fn rejection(&self) -> Option<String> {
         if !self.has_rejected.load(Ordering::Relaxed) {
@@ -216,7 +193,8 @@ impl RingCaller {
     }
 }
 
-pub(super) fn identity_report(reply: RingReply, headers: &HeaderMap) -> Result<IdentityReport, RingCallError> {
+pub(super) fn identity_report(response: Received<RingReply>) -> Result<IdentityReport, RingCallError> {
+    let (reply, headers) = (response.reply, &response.headers);
     Ok(IdentityReport {
         identity: parse_header(headers, IDENTITY_HEADER)?,
         process: parse_header(headers, PROCESS_HEADER)?.map(ProcessId),

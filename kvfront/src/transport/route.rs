@@ -1,8 +1,13 @@
-//! The kinds of requests to a node, and the exceptions to the rules that [`Endpoint::request`](super::request::Endpoint::request) applies.
+//! The kinds of requests to a node, and the exceptions to the rules that [`Endpoint::request`](super::Endpoint::request) applies.
 
+use kv_http::internal::SET_ASIDE_PATH;
 use register::repair::refill::internal::messages as refill;
 
-use self::Route::{Damage, Disk, Envelope, Expired, LongMembership, LongPage, Membership, Reach, Refill};
+use self::Route::{
+    Assign, Changes, Disk, Envelope, Expired, Identify, LongMembership, LongPage, Membership, Reach, ReadClock, Refill,
+    Ring, SetAside,
+};
+use self::Rule::{Clock, Document, HarmlessRejection, Identity, Rollback, Suspicion};
 
 /// A kind of request. Kinds that share a path differ in their rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,9 +32,21 @@ pub(super) enum Route {
     Damage,
     /// A long poll for expired keys.
     Expired,
+    /// A long poll of the change feed.
+    Changes,
+    /// Fetches the node's ring document, or sends it a newer one.
+    Ring,
+    Identify,
+    /// Gives a new node its identity.
+    Assign,
+    /// Reads the node's clocks, even if they are too far off for any other request.
+    ReadClock,
+    /// Empties a node that has versions from the future.
+    SetAside,
 }
 
-/// A rule that holds for every route, unless [`EXCEPTIONS`] says otherwise.
+/// A rule that holds for every route, unless [`EXCEPTIONS`] says otherwise. The rules about connections, and the count of failures,
+/// have no exceptions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rule {
     /// The request waits until the node is identified, and names that identity. Otherwise another node could count in its place.
@@ -38,7 +55,8 @@ pub(super) enum Rule {
     Document,
     /// The node's clock is merged into ours. The response fails if that clock is too far ahead.
     Clock,
-    /// A node that has [gone back to an older state](register::rollback) has its responses discarded.
+    /// A node that has [gone back to an older state](register::rollback) gets no request, and its responses are discarded. More writes
+    /// would hide the rollback from other kvfronts.
     Rollback,
     /// A failed or overdue request makes the node suspected.
     Suspicion,
@@ -47,20 +65,30 @@ pub(super) enum Rule {
 }
 
 /// Each row exempts its routes from its rules.
+#[rustfmt::skip]
 const EXCEPTIONS: &[(&[Route], &[Rule])] = &[
-    // It finds out whether a node can be identified.
-    (&[Reach], &[Rule::Identity, Rule::Document, Rule::Rollback]),
+    // They find out who is at the URL, or name the database that they mean. A node that fails them is suspected through its probes.
+    (&[Identify, Assign, ReadClock, SetAside], &[Identity, Document, Rollback, Suspicion]),
+    // It shows when a node that could not be identified is back.
+    (&[Reach], &[Identity, Document, Rollback]),
+    // It is how a node gets the document. One with old files needs that before its refill.
+    (&[Ring], &[Document, Rollback]),
+    // The refill of a node with old files begins with these. Their status is still compared with the known commits.
+    (&[Membership, LongMembership], &[Rollback]),
+    // A watcher must see the response to report its gap. Its position may come from another kvfront, so `changes` compares that instead.
+    (&[Changes], &[Rollback]),
+    // Free space does not depend on the age of the files.
+    (&[Disk], &[Rollback]),
+    // It decides whether the clocks may be merged.
+    (&[ReadClock], &[Clock]),
+    // Their responses have no clock.
+    (&[Disk, Assign, SetAside], &[Clock]),
+    // These may take seconds on a healthy node, which may be one of the last of a quorum.
+    (&[LongPage, LongMembership, Refill, Ring], &[Suspicion]),
+    // A long poll is silent by design, and a proxy may end it for that.
+    (&[Expired, Changes], &[Suspicion]),
     // A node that rejects envelopes serves no key, so the others should be tried first.
-    (&[Envelope, Reach], &[Rule::HarmlessRejection]),
-    // The refill of a node with old files begins with these. Their status is still compared.
-    (&[Membership, LongMembership], &[Rule::Rollback]),
-    // These may take many seconds on a healthy node, which may be one of the last of a quorum.
-    (&[LongPage, LongMembership, Refill], &[Rule::Suspicion]),
-    // A long poll is silent by design.
-    (&[Expired], &[Rule::Suspicion]),
-    // No known reason.
-    (&[Disk, Damage], &[Rule::Suspicion]),
-    (&[Disk, Damage, Expired], &[Rule::Rollback]),
+    (&[Envelope, Reach], &[HarmlessRejection]),
 ];
 
 impl Route {
@@ -80,6 +108,10 @@ impl Route {
             Self::Disk => "/internal/disk",
             Self::Damage => "/internal/damage",
             Self::Expired => "/internal/expired",
+            Self::Changes => "/internal/changes",
+            Self::Ring | Self::Identify | Self::ReadClock => "/internal/ring",
+            Self::Assign => "/internal/identity",
+            Self::SetAside => SET_ASIDE_PATH,
         }
     }
 

@@ -27,7 +27,7 @@ use crate::clocks::Clocks;
 use crate::metrics::CoordinatorMetrics;
 use crate::ring::{Backend, Ring};
 
-fn transport_to(addr: SocketAddr) -> Arc<Transport> {
+pub(super) fn transport_to(addr: SocketAddr) -> Arc<Transport> {
     let backend = Backend::parse(&format!("http://{addr}")).unwrap();
     let clocks = Arc::new(Clocks::new(500, Limits::default(), system_clock()));
     Transport::start(
@@ -37,14 +37,14 @@ fn transport_to(addr: SocketAddr) -> Arc<Transport> {
     )
 }
 
-async fn listener() -> (TcpListener, SocketAddr) {
+pub(super) async fn listener() -> (TcpListener, SocketAddr) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     (listener, addr)
 }
 
 /// Reads one HTTP request with a body: its first line, and the body. `None` when the peer has closed.
-async fn read_request(stream: &mut TcpStream) -> Option<(String, Vec<u8>)> {
+pub(super) async fn read_request(stream: &mut TcpStream) -> Option<(String, Vec<u8>)> {
     let mut bytes = Vec::new();
     loop {
         if stream.read_buf(&mut bytes).await.ok()? == 0 {
@@ -57,9 +57,7 @@ async fn read_request(stream: &mut TcpStream) -> Option<(String, Vec<u8>)> {
         let length = text
             .lines()
             .find_map(|line| line.strip_prefix("content-length: "))
-            .unwrap()
-            .parse::<usize>()
-            .unwrap();
+            .map_or(0, |length| length.parse::<usize>().unwrap());
         while bytes.len() < head + 4 + length {
             stream.read_buf(&mut bytes).await.ok()?;
         }
@@ -74,7 +72,7 @@ async fn read_envelope(stream: &mut TcpStream) -> Option<Envelope> {
     Some(postcard::from_bytes(&body).unwrap())
 }
 
-async fn response(stream: &mut TcpStream, envelope: &Envelope) {
+pub(super) async fn response(stream: &mut TcpStream, envelope: &Envelope) {
     let nothing = Held {
         accepted: Ballot::ZERO,
         state: None,

@@ -116,7 +116,7 @@ async fn an_empty_node_at_the_ring_s_url_does_not_replace_a_moved_one_that_is_do
     client.put("k", json!(1)).await;
     // Each probe fails 50 ms after the last, so by then the ring's URL has been queried.
     until("the node is missed for a while", async || {
-        metric(&client, "node_errors_total").await >= 30
+        metric(&client, r#"node_errors_total{node="kv2",call="exchange"}"#).await >= 30
     })
     .await;
     stores[2].start_again().await;

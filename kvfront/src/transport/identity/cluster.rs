@@ -17,8 +17,9 @@ use tokio::sync::Notify;
 
 use crate::clocks::Clocks;
 use crate::ring::Backend;
+use crate::transport::route::Route;
 use crate::transport::send_queue::lock;
-use crate::transport::{RingCallError, RingCaller};
+use crate::transport::{Endpoint, RingCallError};
 
 /// The longest wait for DNS before a call that is not retried.
 const FIRST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -108,8 +109,8 @@ impl OwnCluster {
     }
 
     /// Makes calls to any URL, over a connection of its own.
-    pub(crate) fn caller(&self, backend: &Backend) -> RingCaller {
-        RingCaller::new(backend.clone(), self.credentials.clone(), Arc::clone(&self.clocks))
+    pub(crate) fn endpoint(&self, backend: &Backend) -> Endpoint {
+        Endpoint::new(backend.clone(), self.credentials.clone(), Arc::clone(&self.clocks))
     }
 
     /// A ring call to any URL. A document may make a node erase its keys, so the URL is checked first.
@@ -121,12 +122,12 @@ impl OwnCluster {
     ) -> Result<RingReply, RingCallError> {
         // The call itself waits less, but can use this result. It also reports a failure.
         drop(http_client::lookup(&backend.authority, FIRST_LOOKUP_TIMEOUT).await);
-        let caller = self.caller(backend);
+        let endpoint = self.endpoint(backend);
         if adoption.is_some() {
-            let checked = self.check_url(backend, &caller.identify().await?).await;
+            let checked = self.check_url(backend, &endpoint.identify().await?).await;
             checked.map_err(|foreign| RingCallError::Refused(foreign.to_string()))?;
         }
-        caller.call(None, epoch, adoption).await
+        Ok(endpoint.ring_call(None, Route::Ring, epoch, adoption).await?.reply)
     }
 
     /// `Ok` unless the node that has responded at this URL may be the original of this cluster's files, or a copy of them.
@@ -180,7 +181,7 @@ impl OwnCluster {
             };
             // One node that has restarted between the two requests would look like two.
             if self
-                .caller(seed)
+                .endpoint(seed)
                 .identify()
                 .await
                 .is_ok_and(|again| again.is_same_node(&own))
@@ -197,7 +198,7 @@ impl OwnCluster {
     }
 
     async fn query_all<'a>(&self, backends: &'a [Backend]) -> Vec<(&'a Backend, IdentityReport)> {
-        let query = |backend| async move { Some((backend, self.caller(backend).identify().await.ok()?)) };
+        let query = |backend| async move { Some((backend, self.endpoint(backend).identify().await.ok()?)) };
         join_all(backends.iter().map(query))
             .await
             .into_iter()

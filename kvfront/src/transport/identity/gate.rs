@@ -11,6 +11,7 @@ use super::state::IdentityState;
 use crate::transport::link::REQUEST_TIMEOUT;
 use crate::transport::node::Node;
 use crate::transport::post_error::PostError;
+use crate::transport::route::Route;
 use crate::transport::{RingCallError, Transport};
 
 impl Node {
@@ -58,7 +59,7 @@ impl Transport {
     pub(crate) async fn identity_report(&self, node: usize) -> Result<IdentityReport, RingCallError> {
         // Warms the DNS cache. With slow DNS, the first new connection after a quiet time would fail otherwise.
         drop(http_client::lookup(&self.nodes[node].backend.authority, Duration::ZERO).await);
-        self.nodes[node].ring_calls.identify().await
+        self.nodes[node].identify().await
     }
 
     /// Whether this kvfront has seen that its cluster exists, so that it [creates no other](register::membership::may_set_up).
@@ -70,7 +71,12 @@ impl Transport {
 
     /// Assigns an identity. Returns false if the node has changed since its report.
     pub(crate) async fn assign(&self, node: usize, assignment: &Assignment) -> Result<bool, RingCallError> {
-        self.nodes[node].ring_calls.assign(assignment).await
+        let node = &self.nodes[node];
+        Ok(node
+            .endpoint
+            .call(Some(node), Route::Assign, assignment, true)
+            .await?
+            .reply)
     }
 
     /// Lets requests for this identity go to the node.
@@ -87,7 +93,7 @@ impl Transport {
     /// Stops all requests to the node. True if the reason is new.
     pub(crate) fn deny(&self, node: usize, reason: &str) -> bool {
         // Any node responds to the identity request, so no error would close a connection to a wrong one.
-        self.nodes[node].ring_calls.disconnect();
+        self.nodes[node].endpoint.disconnect();
         self.nodes[node].health().suspect(reason);
         self.nodes[node].set_identity_state(&IdentityState::Denied(reason.into()))
     }

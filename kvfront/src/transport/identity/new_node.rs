@@ -6,7 +6,7 @@ use http_client::Credentials;
 
 use super::state::IdentityState;
 use crate::ring::Backend;
-use crate::transport::{RingCallError, RingCaller, Transport};
+use crate::transport::{Endpoint, RingCallError, Transport};
 
 impl Transport {
     /// Whether this kvfront uses an API key, but the node at this address accepts a call without one.
@@ -21,8 +21,8 @@ impl Transport {
             authorization: None,
             tls: self.pool.own.credentials.tls.clone(),
         };
-        let caller = RingCaller::new(backend.clone(), keyless, Arc::clone(&self.clocks));
-        match caller.identify().await {
+        let endpoint = Endpoint::new(backend.clone(), keyless, Arc::clone(&self.clocks));
+        match endpoint.identify().await {
             Ok(_) => Ok(true),
             Err(RingCallError::Refused(_)) => Ok(false),
             Err(error) => Err(error),

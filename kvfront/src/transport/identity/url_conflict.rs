@@ -15,6 +15,7 @@ use crate::transport::link::{REQUEST_TIMEOUT, SUSPECT_AFTER};
 use crate::transport::node::Node;
 use crate::transport::post_error::PostError;
 use crate::transport::ring_call::RingCallError;
+use crate::transport::route::Route;
 use crate::transport::send_queue::lock;
 
 impl Node {
@@ -41,7 +42,7 @@ impl Node {
         let Some(stored) = self.stored_elsewhere(document) else {
             return Ok(None);
         };
-        let own = self.ring_calls.identify().await?;
+        let own = self.identify().await?;
         let confirmed = Some(Confirmed {
             incarnation: own.status.incarnation,
             instead_of: Arc::clone(&stored.url),
@@ -52,10 +53,10 @@ impl Node {
         let own_claim = claim(document, name, &own);
         // Operations may be waiting for a known node, and this kvfront may have no route to the document's URL.
         let max_wait = own_claim.map_or(REQUEST_TIMEOUT, |_| SUSPECT_AFTER);
-        if let Ok(Ok(other)) = timeout(max_wait, self.own.caller(&stored).identify()).await {
+        if let Ok(Ok(other)) = timeout(max_wait, self.own.endpoint(&stored).identify()).await {
             let is_other_better = if other.status.incarnation == own.status.incarnation {
                 // One node never goes back to an older document. So this one is the disk that a moved node left behind.
-                number_of(&own) < number_of(&other) && number_of(&self.ring_calls.identify().await?) < number_of(&other)
+                number_of(&own) < number_of(&other) && number_of(&self.identify().await?) < number_of(&other)
             } else {
                 // A tie goes to the document's URL, on which all kvfronts agree.
                 claim(document, name, &other) >= own_claim
@@ -65,9 +66,10 @@ impl Node {
                 && self.own.check_url(&stored, &other).await.is_ok()
                 && self
                     .own
-                    .caller(&stored)
-                    .call(None, ring.epoch(), ring.adoption_for(name))
+                    .endpoint(&stored)
+                    .ring_call(None, Route::Ring, ring.epoch(), ring.adoption_for(name))
                     .await?
+                    .reply
                     .rejected
                     .is_none()
             {
@@ -85,8 +87,7 @@ impl Node {
         if self.ring_calls.rejection().is_none() {
             let ring = self.newest.get();
             if self.is_unconfirmed(ring.document()) {
-                // Boxed: it is rare, and the future of every message would be larger for it.
-                let reply = Box::pin(self.fetch_ring(&ring, true)).await;
+                let reply = self.fetch_ring(&ring, true).await;
                 reply.map_err(|error| PostError::unsent(error.to_string()))?;
             }
         }

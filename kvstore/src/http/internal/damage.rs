@@ -7,12 +7,13 @@ use service::http::ApiError;
 use super::admission::{admit, compare_ring, rejection};
 use super::identity::Addressed;
 use super::limits::{MAX_ENVELOPE_REQUESTS, page_limit};
-use super::wire::{Body, check_key, encode, read};
+use super::wire::{Body, check_key, encode, read, with_commit};
 
 pub(in crate::http) async fn damage(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let request: DamageRequest = read(body)?;
     admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
+    let before = store.progress();
     if let Some(abstain) = request.abstain {
         let count = abstain.keys.len();
         if count > MAX_ENVELOPE_REQUESTS {
@@ -32,5 +33,5 @@ pub(in crate::http) async fn damage(Addressed(node): Addressed, body: Body) -> R
         end,
     };
     compare_ring(&node, request.epoch)?;
-    encode(&reply)
+    with_commit(&before, encode(&reply))
 }

@@ -9,7 +9,7 @@ use service::http::ApiError;
 use super::admission::{admit, rejection};
 use super::identity::Addressed;
 use super::limits::{MAX_CHANGES_WAIT, page_limit};
-use super::wire::{Body, encode, read};
+use super::wire::{Body, encode, read, with_commit};
 use crate::storage::ExpiredQuery;
 
 pub(in crate::http) async fn expired(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
@@ -24,9 +24,11 @@ pub(in crate::http) async fn expired(Addressed(node): Addressed, body: Body) -> 
         limit: page_limit(request.limit),
     };
     let wait = Duration::from_millis(request.wait_ms.into()).min(MAX_CHANGES_WAIT);
+    let before = node.store().progress();
     let keys = node.store().expired(request.epoch, query, wait).await;
-    encode(&ExpiredReply {
+    let reply = ExpiredReply {
         keys: keys.map_err(|error| rejection(&node, &error))?,
         clock: clock.read(),
-    })
+    };
+    with_commit(&before, encode(&reply))
 }
