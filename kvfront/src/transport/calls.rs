@@ -6,14 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::HeaderMap;
-use kv_api::AllClear;
-use kv_api::internal::{Capacity, HINTS_HEADER};
+use kv_api::internal::{HINTS_HEADER, NodeReport};
 use register::damage::LIST_DAMAGED;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{
     HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest, RingReply,
 };
-use register::rollback::KnownCommits;
 use register::rollback::internal::Amendment;
 use register::timing::{Access, Window};
 use register::{Epoch, HlcTime, Key};
@@ -25,6 +23,7 @@ use super::connection::encode;
 use super::health::SelfReport;
 use super::link::Timeouts;
 use super::node::Node;
+use super::older_nodes::STATUS_QUERY;
 use super::post_error::PostError;
 use super::request::{NodeResponse, Received, Request, postcard_response};
 use super::route::Route;
@@ -76,7 +75,7 @@ impl KeyPage {
 }
 
 impl NodeResponse for KeyPage {
-    fn read(body: Bytes) -> Result<Self, PostError> {
+    fn read(_: &HeaderMap, body: Bytes) -> Result<Self, PostError> {
         let (readable, rest) = postcard::take_from_bytes(&body)?;
         let damaged = if rest.is_empty() {
             Vec::new()
@@ -88,21 +87,6 @@ impl NodeResponse for KeyPage {
 
     fn clock(&self) -> Option<HlcTime> {
         Some(self.readable.clock)
-    }
-}
-
-impl NodeResponse for (NodeEnvelopeReply, Option<AllClear>) {
-    fn read(body: Bytes) -> Result<Self, PostError> {
-        let (reply, rest) = postcard::take_from_bytes(&body)?;
-        Ok((reply, serde_json::from_slice(rest).ok()))
-    }
-
-    fn clock(&self) -> Option<HlcTime> {
-        Some(self.0.clock)
-    }
-
-    fn compare_files(&self, node: &Node, at_send: &KnownCommits, headers: &HeaderMap) {
-        node.compare_status(at_send, &self.0.status, headers);
     }
 }
 
@@ -204,27 +188,22 @@ impl Transport {
     /// A node's status, and whether it is all clear under this document. If so, its disk status and its ring report are renewed too.
     pub(crate) async fn poll_status(&self, node: usize) -> Result<(NodeStatus, bool), CallError> {
         let asked_at = Instant::now();
-        let response = self.nodes[node].call_writer(self.ring.epoch(), Some(AllClear::QUERY), NodeRequest::Status);
-        let (NodeEnvelopeReply { clock, status, .. }, all_clear) = response.await.map_err(CallError::of(node))?;
-        let Some(all_clear) =
-            all_clear.filter(|_| status.epoch == Some(self.ring.epoch()) && !self.needs_ring_push(node))
-        else {
+        let response = self.nodes[node].call_writer(self.ring.epoch(), Some(STATUS_QUERY), NodeRequest::Status);
+        let (NodeEnvelopeReply { clock, status, .. }, report) = response.await.map_err(CallError::of(node))?;
+        if !report.is_all_clear || status.epoch != Some(self.ring.epoch()) || self.needs_ring_push(node) {
             return Ok((status, false));
-        };
+        }
         let reply = RingReply {
             clock,
             rejected: None,
             status: status.clone(),
             document: None,
-            records: all_clear.records,
+            records: report.records,
             stale_partitions: 0,
             has_proposal: false,
         };
         self.nodes[node].ring_calls.record(reply, asked_at);
-        self.nodes[node].disk.set(Capacity {
-            disk: all_clear.disk,
-            memory: None,
-        });
+        self.nodes[node].disk.set(&report);
         Ok((status, true))
     }
 
@@ -252,7 +231,7 @@ impl Node {
         epoch: Epoch,
         query: Option<&str>,
         request: NodeRequest,
-    ) -> Result<(NodeEnvelopeReply, Option<AllClear>), PostError> {
+    ) -> Result<(NodeEnvelopeReply, NodeReport), PostError> {
         // These verify and drop records in many steps, so their time says nothing about a write.
         let is_long = matches!(request, NodeRequest::Raise { .. } | NodeRequest::Vote { .. });
         let commits = request != NodeRequest::Status && !is_long;

@@ -1,10 +1,10 @@
 //! Reads a node's clocks, even if they are too far off for any other message, and explains the resulting failures.
 
-use kv_http::internal::{SetAside, SetBack, WALL_CLOCK_HEADER};
+use kv_http::internal::{SetAside, SetBack};
 use register::Epoch;
 use register::identity::IdentityReport;
 
-use super::ring_call::{identity_report, parse_header};
+use super::ring_call::identity_report;
 use super::route::Route;
 use super::send_queue::lock;
 use super::{NodeStatus, RingCallError, Transport};
@@ -25,14 +25,13 @@ impl Transport {
         let response = node
             .endpoint
             .ring_call(Some(node), Route::ReadClock, Epoch::default(), None);
-        let response = response.await.inspect_err(|_| *lock(&node.clock_fault) = None)?;
+        let (reply, report) = response.await.inspect_err(|_| *lock(&node.clock_fault) = None)?;
         // Any node responds, so no error would close a connection to a wrong one.
         if !is_identified {
             node.endpoint.disconnect();
         }
-        let hybrid_ms = response.reply.clock.unix_ms();
-        // An older release does not report its wall clock.
-        let wall_ms = parse_header(&response.headers, WALL_CLOCK_HEADER)?.unwrap_or(hybrid_ms);
+        let hybrid_ms = reply.clock.unix_ms();
+        let wall_ms = report.wall_clock_ms.unwrap_or(hybrid_ms);
         // The node has read its clock at some time during the round trip.
         let own_ms = wall_ms.max(sent_ms).min(self.clocks.wall_unix_ms());
         let fault = if wall_ms.abs_diff(own_ms) > max_skew_ms {
@@ -45,18 +44,14 @@ impl Transport {
         *lock(&node.clock_fault) = fault;
         Ok(NodeTime {
             fault,
-            report: identity_report(response)?,
+            report: identity_report((reply, report))?,
         })
     }
 
     /// Returns whether the node complies. It need not be identified, because the request names its incarnation.
     pub(crate) async fn set_aside(&self, node: usize, request: SetAside) -> Result<bool, RingCallError> {
         let node = &self.nodes[node];
-        Ok(node
-            .endpoint
-            .call(Some(node), Route::SetAside, &request, false)
-            .await?
-            .reply)
+        node.endpoint.call(Some(node), Route::SetAside, &request, false).await
     }
 
     /// The finding of the last [`Self::read_clock`].
@@ -76,7 +71,7 @@ impl Transport {
         }
     }
 
-    fn set_back(&self, node: usize) -> Option<SetBack> {
+    pub(crate) fn set_back(&self, node: usize) -> Option<SetBack> {
         match self.clock_fault(node)? {
             ClockFault::SetBack(set_back) => Some(set_back),
             ClockFault::Differs { .. } => None,

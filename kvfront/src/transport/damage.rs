@@ -23,7 +23,7 @@ const TOO_MANY_LOST: &str = "too many disks are lost or old for a refill: start 
 postcard_response!(DamageReply);
 
 impl Transport {
-    /// One page of a node's damaged keys; `None` if the request fails, as it always does with an older release.
+    /// One page of a node's damaged keys; `None` if the request fails.
     pub(crate) async fn damaged_keys(&self, node: usize, after: Option<Key>) -> Option<DamageReply> {
         self.request_damage(node, None, after, PAGE_KEYS).await.ok()
     }
@@ -41,8 +41,7 @@ impl Transport {
         }
         match self.request_damage(node, None, None, 1).await {
             Ok(reply) if reply.status.salvaged => Err(NodeError::SalvagedOnlyCopies),
-            // An older release rejects the call, and salvages nothing.
-            Err(error) if !error.is_rejection() || lock(&self.nodes[node].damage).salvaged => Err(error.into()),
+            Err(error) if !error.is_unsupported() || lock(&self.nodes[node].damage).salvaged => Err(error.into()),
             _ => Ok(()),
         }
     }

@@ -1,34 +1,21 @@
-//! A node's disk space and memory. They have a call of their own, because older releases reject a postcard message with further fields.
+//! A node's disk space and memory, from its report.
 
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use kv_api::internal::{Capacity, MemoryStatus};
+use kv_api::internal::{Capacity, MemoryStatus, NodeReport};
 use kv_api::{DiskState, DiskStatus};
-use register::HlcTime;
 
 use super::Transport;
 use super::link::Timeouts;
 use super::node::KnownDisk;
-use super::post_error::PostError;
-use super::request::{NodeResponse, Request};
+use super::request::Request;
 use super::route::Route;
 use super::send_queue::lock;
 
-impl NodeResponse for Capacity {
-    fn read(body: Bytes) -> Result<Self, PostError> {
-        // An older node sends `null` if its file system reports no size.
-        Ok(serde_json::from_slice(&body).unwrap_or_default())
-    }
-
-    fn clock(&self) -> Option<HlcTime> {
-        None
-    }
-}
-
 impl KnownDisk {
-    pub(super) fn set(&self, status: Capacity) {
-        let mut known = lock(&self.status);
+    pub(super) fn set(&self, report: &NodeReport) {
+        let (status, mut known) = (Capacity::from(report), lock(&self.status));
         *known = status;
         let is_full = has_full_disk(status) || status.memory.is_some_and(MemoryStatus::is_full);
         self.is_full.store(is_full, Ordering::Relaxed);
@@ -44,11 +31,11 @@ impl Transport {
     pub(crate) async fn refresh_disk(&self, node: usize) {
         let request = Request::new(Route::Disk, self.ring.epoch(), Bytes::new(), Timeouts::SHORT);
         let response = self.nodes[node].call(request).await;
-        let capacity = response.map(|response| response.reply);
-        self.nodes[node].disk.set(capacity.unwrap_or_default());
+        let report = response.map(|response| response.reply);
+        self.nodes[node].disk.set(&report.unwrap_or_default());
     }
 
-    /// The last disk status; `None` if that request failed, as it always does with an older release.
+    /// The last disk status; `None` if that request failed.
     pub(crate) fn disk(&self, node: usize) -> Option<DiskStatus> {
         lock(&self.nodes[node].disk.status).disk
     }

@@ -34,7 +34,7 @@ const PROBE_UNKNOWN_EVERY: Duration = Duration::from_millis(50);
 const PROBE_QUIET_AFTER: Duration = Duration::from_secs(2);
 
 impl NodeResponse for EnvelopeReply {
-    fn read(body: Bytes) -> Result<Self, PostError> {
+    fn read(_: &HeaderMap, body: Bytes) -> Result<Self, PostError> {
         Ok(postcard::from_bytes(&body)?)
     }
 
@@ -42,7 +42,7 @@ impl NodeResponse for EnvelopeReply {
         Some(self.clock)
     }
 
-    fn compare_files(&self, node: &Node, at_send: &KnownCommits, _: &HeaderMap) {
+    fn compare_files(&self, node: &Node, at_send: &KnownCommits) {
         node.compare_reply(at_send, self);
     }
 }

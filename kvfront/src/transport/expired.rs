@@ -53,10 +53,3 @@ impl ExpiredClient {
         Ok(response?.reply.keys)
     }
 }
-
-impl Transport {
-    /// False if the node's last poll for expired keys failed, as all do with a node of an older release.
-    pub(crate) fn reports_expiry(&self, node: usize) -> bool {
-        self.nodes[node].reports_expiry.load(Ordering::Relaxed)
-    }
-}

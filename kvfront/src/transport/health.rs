@@ -314,17 +314,8 @@ pub(crate) fn check_voting(standing: Standing) -> Result<(), NotVoting> {
     }
 }
 
-/// How far our clock is ahead, in milliseconds, when a node's rejection is about that. The
-/// message between kvstore and kvfront has the number only in the text of `SkewError`.
-pub(super) fn clock_rejection_ms(detail: &str) -> Option<i64> {
-    let (_, tail) = detail.split_once("the sender's clock is ")?;
-    tail.split_once(" ms ahead")?.0.parse().ok()
-}
-
 #[cfg(test)]
 mod tests {
-    use register::paxos::ballot::SkewError;
-
     use super::*;
 
     fn report(incarnation: u64, commit: u64, standing: Standing) -> SelfReport {
@@ -397,13 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn the_skew_is_parsed_from_a_clock_rejection() {
-        let rejection = SkewError {
-            ahead_ms: 3_600_000,
-            max_ms: 500,
-        };
-        assert_eq!(clock_rejection_ms(&rejection.to_string()), Some(3_600_000));
-        assert_eq!(clock_rejection_ms("another ring"), None);
+    fn a_rejection_for_skew_shows_in_the_status() {
         let health = Health::new();
         health.skewed(Some(-3_600_000));
         let status = health.status();

@@ -12,6 +12,7 @@
 //! - A Paxos message passes through `send_queue` and `exchange` first.
 //! - Other requests: `calls`, `scan`, `ring_call`, `clock`, `damage`, `disk`, `refill`, and the long polls `changes` and `expired`.
 //! - `link`: a node's measured speed and its timeouts. `health`: failure detection. `congestion` and `downlink`: full links.
+//! - `report`: a node's description of itself. `older_nodes`: all that is done for nodes of older releases.
 //! - `identity`: checks that a URL leads to the right node.
 //! - `node`: what is known of each node. `pool`: its tasks. `rejection`: a node's error responses.
 //! - `post_error`: the failure of one request. `error`: a failure as the callers see it.
@@ -31,10 +32,12 @@ mod health;
 mod identity;
 mod link;
 mod node;
+mod older_nodes;
 mod pool;
 mod post_error;
 mod refill;
 mod rejection;
+mod report;
 mod request;
 mod ring_call;
 mod rollback;
@@ -229,12 +232,6 @@ impl Transport {
     #[must_use]
     pub fn ring_report(&self, node: usize) -> Option<RingReport> {
         self.nodes[node].ring_calls.last()
-    }
-
-    /// False for a node that may be of a release without ring documents. That would reject a whole envelope with one of the ring's keys.
-    #[must_use]
-    pub fn knows_documents(&self, node: usize) -> bool {
-        self.ring.document().number > 1 || self.ring_report(node).is_some()
     }
 
     /// Queues one message whose ticket the caller has made.

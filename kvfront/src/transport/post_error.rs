@@ -86,11 +86,6 @@ impl PostError {
             _ => matches!(self, Self::Rejected { .. } | Self::Outdated { .. }),
         }
     }
-
-    /// Whether the node is of a release without this route.
-    pub(super) fn is_unsupported(&self) -> bool {
-        matches!(self, Self::Status { response, .. } if response.status == StatusCode::NOT_FOUND)
-    }
 }
 
 impl From<ErrorResponse> for PostError {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use http::HeaderMap;
 use register::HlcTime;
 use register::repair::refill::internal::messages::{RefillRequest, Step};
 use serde::de::DeserializeOwned;
@@ -19,7 +20,7 @@ use super::route::Route;
 const TIMEOUTS: Timeouts = Timeouts::long(Duration::from_secs(10));
 
 impl<T: DeserializeOwned> NodeResponse for (HlcTime, T) {
-    fn read(body: Bytes) -> Result<Self, PostError> {
+    fn read(_: &HeaderMap, body: Bytes) -> Result<Self, PostError> {
         Ok(postcard::from_bytes(&body)?)
     }
 
@@ -29,21 +30,12 @@ impl<T: DeserializeOwned> NodeResponse for (HlcTime, T) {
 }
 
 impl Transport {
-    /// False for a node of a release whose refills do not copy.
-    pub(crate) async fn can_copy(&self, node: usize) -> Result<bool, NodeError> {
-        match self.post_step(node, Step::Probe).await {
-            Ok(()) => Ok(true),
-            Err(error) if error.is_unsupported() => Ok(false),
-            Err(error) => Err(error.into()),
-        }
-    }
-
     /// Sends a step, whose documentation names the type of its result.
     pub(crate) async fn refill_step<T: DeserializeOwned>(&self, node: usize, step: Step) -> Result<T, NodeError> {
         Ok(self.post_step(node, step).await?)
     }
 
-    async fn post_step<T: DeserializeOwned>(&self, node: usize, step: Step) -> Result<T, PostError> {
+    pub(super) async fn post_step<T: DeserializeOwned>(&self, node: usize, step: Step) -> Result<T, PostError> {
         let request = RefillRequest {
             clock: self.clocks.tick(),
             sender: self.clocks.incarnation(),

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::{Response, StatusCode};
 use serde::Deserialize;
 
-use super::health::clock_rejection_ms;
+use super::older_nodes;
 
 /// The reason why a node has processed no part of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -30,6 +30,7 @@ pub(super) struct ErrorResponse {
     pub(super) status: StatusCode,
     pub(super) detail: String,
     refused: Option<Cause>,
+    ahead_ms: Option<u64>,
     /// The node may have accepted another copy of the message.
     pub(super) duplicate: bool,
 }
@@ -48,7 +49,8 @@ impl ErrorResponse {
 
     /// How far our clock is ahead of the node's, if that is the cause.
     pub(super) fn sender_ahead_ms(&self) -> Option<i64> {
-        clock_rejection_ms(&self.detail)
+        let ahead_ms = self.ahead_ms.or_else(|| older_nodes::sender_ahead_ms(&self.detail));
+        i64::try_from(ahead_ms?).ok()
     }
 
     /// Whether the node has done nothing with this copy of the request.

@@ -55,21 +55,21 @@ impl Request<'_> {
     }
 }
 
-/// The body of a successful response.
+/// The content of a successful response.
 pub(super) trait NodeResponse: Sized {
-    fn read(body: Bytes) -> Result<Self, PostError>;
+    fn read(headers: &HeaderMap, body: Bytes) -> Result<Self, PostError>;
 
     fn clock(&self) -> Option<HlcTime>;
 
     /// Compares the node's files with what was known at the request, if this body describes them.
-    fn compare_files(&self, _: &Node, _at_send: &KnownCommits, _: &HeaderMap) {}
+    fn compare_files(&self, _: &Node, _at_send: &KnownCommits) {}
 }
 
 /// Implements [`NodeResponse`] for a plain postcard message with a field `clock`.
 macro_rules! postcard_response {
     ($reply:ty) => {
         impl $crate::transport::request::NodeResponse for $reply {
-            fn read(body: bytes::Bytes) -> Result<Self, $crate::transport::post_error::PostError> {
+            fn read(_: &http::HeaderMap, body: bytes::Bytes) -> Result<Self, $crate::transport::post_error::PostError> {
                 Ok(postcard::from_bytes(&body)?)
             }
 
@@ -129,13 +129,13 @@ impl Endpoint {
             }
             let (head, body) = self.post(member, &mut connection, &request).await?.into_parts();
             let (headers, bytes, took) = (head.headers, body.len(), sent_at.elapsed());
-            let reply = R::read(body)?;
+            let reply = R::read(&headers, body)?;
             if let Some(clock) = reply.clock().filter(|_| route.follows(Rule::Clock)) {
                 self.clocks.observe(clock)?;
             }
             // Only the identified node's files say anything about the member.
             if let Some(node) = member.filter(|_| route.follows(Rule::Identity)) {
-                reply.compare_files(node, &at_send, &headers);
+                reply.compare_files(node, &at_send);
                 if route.follows(Rule::Rollback) {
                     node.check_commit(&at_send, &headers)?;
                 }

@@ -1,13 +1,13 @@
 //! The *ring calls*: a node's ring document, its identity and its clocks. A node serves them under any document. They share one
 //! connection, and may also go to a URL that is not in the ring.
 
-use std::str::FromStr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue};
-use register::identity::{IDENTITY_HEADER, IdentityReport, PROCESS_HEADER, ProcessId};
+use http::HeaderMap;
+use kv_api::internal::NodeReport;
+use register::identity::{IdentityReport, ProcessId};
 use register::message::{RingReply, RingRequest};
 use register::reconfiguration::{Adoption, AdoptionError};
 use register::{Epoch, HlcTime};
@@ -19,7 +19,7 @@ use super::link::{EXCHANGE_TIMEOUT, REQUEST_TIMEOUT, Timeouts};
 use super::node::Node;
 use super::post_error::PostError;
 use super::rejection::Cause;
-use super::request::{Endpoint, NodeResponse, Received, Request, postcard_response};
+use super::request::{Endpoint, NodeResponse, Request};
 use super::route::{Route, Rule};
 use super::send_queue::lock;
 
@@ -61,11 +61,9 @@ pub struct RingReport {
     pub asked_at: Instant,
 }
 
-postcard_response!(RingReply);
-
 /// Whether the node has complied.
 impl NodeResponse for bool {
-    fn read(body: Bytes) -> Result<Self, PostError> {
+    fn read(_: &HeaderMap, body: Bytes) -> Result<Self, PostError> {
         Ok(postcard::from_bytes(&body)?)
     }
 
@@ -93,7 +91,7 @@ impl Endpoint {
         route: Route,
         epoch: Epoch,
         adoption: Option<Adoption>,
-    ) -> Result<Received<RingReply>, RingCallError> {
+    ) -> Result<(RingReply, NodeReport), RingCallError> {
         let writes = adoption.is_some();
         let request = RingRequest {
             // No node rejects zero.
@@ -115,13 +113,13 @@ impl Endpoint {
         route: Route,
         message: &(impl Serialize + Sync),
         writes: bool,
-    ) -> Result<Received<R>, RingCallError> {
+    ) -> Result<R, RingCallError> {
         let timeouts = Timeouts::long(if writes { EXCHANGE_TIMEOUT } else { REQUEST_TIMEOUT });
         let request = Request::new(route, Epoch::default(), encode(message)?, timeouts);
         let mut slot = lock(&self.ring_connection).take();
         let received = self.request(member, &mut slot, request).await?;
         *lock(&self.ring_connection) = slot;
-        Ok(received)
+        Ok(received.reply)
     }
 }
 
@@ -141,7 +139,7 @@ impl Node {
         if matches!(response, Err(RingCallError::Unsupported)) {
             *lock(&known.last) = None;
         }
-        let reply = response?.reply;
+        let (reply, _) = response?;
         known.record(reply.clone(), asked_at);
         if reply.rejected.is_some() {
             self.endpoint.disconnect();
@@ -193,22 +191,14 @@ impl RingResults {
     }
 }
 
-pub(super) fn identity_report(response: Received<RingReply>) -> Result<IdentityReport, RingCallError> {
-    let (reply, headers) = (response.reply, &response.headers);
+pub(super) fn identity_report((reply, report): (RingReply, NodeReport)) -> Result<IdentityReport, RingCallError> {
+    let identity = report.identity.map(|text| text.parse()).transpose();
     Ok(IdentityReport {
-        identity: parse_header(headers, IDENTITY_HEADER)?,
-        process: parse_header(headers, PROCESS_HEADER)?.map(ProcessId),
+        identity: identity.map_err(|_| no_kvstore())?,
+        process: report.process.map(ProcessId),
         status: reply.status,
         document: reply.document,
     })
-}
-
-pub(super) fn parse_header<T: FromStr>(headers: &HeaderMap, name: &str) -> Result<Option<T>, RingCallError> {
-    let parse = |value: &HeaderValue| value.to_str().ok()?.parse().ok();
-    headers
-        .get(name)
-        .map(|value| parse(value).ok_or_else(no_kvstore))
-        .transpose()
 }
 
 fn no_kvstore() -> RingCallError {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::HeaderMap;
 use register::membership::NodeStatus;
-use register::rollback::internal::{Files, START_COMMIT_HEADER};
+use register::rollback::internal::Files;
 use register::rollback::{COMMIT_HEADER, KnownCommits};
 use register::{EnvelopeReply, Standing};
 use tokio::time::Instant;
@@ -59,10 +59,7 @@ impl Node {
     }
 
     /// The same for a status. Once a refilled disk votes, the one that it has replaced is behind, whatever its commit number.
-    pub(super) fn compare_status(&self, at_send: &KnownCommits, status: &NodeStatus, headers: &HeaderMap) {
-        let start_commit = headers
-            .get(START_COMMIT_HEADER)
-            .and_then(|value| value.to_str().ok()?.parse().ok());
+    pub(super) fn compare_status(&self, at_send: &KnownCommits, status: &NodeStatus, start_commit: Option<u64>) {
         self.compare_files(at_send, Files::of(status, start_commit));
         if status.standing != Standing::Voting {
             return;

@@ -218,7 +218,7 @@ async fn a_route_that_an_older_node_lacks_does_not_make_it_suspected() {
 
 #[tokio::test]
 async fn a_rejected_clock_is_recorded_with_its_lead() {
-    let script: Script = |_| rejection(r#"{"refused":"clock","detail":"the sender's clock is 900 ms ahead of ours"}"#);
+    let script: Script = |_| rejection(r#"{"refused":"clock","ahead_ms":900}"#);
     let is_recorded = async |node: &ScriptedNode| {
         let (status, _) = node.transport.status(0);
         (status.is_skewed, status.clock_ahead_ms, status.clock_refusals) == (true, Some(-900), 1)

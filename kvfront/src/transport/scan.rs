@@ -1,6 +1,7 @@
 //! `POST /internal/scan`: requests a page of a scan, or [revalidates](register::revalidation) a cached one.
 
 use bytes::Bytes;
+use http::HeaderMap;
 use http_client::MAX_BUFFER_BYTES;
 use register::HlcTime;
 use register::revalidation::{Condition, VALIDATE, VALIDATION_TAG, Validation};
@@ -55,7 +56,7 @@ pub(crate) struct ScanPage {
 }
 
 impl NodeResponse for ScanPage {
-    fn read(body: Bytes) -> Result<Self, PostError> {
+    fn read(_: &HeaderMap, body: Bytes) -> Result<Self, PostError> {
         let (head, rest) = postcard::take_from_bytes(&body)?;
         let (validation, records) = match rest {
             [VALIDATION_TAG, rest @ ..] => postcard::take_from_bytes(rest).map(|(found, rest)| (Some(found), rest))?,
@@ -159,7 +160,7 @@ impl ScanPage {
         for record in records {
             bytes = postcard::to_extend(record, bytes).unwrap();
         }
-        Self::read(bytes.into()).unwrap()
+        Self::read(&HeaderMap::new(), bytes.into()).unwrap()
     }
 }
 
@@ -216,7 +217,7 @@ impl Transport {
             };
             match self.nodes[node].call::<ScanPage>(call).await {
                 // An older node may have taken the place of the one that sent the cached page.
-                Err(error) if error.is_rejection() && matches!(message, Message::Conditional(..)) => {
+                Err(error) if error.may_reject_extension() && matches!(message, Message::Conditional(..)) => {
                     message = Message::Plain(&request)
                 }
                 response => break response?,

@@ -60,7 +60,7 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> FastPaths 
         .post("/internal/ring", Right::Replicate, internal::ring)
         .post("/internal/identity", Right::Replicate, internal::assign)
         .post(SET_ASIDE_PATH, Right::Replicate, internal::set_aside)
-        .post("/internal/disk", Right::Replicate, status::disk)
+        .post("/internal/disk", Right::Replicate, internal::disk)
         .post("/internal/hashes", Right::Replicate, internal::hashes)
         .post(CHANGES_ROUTE, Right::Replicate, internal::changes)
         .post("/internal/expired", Right::Replicate, internal::expired)

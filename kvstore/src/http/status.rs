@@ -5,7 +5,6 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::StatusCode;
 use kv_api::DiskStatus;
-use kv_api::internal::Capacity;
 use register::Standing;
 use register::damage::DamageStatus;
 use register::reconfiguration::Stage;
@@ -95,13 +94,5 @@ pub(super) async fn status(State(node): State<Arc<Node>>) -> Json<Status> {
         stale_partitions: placement.stale_partitions(),
         disk: store.disk(),
         damage: Some(store.damage()).filter(|damage| *damage != DamageStatus::default()),
-    })
-}
-
-/// `POST /internal/disk`: the same `disk` and budget of records, for coordinators.
-pub(super) async fn disk(State(node): State<Arc<Node>>) -> Json<Capacity> {
-    Json(Capacity {
-        disk: node.store().disk(),
-        memory: Some(node.store().memory()).filter(|memory| memory.is_low()),
     })
 }

@@ -127,7 +127,7 @@ impl OwnCluster {
             let checked = self.check_url(backend, &endpoint.identify().await?).await;
             checked.map_err(|foreign| RingCallError::Refused(foreign.to_string()))?;
         }
-        Ok(endpoint.ring_call(None, Route::Ring, epoch, adoption).await?.reply)
+        Ok(endpoint.ring_call(None, Route::Ring, epoch, adoption).await?.0)
     }
 
     /// `Ok` unless the node that has responded at this URL may be the original of this cluster's files, or a copy of them.

@@ -72,11 +72,7 @@ impl Transport {
     /// Assigns an identity. Returns false if the node has changed since its report.
     pub(crate) async fn assign(&self, node: usize, assignment: &Assignment) -> Result<bool, RingCallError> {
         let node = &self.nodes[node];
-        Ok(node
-            .endpoint
-            .call(Some(node), Route::Assign, assignment, true)
-            .await?
-            .reply)
+        node.endpoint.call(Some(node), Route::Assign, assignment, true).await
     }
 
     /// Lets requests for this identity go to the node.

@@ -69,7 +69,7 @@ impl Node {
                     .endpoint(&stored)
                     .ring_call(None, Route::Ring, ring.epoch(), ring.adoption_for(name))
                     .await?
-                    .reply
+                    .0
                     .rejected
                     .is_none()
             {

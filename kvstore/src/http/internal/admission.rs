@@ -36,8 +36,11 @@ pub(super) fn compare_ring(node: &Node, sender: Epoch) -> Result<(), ApiError> {
 }
 
 pub(super) fn observe(node: &Node, latest: HlcTime) -> Result<(), ApiError> {
-    node.observe(latest)
-        .map_err(|error| ApiError::conflict(error.to_string()).with("refused", "clock"))
+    node.observe(latest).map_err(|error| {
+        ApiError::conflict(error.to_string())
+            .with("refused", "clock")
+            .with("ahead_ms", error.ahead_ms)
+    })
 }
 
 /// The response to a message whose writes failed in the store.

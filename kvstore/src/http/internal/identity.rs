@@ -1,12 +1,11 @@
-//! The node's side of [`register::identity`]: it reports its name and cluster, and rejects requests addressed to another node.
+//! The node's side of [`register::identity`]: it takes its name and cluster, and rejects requests addressed to another node.
 
 use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
-use axum::http::HeaderValue;
 use axum::http::request::Parts;
 use axum::response::Response;
-use register::identity::{Assignment, IDENTITY_HEADER, Identity, PROCESS_HEADER, check_addressee};
+use register::identity::{Assignment, IDENTITY_HEADER, Identity, check_addressee};
 use service::http::ApiError;
 
 use super::admission::write_error;
@@ -44,15 +43,4 @@ pub(in crate::http) async fn assign(Addressed(node): Addressed, body: Body) -> R
     }
     let is_assigned = node.store().assign(assignment).await;
     encode(&is_assigned.map_err(|error| write_error(&node, &error))?)
-}
-
-/// Adds the headers that identify this node and its process.
-pub(super) fn add_identity_headers(node: &Node, mut response: Response) -> Result<Response, ApiError> {
-    response.headers_mut().insert(PROCESS_HEADER, node.process.0.into());
-    if let Some(identity) = node.store().identity() {
-        let value = HeaderValue::try_from(identity.to_string())
-            .map_err(|_| ApiError::internal(format!("the stored identity {identity:?} is damaged")))?;
-        response.headers_mut().insert(IDENTITY_HEADER, value);
-    }
-    Ok(response)
 }

@@ -5,10 +5,11 @@
 //! would otherwise lock its key until that time.
 //!
 //! The node may adopt another ring document at any moment. So the ring is compared again where a message is decided, or after a list was
-//! read. Only `/internal/ring` and `/internal/set-aside` are served under any ring.
+//! read. Only the routes `ring`, `identity`, `disk` and `set-aside` are served under any ring.
 //!
 //! The field `refused` gives the reason: `identity`, `ring` or `clock`, or `stopping` with status 503. A response with this field means
 //! that this copy of the message has changed nothing. The field `duplicate` is true if [another one may have](register::duplicates).
+//! With `clock`, `ahead_ms` is the sender's lead.
 
 mod admission;
 mod damage;
@@ -16,7 +17,9 @@ mod exchange;
 mod expired;
 mod identity;
 pub(super) mod limits;
+mod older_kvfronts;
 mod refill;
+mod report;
 mod ring;
 mod set_aside;
 mod wire;
@@ -25,7 +28,6 @@ use std::time::Duration;
 
 use axum::extract::RawQuery;
 use axum::response::{IntoResponse, Response};
-use kv_api::AllClear;
 use kv_api::internal::{FeedRun, HINTS_HEADER};
 use register::HlcTime;
 use register::damage::LIST_DAMAGED;
@@ -36,7 +38,7 @@ use register::message::{
 use register::partition::PARTITIONS;
 use register::repair::merkle::LEAVES;
 use register::revalidation::{Condition, VALIDATE, VALIDATION_TAG};
-use register::rollback::internal::{Amendment, START_COMMIT_HEADER};
+use register::rollback::internal::Amendment;
 use register::scan::{ScanHead, ScanRequest};
 use service::http::ApiError;
 
@@ -51,6 +53,8 @@ use identity::Addressed;
 pub(super) use identity::assign;
 use limits::{MAX_CHANGES, MAX_CHANGES_WAIT, MAX_PEER_NAME_BYTES, page_limit};
 pub(super) use refill::refill;
+pub(super) use report::disk;
+use report::{report, with_report};
 pub(super) use ring::ring;
 pub(super) use set_aside::set_aside;
 use wire::{Body, encode, encode_before, read, read_extended, with_commit};
@@ -157,18 +161,13 @@ pub(super) async fn node(
         done,
         status,
     };
-    let response = if query.as_deref() == Some(AllClear::QUERY)
-        && let Some(all_clear) = node.store().all_clear()
-        && node.store().compare_ring(epoch).is_ok()
-    {
-        encode_before(
-            &reply,
-            &serde_json::to_vec(&all_clear).expect("it has only numbers and names"),
-        )
-    } else {
-        encode(&reply)
-    };
-    Ok(([(START_COMMIT_HEADER, node.store().start_commit())], response?).into_response())
+    let mut report = report(&node);
+    // The report may be from under a newer document than the status.
+    report.is_all_clear &= node.store().compare_ring(epoch).is_ok();
+    with_report(
+        &report,
+        older_kvfronts::node_response(&reply, &report, query.as_deref())?,
+    )
 }
 
 /// `POST /internal/hashes`

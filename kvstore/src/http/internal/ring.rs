@@ -1,15 +1,16 @@
 //! `POST /internal/ring`: returns the node's ring document, or makes it adopt a newer one.
 
 use axum::response::Response;
-use kv_http::internal::WALL_CLOCK_HEADER;
 use register::HlcTime;
 use register::message::{RingReply, RingRequest};
 use register::reconfiguration::Adoption;
 use service::http::ApiError;
 
 use super::admission::{check_not_far_ahead, observe, write_error};
-use super::identity::{Addressed, add_identity_headers};
+use super::identity::Addressed;
 use super::limits::MAX_PEER_NAME_BYTES;
+use super::older_kvfronts;
+use super::report::{report, with_report};
 use super::wire::{Body, encode, read};
 use crate::node::Node;
 use crate::storage::MAX_PEERS;
@@ -26,7 +27,7 @@ pub(in crate::http) async fn ring(Addressed(node): Addressed, body: Body) -> Res
     let state = store.ring(request.adoption).await;
     let state = state.map_err(|error| write_error(&node, &error))?;
     let document = state.placement.place().map(|place| &place.document);
-    let mut response = encode(&RingReply {
+    let response = encode(&RingReply {
         clock: store.clock().read(),
         rejected: state.rejected,
         status: state.status,
@@ -35,10 +36,8 @@ pub(in crate::http) async fn ring(Addressed(node): Addressed, body: Body) -> Res
         stale_partitions: state.placement.stale_partitions(),
         has_proposal: state.has_proposal,
     })?;
-    response
-        .headers_mut()
-        .insert(WALL_CLOCK_HEADER, store.clock().now_unix_ms().into());
-    add_identity_headers(&node, response)
+    let report = report(&node);
+    with_report(&report, (older_kvfronts::ring_headers(&report)?, response))
 }
 
 /// Rejects documents that no coordinator would send: too many nodes, names that are too long, and ballots far in the future.

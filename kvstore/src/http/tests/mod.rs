@@ -3,6 +3,7 @@
 mod cluster;
 mod internal;
 mod kv;
+mod report;
 mod ring;
 mod set_aside;
 

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kv_api::DiskState;
 use kv_api::internal::FeedRun;
-use kv_api::{AllClear, DiskState};
 use register::damage::{ABSTAINS, DamageStatus};
 use register::message::{List, Reply, Request};
 use register::revalidation::{Condition, Validation};
@@ -136,16 +136,15 @@ impl Store {
         self.readers.scan(&self.view, range, limit).await
     }
 
-    /// `None` if a coordinator's background workers may find something on this node.
-    pub(crate) fn all_clear(&self) -> Option<AllClear> {
-        let (node, placement, disk) = (self.view.unapplied().node, self.placement(), self.disk());
-        let is_clear = node.hints == 0
-            && disk.is_none_or(|disk| disk.state == DiskState::Ok)
+    /// False if a coordinator's background workers may find something on this node.
+    pub(crate) fn is_all_clear(&self) -> bool {
+        let placement = self.placement();
+        self.hints() == 0
+            && self.disk().is_none_or(|disk| disk.state == DiskState::Ok)
             && !self.memory().is_low()
             && self.damage() == DamageStatus::default()
             && placement.stale_partitions() == 0
-            && matches!(self.view.look_up_key(&placement.successor_key()), Lookup::Missing);
-        is_clear.then(|| AllClear::new(disk, node.records))
+            && matches!(self.view.look_up_key(&placement.successor_key()), Lookup::Missing)
     }
 
     /// Like [`Self::scan`], but the page is empty if the coordinator's cached one is confirmed. That needs neither disk nor thread.

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::disk::DiskStatus;
+pub use crate::node_report::NodeReport;
 
 /// How Consul's API stores its keys.
 pub mod consul {
@@ -15,7 +16,7 @@ pub mod consul {
 /// The header of a page of hints with the number of all hints on the node. Older nodes do not send it.
 pub const HINTS_HEADER: &str = "kv-hints";
 
-/// The codes of a kvstore's checks in `/ready`. `dronedispatch doctor` decides by them.
+/// The codes of kvstore's and kvfront's checks in `/ready`. `dronedispatch doctor` decides by them.
 pub mod check_codes {
     /// A commit does not end.
     pub const DISK_HANGING: &str = "disk_hanging";
@@ -27,8 +28,12 @@ pub mod check_codes {
     pub const CLOCK_AHEAD: &str = "clock_ahead";
     /// The clock is behind those of most coordinators.
     pub const CLOCK_BEHIND: &str = "clock_behind";
-    /// The node has versions that are ahead of its clock.
+    /// A node has versions that are ahead of its clock.
     pub const CLOCK_SET_BACK: &str = "clock_set_back";
+    /// This kvfront has issued versions that are ahead of its clock.
+    pub const OWN_CLOCK_SET_BACK: &str = "own_clock_set_back";
+    /// This kvfront's clock differs from those of most nodes.
+    pub const OWN_CLOCK_DIFFERS: &str = "own_clock_differs";
 }
 
 /// A node's budget of records. Its index keeps an entry for each one in memory.
@@ -54,7 +59,7 @@ impl MemoryStatus {
     }
 }
 
-/// The response to `POST /internal/disk`. Older coordinators read it as a [`DiskStatus`].
+/// The part of a [`NodeReport`] that is the body of `POST /internal/disk`. The oldest coordinators read it as a [`DiskStatus`].
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Capacity {
     /// `None` if the file system reports no size.
@@ -63,6 +68,15 @@ pub struct Capacity {
     /// Only while it [is low](MemoryStatus::is_low).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory: Option<MemoryStatus>,
+}
+
+impl From<&NodeReport> for Capacity {
+    fn from(report: &NodeReport) -> Self {
+        Self {
+            disk: report.disk,
+            memory: report.low_memory(),
+        }
+    }
 }
 
 /// One *run* of a node's change feed: the time from one opening of its database to the next.

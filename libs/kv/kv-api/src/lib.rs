@@ -15,6 +15,7 @@ mod holders;
 #[doc(hidden)]
 pub mod internal;
 mod lock;
+mod node_report;
 mod prefix;
 mod received;
 mod request;

@@ -13,7 +13,7 @@ use crate::membership::{
 use crate::paxos::ballot::Ballot;
 use crate::reconfiguration::Layout;
 
-/// The response header with the commit number that the node found at its start, in decimal. Older nodes do not send it.
+/// For kvfronts of 0.1.2: the response header with [`Files::start_commit`], in decimal.
 pub const START_COMMIT_HEADER: &str = "kv-start-commit";
 
 /// What a node with old files does instead of a refill. It amends a request, as its query string. An older node ignores it, and the request
@@ -116,7 +116,7 @@ pub struct Files {
     pub commit: u64,
     /// See [`NodeStatus::standing`].
     pub standing: Standing,
-    /// See [`START_COMMIT_HEADER`].
+    /// The commit number that the node found at its start. Older nodes do not report it.
     pub start_commit: Option<u64>,
 }
 

@@ -1,0 +1,41 @@
+//! The node's [report](NodeReport) of itself, which comes with the responses of `/internal/node`, `/internal/ring` and `/internal/disk`.
+
+use axum::http::HeaderValue;
+use axum::response::{IntoResponse, Response};
+use kv_api::internal::NodeReport;
+use service::http::ApiError;
+
+use super::identity::Addressed;
+use super::older_kvfronts;
+use crate::node::Node;
+
+/// It does not wait for the writer.
+pub(super) fn report(node: &Node) -> NodeReport {
+    let (store, memory) = (node.store(), node.store().memory());
+    NodeReport {
+        identity: store.identity().map(|identity| identity.to_string()),
+        process: Some(node.process.0),
+        wall_clock_ms: Some(store.clock().now_unix_ms()),
+        start_commit: Some(store.start_commit()),
+        disk: store.disk(),
+        records: memory.records,
+        max_records: Some(memory.max_records),
+        is_all_clear: store.is_all_clear(),
+    }
+}
+
+pub(super) fn with_report(report: &NodeReport, response: impl IntoResponse) -> Result<Response, ApiError> {
+    let json = serde_json::to_string(report).expect("it has only numbers and names");
+    Ok(([(NodeReport::HEADER, identity_header(json)?)], response).into_response())
+}
+
+/// A header value that has the stored identity in it. Only damage can make that invalid.
+pub(super) fn identity_header(text: String) -> Result<HeaderValue, ApiError> {
+    HeaderValue::try_from(&text).map_err(|_| ApiError::internal(format!("the stored identity is damaged: {text:?}")))
+}
+
+/// `POST /internal/disk`: the report alone. It is served under any ring, and also while the disk hangs.
+pub(in crate::http) async fn disk(Addressed(node): Addressed) -> Result<Response, ApiError> {
+    let report = report(&node);
+    with_report(&report, older_kvfronts::disk_body(&report))
+}
