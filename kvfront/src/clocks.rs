@@ -11,6 +11,7 @@ mod jumps;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use kv_api::internal::check_codes::{CLOCK_SET_BACK, OWN_CLOCK_DIFFERS, OWN_CLOCK_SET_BACK};
 use kv_http::internal::SetBack;
 use register::HlcTime;
 use register::paxos::ballot::SkewError;
@@ -278,6 +279,17 @@ pub(crate) enum ClockError {
     NodesSetBack(SetBack),
     #[error("clock skew: this machine's clock is about {off_ms} ms off those of etcd (MAX_CLOCK_SKEW_MS)")]
     DiffersFromEtcd { off_ms: u64 },
+}
+
+impl ClockError {
+    /// Its code in `/ready`.
+    pub(crate) const fn code(&self) -> &'static str {
+        match self {
+            Self::SetBack { .. } => OWN_CLOCK_SET_BACK,
+            Self::NodesSetBack(_) => CLOCK_SET_BACK,
+            Self::Jumped { .. } | Self::Skewed | Self::DiffersFromEtcd { .. } => OWN_CLOCK_DIFFERS,
+        }
+    }
 }
 
 #[cfg(test)]

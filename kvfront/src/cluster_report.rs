@@ -122,6 +122,10 @@ pub(crate) struct Node {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub(crate) error: Option<String>,
+    /// `clock_set_back` while it has versions that are ahead of its clock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub(crate) code: Option<&'static str>,
     pub(crate) last_answer_ms_ago: Option<u64>,
     /// The median time of its last three batches of reads; missing before the first.
     #[serde(skip_serializing_if = "Option::is_none")]

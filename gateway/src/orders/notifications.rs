@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bus::{Bus, Topic};
+use bus::{BLOCKED_REASON, Bus, PublishError, Topic};
 use bytes::Bytes;
 use domain::events::{DeliveryRequest, DeliveryStatusChanged};
 use futures_util::StreamExt;
 use futures_util::stream::poll_fn;
 use serde::Serialize;
+use service::internal::{BROKER_BLOCKED, FAILED, fail_check};
 use service::metrics::Metrics;
 use service::metrics::prometheus_client::metrics::counter::Counter;
 use service::{Heartbeat, Shutdown};
@@ -97,18 +98,21 @@ pub(crate) async fn run(
                 let body =
                     serde_json::to_vec(&notification).expect("a struct of strings and finite numbers is always JSON");
                 let publish = trace::within(scope.unwrap_or_default(), bus.publish(topic, Bytes::from(body)));
-                let failure = match timeout(PUBLISH_TIMEOUT, publish).await {
+                let (code, failure) = match timeout(PUBLISH_TIMEOUT, publish).await {
                     Ok(Ok(())) => {
                         if failing.swap(false, Ordering::Relaxed) {
                             tracing::info!("publishing of order notifications has resumed");
                         }
                         return beat.ok();
                     }
-                    Ok(Err(error)) => error.to_string(),
-                    Err(_) => format!("no confirmation within {} s", PUBLISH_TIMEOUT.as_secs()),
+                    Ok(Err(error)) => (code_of(&error), error.to_string()),
+                    Err(_) => (
+                        FAILED,
+                        format!("no confirmation within {} s", PUBLISH_TIMEOUT.as_secs()),
+                    ),
                 };
                 dropped.inc();
-                beat.failed(&failure);
+                fail_check(beat, code, failure.clone());
                 if !failing.swap(true, Ordering::Relaxed) {
                     tracing::warn!(
                         error = failure,
@@ -118,4 +122,12 @@ pub(crate) async fn run(
             }
         })
         .await;
+}
+
+/// The code in `/ready`. The released error has no variant for an alarm, so the bus offers its reason as a constant.
+fn code_of(error: &PublishError) -> &'static str {
+    match error {
+        PublishError::NotConfirmed { reason, .. } if reason == BLOCKED_REASON => BROKER_BLOCKED,
+        _ => FAILED,
+    }
 }

@@ -3,6 +3,7 @@
 use axum::extract::State;
 use http::HeaderMap;
 use http_client::internal::cluster_headers;
+use kv_api::internal::check_codes::CLOCK_SET_BACK;
 use register::paxos::quorum::List;
 use register::reconfiguration::Layout;
 use register::timing::Access;
@@ -112,6 +113,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                     .why_not_refillable(node)
                     .filter(|_| !status.suspected || coordinator.transport.is_refill_postponed(node))
                     .or(status.error),
+                code: coordinator.transport.set_back(node).map(|_| CLOCK_SET_BACK),
                 last_answer_ms_ago: status.last_answer_ms_ago,
                 read_ms: timing.typical_ms(Access::Read),
                 write_ms: timing.typical_ms(Access::Write).filter(|_| !timing.is_disk_hung()),

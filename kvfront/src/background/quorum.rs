@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cold::ColdSort;
+use kv_api::internal::check_codes::{CLOCK_SET_BACK, OWN_CLOCK_DIFFERS};
 use register::Standing;
 use service::Heartbeat;
+use service::internal::{FAILED, fail_check};
 use tokio::time::Instant;
 
 use super::rest::Rest;
@@ -61,13 +63,13 @@ impl Worker for QuorumWatch {
                 }
                 (self.missing_since, self.is_logged) = (None, false);
             }
-            Some(missing) => {
+            Some((code, missing)) => {
                 let missing_since = self.missing_since.get_or_insert_with(Instant::now);
                 if !self.is_logged && missing_since.elapsed() >= MAX_SILENCE {
                     tracing::warn!(missing, "no quorum of nodes");
                     self.is_logged = true;
                 }
-                self.beat.failed(missing);
+                fail_check(&self.beat, code, missing);
             }
         }
         WorkerState::Idle(CHECK_EVERY)
@@ -83,8 +85,8 @@ impl Worker for QuorumWatch {
     }
 }
 
-/// Whether most keys are served, and why some are not.
-fn check(coordinator: &Coordinator) -> (bool, Option<String>) {
+/// Whether most keys are served, and why some are not: a code and a message.
+fn check(coordinator: &Coordinator) -> (bool, Option<(&'static str, String)>) {
     let statuses: Vec<_> = (0..coordinator.transport.len())
         .map(|node| coordinator.transport.status(node).0)
         .collect();
@@ -106,7 +108,7 @@ fn check(coordinator: &Coordinator) -> (bool, Option<String>) {
     if is_serving && share >= 1.0 {
         return (true, None);
     }
-    let (cause, names) = (
+    let ((code, cause), names) = (
         cause(coordinator, &statuses),
         coordinator.describe_nodes(is_unavailable),
     );
@@ -114,24 +116,33 @@ fn check(coordinator: &Coordinator) -> (bool, Option<String>) {
         (0.0 < share && share < 1.0).then(|| format!("{} % of the keys have a quorum; ", (100.0 * share).floor()));
     (
         is_serving,
-        Some(format!("{}{cause}; unavailable: {names}", served.unwrap_or_default())),
+        Some((
+            code,
+            format!("{}{cause}; unavailable: {names}", served.unwrap_or_default()),
+        )),
     )
 }
 
-fn cause(coordinator: &Coordinator, statuses: &[NodeStatus]) -> String {
-    if let Some(lost) = coordinator.transport.too_many_lost() {
-        return format!(
-            "{lost} disks are lost or old, too many for a refill; start those nodes on their newest files, or else save the surviving nodes with `dronedispatch backup --from-nodes`"
+fn cause(coordinator: &Coordinator, statuses: &[NodeStatus]) -> (&'static str, String) {
+    let transport = &coordinator.transport;
+    if let Some(lost) = transport.too_many_lost() {
+        let remedy = "start those nodes on their newest files, or else save the surviving nodes with `dronedispatch backup --from-nodes`";
+        return (
+            FAILED,
+            format!("{lost} disks are lost or old, too many for a refill; {remedy}"),
         );
     }
-    let clock_error = match coordinator.transport.clock_error() {
-        Some(error) => Some(error.to_string()),
-        None => own_clock_error(statuses, (statuses.len() - 1) / 2),
+    let clock_error = match transport.clock_error() {
+        Some(error) => Some((error.code(), error.to_string())),
+        None => own_clock_error(statuses, (statuses.len() - 1) / 2).map(|error| (OWN_CLOCK_DIFFERS, error)),
     };
-    match clock_error {
-        Some(clock) => format!("{clock}; waiting for a quorum of nodes"),
-        None => "waiting for a quorum of nodes".to_owned(),
-    }
+    let (code, clock) = clock_error.map_or((FAILED, String::new()), |(code, error)| (code, error + "; "));
+    // Such a node makes this machine's clock look behind.
+    let is_set_back = (0..transport.len()).any(|node| transport.set_back(node).is_some());
+    (
+        if is_set_back { CLOCK_SET_BACK } else { code },
+        format!("{clock}waiting for a quorum of nodes"),
+    )
 }
 
 /// Blames this machine's clock, if more than a `minority` of the nodes differ from it in the same direction.

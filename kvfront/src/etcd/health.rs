@@ -9,6 +9,7 @@ use etcd::Health;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use register::paxos::proposer::Outcome;
+use service::internal::fail_check;
 use service::metrics::Metrics;
 use service::{Heartbeat, Shutdown};
 
@@ -59,7 +60,7 @@ impl EtcdEngine {
                     self.store.mark_if_requested().await;
                     match self.check_clock() {
                         Ok(()) => beat.ok(),
-                        Err(error) => beat.failed(error),
+                        Err(error) => fail_check(&beat, error.code(), error.to_string()),
                     }
                 }
                 self.set_gauges(&gauges);

@@ -113,7 +113,7 @@ impl Letter<'_> {
     }
 }
 
-/// The reason in [`PublishError::NotConfirmed`] during a broker's alarm. `doctor` looks for it in a gateway's `/ready`.
+/// The reason in [`PublishError::NotConfirmed`] during a broker's alarm.
 pub const BLOCKED_REASON: &str = "the broker has blocked publishers (its memory or disk is short)";
 
 /// Why a message was not published.

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
 pub use self::readiness::{CheckReport, Readiness};
-use self::readiness::{CodedReadiness, fail_check};
+use self::readiness::{CodedReadiness, FAILED, fail_check};
 use crate::shutdown::Shutdown;
 
 /// How long [`Tasks::stop`] waits for loops to end before it abandons them.
@@ -156,7 +156,7 @@ impl Heartbeat {
 
     /// Reports a failed round. The check stays ready until its allowed silence has passed.
     pub fn failed(&self, error: impl std::fmt::Display) {
-        fail_check(self, "failed", error.to_string());
+        fail_check(self, FAILED, error.to_string());
     }
 
     /// Keeps the service ready while this loop lags. Its check still shows that, and a panic still makes the service unready.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use access::Access;
 use axum::body::Body;
 use axum::extract::State;
+use axum::http::HeaderName;
 use axum::response::{IntoResponse, Response};
 use db::{Database, DbError, Migrations, Transaction};
 use error::Error;
@@ -17,6 +18,7 @@ use serde::Serialize;
 use service::auth::Right;
 use service::http::route::{get, post};
 use service::http::{ApiError, Effect, Json, Routes, Server, Table, health, serve_router, with_coded_errors};
+use service::internal::RESTORE_ONLY_HEADER;
 use service::metrics::Metrics;
 use service::{Shutdown, Tasks};
 use tokio::net::TcpListener;
@@ -157,7 +159,11 @@ async fn serve_restore(snapshots: Snapshots, listener: TcpListener, access: &Acc
     let tasks = Tasks::new(shutdown.clone());
     access.start(&tasks);
     tasks.check("restore", Duration::ZERO).failed(WAITING);
-    let reject = || async { ApiError::unavailable(WAITING).retry_after_sec(10) };
+    let reject = || async {
+        ApiError::unavailable(WAITING)
+            .retry_after_sec(10)
+            .with_header(HeaderName::from_static(RESTORE_ONLY_HEADER), 1.into())
+    };
     let routes = snapshots
         .routes()
         .get("/health", Right::Public, health)

@@ -77,6 +77,7 @@ async fn one_machine_is_ahead(restarts: bool) {
         ready.status == 503 && ready.body.to_string().contains("this machine's clock"),
         "{ready}"
     );
+    assert_eq!(ready.body["checks"]["quorum"]["code"], "own_clock_differs");
     cluster.fronts[1].put("k", "meanwhile").await.ok().unwrap();
     front.machine.set_clock_offset_ms(0);
     recovers(&cluster).await;
@@ -139,6 +140,7 @@ fn a_node_with_versions_from_the_future_is_emptied_only_once_all_others_vote() {
         sleep(secs(15)).await;
         let ready = node.get("/ready").await;
         assert!(ready.status == 503 && ready.to_string().contains("set back"), "{ready}");
+        assert_eq!(front.get("/cluster").await.body["nodes"][0]["code"], "clock_set_back");
         assert!(!has_set_files_aside(node));
 
         cluster.nodes[2].start();
@@ -241,6 +243,8 @@ async fn the_only_machine_was_ahead(lead_ms: i64, way_out: impl AsyncFn(&Cluster
                 );
             }
         }
+        let ready = front.get("/ready").await;
+        assert_eq!(ready.body["checks"]["quorum"]["code"], "clock_set_back");
     }
     way_out(&cluster).await;
     recovers(&cluster).await;

@@ -885,6 +885,8 @@ class Node(TypedDict):
     """How far its clock was ahead of this kvfront's at its last response."""
     clock_refusals: int
     """Messages rejected, by it or by this kvfront, because the clocks were too far apart."""
+    code: NotRequired[str]
+    """`clock_set_back` while it has versions that are ahead of its clock."""
     commit: int | None
     """The number of its newest change."""
     damage: NotRequired[NodeDamage]

@@ -8,6 +8,13 @@ use serde::Serialize;
 
 use super::{Check, CheckError, Heartbeat, Tasks, lock};
 
+/// The code of a failed check that has no more specific one.
+pub const FAILED: &str = "failed";
+/// The code of a check that fails because the broker has blocked publishers.
+pub const BROKER_BLOCKED: &str = "broker_blocked";
+/// The header with which a service that only accepts a restore rejects all other requests. `/ready` tells that only to some API keys.
+pub const RESTORE_ONLY_HEADER: &str = "restore-only";
+
 /// The state of one check in `/ready`.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[schemars(inline)]

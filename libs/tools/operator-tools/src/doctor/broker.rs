@@ -9,6 +9,7 @@ use futures_util::future::join_all;
 use http_client::Credentials;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
+use service::internal::BROKER_BLOCKED;
 
 use super::finding::Finding;
 use super::machine::{Container, stdout_of};
@@ -57,9 +58,9 @@ pub(super) async fn examine(
         .iter()
         .flatten()
         .filter_map(|ready| ready.error_of(NOTIFICATIONS_CHECK));
-    let error = errors.max_by_key(|error| error.contains(bus::BLOCKED_REASON))?;
+    let (error, code) = errors.max_by_key(|(_, code)| *code == Some(BROKER_BLOCKED))?;
     let found = format!("a gateway's last notification failed: {error}");
-    Some(if error.contains(bus::BLOCKED_REASON) {
+    Some(if code == Some(BROKER_BLOCKED) {
         let advice = format!("{ALARM_ADVICE}. After the alarm, this stays until that gateway's next order");
         Finding::ill("rabbitmq", found, advice)
     } else {

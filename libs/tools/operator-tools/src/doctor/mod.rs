@@ -10,6 +10,7 @@ mod finding;
 mod installation;
 mod machine;
 mod nodes;
+mod older_servers;
 mod place;
 mod project;
 mod scope;

@@ -9,8 +9,8 @@ use serde::Deserialize as _;
 use serde_json::Value;
 use service::origin_check::leads_here;
 
-use super::clock;
 use super::finding::Finding;
+use super::{clock, older_servers};
 use crate::gateway::Gateway;
 use crate::ring::damage::{Problem, RUNBOOK, problems};
 use crate::ring::progress;
@@ -44,7 +44,7 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
     for node in nodes {
         let name = node["name"].as_str().unwrap_or("?");
         if let Some(error) = node["error"].as_str()
-            && let Some(advice) = clock::advice(error)
+            && let Some(advice) = older_servers::code(node["code"].as_str(), Some(error)).and_then(clock::advice)
         {
             findings.push(Finding::ill("clock", format!("{name}: {error}"), advice));
             continue;

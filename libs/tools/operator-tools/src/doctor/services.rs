@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use cold::ColdCollect;
 use http_client::{Credentials, Error};
-use kv_api::internal::check_codes::{CLOCK_AHEAD, CLOCK_SET_BACK, DISK_HANGING};
+use kv_api::internal::check_codes::{CLOCK_AHEAD, DISK_HANGING};
 use serde::Deserialize;
 use serde_json::Value;
+use service::internal::RESTORE_ONLY_HEADER;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
@@ -19,7 +20,7 @@ use super::finding::Finding;
 use super::machine::Container;
 use super::place::Place;
 use super::scope::{self, Scope};
-use super::{clock, nodes};
+use super::{clock, nodes, older_servers};
 use crate::gateway;
 use crate::ports::{self, Port};
 
@@ -169,16 +170,8 @@ struct Check {
 }
 
 impl Check {
-    /// Servers up to 0.1.1 send no code, so theirs is recognised from the message.
     fn code(&self) -> Option<&str> {
-        let released = [
-            ("a commit has been running for", DISK_HANGING),
-            ("ahead of that of its coordinators", CLOCK_AHEAD),
-        ];
-        let recognise = |(words, code): (&str, &'static str)| self.error.as_ref()?.contains(words).then_some(code);
-        self.code
-            .as_deref()
-            .or_else(|| released.into_iter().find_map(recognise))
+        older_servers::code(self.code.as_deref(), self.error.as_deref())
     }
 }
 
@@ -310,12 +303,8 @@ impl Probes {
                 Answer::NotReady(unready) => {
                     let found = format!("port {port}: not ready: {}", unready.why);
                     // Other services repeat kvfront's error.
-                    let of_kvfront = clock::advice(&unready.why).filter(|_| *name == "kvfront");
-                    match unready
-                        .has(CLOCK_SET_BACK)
-                        .then_some(clock::NODE_SET_BACK)
-                        .or(of_kvfront)
-                    {
+                    let mut codes = unready.codes.iter().filter(|_| is_part_of_kv(name));
+                    match codes.find_map(|code| clock::advice(code)) {
                         Some(advice) => Finding::ill(*name, found, advice),
                         None => self.ill(service, found, false),
                     }
@@ -609,14 +598,15 @@ async fn accepts_only_restore(client: &http_client::Client, base: &str) -> bool 
     let Ok(response) = client.get(format!("{base}/api/v1/health")).send().await else {
         return false;
     };
-    let body = response.bytes().await;
-    body.is_ok_and(|body| String::from_utf8_lossy(&body).contains("FOR_RESTORE"))
+    response.headers().contains_key(RESTORE_ONLY_HEADER)
+        || (response.bytes().await).is_ok_and(|body| older_servers::accepts_only_restore(&body))
 }
 
 impl Ready {
-    /// The error of a check's last round. A ready service can have one too.
-    pub(super) fn error_of(&self, check: &str) -> Option<&str> {
-        self.checks.get(check)?.error.as_deref()
+    /// The error of a check's last round, with its code. A ready service can have one too.
+    pub(super) fn error_of(&self, check: &str) -> Option<(&str, Option<&str>)> {
+        let check = self.checks.get(check)?;
+        Some((check.error.as_deref()?, check.code()))
     }
 
     /// The checks that have an error or have stalled, and the reason.

@@ -111,6 +111,25 @@ fn a_clock_that_was_set_back_is_blamed_instead_of_the_settings() {
 }
 
 #[test]
+fn a_code_decides_whatever_the_error_says() {
+    for (code, advice) in [
+        ("clock_set_back", "A clock was ahead"),
+        ("own_clock_set_back", "restart this kvfront"),
+        ("own_clock_differs", "correct the wrong clock"),
+    ] {
+        let answers = all_ready_but(&[(
+            "kvfront",
+            not_ready("quorum", Some(code), "a commit has been running for 9 s"),
+        )]);
+        let findings = Probes::with(&answers, Vec::new(), None).findings();
+        assert!(of(&findings, "kvfront").advice.contains(advice), "{findings:?}");
+    }
+    let cluster = json!({"nodes": [{"name": "a", "up": false, "error": "new words", "code": "clock_set_back"}]});
+    let findings = Probes::with(&all_ready_but(&[]), Vec::new(), Some(cluster)).findings();
+    assert!(of(&findings, "clock").advice.contains("A clock was ahead"));
+}
+
+#[test]
 fn containers_tell_of_what_is_not_published() {
     let changed = [
         ("gateway", Answer::Nobody),
@@ -302,13 +321,15 @@ async fn any_ready_gateway_reveals_the_brokers_trouble() {
         reason: bus::BLOCKED_REASON.to_owned(),
     };
     let away = bus::PublishError::Unavailable("refused".to_owned());
-    for (error, expected) in [
-        (None, None),
-        (Some(away), Some(State::Hint)),
-        (Some(blocked), Some(State::Ill)),
+    let reworded = bus::PublishError::Unavailable("new words".to_owned());
+    for (error, code, expected) in [
+        (None, None, None),
+        (Some(away), Some("failed"), Some(State::Hint)),
+        (Some(blocked), Some("failed"), Some(State::Ill)),
+        (Some(reworded), Some("broker_blocked"), Some(State::Ill)),
     ] {
         let error = error.map(|error| error.to_string());
-        let ready = json!({"status": "ready", "checks": {"hints": {"ok": true, "error": error}}});
+        let ready = json!({"status": "ready", "checks": {"hints": {"ok": true, "error": error, "code": code}}});
         let troubled = serve(Router::new().route("/ready", get(Json(ready)))).await;
         let cluster = json!({"lb": {"says": {"backends": {format!("127.0.0.1:{troubled}"): {}}}}});
         let other = Router::new()

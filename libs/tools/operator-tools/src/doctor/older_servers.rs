@@ -1,0 +1,26 @@
+//! Servers up to 0.1.2 report some faults only in words. Nothing else in `doctor` decides by the text of our errors.
+
+use kv_api::internal::check_codes::{CLOCK_AHEAD, CLOCK_SET_BACK, DISK_HANGING, OWN_CLOCK_DIFFERS, OWN_CLOCK_SET_BACK};
+use service::internal::{BROKER_BLOCKED, FAILED};
+
+/// The first match counts. These are the words of those releases, whatever today's messages say.
+const CODES: [(&str, &str); 6] = [
+    ("a commit has been running for", DISK_HANGING),
+    ("ahead of that of its coordinators", CLOCK_AHEAD),
+    ("the node's clock was set back", CLOCK_SET_BACK),
+    ("this machine's clock was set back", OWN_CLOCK_SET_BACK),
+    ("this machine's clock", OWN_CLOCK_DIFFERS),
+    ("the broker has blocked publishers", BROKER_BLOCKED),
+];
+
+/// The code that the server has sent, or else the one that its error stands for.
+pub(super) fn code<'a>(sent: Option<&'a str>, error: Option<&str>) -> Option<&'a str> {
+    let recognise = |(words, code): (&str, &'static str)| error?.contains(words).then_some(code);
+    let specific = sent.filter(|code| *code != FAILED);
+    specific.or_else(|| CODES.into_iter().find_map(recognise))
+}
+
+/// Whether the body of a rejection says that the service only accepts a restore.
+pub(super) fn accepts_only_restore(body: &[u8]) -> bool {
+    String::from_utf8_lossy(body).contains("FOR_RESTORE")
+}
