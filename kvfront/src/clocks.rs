@@ -155,11 +155,14 @@ impl Clocks {
         (ahead_ms > self.max_skew_ms).then_some(ahead_ms)
     }
 
-    /// One step of an operation.
-    pub(crate) fn step(&self, operation: &mut Operation, event: Event) -> Vec<Action> {
-        let mut state = self.current();
-        let now = state.trusted_ms();
-        operation.handle(&mut state.coordinator, now, event)
+    /// The time for [`Self::step`], in Unix milliseconds.
+    pub(crate) fn trusted_ms(&self) -> u64 {
+        self.current().trusted_ms()
+    }
+
+    /// One step of an operation. `now_ms` must have been read after the event occurred.
+    pub(crate) fn step(&self, operation: &mut Operation, now_ms: u64, event: Event) -> Vec<Action> {
+        operation.handle(&mut self.lock().coordinator, now_ms, event)
     }
 
     /// Moves an operation to a newer ring document.

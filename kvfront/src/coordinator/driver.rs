@@ -211,10 +211,11 @@ impl<'a> Driver<'a> {
     /// Handles all pending events, and sends the resulting messages.
     fn work(&mut self) {
         if !self.events.is_empty() {
-            let now = Instant::now();
+            // Once for all events: a batch has hundreds, and each reading looks for a jump of the clock.
+            let (now, now_ms) = (Instant::now(), self.transport.clocks().trusted_ms());
             let mut events = std::mem::take(&mut self.events);
             for (number, event) in events.drain(..) {
-                self.step(number, event, now);
+                self.step(number, event, now, now_ms);
             }
             // Reuse the allocation.
             self.events = events;
@@ -224,13 +225,13 @@ impl<'a> Driver<'a> {
 
     /// Handles one event, then the failures of accepts that were too late to send. Those go before any other event. Otherwise a deadline
     /// event would count the unsent accepts as in flight.
-    fn step(&mut self, number: u32, event: Event, now: Instant) {
+    fn step(&mut self, number: u32, event: Event, now: Instant, now_ms: u64) {
         if matches!(event, Event::Start | Event::Wake { .. }) && self.transport.is_outdated() {
             self.follow_ring(number, now);
         }
-        self.step_once(number, event, now);
+        self.step_once(number, event, now, now_ms);
         while let Some(failed) = self.unsent.pop_front() {
-            self.step_once(number, failed, now);
+            self.step_once(number, failed, now, now_ms);
         }
     }
 
@@ -257,7 +258,7 @@ impl<'a> Driver<'a> {
         self.act(number, actions, now);
     }
 
-    fn step_once(&mut self, number: u32, event: Event, now: Instant) {
+    fn step_once(&mut self, number: u32, event: Event, now: Instant, now_ms: u64) {
         let Some(Some(running)) = self.running.get_mut(number as usize) else {
             return;
         };
@@ -272,7 +273,7 @@ impl<'a> Driver<'a> {
         if let Event::Reply { rank, reply, .. } = &event {
             running.repairs.observe(*rank, reply);
         }
-        let actions = self.transport.clocks().step(&mut running.operation, event);
+        let actions = self.transport.clocks().step(&mut running.operation, now_ms, event);
         self.act(number, actions, now);
     }
 

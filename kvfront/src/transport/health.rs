@@ -73,6 +73,8 @@ pub struct NodeStatus {
 pub(super) struct Health {
     pub(super) link: Link,
     skewed: AtomicBool,
+    /// Whether the last report says so. Each operation asks for the standing several times, so the usual one is outside the lock.
+    votes: AtomicBool,
     /// Notified when the node becomes suspected or skewed.
     degraded: Notify,
     state: Mutex<State>,
@@ -99,6 +101,7 @@ impl Health {
         Self {
             link: Link::new(),
             skewed: AtomicBool::new(false),
+            votes: AtomicBool::new(false),
             degraded: Notify::new(),
             state: Mutex::default(),
         }
@@ -109,6 +112,9 @@ impl Health {
     }
 
     pub(super) fn standing(&self) -> Option<Standing> {
+        if self.votes.load(Ordering::Relaxed) {
+            return Some(Standing::Voting);
+        }
         lock(&self.state).last_report.map(|report| report.standing)
     }
 
@@ -136,9 +142,14 @@ impl Health {
         state.down_until = None;
         self.skewed.store(false, Ordering::Relaxed);
         HealthChange {
-            changed: state.store_report(report, now_unix_ms),
+            changed: self.store_report(&mut state, report, now_unix_ms),
             recovered: self.recover(&mut state, |timing| timing.responded(access)),
         }
+    }
+
+    fn store_report(&self, state: &mut State, report: SelfReport, now_unix_ms: u64) -> bool {
+        self.votes.store(report.standing == Standing::Voting, Ordering::Relaxed);
+        state.store_report(report, now_unix_ms)
     }
 
     /// See [`NodeTiming::writer_responded`].
@@ -164,7 +175,7 @@ impl Health {
         self.skewed.store(false, Ordering::Relaxed);
         HealthChange {
             recovered: false,
-            changed: state.store_report(report, now_unix_ms),
+            changed: self.store_report(&mut state, report, now_unix_ms),
         }
     }
 

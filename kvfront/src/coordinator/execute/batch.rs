@@ -52,10 +52,12 @@ impl Coordinator {
         // Writes that could not start at once.
         let mut waiting = FuturesUnordered::new();
         loop {
+            // Once for all commands that start together.
+            let is_time_confirmed = self.clocks.is_confirmed();
             while driver.running() + waiting.len() < at_once
                 && let Some((number, command)) = commands.pop_front()
             {
-                match self.start(command) {
+                match self.start(command, is_time_confirmed) {
                     Started::Running(running) => driver.start(number, running),
                     Started::Ended(outcome) => outcomes[number as usize] = Some(outcome),
                     // While the batch makes progress, the rest of it waits without a timeout.
@@ -86,7 +88,7 @@ impl Coordinator {
     }
 
     /// Starts a command, unless it has to wait.
-    fn start(&self, command: KeyCommand) -> Started {
+    fn start(&self, command: KeyCommand, is_time_confirmed: bool) -> Started {
         if self.may_lack_space(&command.key, &command.command) {
             return Started::MustWait(command);
         }
@@ -108,7 +110,7 @@ impl Coordinator {
                 None => return Started::MustWait(command),
             }
         };
-        if self.is_clock_skewed(&command.key, command.consistency) {
+        if !is_time_confirmed || self.is_clock_skewed(&command.key, command.consistency) {
             return Started::Ended(self.not_started(&command.key, retry, self.describe_clock_skew()));
         }
         let KeyCommand {

@@ -186,7 +186,7 @@ impl Coordinator {
             request,
         } = command;
         let kind = OpKind::from(&command);
-        if self.is_clock_skewed(&key, consistency) {
+        if !self.clocks.is_confirmed() || self.is_clock_skewed(&key, consistency) {
             return self.not_started(&key, retry, self.describe_clock_skew());
         }
         // Boxed: it is rare, and the future of every command would be larger for it.
@@ -316,9 +316,6 @@ impl Coordinator {
     /// Whether clock skew makes the messages to too many of the key's nodes fail. Retrying until the deadline would only keep clients from
     /// failing over to another kvfront. The health probe detects when a node accepts messages again.
     fn is_clock_skewed(&self, key: &Key, consistency: Consistency) -> bool {
-        if !self.clocks.is_confirmed() {
-            return true;
-        }
         let preference = self.ring.preference(key);
         let fits = |node: usize| !self.transport.is_skewed(node);
         match consistency {
