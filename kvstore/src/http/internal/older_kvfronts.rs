@@ -18,7 +18,7 @@ pub(super) fn ring_headers(report: &NodeReport) -> Result<HeaderMap, ApiError> {
     headers.insert(WALL_CLOCK_HEADER, report.wall_clock_ms.unwrap_or_default().into());
     headers.insert(PROCESS_HEADER, report.process.unwrap_or_default().into());
     if let Some(identity) = &report.identity {
-        headers.insert(IDENTITY_HEADER, identity_header(identity.clone())?);
+        headers.insert(IDENTITY_HEADER, identity_header(identity)?);
     }
     Ok(headers)
 }

@@ -26,12 +26,12 @@ pub(super) fn report(node: &Node) -> NodeReport {
 
 pub(super) fn with_report(report: &NodeReport, response: impl IntoResponse) -> Result<Response, ApiError> {
     let json = serde_json::to_string(report).expect("it has only numbers and names");
-    Ok(([(NodeReport::HEADER, identity_header(json)?)], response).into_response())
+    Ok(([(NodeReport::HEADER, identity_header(&json)?)], response).into_response())
 }
 
 /// A header value that has the stored identity in it. Only damage can make that invalid.
-pub(super) fn identity_header(text: String) -> Result<HeaderValue, ApiError> {
-    HeaderValue::try_from(&text).map_err(|_| ApiError::internal(format!("the stored identity is damaged: {text:?}")))
+pub(super) fn identity_header(text: &str) -> Result<HeaderValue, ApiError> {
+    HeaderValue::try_from(text).map_err(|_| ApiError::internal(format!("the stored identity is damaged: {text:?}")))
 }
 
 /// `POST /internal/disk`: the report alone. It is served under any ring, and also while the disk hangs.
