@@ -28,6 +28,7 @@ use std::time::Duration;
 
 use axum::extract::RawQuery;
 use axum::response::{IntoResponse, Response};
+use kv_api::AllClear;
 use kv_api::internal::{FeedRun, HINTS_HEADER};
 use register::HlcTime;
 use register::damage::LIST_DAMAGED;
@@ -40,7 +41,7 @@ use register::repair::merkle::LEAVES;
 use register::revalidation::{Condition, VALIDATE, VALIDATION_TAG};
 use register::rollback::internal::Amendment;
 use register::scan::{ScanHead, ScanRequest};
-use service::http::ApiError;
+use service::http::{ApiError, Warnings};
 
 use super::errors::store_error;
 use crate::node::Node;
@@ -63,8 +64,10 @@ use wire::{Body, encode, encode_before, read, read_extended, with_commit};
 pub(super) async fn page(
     Addressed(node): Addressed,
     RawQuery(query): RawQuery,
+    warnings: Warnings,
     body: Body,
 ) -> Result<Response, ApiError> {
+    warnings.parameters(&["damaged"]);
     let request: PageRequest = read(body)?;
     if let List::Leaves { leaves, .. } = &request.list {
         let known = |leaf: &u32| usize::try_from(*leaf).is_ok_and(|leaf| leaf < LEAVES);
@@ -103,8 +106,10 @@ pub(super) async fn page(
 pub(super) async fn scan(
     Addressed(node): Addressed,
     RawQuery(query): RawQuery,
+    warnings: Warnings,
     body: Body,
 ) -> Result<Response, ApiError> {
+    warnings.parameters(&[VALIDATE]);
     let (request, condition): (ScanRequest, Option<Condition>) = read_extended(body)?;
     admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
@@ -133,8 +138,10 @@ pub(super) async fn scan(
 pub(super) async fn node(
     Addressed(node): Addressed,
     RawQuery(query): RawQuery,
+    warnings: Warnings,
     body: Body,
 ) -> Result<Response, ApiError> {
+    warnings.parameters(&["suspend", "renew", "below", AllClear::QUERY]);
     let NodeEnvelope {
         clock,
         sender,

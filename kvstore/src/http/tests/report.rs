@@ -37,7 +37,7 @@ async fn three_routes_have_the_same_report_and_what_older_kvfronts_read() {
         epoch: EPOCH,
         request: NodeRequest::Status,
     };
-    let node = post(&bench, "/internal/node", &status).await;
+    let node = post(&bench, "/internal/node?all_clear", &status).await;
     let ring = post(&bench, "/internal/ring", &ring_request(CLOCK)).await;
     let disk = post(&bench, "/internal/disk", &()).await;
     let process = bench.node.process.0;
@@ -54,6 +54,7 @@ async fn three_routes_have_the_same_report_and_what_older_kvfronts_read() {
         );
         assert!(report.disk.is_some() && report.max_records > Some(1), "{report:?}");
     }
+    assert!(!node.headers().contains_key("x-warning"));
     assert_eq!(node.headers()["kv-start-commit"], "0");
     assert_eq!(ring.headers()["kv-process"], process.to_string());
     assert_eq!(ring.headers()["kv-wall-clock"], START_MS.to_string());
