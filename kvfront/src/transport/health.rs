@@ -179,13 +179,13 @@ impl Health {
         }
     }
 
-    /// Records a rejection for clock skew, and how far the node's clock is ahead, if known.
-    pub(super) fn skewed(&self, ahead_ms: Option<i64>) {
+    /// Records a rejection for clock skew, and how far the node's clock is ahead.
+    pub(super) fn skewed(&self, ahead_ms: i64) {
         let mut state = lock(&self.state);
         state.clock_refusals += 1;
         self.skewed.store(true, Ordering::Relaxed);
         self.degraded.notify_one();
-        state.clock_ahead_ms = ahead_ms.or(state.clock_ahead_ms);
+        state.clock_ahead_ms = Some(ahead_ms);
     }
 
     /// Records a failure. Returns true if the node was not suspected before.
@@ -362,7 +362,7 @@ mod tests {
         let events: [fn(&Health); 3] = [
             |_| (),
             |health| assert!(health.suspect("down")),
-            |health| health.skewed(None),
+            |health| health.skewed(900),
         ];
         for (event, after_sec) in events.into_iter().zip([5, 1, 1]) {
             let (health, began) = (Health::new(), Instant::now());
@@ -401,7 +401,7 @@ mod tests {
     #[test]
     fn a_rejection_for_skew_shows_in_the_status() {
         let health = Health::new();
-        health.skewed(Some(-3_600_000));
+        health.skewed(-3_600_000);
         let status = health.status();
         assert_eq!((status.clock_ahead_ms, status.clock_refusals), (Some(-3_600_000), 1));
         assert!(status.is_skewed);

@@ -101,7 +101,7 @@ impl From<ErrorResponse> for PostError {
 
 impl From<postcard::Error> for PostError {
     fn from(error: postcard::Error) -> Self {
-        Self::Undecodable(error.to_string())
+        Self::Undecodable(format!("it is not the message of a kvstore ({error})"))
     }
 }
 

@@ -72,6 +72,7 @@ impl fmt::Display for ErrorResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { status, detail, .. } = self;
         match *status {
+            _ if detail.is_empty() => write!(f, "the node, or a proxy in front of it, answered {status}"),
             _ if self.cause() == Some(Cause::Identity) => f.write_str(detail),
             StatusCode::CONFLICT => write!(f, "the node rejects this kvfront: {detail}"),
             _ if self.is_rejection() => write!(f, "the node rejected the request with {status}: {detail}"),

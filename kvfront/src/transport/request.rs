@@ -301,10 +301,11 @@ impl Node {
         match error {
             // The node is healthy.
             PostError::TooLarge { .. } | PostError::Outdated { .. } => return,
-            PostError::Skew(skew) => self.record_clock_skew(Some(skew.ahead_ms.cast_signed())),
-            PostError::Status { response, .. } => match response.cause() {
-                Some(Cause::Identity) => self.own.recheck.notify_one(),
-                Some(Cause::Clock) => self.record_clock_skew(response.sender_ahead_ms().map(|ahead_ms| -ahead_ms)),
+            PostError::Skew(skew) => self.record_clock_skew(skew.ahead_ms.cast_signed()),
+            PostError::Status { response, .. } => match (response.cause(), response.sender_ahead_ms()) {
+                (Some(Cause::Identity), _) => self.own.recheck.notify_one(),
+                // Without a lead, it has rejected a ballot that is ahead of our own clock, as any is before that was confirmed.
+                (Some(Cause::Clock), Some(ahead_ms)) => self.record_clock_skew(-ahead_ms),
                 _ => {}
             },
             _ => {}
@@ -321,7 +322,7 @@ impl Node {
     }
 
     /// The node's clock is ahead by `ahead_ms` (negative: behind).
-    fn record_clock_skew(&self, ahead_ms: Option<i64>) {
+    fn record_clock_skew(&self, ahead_ms: i64) {
         self.metrics.clock_rejection(&self.backend.name);
         self.health().skewed(ahead_ms);
     }

@@ -227,6 +227,13 @@ async fn a_rejected_clock_is_recorded_with_its_lead() {
 }
 
 #[tokio::test]
+async fn a_rejected_ballot_is_no_clock_skew() {
+    let script: Script = |_| rejection(r#"{"refused":"clock","detail":"document.bar: 9000 ms ahead"}"#);
+    let is_in_sync = async |node: &ScriptedNode| node.transport.status(0).0.clock_refusals == 0;
+    assert_eq!(exceptions(script, async |_| (), is_in_sync).await, [""; 0]);
+}
+
+#[tokio::test]
 async fn a_clock_that_is_ahead_is_recorded_from_the_feed_and_the_ring() {
     let script: Script = |call| {
         let clock = HlcTime::from_unix_ms(system_clock()() + 60_000);

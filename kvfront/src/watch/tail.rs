@@ -35,6 +35,9 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(200);
 /// Pause after an empty response that came too soon: the node is stopping.
 const PAUSE_AFTER_NOTHING: Duration = Duration::from_millis(50);
 
+/// A feed that has failed for this long on a node that responds otherwise is logged. The failure of a whole node is logged sooner.
+const WARN_AFTER: Duration = Duration::from_secs(3);
+
 /// The next changes of a prefix in one node's feed, maybe none.
 #[derive(Debug)]
 pub(super) struct Batch {
@@ -262,7 +265,7 @@ impl Tail {
         let mut client = ChangesClient::default();
         let work = async {
             let mut backoff = Backoff::new(FIRST_PAUSE, PAUSE_AFTER_FAILURE);
-            let mut was_interrupted = false;
+            let (mut was_interrupted, mut failure) = (false, LastingFailure::default());
             loop {
                 let requested_at = Instant::now();
                 let is_overdue = std::mem::take(&mut was_interrupted) || self.end().is_none();
@@ -276,6 +279,13 @@ impl Tail {
                         continue;
                     }
                 };
+                let is_unexplained = polled.is_err() && !coordinator.transport.is_suspected(node);
+                if failure.is_due(is_unexplained)
+                    && let Err(error) = &polled
+                {
+                    let node = &coordinator.ring.backends()[node];
+                    tracing::warn!(%node, %error, "the node responds, but its change feed fails; watches may be late");
+                }
                 let pause = match polled {
                     Ok(polled) if polled.reply.standing != Standing::Voting => PAUSE_AFTER_FAILURE,
                     Ok(polled) => {
@@ -373,6 +383,30 @@ impl Tail {
     }
 }
 
+/// Picks one moment to log a run of failures.
+#[derive(Debug, Default)]
+enum LastingFailure {
+    #[default]
+    None,
+    Since(Instant),
+    Logged,
+}
+
+impl LastingFailure {
+    fn is_due(&mut self, has_failed: bool) -> bool {
+        match self {
+            _ if !has_failed => *self = Self::None,
+            Self::None => *self = Self::Since(Instant::now()),
+            Self::Since(began) if began.elapsed() >= WARN_AFTER => {
+                *self = Self::Logged;
+                return true;
+            }
+            Self::Since(_) | Self::Logged => {}
+        }
+        false
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
@@ -426,6 +460,16 @@ mod tests {
             TailRead::Changes(batch) => Some(batch.changes.iter().map(|change| change.commit).collect()),
             _ => None,
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn each_lasting_failure_is_logged_once() {
+        let (mut failure, mut due) = (LastingFailure::default(), Vec::new());
+        for has_failed in [true, false, true, true, true, false, true, true] {
+            due.push(u8::from(failure.is_due(has_failed)));
+            tokio::time::advance(WARN_AFTER).await;
+        }
+        assert_eq!(due, [0, 0, 0, 1, 0, 0, 0, 1]);
     }
 
     #[tokio::test(start_paused = true)]
