@@ -20,6 +20,7 @@ use tokio::time::{Instant, timeout};
 
 use super::Transport;
 use super::connection::encode;
+use super::error::NodeError;
 use super::health::SelfReport;
 use super::link::Timeouts;
 use super::node::Node;
@@ -55,6 +56,12 @@ impl CallError {
             node,
             reason: error.to_string(),
         }
+    }
+}
+
+impl From<CallError> for NodeError {
+    fn from(CallError { reason, .. }: CallError) -> Self {
+        Self::Failed { reason }
     }
 }
 

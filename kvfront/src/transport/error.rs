@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use super::calls::CallError;
 use super::health::NotVoting;
 use super::post_error::PostError;
 
 /// A request to one node failed, or was not sent. The message leaves naming the node to the caller.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum NodeError {
-    /// The node or its connection reported a failure. [`CallError`] and `register`'s events carry that only as text.
+    /// The node or its connection reported a failure. [`CallError`](super::CallError) and `register`'s events carry that only as text.
     #[error("{reason}")]
     Failed { reason: String },
     #[error("no answer within {} s", .0.as_secs())]
@@ -29,12 +28,6 @@ pub(crate) enum NodeError {
         "its database was damaged, and no other node has copies of its keys: save all nodes with `dronedispatch backup --from-nodes`, then restore that file into a new, empty cluster"
     )]
     SalvagedOnlyCopies,
-}
-
-impl From<CallError> for NodeError {
-    fn from(CallError { reason, .. }: CallError) -> Self {
-        Self::Failed { reason }
-    }
 }
 
 impl From<PostError> for NodeError {

@@ -8,7 +8,7 @@
 //! have only one lane, so they arrive in queue order as long as each envelope gets its response: reordering blind writes to one key would
 //! cost more than a second lane gains. Only large values have a lane of their own.
 //!
-//! - Every request passes through `request` and `connection`. `route` has its rules, and the table of exceptions.
+//! - Every request passes through `request` and `connection` to an `endpoint`. `route` has its rules, and the table of exceptions.
 //! - A Paxos message passes through `send_queue` and `exchange` first.
 //! - Other requests: `calls`, `scan`, `ring_call`, `clock`, `damage`, `disk`, `refill`, and the long polls `changes` and `expired`.
 //! - `link`: a node's measured speed and its timeouts. `health`: failure detection. `congestion` and `downlink`: full links.
@@ -25,6 +25,7 @@ mod connection;
 mod damage;
 mod disk;
 mod downlink;
+mod endpoint;
 mod error;
 mod exchange;
 pub(crate) mod expired;
@@ -40,6 +41,7 @@ mod rejection;
 mod report;
 mod request;
 mod ring_call;
+mod ring_results;
 mod rollback;
 mod route;
 #[cfg(test)]
@@ -66,14 +68,14 @@ use tokio_util::task::TaskTracker;
 pub use self::calls::CallError;
 pub(crate) use self::calls::KeyPage;
 pub(crate) use self::congestion::{LinkPermit, Traffic};
+pub(crate) use self::endpoint::Endpoint;
 pub(crate) use self::error::NodeError;
 pub use self::health::NodeStatus;
 pub(crate) use self::health::check_voting;
 pub(crate) use self::identity::cluster::{ForeignNode, OwnCluster};
 pub use self::link::REQUEST_TIMEOUT;
 pub(crate) use self::link::{BULK_BYTES, SUSPECT_AFTER};
-pub(crate) use self::request::Endpoint;
-pub use self::ring_call::{RingCallError, RingReport};
+pub use self::ring_results::{RingCallError, RingReport};
 pub(crate) use self::scan::ScanPage;
 pub use self::send_queue::Mailbox;
 pub(crate) use self::send_queue::Ticket;

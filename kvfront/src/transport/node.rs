@@ -12,13 +12,13 @@ use tokio::time::Instant;
 
 use super::connection::Connection;
 use super::downlink::Downlink;
+use super::endpoint::Endpoint;
 use super::health::{Health, HealthChange, SelfReport};
 use super::identity::cluster::OwnCluster;
 use super::identity::state::{Confirmed, IdentityState};
 use super::link::{BULK_BYTES, Link};
 use super::post_error::PostError;
-use super::request::Endpoint;
-use super::ring_call::{RingCallError, RingResults};
+use super::ring_results::{RingCallError, RingResults};
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Queue, lock};
 use crate::clocks::{ClockFault, Clocks};
 use crate::metrics::CoordinatorMetrics;

@@ -26,6 +26,7 @@ use register::rollback::internal::START_COMMIT_HEADER;
 use super::Transport;
 use super::error::NodeError;
 use super::post_error::PostError;
+use super::rejection::ErrorResponse;
 
 /// The query of a status poll. Without it, an older node is never all clear.
 pub(super) const STATUS_QUERY: &str = AllClear::QUERY;
@@ -56,10 +57,12 @@ fn parse_header<T: FromStr>(headers: &HeaderMap, name: &str) -> Result<Option<T>
     headers.get(name).map(parse).transpose()
 }
 
-/// How far our clock is ahead, in milliseconds, if the text of a rejection says so.
-pub(super) fn sender_ahead_ms(detail: &str) -> Option<u64> {
-    let (_, tail) = detail.split_once("the sender's clock is ")?;
-    tail.split_once(" ms ahead")?.0.parse().ok()
+impl ErrorResponse {
+    /// How far our clock is ahead, in milliseconds, if the text says so.
+    pub(super) fn lead_in_detail(&self) -> Option<u64> {
+        let (_, tail) = self.detail.split_once("the sender's clock is ")?;
+        tail.split_once(" ms ahead")?.0.parse().ok()
+    }
 }
 
 impl PostError {
@@ -137,7 +140,7 @@ mod tests {
             ("null".to_owned(), (false, false, 0, false)),
         ] {
             let found = report(&HeaderMap::new(), body.as_bytes()).unwrap();
-            let is_low = found.low_memory().is_some();
+            let is_low = Capacity::from(&found).memory.is_some();
             assert_eq!(
                 (found.is_all_clear, found.disk.is_some(), found.records, is_low),
                 expected,
@@ -149,9 +152,10 @@ mod tests {
     #[test]
     fn the_lead_is_taken_from_the_text() {
         let text = "clock skew: the sender's clock is 3600000 ms ahead of ours, at most 500 ms are accepted (MAX_CLOCK_SKEW_MS)";
-        assert_eq!(
-            (sender_ahead_ms(text), sender_ahead_ms("another ring")),
-            (Some(3_600_000), None)
-        );
+        let lead = |detail| {
+            let body = serde_json::json!({"refused": "clock", "detail": detail}).to_string();
+            ErrorResponse::of(&http::Response::new(body.into())).sender_ahead_ms()
+        };
+        assert_eq!((lead(text), lead("another ring")), (Some(3_600_000), None));
     }
 }

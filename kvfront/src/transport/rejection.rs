@@ -6,8 +6,6 @@ use bytes::Bytes;
 use http::{Response, StatusCode};
 use serde::Deserialize;
 
-use super::older_nodes;
-
 /// The reason why a node has processed no part of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -49,7 +47,7 @@ impl ErrorResponse {
 
     /// How far our clock is ahead of the node's, if that is the cause.
     pub(super) fn sender_ahead_ms(&self) -> Option<i64> {
-        let ahead_ms = self.ahead_ms.or_else(|| older_nodes::sender_ahead_ms(&self.detail));
+        let ahead_ms = self.ahead_ms.or_else(|| self.lead_in_detail());
         i64::try_from(ahead_ms?).ok()
     }
 

@@ -1,11 +1,9 @@
 //! The one way to send a request to a node. [`super::route`] has its rules and their exceptions.
 
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
-use http_client::Credentials;
 use http_client::internal::leads_to;
 use hyper::body::Body;
 use register::duplicates::is_rejection_final;
@@ -15,15 +13,13 @@ use register::{Epoch, HlcTime};
 use tokio::time::{Instant, timeout};
 
 use super::connection::{Connection, connected, read_body};
-use super::health::Health;
+use super::endpoint::Endpoint;
 use super::link::Timeouts;
 use super::node::Node;
 use super::post_error::PostError;
 use super::rejection::{Cause, ErrorResponse};
 use super::rollback::ROLLED_BACK;
 use super::route::{Route, Rule};
-use crate::clocks::Clocks;
-use crate::ring::Backend;
 
 /// The most retries of a message after updating its node's ring document. One is enough unless the node is replaced meanwhile.
 const RING_REPEATS_MAX: usize = 2;
@@ -90,28 +86,7 @@ pub(super) struct Received<R> {
     pub(super) took: Duration,
 }
 
-/// A URL at which a node is expected, and what requests have shown of its health.
-#[derive(Debug)]
-pub(crate) struct Endpoint {
-    backend: Backend,
-    credentials: Credentials,
-    pub(super) clocks: Arc<Clocks>,
-    pub(super) health: Health,
-    /// The idle connection of the [ring calls](super::ring_call).
-    pub(super) ring_connection: Mutex<Option<Connection>>,
-}
-
 impl Endpoint {
-    pub(crate) fn new(backend: Backend, credentials: Credentials, clocks: Arc<Clocks>) -> Self {
-        Self {
-            backend,
-            credentials,
-            clocks,
-            health: Health::new(),
-            ring_connection: Mutex::default(),
-        }
-    }
-
     /// Sends a request over the connection in `slot`, or over a new one. `member` is the ring's node at this URL, if there is one; the
     /// rules about its identity, its document and its files need it.
     pub(super) async fn request<R: NodeResponse>(
@@ -277,12 +252,6 @@ impl Endpoint {
             });
         }
         step.await
-    }
-
-    pub(super) fn suspect(&self, reason: &str, record: impl FnOnce(&mut NodeTiming)) {
-        if self.health.suspect_by(reason, record) {
-            tracing::warn!(node = %self.backend, reason, "node suspected");
-        }
     }
 }
 

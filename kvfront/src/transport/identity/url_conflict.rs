@@ -14,7 +14,7 @@ use crate::ring::{Backend, Ring};
 use crate::transport::link::{REQUEST_TIMEOUT, SUSPECT_AFTER};
 use crate::transport::node::Node;
 use crate::transport::post_error::PostError;
-use crate::transport::ring_call::RingCallError;
+use crate::transport::ring_results::RingCallError;
 use crate::transport::route::Route;
 use crate::transport::send_queue::lock;
 

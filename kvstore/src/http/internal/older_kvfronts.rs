@@ -10,8 +10,7 @@ use register::message::NodeEnvelopeReply;
 use register::rollback::internal::START_COMMIT_HEADER;
 use service::http::{ApiError, Json};
 
-use super::report::identity_header;
-use super::wire::encode_before;
+use super::wire::{encode_before, identity_header};
 
 pub(super) fn ring_headers(report: &NodeReport) -> Result<HeaderMap, ApiError> {
     let mut headers = HeaderMap::new();

@@ -1,12 +1,12 @@
 //! The node's [report](NodeReport) of itself, which comes with the responses of `/internal/node`, `/internal/ring` and `/internal/disk`.
 
-use axum::http::HeaderValue;
 use axum::response::{IntoResponse, Response};
 use kv_api::internal::NodeReport;
 use service::http::ApiError;
 
 use super::identity::Addressed;
 use super::older_kvfronts;
+use super::wire::identity_header;
 use crate::node::Node;
 
 /// It does not wait for the writer.
@@ -27,11 +27,6 @@ pub(super) fn report(node: &Node) -> NodeReport {
 pub(super) fn with_report(report: &NodeReport, response: impl IntoResponse) -> Result<Response, ApiError> {
     let json = serde_json::to_string(report).expect("it has only numbers and names");
     Ok(([(NodeReport::HEADER, identity_header(&json)?)], response).into_response())
-}
-
-/// A header value that has the stored identity in it. Only damage can make that invalid.
-pub(super) fn identity_header(text: &str) -> Result<HeaderValue, ApiError> {
-    HeaderValue::try_from(text).map_err(|_| ApiError::internal(format!("the stored identity is damaged: {text:?}")))
 }
 
 /// `POST /internal/disk`: the report alone. It is served under any ring, and also while the disk hangs.

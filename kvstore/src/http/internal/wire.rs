@@ -2,7 +2,7 @@
 
 use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
-use axum::http::header::{CONTENT_TYPE, HeaderName};
+use axum::http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use register::Key;
 use register::rollback::COMMIT_HEADER;
@@ -79,6 +79,11 @@ pub(super) fn with_commit(before: &Progress, response: Result<Response, ApiError
         format!("{}/{}", before.incarnation, before.commit),
     );
     Ok(([header], response?).into_response())
+}
+
+/// A header value that has the stored identity in it. Only damage can make that invalid.
+pub(super) fn identity_header(text: &str) -> Result<HeaderValue, ApiError> {
+    HeaderValue::try_from(text).map_err(|_| ApiError::internal(format!("the stored identity is damaged: {text:?}")))
 }
 
 pub(super) fn check_key(key: &Key) -> Result<(), ApiError> {

@@ -72,9 +72,13 @@ pub struct Capacity {
 
 impl From<&NodeReport> for Capacity {
     fn from(report: &NodeReport) -> Self {
+        let records = report.records;
+        let memory = report
+            .max_records
+            .map(|max_records| MemoryStatus { records, max_records });
         Self {
             disk: report.disk,
-            memory: report.low_memory(),
+            memory: memory.filter(|memory| memory.is_low()),
         }
     }
 }

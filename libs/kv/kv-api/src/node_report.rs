@@ -6,7 +6,6 @@
 use serde::{Deserialize, Serialize};
 
 use crate::disk::DiskStatus;
-use crate::internal::MemoryStatus;
 
 /// See the [module](self).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,11 +32,4 @@ pub struct NodeReport {
 impl NodeReport {
     /// The response header that carries it as JSON.
     pub const HEADER: &'static str = "kv-report";
-
-    /// Its budget of records, while that [is low](MemoryStatus::is_low).
-    #[must_use]
-    pub fn low_memory(&self) -> Option<MemoryStatus> {
-        let (records, max_records) = (self.records, self.max_records?);
-        Some(MemoryStatus { records, max_records }).filter(|memory| memory.is_low())
-    }
 }

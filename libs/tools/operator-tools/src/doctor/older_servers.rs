@@ -3,10 +3,15 @@
 use kv_api::internal::check_codes::{CLOCK_AHEAD, CLOCK_SET_BACK, DISK_HANGING, OWN_CLOCK_DIFFERS, OWN_CLOCK_SET_BACK};
 use service::internal::{BROKER_BLOCKED, FAILED};
 
-/// The first match counts. These are the words of those releases, whatever today's messages say.
-const CODES: [(&str, &str); 6] = [
+// These are the words of those releases, whatever today's messages say. The first match counts.
+
+/// Faults that have had a code since 0.1.2.
+const UP_TO_0_1_1: [(&str, &str); 2] = [
     ("a commit has been running for", DISK_HANGING),
     ("ahead of that of its coordinators", CLOCK_AHEAD),
+];
+/// Faults whose code in 0.1.2 is only `failed`.
+const UP_TO_0_1_2: [(&str, &str); 4] = [
     ("the node's clock was set back", CLOCK_SET_BACK),
     ("this machine's clock was set back", OWN_CLOCK_SET_BACK),
     ("this machine's clock", OWN_CLOCK_DIFFERS),
@@ -16,8 +21,11 @@ const CODES: [(&str, &str); 6] = [
 /// The code that the server has sent, or else the one that its error stands for.
 pub(super) fn code<'a>(sent: Option<&'a str>, error: Option<&str>) -> Option<&'a str> {
     let recognise = |(words, code): (&str, &'static str)| error?.contains(words).then_some(code);
-    let specific = sent.filter(|code| *code != FAILED);
-    specific.or_else(|| CODES.into_iter().find_map(recognise))
+    match sent {
+        None => UP_TO_0_1_1.into_iter().chain(UP_TO_0_1_2).find_map(recognise),
+        Some(FAILED) => UP_TO_0_1_2.into_iter().find_map(recognise),
+        Some(_) => sent,
+    }
 }
 
 /// Whether the body of a rejection says that the service only accepts a restore.
