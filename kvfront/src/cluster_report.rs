@@ -113,7 +113,7 @@ pub(crate) struct Node {
     pub(crate) state: NodeState,
     /// Only `voting` nodes count for quorums. A `filling` one has lost its disk; the others are not admitted yet.
     pub(crate) standing: Option<Standing>,
-    /// Starts at 1 and grows by one with each lost disk.
+    /// 0 until the node is first admitted, then 1, and higher with each refill.
     pub(crate) generation: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "RefillProgress")]

@@ -199,7 +199,7 @@ pub enum NodeStanding {
     Filling,
     /// It has restarted, and is not admitted yet.
     Returned,
-    /// Its database is new, and it is not admitted yet.
+    /// Its database is new, or cannot be trusted. It waits to be admitted as new, or refilled.
     Blank,
 }
 

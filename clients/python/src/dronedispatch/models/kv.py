@@ -900,7 +900,7 @@ class Node(TypedDict):
     floor: str | None
     """The version below which it has forgotten what was deleted."""
     generation: int | None
-    """Starts at 1 and grows by one with each lost disk."""
+    """0 until the node is first admitted, then 1, and higher with each refill."""
     hints_waiting: int | None
     """Copies that it keeps for other nodes."""
     home_partitions: int
