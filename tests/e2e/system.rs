@@ -17,7 +17,8 @@ use crate::process::{Process, wait_until};
 
 /// Shares of the machine. More systems at once would miss the programs' own deadlines on two cores, and a fault run of a fixed length would
 /// get fewer operations done.
-static TURNS: Semaphore = Semaphore::const_new(4);
+const SHARES: u8 = 4;
+static TURNS: Semaphore = Semaphore::const_new(SHARES as usize);
 
 /// Lets drones cross the city in two seconds, for tests that only wait for them to arrive.
 pub(crate) const FAST_FLIGHTS: [(&str, &str); 2] = [("TIME_SCALE", "400"), ("CHARGE_PER_TICK", "20")];
@@ -33,6 +34,11 @@ pub(crate) async fn turn() -> SemaphorePermit<'static> {
 /// Waits until this test may run a system that keeps a processor busy.
 pub(crate) async fn busy_turn() -> SemaphorePermit<'static> {
     TURNS.acquire_many(2).await.expect("it is never closed")
+}
+
+/// Waits until no other test runs a system.
+pub(crate) async fn sole_turn() -> SemaphorePermit<'static> {
+    TURNS.acquire_many(SHARES.into()).await.expect("it is never closed")
 }
 
 /// Starts a RabbitMQ for this test.

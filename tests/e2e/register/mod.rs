@@ -44,7 +44,7 @@ use faults::FaultyCluster;
 use load::Load;
 
 use crate::process::wait_until;
-use crate::system::busy_turn;
+use crate::system::{busy_turn, sole_turn};
 
 /// While one node is down, silent, slow or failing in any other way, every client must get a response within this time. The product
 /// guarantees that. The same holds for the clients of one kvfront when another one fails. A busy machine may take longer (`machine`).
@@ -62,7 +62,8 @@ const QUIET: Duration = Duration::from_millis(500);
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 #[ignore = "needs strace"]
 async fn a_soak_of_random_faults() {
-    let _turn = busy_turn().await;
+    // Its programs need two cores to keep `GAP_MAX`: a contended write takes many rounds while the ring changes.
+    let _turn = sole_turn().await;
     soak::run().await;
 }
 
