@@ -192,12 +192,15 @@ async fn is_usable(front: &Server, node: &Server) -> bool {
     if node.get("/ready/voting").await.status != 200 || front.get("/ready").await.status != 200 {
         return false;
     }
-    if node.get("/status").await.body["damage"]["keys"].as_u64() > Some(0) {
+    let status = node.get("/status").await.body;
+    if status["damage"]["keys"].as_u64() > Some(0) {
         return false;
     }
+    // Old files are also ready if they are from a time when the node had left the ring.
+    let votes = status["standing"] == "voting";
     let report = front.get("/cluster").await.body;
     report["nodes"].as_array().is_some_and(|nodes| {
         let mut entries = nodes.iter().filter(|entry| entry["name"] == *node.name);
-        entries.all(|entry| entry["up"] == true && entry["standing"] == "voting")
+        entries.all(|entry| votes && entry["up"] == true && entry["standing"] == "voting")
     })
 }
