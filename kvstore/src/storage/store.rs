@@ -13,14 +13,14 @@ use register::identity::{Assignment, Identity};
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Reply, Request};
 use register::reconfiguration::Adoption;
-use register::rollback::internal::Amendment;
+use register::rollback::internal::{Amendment, counts_in_quorums};
 use register::{Epoch, Key, RequestId};
 use service::clock::WallClock;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
 use super::cluster::placement::{Placement, RingState};
-use super::cluster::{identity, membership};
+use super::cluster::identity;
 use super::commit_log::Unapplied;
 use super::database::checkpoint::Checkpoints;
 use super::database::files;
@@ -408,7 +408,7 @@ impl Store {
     /// [`StoreError::Ring`] if the node has joined another ring meanwhile; otherwise the reason why it could not join.
     pub async fn join_ring(&self, epoch: Epoch) -> Result<(), StoreError> {
         let progress = self.view.progress();
-        if progress.epoch.is_none() && membership::counts_in_quorums(progress.standing) {
+        if progress.epoch.is_none() && counts_in_quorums(progress.standing) {
             self.node(NodeRequest::Status, epoch).await?;
         }
         Ok(())

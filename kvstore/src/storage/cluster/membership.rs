@@ -3,9 +3,9 @@
 //!
 //! They take no commit number: peers store each other's commit numbers, so storing one must not produce a new one.
 
+use register::Epoch;
 use register::membership::{NodeRequest, NodeStatus};
-use register::rollback::internal::{Amendment, decide};
-use register::{Epoch, Standing};
+use register::rollback::internal::{Amendment, counts_in_quorums, decide};
 
 use super::drops_state::Drops;
 use crate::storage::database::node_row;
@@ -91,12 +91,4 @@ pub(crate) fn check_peers(status: &NodeStatus) -> Result<(), StoreError> {
         return Err(StoreError::Failed { reason });
     }
     Ok(())
-}
-
-/// Whether coordinators count the responses of a node with this standing.
-pub(crate) fn counts_in_quorums(standing: Standing) -> bool {
-    match standing {
-        Standing::Voting | Standing::Filling { .. } => true,
-        Standing::Blank | Standing::Returned => false,
-    }
 }

@@ -16,7 +16,7 @@
 //! | hybrid logical clocks | [`paxos/ballot.rs`](paxos::ballot) |
 //! | Merkle trees, for anti-entropy | [`repair/merkle.rs`](repair::merkle) |
 //! | garbage collection of tombstones | [`repair/tombstone_gc.rs`](repair::tombstone_gc) |
-//! | recovery from a lost disk | [`membership.rs`](membership), [`repair/refill.rs`](repair::refill) |
+//! | recovery from a lost disk | [`membership.rs`](membership), `voting.rs`, [`repair/refill.rs`](repair::refill) |
 //! | nodes that resume a snapshot | [`rollback.rs`](rollback) |
 //! | messages that arrive twice | [`duplicates.rs`](duplicates) |
 //! | adding and removing nodes | [`reconfiguration.rs`](reconfiguration) |
@@ -124,6 +124,7 @@ pub mod rollback;
 pub mod scan;
 pub mod state;
 pub mod timing;
+mod voting;
 
 #[doc(hidden)]
 pub use compat::*;

@@ -6,9 +6,8 @@
 #[doc(hidden)]
 pub mod internal;
 
-use crate::membership::{NodeRequest, ObservedNode};
 use crate::mutants::Mutant;
-use crate::paxos::ballot::Ballot;
+pub use crate::voting::plan_refills;
 
 /// The response header `INCARNATION/COMMIT`, both decimal, from *before* the node handled the request. The bodies of pages have no commit
 /// number, and that of a write includes its own changes. Older nodes do not send it.
@@ -44,6 +43,10 @@ impl KnownCommits {
         self.rolled_back
     }
 
+    pub(crate) const fn may_catch_up(&self) -> bool {
+        self.may_catch_up
+    }
+
     /// Records the commit number of a voting node.
     pub fn record(&mut self, incarnation: u64, commit: u64) {
         if let Some((_, known)) = self.highest.iter_mut().flatten().find(|(of, _)| *of == incarnation) {
@@ -69,37 +72,6 @@ impl KnownCommits {
     #[must_use]
     pub fn discards(&self, at_send: &Self) -> bool {
         (at_send.rolled_back.is_some() || self.rollbacks != at_send.rollbacks) && !Mutant::OldReplyCounted.is_active()
-    }
-}
-
-/// Replaces the [planned](crate::membership::plan) requests to each node that was [found behind](KnownCommits::rolled_back) with a refill.
-pub fn plan_refills(
-    planned: &mut Vec<(usize, NodeRequest)>,
-    nodes: &[ObservedNode],
-    above: Ballot,
-    rolled_back: impl Fn(usize) -> Option<u64>,
-) {
-    for (index, node) in nodes.iter().enumerate() {
-        let Some(status) = node
-            .status
-            .as_ref()
-            .filter(|own| rolled_back(index) == Some(own.incarnation))
-        else {
-            continue;
-        };
-        let peers = nodes
-            .iter()
-            .flat_map(|other| &other.status)
-            .flat_map(|other| &other.peers);
-        let generations = peers.filter(|peer| peer.name == node.name).map(|peer| peer.generation);
-        let refill = NodeRequest::Refill {
-            incarnation: status.incarnation,
-            if_commit_below: None,
-            generation: generations.fold(status.generation, u64::max) + 1,
-            above,
-        };
-        planned.retain(|(to, _)| *to != index);
-        planned.push((index, refill));
     }
 }
 

@@ -1,5 +1,7 @@
 use super::*;
-use crate::reconfiguration::Member;
+use crate::membership::ObservedNode;
+use crate::paxos::ballot::Ballot;
+use crate::reconfiguration::{Layout, Member};
 use Standing::{Blank, Returned, Voting};
 
 const FILLING: Standing = Standing::Filling { above: Ballot::ZERO };
