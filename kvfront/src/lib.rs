@@ -15,7 +15,7 @@
 //! | anti-entropy | `background/anti_entropy.rs` | `repair/merkle.rs` |
 //! | tombstone garbage collection | `background/tombstone_gc.rs` | `repair/tombstone_gc.rs` |
 //! | rebalancing | `rebalance/` | `reconfiguration/` |
-//! | failure detection | `transport/health.rs` | |
+//! | failure detection, a node's states | `transport/view.rs`, `transport/state.rs` | `timing/`, `voting.rs` |
 //! | load shedding | `coordinator/admission.rs`, `memory/` | |
 //! | range scans | `scan/` | |
 //! | change feeds | `watch/` | |

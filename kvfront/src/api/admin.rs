@@ -10,12 +10,14 @@ use register::timing::Access;
 use schemars::JsonSchema;
 use serde::Serialize;
 use service::http::{ApiError, Json};
+use tokio::time::Instant;
 
 use super::ring_change;
 use super::state::Api;
 use crate::cluster_report::{Cluster, EngineName, Member, Node, OwnEngine, Phase, RingSize};
 use crate::engine::Engine;
 use crate::ring::{PARTITIONS, VNODES_PER_NODE, quorum_of};
+use crate::transport::Lifecycle;
 
 #[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Health {
@@ -91,11 +93,9 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
         .iter()
         .enumerate()
         .map(|(node, backend)| {
-            let (mut status, queued) = coordinator.transport.status(node);
-            let (timing, bottleneck) = (
-                coordinator.transport.timing(node),
-                coordinator.transport.bottleneck(node),
-            );
+            let state = coordinator.transport.state(node);
+            let mut status = state.status(Instant::now(), coordinator.clocks.is_confirmed());
+            let (timing, bottleneck) = (&state.link.timing, state.link.bottleneck());
             if bypassed[node] && !status.suspected && bottleneck.is_some() {
                 status.suspected = true;
                 status.error = Some("it is far slower than the other nodes, so requests do not wait for it".to_owned());
@@ -111,7 +111,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                 error: coordinator
                     .transport
                     .why_not_refillable(node)
-                    .filter(|_| !status.suspected || coordinator.transport.is_refill_postponed(node))
+                    .filter(|_| !status.suspected || state.view().lifecycle == Lifecycle::Postponed)
                     .or(status.error),
                 code: coordinator.transport.set_back(node).map(|_| CLOCK_SET_BACK),
                 last_answer_ms_ago: status.last_answer_ms_ago,
@@ -122,13 +122,13 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                 clock_refusals: status.clock_refusals,
                 incarnation: status.incarnation.map(|i| format!("{i:016x}")),
                 commit: status.commit,
-                rollback_sec_ago: coordinator.transport.since_rollback(node).map(|time| time.as_secs()),
+                rollback_sec_ago: state.rollback_reported_at.map(|at| at.elapsed().as_secs()),
                 floor: status.floor.map(|f| f.to_string()),
                 hints_waiting: hints[node],
-                disk: coordinator.transport.disk(node),
-                memory: coordinator.transport.memory(node),
-                damage: coordinator.transport.damage(node),
-                queued,
+                disk: state.capacity.disk,
+                memory: state.capacity.memory,
+                damage: state.damage(),
+                queued: coordinator.transport.queued(node),
                 home_partitions: home_partitions[node],
             }
         })

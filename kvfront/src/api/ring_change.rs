@@ -17,6 +17,7 @@ use crate::background::ring_progress::Progress;
 use crate::coordinator::{Coordinator, CoordinatorHandle};
 use crate::rebalance::{Rejection, request, role};
 use crate::ring::{Backend, quorum_of};
+use crate::transport::Lifecycle;
 
 /// How long the response waits for the first response of a new node, so that it does not show the node as down.
 const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -138,15 +139,15 @@ pub(super) fn status(coordinator: &Coordinator, progress: Progress) -> RingStatu
             up: !health.suspected,
             error: health
                 .error
-                .filter(|_| health.suspected && !coordinator.transport.is_refill_postponed(node))
+                .filter(|_| health.suspected && coordinator.transport.view(node).lifecycle != Lifecycle::Postponed)
                 .or_else(|| coordinator.transport.why_not_refillable(node)),
             standing: health.standing.map(Into::into),
             records: coordinator
                 .transport
                 .ring_report(node)
                 .map(|report| report.reply.records),
-            disk: coordinator.transport.disk(node),
-            damage: coordinator.transport.damage(node),
+            disk: coordinator.transport.state(node).capacity.disk,
+            damage: coordinator.transport.state(node).damage(),
             share: share(&homes, node),
             next_share: next_homes.as_deref().map(|homes| share(homes, node)),
         }

@@ -26,7 +26,7 @@ impl Obstacle {
         nodes
             .iter()
             .copied()
-            .find(|node| !transport.is_available(*node))
+            .find(|node| !transport.view(*node).may_take_copy())
             .map(Self::Node)
     }
 }
@@ -53,7 +53,7 @@ pub(super) struct Backlog {
 impl Backlog {
     /// Goes back to the first record that need not wait any more.
     pub(super) fn begin_pass(&mut self, transport: &Transport, node: usize) {
-        let (status, damage) = (transport.status(node).0, transport.damage(node));
+        let (status, damage) = (transport.status(node).0, transport.state(node).damage());
         let (incarnation, commit, known_damage) = &self.files;
         // Other files use the commit numbers again, and a list leaves out the records that are unreadable for the moment.
         if status.incarnation != *incarnation || status.commit < *commit || damage != *known_damage {
@@ -64,8 +64,8 @@ impl Backlog {
         let is_gone = |obstacle: &Obstacle, _: &mut Waiting| match *obstacle {
             // Records that keep failing must not starve those behind them.
             Obstacle::NextPass => has_reached_end,
-            Obstacle::Node(node) => transport.is_available(node),
-            Obstacle::Room(node) => !transport.is_full(node),
+            Obstacle::Node(node) => transport.view(node).may_take_copy(),
+            Obstacle::Room(node) => !transport.view(node).is_full(),
             Obstacle::NextDocument => false,
         };
         for (_, waiting) in self.waiting.extract_if(.., is_gone) {

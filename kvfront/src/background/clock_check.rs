@@ -62,7 +62,9 @@ impl Worker for ClockCheck {
         let Coordinator { clocks, transport, .. } = &*self.coordinator;
         if clocks.is_confirmed() {
             let failing = (0..transport.len()).filter(|&node| {
-                transport.is_skewed(node) || transport.is_suspected(node) || transport.clock_fault(node).is_some()
+                transport.view(node).is_skewed
+                    || transport.is_suspected(node)
+                    || transport.state(node).clock_fault.is_some()
             });
             tokio::select! {
                 _ = join_all(failing.map(|node| self.check(node))) => {}

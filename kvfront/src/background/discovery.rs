@@ -59,7 +59,7 @@ impl Worker for Discovery {
         }
         let is_done = transport.own_cluster().id().is_some()
             && self.coordinator.is_ready()
-            && (0..transport.len()).all(|node| transport.is_identified(node));
+            && (0..transport.len()).all(|node| transport.state(node).is_identified());
         WorkerState::Idle(if is_done { POLL_IDENTIFIED_EVERY } else { POLL_EVERY })
     }
 
@@ -150,7 +150,7 @@ impl Discovery {
         for (node, verdict) in survey.verdicts.into_iter().enumerate() {
             match (verdict, &responses[node]) {
                 // Any server may respond with 404. Requests keep naming the node, in case another one gets the address next.
-                (Verdict::Use(None), Response::Failed(_)) if transport.is_identified(node) => {}
+                (Verdict::Use(None), Response::Failed(_)) if transport.state(node).is_identified() => {}
                 (Verdict::Use(identity), _) => transport.grant(node, identity.as_ref()),
                 // It gets neither the cluster's id nor its ring, so a restarted kvfront finds it new.
                 (Verdict::Assign(_), Response::IdentityReport(report)) if !may_name(report) => {

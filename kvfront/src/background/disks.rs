@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use kv_api::DiskState;
 use register::membership::NodeRequest;
-use register::{Ballot, Key, Reply, Request, Standing, State};
+use register::{Ballot, Key, Reply, Request, State};
 use service::Heartbeat;
 use tokio::time::{Instant, timeout};
 
@@ -15,6 +15,7 @@ use super::maintenance;
 use super::rest::{MAX_REST, Rest};
 use super::worker::{Worker, WorkerState};
 use crate::coordinator::Coordinator;
+use crate::transport::Lifecycle;
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// While a disk or the memory is low or full, its state may soon decide whether writes are rejected.
@@ -50,9 +51,9 @@ impl DiskWatch {
     /// promise for all keys without a record) replaces them. That is always safe, because the floor rejects every ballot that they did.
     async fn drop_promises(&mut self) {
         let (transport, began) = (&self.coordinator.transport, Instant::now());
-        let (nodes, standing) = (0..transport.len(), |node| transport.status(node).0.standing);
+        let (mut nodes, view) = (0..transport.len(), |node| transport.view(node));
         if let Some((_, floor)) = self.next_drop.take_if(|(due, _)| *due <= began) {
-            let is_full = |node: &usize| transport.is_full(*node) && standing(*node) == Some(Standing::Voting);
+            let is_full = |node: &usize| view(*node).is_full() && view(*node).lifecycle == Lifecycle::Voting;
             let raise = |node| async move {
                 let response = timeout(DROP_TIMEOUT, transport.call_node(node, NodeRequest::Raise { floor })).await;
                 if !matches!(response, Ok(Ok(_))) {
@@ -61,11 +62,7 @@ impl DiskWatch {
             };
             join_all(nodes.clone().filter(is_full).map(raise)).await;
         }
-        if self.next_drop.is_none()
-            && nodes
-                .map(standing)
-                .any(|node| matches!(node, Some(Standing::Filling { .. })))
-        {
+        if self.next_drop.is_none() && nodes.any(|node| view(node).lifecycle == Lifecycle::Filling) {
             let floor = Ballot {
                 time: self.coordinator.clocks.tick(),
                 incarnation: u64::MAX,
@@ -84,9 +81,9 @@ impl Worker for DiskWatch {
         let transport = &self.coordinator.transport;
         join_all((0..transport.len()).map(|node| transport.refresh_disk(node))).await;
         self.beat.ok();
-        let mut disks = (0..transport.len()).filter_map(|node| transport.disk(node));
+        let mut disks = (0..transport.len()).filter_map(|node| transport.state(node).capacity.disk);
         let are_ok = disks.all(|disk| disk.state == DiskState::Ok)
-            && (0..transport.len()).all(|node| transport.memory(node).is_none());
+            && (0..transport.len()).all(|node| transport.state(node).capacity.memory.is_none());
         WorkerState::Idle(if are_ok { POLL_EVERY } else { POLL_LOW_EVERY })
     }
 
@@ -106,14 +103,14 @@ pub(super) async fn full_home(
     let value = state.value.as_ref()?;
     let preference = coordinator.ring.preference(key);
     for &home in &preference.nodes[..preference.homes()] {
-        if !coordinator.transport.is_full(home) {
+        if !coordinator.transport.view(home).is_full() {
             continue;
         }
         let Some(Reply::Holds(held)) = maintenance::request(coordinator, home, key, Request::Read).await else {
             return Some(Obstacle::NextPass);
         };
         let old_bytes = held.state.and_then(|old| Some(old.value?.len()));
-        if held.accepted < accepted && coordinator.transport.lacks_room(home, old_bytes, value.len()) {
+        if held.accepted < accepted && coordinator.transport.view(home).lacks_room(old_bytes, value.len()) {
             return Some(Obstacle::Room(home));
         }
     }

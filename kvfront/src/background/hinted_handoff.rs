@@ -94,7 +94,8 @@ impl Worker for HintedHandoff {
             self.beat.failed("waiting for the clocks of a quorum of nodes");
         }
         let transport = &self.coordinator.transport;
-        let is_counting = (0..transport.len()).any(|node| transport.is_suspected(node) || transport.is_full(node));
+        let is_counting =
+            (0..transport.len()).any(|node| transport.is_suspected(node) || transport.view(node).is_full());
         let pause = if is_counting {
             (began.elapsed() * COUNTING_PAUSE_FACTOR).min(MAX_REST)
         } else {

@@ -95,7 +95,7 @@ impl Membership {
                 seen = query_all(&coordinator).await;
                 continue;
             }
-            let every = |node| Duration::from_millis(coordinator.transport.timing(node).progress_every_ms());
+            let every = |node| Duration::from_millis(coordinator.transport.state(node).link.timing.progress_every_ms());
             let due = self.progress.due(requests, &seen, Instant::now(), every);
             if due.is_empty() {
                 return;

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use cold::ColdSort;
 use kv_api::internal::check_codes::{CLOCK_SET_BACK, OWN_CLOCK_DIFFERS};
-use register::Standing;
 use service::Heartbeat;
 use service::internal::{FAILED, fail_check};
 use tokio::time::Instant;
@@ -16,7 +15,7 @@ use super::rest::Rest;
 use super::worker::{Worker, WorkerState};
 use crate::coordinator::Coordinator;
 use crate::ring::MOST_KEYS;
-use crate::transport::NodeStatus;
+use crate::transport::{Lifecycle, NodeStatus};
 
 /// The interval between two quorum checks.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -87,31 +86,24 @@ impl Worker for QuorumWatch {
 
 /// Whether most keys are served, and why some are not: a code and a message.
 fn check(coordinator: &Coordinator) -> (bool, Option<(&'static str, String)>) {
-    let statuses: Vec<_> = (0..coordinator.transport.len())
-        .map(|node| coordinator.transport.status(node).0)
+    let views: Vec<_> = (0..coordinator.transport.len())
+        .map(|node| coordinator.transport.view(node))
         .collect();
-    for (status, backend) in statuses.iter().zip(coordinator.ring.backends()) {
-        coordinator.metrics.suspected(&backend.name, status.suspected);
+    for (view, backend) in views.iter().zip(coordinator.ring.backends()) {
+        coordinator.metrics.suspected(&backend.name, !view.responds());
         coordinator
             .metrics
-            .voting(&backend.name, status.standing == Some(Standing::Voting));
+            .voting(&backend.name, view.lifecycle == Lifecycle::Voting);
     }
-    let is_unavailable = |node: usize| {
-        let status = &statuses[node];
-        // A stalled disk still serves reads. If too many stay so, the membership check fails.
-        let is_silent = status.suspected && !coordinator.transport.timing(node).is_disk_hung();
-        coordinator.ring.is_voter(node) && (is_silent || status.standing != Some(Standing::Voting))
-    };
+    // If too many disks stay hung, the membership check fails.
+    let is_unavailable = |node: usize| coordinator.ring.is_voter(node) && !views[node].serves_reads();
     let share = coordinator.ring.quorum_share(|node| !is_unavailable(node));
     coordinator.metrics.ring.quorum_share.set(share);
     let is_serving = coordinator.is_ready() && coordinator.clocks.is_confirmed() && share > MOST_KEYS;
     if is_serving && share >= 1.0 {
         return (true, None);
     }
-    let ((code, cause), names) = (
-        cause(coordinator, &statuses),
-        coordinator.describe_nodes(is_unavailable),
-    );
+    let ((code, cause), names) = (cause(coordinator), coordinator.describe_nodes(is_unavailable));
     let served =
         (0.0 < share && share < 1.0).then(|| format!("{} % of the keys have a quorum; ", (100.0 * share).floor()));
     (
@@ -123,7 +115,7 @@ fn check(coordinator: &Coordinator) -> (bool, Option<(&'static str, String)>) {
     )
 }
 
-fn cause(coordinator: &Coordinator, statuses: &[NodeStatus]) -> (&'static str, String) {
+fn cause(coordinator: &Coordinator) -> (&'static str, String) {
     let transport = &coordinator.transport;
     if let Some(lost) = transport.too_many_lost() {
         let remedy = "start those nodes on their newest files, or else save the surviving nodes with `dronedispatch backup --from-nodes`";
@@ -132,9 +124,10 @@ fn cause(coordinator: &Coordinator, statuses: &[NodeStatus]) -> (&'static str, S
             format!("{lost} disks are lost or old, too many for a refill; {remedy}"),
         );
     }
+    let statuses: Vec<_> = (0..transport.len()).map(|node| transport.status(node).0).collect();
     let clock_error = match transport.clock_error() {
         Some(error) => Some((error.code(), error.to_string())),
-        None => own_clock_error(statuses, (statuses.len() - 1) / 2).map(|error| (OWN_CLOCK_DIFFERS, error)),
+        None => own_clock_error(&statuses, (statuses.len() - 1) / 2).map(|error| (OWN_CLOCK_DIFFERS, error)),
     };
     let (code, clock) = clock_error.map_or((FAILED, String::new()), |(code, error)| (code, error + "; "));
     // Such a node makes this machine's clock look behind.

@@ -37,7 +37,7 @@ use super::report::Report;
 use super::throttle::Throttle;
 use super::worker::{Worker, WorkerState, sleep_or_update};
 use crate::coordinator::Coordinator;
-use crate::transport::NodeError;
+use crate::transport::{Lifecycle, NodeError};
 
 /// The interval between checks for a node to fill, unless a change of a node's state triggers one sooner.
 const POLL_EVERY: Duration = Duration::from_secs(1);
@@ -101,8 +101,7 @@ impl RefillWorker {
         }
         let mut failed = None;
         for node in 0..self.coordinator.transport.len() {
-            let standing = self.coordinator.transport.status(node).0.standing;
-            if !matches!(standing, Some(Standing::Filling { .. })) {
+            if self.coordinator.transport.view(node).lifecycle != Lifecycle::Filling {
                 self.progress.update(|nodes| nodes[node] = None);
                 continue;
             }

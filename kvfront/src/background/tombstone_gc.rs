@@ -159,7 +159,7 @@ impl TombstoneGc {
         }
         backlog.begin_pass(&coordinator.transport, node);
         for _ in 0..PAGES_PER_PASS {
-            let lists_values = !coordinator.transport.reports_expiry(node);
+            let lists_values = coordinator.transport.state(node).lacks_expiry;
             if lists_values {
                 // A value expires without moving in the list.
                 backlog.postpone(0, Obstacle::NextPass);

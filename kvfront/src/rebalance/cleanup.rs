@@ -114,7 +114,7 @@ fn is_clean<T: PartialEq + Default>(list: &Preference, reported: Reported<'_, T>
 fn waits_for_space(coordinator: &Coordinator, list: &Preference, listed: &[Ballot]) -> bool {
     let is_behind = |home: usize| list.nodes.iter().any(|node| listed[*node] > listed[home]);
     let mut homes = list.nodes[..list.lists.homes()].iter();
-    homes.any(|home| coordinator.transport.is_full(*home) && is_behind(*home))
+    homes.any(|home| coordinator.transport.view(*home).is_full() && is_behind(*home))
 }
 
 async fn clean_up_keys(coordinator: &Coordinator, rows: Vec<Row>) -> Tally {

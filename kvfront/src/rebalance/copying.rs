@@ -18,6 +18,7 @@ use super::listing::Row;
 use super::merkle_diff::{Leaf, TreeComparison};
 use super::nodes::{Absences, AvailableNodes, is_bypassed, partitions, role};
 use crate::coordinator::Coordinator;
+use crate::transport::Contact;
 
 /// The joint phase begins when fewer keys than this differ.
 const FEW_KEYS: u64 = 1_000;
@@ -127,11 +128,14 @@ fn obstacle(context: &Context, present: &AvailableNodes, absences: &Absences) ->
 fn advice(coordinator: &Coordinator) -> Option<&'static str> {
     let (ring, transport) = (&coordinator.ring, &coordinator.transport);
     let mut joining = (0..transport.len()).filter(|node| role(ring, *node) == NodeRole::Joining);
-    if joining.clone().any(|node| transport.has_rejected(node)) {
+    if joining
+        .clone()
+        .any(|node| transport.view(node).contact == Contact::Excluded)
+    {
         return Some("this new node cannot join, so abandon the change");
     }
     let is_down = |node| ring.is_in_settled(node) && transport.is_suspected(node);
-    (joining.any(|node| transport.needs_refill(node)) && (0..transport.len()).any(is_down))
+    (joining.any(|node| transport.view(node).needs_refill()) && (0..transport.len()).any(is_down))
         .then_some("a refill needs all old nodes: start the one that is down, or abandon the change and begin it again")
 }
 

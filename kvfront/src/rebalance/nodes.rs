@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use kv_api::NodeRole;
+use register::Lists;
 use register::partition::PARTITIONS;
 use register::reconfiguration::Stage;
-use register::{Lists, Standing};
 use tokio::time::{Instant, sleep};
 
 use crate::coordinator::Coordinator;
@@ -36,7 +36,7 @@ pub(crate) fn role(ring: &Ring, node: usize) -> NodeRole {
 pub(super) fn is_bypassed(coordinator: &Coordinator, node: usize) -> bool {
     match role(&coordinator.ring, node) {
         NodeRole::Joining => false,
-        NodeRole::Member => coordinator.transport.is_full(node),
+        NodeRole::Member => coordinator.transport.view(node).is_full(),
         NodeRole::Leaving => true,
     }
 }
@@ -52,10 +52,7 @@ pub(super) struct AvailableNodes(pub(super) Vec<bool>);
 
 impl AvailableNodes {
     pub(super) fn now(coordinator: &Coordinator) -> Self {
-        let votes = |node| {
-            let status = coordinator.transport.status(node).0;
-            !status.suspected && status.standing == Some(Standing::Voting)
-        };
+        let votes = |node| coordinator.transport.view(node).is_source();
         Self((0..coordinator.transport.len()).map(votes).collect())
     }
 

@@ -2,6 +2,7 @@
 //! idempotent.
 
 use std::sync::Mutex;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,7 +22,6 @@ use tokio::time::{Instant, timeout};
 use super::Transport;
 use super::connection::encode;
 use super::error::NodeError;
-use super::health::SelfReport;
 use super::link::Timeouts;
 use super::node::Node;
 use super::older_nodes::STATUS_QUERY;
@@ -29,6 +29,7 @@ use super::post_error::PostError;
 use super::request::{NodeResponse, Received, Request, postcard_response};
 use super::route::Route;
 use super::send_queue::lock;
+use super::state::{Event, SelfReport};
 use crate::clocks::millis;
 
 /// The timeout of calls for which the node may have to visit all its records.
@@ -209,8 +210,8 @@ impl Transport {
             stale_partitions: 0,
             has_proposal: false,
         };
-        self.nodes[node].ring_calls.record(reply, asked_at);
-        self.nodes[node].disk.set(&report);
+        self.nodes[node].record_ring_reply(reply, asked_at);
+        self.nodes[node].apply(Event::CapacityReported((&report).into()));
         Ok((status, true))
     }
 
@@ -243,8 +244,8 @@ impl Node {
         let is_long = matches!(request, NodeRequest::Raise { .. } | NodeRequest::Vote { .. });
         let commits = request != NodeRequest::Status && !is_long;
         let envelope = NodeEnvelope {
-            clock: self.clocks.tick(),
-            sender: self.clocks.incarnation(),
+            clock: self.own.clocks.tick(),
+            sender: self.own.clocks.incarnation(),
             epoch,
             request,
         };
@@ -258,19 +259,23 @@ impl Node {
             self.call(Request { query, ..request }).await?;
         let NodeEnvelopeReply { clock, done, status } = &reply.0;
         if commits && *done {
-            self.link().measure(Access::Write, bytes, took);
+            self.endpoint.measure(|link| link.measure(Access::Write, bytes, took));
         }
-        self.reported(
+        let report = SelfReport {
             epoch,
-            SelfReport {
-                clock: *clock,
-                round_trip: took,
-                incarnation: status.incarnation,
-                commit: status.commit,
-                floor: status.floor,
-                standing: status.standing,
-            },
-        );
+            clock: *clock,
+            received_unix_ms: self.own.clocks.now_unix_ms(),
+            round_trip: took,
+            incarnation: status.incarnation,
+            commit: status.commit,
+            floor: status.floor,
+            standing: status.standing,
+        };
+        self.apply(Event::WriterResponded {
+            report,
+            generation: status.generation,
+            is_idle: self.writes_in_flight.load(Ordering::Relaxed) == 0,
+        });
         Ok(reply)
     }
 
@@ -302,7 +307,7 @@ impl Node {
                 Ok(page) => {
                     let (count, bytes) = (records(&page.reply), page.bytes);
                     self.downlink.record(None, bytes / count.max(1));
-                    let round_trip_ms = self.link().timing().typical_ms(Access::Read).unwrap_or(0);
+                    let round_trip_ms = self.state().link.timing.typical_ms(Access::Read).unwrap_or(0);
                     let took_ms = if bytes < SMALL_PAGE_BYTES { 0 } else { millis(page.took) };
                     lock(window).record(
                         count as u64,
@@ -315,7 +320,10 @@ impl Node {
                     let is_too_large = match error {
                         PostError::TooLarge { .. } => true,
                         // A node that responds to probes meanwhile needs too long to read that many records.
-                        PostError::TimedOut(_) => self.health().has_read_within(Timeouts::SHORT.lost_after * 3 / 4),
+                        PostError::TimedOut(_) => self
+                            .state()
+                            .last_read
+                            .is_some_and(|at| at.elapsed() < Timeouts::SHORT.lost_after * 3 / 4),
                         _ => false,
                     };
                     if !is_too_large || limit <= 1 {
@@ -346,11 +354,11 @@ impl Node {
     /// A timeout here does not count against the node, which was never contacted.
     async fn turn<'a>(&self, queue: &'a Semaphore, request: &Request<'_>) -> Result<SemaphorePermit<'a>, PostError> {
         let max_wait = match request.access() {
-            Some(_) => self.link().permit_timeout(),
+            Some(_) => self.state().link.permit_timeout(),
             None => request.timeouts.lost_after,
         };
         let Ok(permit) = timeout(max_wait, queue.acquire()).await else {
-            self.metrics.node_error(&self.backend.name, request.route.name());
+            self.metrics.node_error(&self.backend().name, request.route.name());
             let wait_ms = max_wait.as_millis();
             let reason = format!("too many requests are queued for this node: no free slot within {wait_ms} ms");
             return Err(PostError::unsent(reason));

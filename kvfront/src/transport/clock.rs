@@ -6,8 +6,8 @@ use register::identity::IdentityReport;
 
 use super::ring_call::identity_report;
 use super::route::Route;
-use super::send_queue::lock;
-use super::{NodeStatus, RingCallError, Transport};
+use super::state::Event;
+use super::{RingCallError, Transport};
 use crate::clocks::{ClockError, ClockFault};
 
 /// The result of reading a node's clocks.
@@ -20,12 +20,12 @@ pub(crate) struct NodeTime {
 impl Transport {
     /// Compares a node's clocks with this machine's. Neither side merges the other's.
     pub(crate) async fn read_clock(&self, node: usize) -> Result<NodeTime, RingCallError> {
-        let (is_identified, node) = (self.is_identified(node), &self.nodes[node]);
+        let (is_identified, node) = (self.nodes[node].state().is_identified(), &self.nodes[node]);
         let (sent_ms, max_skew_ms) = (self.clocks.wall_unix_ms(), self.clocks.max_skew_ms());
         let response = node
             .endpoint
             .ring_call(Some(node), Route::ReadClock, Epoch::default(), None);
-        let (reply, report) = response.await.inspect_err(|_| *lock(&node.clock_fault) = None)?;
+        let (reply, report) = response.await.inspect_err(|_| node.apply(Event::ClockRead(None)))?;
         // Any node responds, so no error would close a connection to a wrong one.
         if !is_identified {
             node.endpoint.disconnect();
@@ -36,12 +36,12 @@ impl Transport {
         let own_ms = wall_ms.max(sent_ms).min(self.clocks.wall_unix_ms());
         let fault = if wall_ms.abs_diff(own_ms) > max_skew_ms {
             let ahead_ms = wall_ms.wrapping_sub(own_ms).cast_signed();
-            node.metrics.clock_rejection(&node.backend.name);
+            node.metrics.clock_rejection(&node.backend().name);
             Some(ClockFault::Differs { ahead_ms })
         } else {
             SetBack::detect(hybrid_ms, wall_ms, max_skew_ms).map(ClockFault::SetBack)
         };
-        *lock(&node.clock_fault) = fault;
+        node.apply(Event::ClockRead(fault));
         Ok(NodeTime {
             fault,
             report: identity_report((reply, report))?,
@@ -54,25 +54,8 @@ impl Transport {
         node.endpoint.call(Some(node), Route::SetAside, &request, false).await
     }
 
-    /// The finding of the last [`Self::read_clock`].
-    pub(crate) fn clock_fault(&self, node: usize) -> Option<ClockFault> {
-        *lock(&self.nodes[node].clock_fault)
-    }
-
-    /// Other messages do not show why a node's clock is ahead, nor that it differs from a time that they do not carry yet.
-    pub(super) fn add_clock_fault(&self, node: usize, status: &mut NodeStatus) {
-        match self.clock_fault(node) {
-            Some(fault @ ClockFault::SetBack(_)) => status.error = Some(fault.to_string()),
-            Some(fault @ ClockFault::Differs { ahead_ms }) if !self.clocks.is_confirmed() => {
-                status.error = Some(fault.to_string());
-                (status.is_skewed, status.clock_ahead_ms) = (true, Some(ahead_ms));
-            }
-            _ => {}
-        }
-    }
-
     pub(crate) fn set_back(&self, node: usize) -> Option<SetBack> {
-        match self.clock_fault(node)? {
+        match self.nodes[node].state().clock_fault? {
             ClockFault::SetBack(set_back) => Some(set_back),
             ClockFault::Differs { .. } => None,
         }

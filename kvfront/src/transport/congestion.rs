@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use register::timing::{ADMISSION_WAIT_MS, Bottleneck, Comparison, NodeTiming};
+use register::timing::{ADMISSION_WAIT_MS, Comparison};
 use register::{Ballot, Key, Standing};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 
+use super::view::Lifecycle;
 use super::{SUSPECT_AFTER, Transport};
 use crate::ring::Preference;
 
@@ -42,7 +43,9 @@ impl Drop for WritePermit {
     fn drop(&mut self) {
         if let Some((transport, nodes, bytes)) = &self.0 {
             for &node in nodes {
-                transport.nodes[node].link().release(*bytes);
+                transport.nodes[node]
+                    .endpoint
+                    .measure(|link| link.timing.release(*bytes));
             }
             transport.pool.write_ended.notify_one();
         }
@@ -50,52 +53,38 @@ impl Drop for WritePermit {
 }
 
 impl Transport {
-    /// A snapshot of a node's measurements.
-    pub(crate) fn timing(&self, node: usize) -> NodeTiming {
-        self.nodes[node].link().timing()
-    }
-
-    /// Compares these nodes, and says for each whether it is suspected, lags, or awaits its admission.
+    /// Compares these nodes, and says for each whether to bypass it: it lags, or may not count in a quorum.
     pub(crate) fn compare(&self, nodes: &[usize]) -> (Comparison, Vec<bool>) {
         let now = Instant::now();
-        let speeds: Vec<_> = nodes.iter().map(|&node| self.nodes[node].link().speed(now)).collect();
+        let speeds: Vec<_> = nodes
+            .iter()
+            .map(|&node| self.nodes[node].state().link.speed(now))
+            .collect();
         let comparison = Comparison::of(&speeds);
-        let is_avoided = |(speed, &node)| comparison.is_bypassed(speed) || self.awaits_admission(node);
+        let is_avoided = |(speed, &node)| comparison.is_bypassed(speed) || !self.view(node).may_count();
         (comparison, speeds.iter().zip(nodes).map(is_avoided).collect())
-    }
-
-    /// Such a node cannot tell a message from a duplicate. So like a silent one, it would leave the outcome of a stale accept unknown.
-    fn awaits_admission(&self, node: usize) -> bool {
-        matches!(
-            self.nodes[node].health().standing(),
-            Some(Standing::Blank | Standing::Returned)
-        )
     }
 
     /// Whether the node's refill rules this ballot out. Its rejection would not prove that, as its lost disk may have had a duplicate.
     pub(crate) fn is_below_refill(&self, node: usize, ballot: Ballot) -> bool {
-        matches!(self.nodes[node].health().standing(), Some(Standing::Filling { above }) if ballot <= above)
-    }
-
-    /// The part that makes a node slow, if that is known.
-    pub(crate) fn bottleneck(&self, node: usize) -> Option<Bottleneck> {
-        self.nodes[node].link().bottleneck()
+        self.view(node).lifecycle == Lifecycle::Filling
+            && matches!(self.nodes[node].state().standing(), Some(Standing::Filling { above }) if ballot <= above)
     }
 
     /// Whether several nodes are behind a narrow link. They probably share it, so no other node would be faster.
     pub(crate) fn is_link_narrow(&self) -> bool {
-        self.nodes.iter().filter(|node| node.link().is_narrow()).count() >= self.len().min(2)
+        self.nodes.iter().filter(|node| node.state().link.is_narrow()).count() >= self.len().min(2)
     }
 
     /// Whether a transfer is filling such a link.
     fn is_link_busy(&self) -> bool {
-        self.is_link_narrow() && self.nodes.iter().any(|node| node.link().is_busy())
+        self.is_link_narrow() && self.nodes.iter().any(|node| node.state().link.is_busy())
     }
 
     /// Whether a read that has waited so long for this node is only held up by the link.
     pub(crate) fn is_held_up(&self, node: usize, waited: Duration) -> bool {
-        let is_receiving = self.nodes[node].link().is_receiving();
-        self.is_link_busy() && !self.is_suspected(node) || is_receiving && waited < SINGLE_LINK_WAIT
+        let is_receiving = self.nodes[node].state().link.is_receiving();
+        self.is_link_busy() && self.view(node).responds() || is_receiving && waited < SINGLE_LINK_WAIT
     }
 
     /// The size of a key's value, if the link is narrow. With `may_guess`, an unknown one counts like the recent ones.
@@ -110,7 +99,7 @@ impl Transport {
         let homes = &preference.voters()[..preference.homes()];
         // A read fetches the value from one home, and a prepare from each.
         let fetched = traffic.fetched / if rounds == 0 { 1 } else { homes.len() };
-        let transfer_time = |&node: &usize| self.nodes[node].link().transfer_time(traffic.sent, fetched);
+        let transfer_time = |&node: &usize| self.nodes[node].state().link.transfer_time(traffic.sent, fetched);
         rounds * round + homes.iter().map(transfer_time).min().unwrap_or_default()
     }
 
@@ -133,11 +122,14 @@ impl Transport {
         let (voters, homes) = (preference.voters(), preference.homes());
         let uses_spares = self.compare(voters).1[..homes].contains(&true);
         let nodes = if uses_spares { voters } else { &voters[..homes] };
-        let link = |node: usize| self.nodes[node].link();
         preference
-            .is_quorum(|node| nodes.contains(&node) && link(node).has_room())
+            .is_quorum(|node| nodes.contains(&node) && self.nodes[node].state().link.timing.has_room())
             .then(|| {
-                nodes.iter().for_each(|&node| link(node).admit(bytes as u64));
+                for &node in nodes {
+                    self.nodes[node]
+                        .endpoint
+                        .measure(|link| link.timing.admit(bytes as u64));
+                }
                 WritePermit(Some((Arc::clone(self), nodes.to_vec(), bytes as u64)))
             })
     }
@@ -160,7 +152,7 @@ impl Transport {
             };
             loop {
                 // Without a quorum, its value would take up the link in vain.
-                if preference.is_quorum(|node| !self.is_suspected(node))
+                if preference.is_quorum(|node| self.view(node).responds())
                     && let Some(sent) = self.try_admit_write(preference, traffic.sent)
                 {
                     return LinkPermit {

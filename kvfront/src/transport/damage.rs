@@ -1,6 +1,5 @@
 //! `POST /internal/damage`: lists the records that a node cannot read.
 
-use kv_api::NodeDamage;
 use register::Key;
 use register::damage::{Abstain, DamageReply, DamageRequest};
 use register::timing::Access;
@@ -12,7 +11,8 @@ use super::link::Timeouts;
 use super::post_error::PostError;
 use super::request::{Request, postcard_response};
 use super::route::Route;
-use super::send_queue::lock;
+use super::state::Event;
+use super::view::Lifecycle;
 
 /// Damaged keys per page.
 const PAGE_KEYS: u32 = 1_024;
@@ -41,39 +41,39 @@ impl Transport {
         }
         match self.request_damage(node, None, None, 1).await {
             Ok(reply) if reply.status.salvaged => Err(NodeError::SalvagedOnlyCopies),
-            Err(error) if !error.is_unsupported() || lock(&self.nodes[node].damage).salvaged => Err(error.into()),
+            Err(error) if !error.is_unsupported() || self.nodes[node].state().damage.salvaged => Err(error.into()),
             _ => Ok(()),
         }
     }
 
     /// Why a node's refill waits for an operator, and the remedy, by the nodes' last reports.
     pub(crate) fn why_not_refillable(&self, node: usize) -> Option<String> {
-        if self.has_only_copies(node) && lock(&self.nodes[node].damage).salvaged {
+        if self.has_only_copies(node) && self.nodes[node].state().damage.salvaged {
             return Some(NodeError::SalvagedOnlyCopies.to_string());
         }
-        if !self.needs_refill(node) {
+        if !self.view(node).needs_refill() {
             return None;
         }
         if self.too_many_lost().is_some() {
             return Some(TOO_MANY_LOST.to_owned());
         }
-        let is_silent = |other| self.is_suspected(other) && !self.is_refill_postponed(other);
+        let is_silent = |other| !self.view(other).responds() && self.view(other).lifecycle != Lifecycle::Postponed;
         let silent =
             (0..self.len()).find(|&other| other != node && self.ring.is_in_settled(other) && is_silent(other))?;
-        let loss = if self.is_refill_postponed(node) {
+        let loss = if self.view(node).lifecycle == Lifecycle::Postponed {
             "its files are old"
         } else {
             "its disk was lost"
         };
         Some(format!(
             "{loss}, and its refill waits for {}: start that node, on an empty disk if its own is lost too",
-            self.nodes[silent].backend
+            self.nodes[silent].backend()
         ))
     }
 
     /// How many nodes of the ring need a refill, if the others are no quorum.
     pub(crate) fn too_many_lost(&self) -> Option<usize> {
-        let lost = (0..self.len()).filter(|&node| self.ring.is_in_settled(node) && self.needs_refill(node));
+        let lost = (0..self.len()).filter(|&node| self.ring.is_in_settled(node) && self.view(node).needs_refill());
         Some(lost.count()).filter(|lost| self.ring.list_len() > 1 && *lost > self.ring.may_be_missing())
     }
 
@@ -86,15 +86,9 @@ impl Transport {
         self.ring.list_len() == 1 && self.ring.is_in_settled(node)
     }
 
-    /// The damage that a node last reported, if any.
-    pub(crate) fn damage(&self, node: usize) -> Option<NodeDamage> {
-        Some(lock(&self.nodes[node].damage).clone()).filter(|damage| *damage != NodeDamage::default())
-    }
-
     /// Records how many of a node's damaged keys have no quorum.
     pub(crate) fn set_unrestorable(&self, node: usize, keys: u64) {
-        let mut known = lock(&self.nodes[node].damage);
-        known.unrestorable = keys.min(known.keys);
+        self.nodes[node].apply(Event::Unrestorable(keys));
     }
 
     async fn request_damage(
@@ -119,14 +113,7 @@ impl Transport {
         let node = &self.nodes[node];
         let request = Request::new(Route::Damage, request.epoch, encode(&request)?, timeouts);
         let reply: DamageReply = node.call(request).await?.reply;
-        let (status, mut known) = (reply.status.clone(), lock(&node.damage));
-        *known = NodeDamage {
-            keys: status.keys,
-            found: status.found,
-            salvaged: status.salvaged,
-            kept_folders: status.kept_folders,
-            unrestorable: known.unrestorable.min(status.keys),
-        };
+        node.apply(Event::DamageReported(&reply.status));
         Ok(reply)
     }
 }

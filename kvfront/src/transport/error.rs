@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::health::NotVoting;
 use super::post_error::PostError;
+use super::view::NotVoting;
 
 /// A request to one node failed, or was not sent. The message leaves naming the node to the caller.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

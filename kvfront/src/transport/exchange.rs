@@ -9,12 +9,12 @@ use bytes::Bytes;
 use http::HeaderMap;
 use register::membership::NodeRequest;
 use register::rollback::KnownCommits;
+use register::rollback::internal::Files;
 use register::timing::Access;
 use register::{Envelope, EnvelopeReply, Epoch, HlcTime, Key, Reply, Request};
 use service::Shutdown;
 
 use super::connection::{Connection, encode_sized};
-use super::health::SelfReport;
 use super::identity::state::IdentityState;
 use super::link::{BULK_BYTES, EXCHANGE_TIMEOUT, Timeouts};
 use super::node::{MessageKind, Node};
@@ -23,6 +23,8 @@ use super::request::{self, NodeResponse, Received};
 use super::rollback::REFILL_NOT_RECORDED;
 use super::route::Route;
 use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Ticket};
+use super::state::{Event, SelfReport};
+use super::view::Contact;
 
 /// The probe interval for a suspected node.
 const PROBE_SUSPECTED_EVERY: Duration = Duration::from_millis(250);
@@ -43,7 +45,13 @@ impl NodeResponse for EnvelopeReply {
     }
 
     fn compare_files(&self, node: &Node, at_send: &KnownCommits) {
-        node.compare_reply(at_send, self);
+        let files = Files {
+            incarnation: self.incarnation,
+            commit: self.commit,
+            standing: self.standing,
+            start_commit: None,
+        };
+        node.compare_files(at_send, files);
     }
 }
 
@@ -95,9 +103,9 @@ impl Node {
             // Long after the deadline, it would only hold up the lane.
             MessageKind::Read | MessageKind::Change => Timeouts {
                 body: 2 * EXCHANGE_TIMEOUT,
-                ..self.link().envelope_timeouts(access)
+                ..self.state().link.envelope_timeouts(access)
             },
-            MessageKind::Bulk => self.link().envelope_timeouts(access),
+            MessageKind::Bulk => self.state().link.envelope_timeouts(access),
         };
         let envelope = self.envelope(epoch, requests);
         let request = request::Request::new(Route::Envelope, epoch, encode_sized(&envelope, bytes)?, timeouts);
@@ -118,29 +126,32 @@ impl Node {
             self.record_failure(Route::Envelope, access, &error);
             return Err(error);
         }
-        if self.link().is_narrow() {
+        if self.state().link.is_narrow() {
             self.record_sizes(&keys, &reply.replies);
         }
         // The node that happens to send a large value does not lag behind one that sends its digest.
         if kind != MessageKind::Bulk && reply_bytes < BULK_BYTES / 4 && access.is_measured_by(reply.replies.iter()) {
-            self.link().measure(access, bytes + reply_bytes, took);
+            self.endpoint
+                .measure(|link| link.measure(access, bytes + reply_bytes, took));
         }
         let report = SelfReport {
+            epoch,
             clock: reply.clock,
+            received_unix_ms: self.own.clocks.now_unix_ms(),
             round_trip: took,
             incarnation: reply.incarnation,
             commit: reply.commit,
             floor: reply.floor,
             standing: reply.standing,
         };
-        self.record_response(access, epoch, report);
+        self.apply(Event::Responded(access, report));
         Ok(reply)
     }
 
     fn envelope(&self, epoch: Epoch, requests: Vec<(Key, Request)>) -> Envelope {
         Envelope {
-            clock: self.clocks.tick(),
-            sender: self.clocks.incarnation(),
+            clock: self.own.clocks.tick(),
+            sender: self.own.clocks.incarnation(),
             epoch,
             requests,
         }
@@ -160,9 +171,9 @@ impl Node {
     /// Sends an empty envelope. A node that is not identified does not count as up if it responds, but it can be identified then.
     async fn probe(&self, slot: &mut Option<Connection>) {
         let epoch = self.newest.get().epoch();
-        if !matches!(*self.identity_state.borrow(), IdentityState::Unreached(_)) {
+        if !matches!(self.state().identity, IdentityState::Unreached(_)) {
             drop(self.send_envelope(slot, MessageKind::Read, epoch, Vec::new(), 0).await);
-            if self.link().timing().is_disk_hung() && self.writes_in_flight.load(Ordering::Relaxed) == 0 {
+            if self.view().contact == Contact::DiskHung && self.writes_in_flight.load(Ordering::Relaxed) == 0 {
                 // This passes through the node's writer, so it shows a recovery even if no client writes.
                 drop(self.call_writer(epoch, None, NodeRequest::Status).await);
             }
@@ -213,15 +224,15 @@ pub(super) async fn run_probe(node: Arc<Node>, stop: Shutdown) {
     let mut slot = None;
     let work = async {
         loop {
-            if node.health().needs_probe(PROBE_QUIET_AFTER) {
+            if node.endpoint.needs_probe(PROBE_QUIET_AFTER) {
                 node.probe(&mut slot).await;
             }
-            let pause = if !node.health().is_clock_known() {
+            let pause = if !node.state().is_clock_known {
                 PROBE_UNKNOWN_EVERY
-            } else if node.health().needs_probe(PROBE_QUIET_AFTER) {
+            } else if node.endpoint.needs_probe(PROBE_QUIET_AFTER) {
                 PROBE_SUSPECTED_EVERY
             } else {
-                node.health().until_probe_needed(PROBE_QUIET_AFTER).await;
+                node.endpoint.until_probe_needed(PROBE_QUIET_AFTER).await;
                 FIRST_PROBE_AFTER
             };
             tokio::time::sleep(pause).await;

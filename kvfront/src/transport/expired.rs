@@ -1,6 +1,5 @@
 //! A node's expired keys, requested by long polling.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use register::Key;
@@ -13,6 +12,7 @@ use super::error::NodeError;
 use super::link::Timeouts;
 use super::request::{Request, postcard_response};
 use super::route::Route;
+use super::state::Event;
 
 /// How long a node waits for an expiry before it responds with none.
 const POLL_WAIT_MS: u32 = 5_000;
@@ -49,7 +49,7 @@ impl ExpiredClient {
         let timeouts = Timeouts::long(POLL_TIMEOUT);
         let request = Request::new(Route::Expired, request.epoch, encode(&request)?, timeouts);
         let response = node.request::<ExpiredReply>(&mut self.slot, request).await;
-        node.reports_expiry.store(response.is_ok(), Ordering::Relaxed);
+        node.apply(Event::ExpiryPolled(response.is_ok()));
         Ok(response?.reply.keys)
     }
 }

@@ -3,13 +3,11 @@
 //!
 //! A node is *slow* if its usual response is long, its disk hangs, or its link is *narrow*: a recent transfer showed a low bandwidth.
 
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use register::timing::{Access, Bottleneck, NodeTiming, SUSPECT_AFTER_MS, Speed};
 use tokio::time::Instant;
 
-use super::send_queue::lock;
 use crate::clocks::millis;
 
 /// The longest silence in an envelope to a fast node, or in a call that does not write.
@@ -66,16 +64,12 @@ impl Timeouts {
 }
 
 /// See the [module](self).
-#[derive(Debug)]
-pub(super) struct Link {
-    measured: Mutex<Measured>,
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Link {
+    /// Only [events](super::state::Event) may tell it of responses and failures, because those change the node's view.
+    pub(crate) timing: NodeTiming,
     /// The zero of the clock that [`NodeTiming`] gets.
-    created: Instant,
-}
-
-#[derive(Debug, Default)]
-struct Measured {
-    timing: NodeTiming,
+    first_measured_at: Option<Instant>,
     /// When a transfer last showed a low bandwidth.
     narrow_at: Option<Instant>,
     /// The bandwidth of the last large upload, if it was low.
@@ -86,7 +80,11 @@ struct Measured {
     large_head_at: Option<Instant>,
 }
 
-impl Measured {
+fn is_within(event: Option<Instant>, span: Duration) -> bool {
+    event.is_some_and(|at| at.elapsed() < span)
+}
+
+impl Link {
     /// The definition of *slow*. A slow sync does not make reads slow.
     fn is_slow(&self, access: Access) -> bool {
         self.has_long_responses(access) || self.timing.is_disk_hung() || self.is_narrow()
@@ -97,124 +95,83 @@ impl Measured {
         self.timing.overdue_after_ms(access) > SUSPECT_AFTER_MS
     }
 
-    fn is_narrow(&self) -> bool {
-        is_within(self.narrow_at, NARROW_FOR)
-    }
-}
-
-fn is_within(event: Option<Instant>, span: Duration) -> bool {
-    event.is_some_and(|at| at.elapsed() < span)
-}
-
-impl Link {
-    pub(super) fn new() -> Self {
-        Self {
-            measured: Mutex::default(),
-            created: Instant::now(),
-        }
-    }
-
-    fn measured(&self) -> MutexGuard<'_, Measured> {
-        lock(&self.measured)
-    }
-
-    /// A snapshot of the response times.
-    pub(super) fn timing(&self) -> NodeTiming {
-        self.measured().timing.clone()
-    }
-
-    /// Passes a response or a failure to the failure detector. Returns whether the node was suspected before, and whether it is now.
-    pub(super) fn detect(&self, record: impl FnOnce(&mut NodeTiming)) -> (bool, bool) {
-        let timing = &mut self.measured().timing;
-        let was_suspected = timing.is_suspected();
-        record(timing);
-        (was_suspected, timing.is_suspected())
-    }
-
     /// See [`NodeTiming::measure`].
-    pub(super) fn measure(&self, access: Access, bytes: usize, took: Duration) {
-        let now_ms = millis(self.created.elapsed());
-        self.measured()
-            .timing
-            .measure(access, bytes as u64, millis(took), now_ms);
+    pub(super) fn measure(&mut self, access: Access, bytes: usize, took: Duration) {
+        let now = Instant::now();
+        let now_ms = millis(now - *self.first_measured_at.get_or_insert(now));
+        self.timing.measure(access, bytes as u64, millis(took), now_ms);
     }
 
     /// Records the head of a response that announces so many bytes.
-    pub(super) fn record_head(&self, bytes: u64) {
+    pub(super) fn record_head(&mut self, bytes: u64) {
         if bytes >= BULK_BYTES as u64 {
-            self.measured().large_head_at = Some(Instant::now());
+            self.large_head_at = Some(Instant::now());
         }
     }
 
     /// Records the part of a body that has arrived so far.
-    pub(super) fn record_progress(&self, received: u64, elapsed: Duration) {
+    pub(super) fn record_progress(&mut self, received: u64, elapsed: Duration) {
         if elapsed > NARROW_BODY_AFTER && received < millis(elapsed) * NARROW_BYTES_PER_MS {
-            self.measured().narrow_at = Some(Instant::now());
+            self.narrow_at = Some(Instant::now());
         }
     }
 
     /// Records a complete request. Without `access` it may have waited at the node, so its time shows no bandwidth.
-    pub(super) fn record_transfer(&self, access: Option<Access>, sent: usize, received: usize, took: Duration) {
-        let mut measured = self.measured();
+    pub(super) fn record_transfer(&mut self, access: Option<Access>, sent: usize, received: usize, took: Duration) {
         if received >= BULK_BYTES {
-            measured.large_head_at = None;
+            self.large_head_at = None;
         }
         let Some(access) = access else { return };
-        measured
-            .timing
+        self.timing
             .measure_transfer(access, (sent + received) as u64, millis(took));
         if received >= BULK_BYTES {
-            measured.download_bytes_per_ms = Some(received as u64 / millis(took).max(1));
+            self.download_bytes_per_ms = Some(received as u64 / millis(took).max(1));
         }
         if sent >= BULK_BYTES / 2 {
-            let is_narrow = measured.timing.bottleneck() == Some(Bottleneck::Link);
-            measured.upload_bytes_per_ms = is_narrow.then(|| sent as u64 / millis(took).max(1));
+            let is_narrow = self.timing.bottleneck() == Some(Bottleneck::Link);
+            self.upload_bytes_per_ms = is_narrow.then(|| sent as u64 / millis(took).max(1));
             if is_narrow {
-                measured.narrow_at = Some(Instant::now());
+                self.narrow_at = Some(Instant::now());
             }
         }
     }
 
     pub(super) fn speed(&self, now: Instant) -> Speed {
-        self.measured().timing.speed(millis(now - self.created))
-    }
-
-    pub(super) fn is_suspected(&self) -> bool {
-        self.measured().timing.is_suspected()
+        self.timing
+            .speed(self.first_measured_at.map_or(0, |at| millis(now - at)))
     }
 
     pub(super) fn is_narrow(&self) -> bool {
-        self.measured().is_narrow()
+        is_within(self.narrow_at, NARROW_FOR)
     }
 
     /// Whether a transfer is filling the narrow link.
     pub(super) fn is_busy(&self) -> bool {
-        is_within(self.measured().narrow_at, BUSY_FOR)
+        is_within(self.narrow_at, BUSY_FOR)
     }
 
     /// Whether the link is busy, or a large response has begun to arrive.
     pub(super) fn is_receiving(&self) -> bool {
-        self.is_busy() || is_within(self.measured().large_head_at, BUSY_FOR)
+        self.is_busy() || is_within(self.large_head_at, BUSY_FOR)
     }
 
     /// The part that makes the node slow, if it responds and its last measurements agree on one.
-    pub(super) fn bottleneck(&self) -> Option<Bottleneck> {
-        let measured = self.measured();
-        match measured.timing.bottleneck()? {
+    pub(crate) fn bottleneck(&self) -> Option<Bottleneck> {
+        match self.timing.bottleneck()? {
             // Long round trips explain an overdue write too.
-            Bottleneck::Disk if measured.timing.is_disk_hung() && measured.has_long_responses(Access::Read) => {
+            Bottleneck::Disk if self.timing.is_disk_hung() && self.has_long_responses(Access::Read) => {
                 Some(Bottleneck::Link)
             }
             // A measurement of bandwidth expires, because no large transfer may follow to correct it.
-            Bottleneck::Link => measured.is_slow(Access::Read).then_some(Bottleneck::Link),
-            part => measured.is_slow(Access::Write).then_some(part),
+            Bottleneck::Link => self.is_slow(Access::Read).then_some(Bottleneck::Link),
+            part => self.is_slow(Access::Write).then_some(part),
         }
     }
 
     /// A slow node is waited for until the deadline. The silence of a fast one more likely means a broken connection, and a new one can
     /// still serve the messages that are queued behind this envelope.
     pub(super) fn envelope_timeouts(&self, access: Access) -> Timeouts {
-        let is_slow = self.measured().is_slow(access);
+        let is_slow = self.is_slow(access);
         Timeouts {
             lost_after: if is_slow { EXCHANGE_TIMEOUT } else { REQUEST_TIMEOUT },
             ..Timeouts::exchange(access)
@@ -232,40 +189,18 @@ impl Link {
 
     /// The silence after which the node is suspected, for a request that may take `upload` to get there.
     pub(super) fn overdue_after(&self, access: Access, upload: Duration) -> Duration {
-        let measured = self.measured();
-        let limit = upload + Duration::from_millis(measured.timing.overdue_after_ms(access));
+        let limit = upload + Duration::from_millis(self.timing.overdue_after_ms(access));
         // A full link drops packets.
-        if measured.is_narrow() {
-            limit.max(BUSY_FOR)
-        } else {
-            limit
-        }
+        if self.is_narrow() { limit.max(BUSY_FOR) } else { limit }
     }
 
     /// The expected time for moving so many bytes. Zero unless the link is narrow.
     pub(super) fn transfer_time(&self, sent: usize, received: usize) -> Duration {
-        let measured = self.measured();
-        if !measured.is_narrow() {
+        if !self.is_narrow() {
             return Duration::ZERO;
         }
         let time_ms = |bytes: usize, rate: Option<u64>| rate.map_or(0, |rate| bytes as u64 / rate.max(1));
-        Duration::from_millis(
-            time_ms(sent, measured.upload_bytes_per_ms) + time_ms(received, measured.download_bytes_per_ms),
-        )
-    }
-
-    /// See [`NodeTiming::has_room`].
-    pub(super) fn has_room(&self) -> bool {
-        self.measured().timing.has_room()
-    }
-
-    /// Counts a value as on its way, until [`Self::release`].
-    pub(super) fn admit(&self, bytes: u64) {
-        self.measured().timing.admit(bytes);
-    }
-
-    pub(super) fn release(&self, bytes: u64) {
-        self.measured().timing.release(bytes);
+        Duration::from_millis(time_ms(sent, self.upload_bytes_per_ms) + time_ms(received, self.download_bytes_per_ms))
     }
 }
 
@@ -276,10 +211,10 @@ mod tests {
     const LONG: Duration = Duration::from_millis(400);
 
     /// A link that has taken this measurement three times.
-    fn link_after(measure: impl Fn(&Link)) -> Link {
-        let link = Link::new();
-        link.detect(|timing| timing.responded(Access::Read));
-        (0..3).for_each(|_| measure(&link));
+    fn link_after(measure: impl Fn(&mut Link)) -> Link {
+        let mut link = Link::default();
+        link.timing.responded(Access::Read);
+        (0..3).for_each(|_| measure(&mut link));
         link
     }
 

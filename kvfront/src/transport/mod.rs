@@ -11,10 +11,11 @@
 //! - Every request passes through `request` and `connection` to an `endpoint`. `route` has its rules, and the table of exceptions.
 //! - A Paxos message passes through `send_queue` and `exchange` first.
 //! - Other requests: `calls`, `scan`, `ring_call`, `clock`, `damage`, `disk`, `refill`, and the long polls `changes` and `expired`.
-//! - `link`: a node's measured speed and its timeouts. `health`: failure detection. `congestion` and `downlink`: full links.
+//! - `view`: a node's life, and what it may be used for. `state`: the state machine behind that view.
+//! - `link`: a node's measured speed and its timeouts. `congestion` and `downlink`: full links.
 //! - `report`: a node's description of itself. `older_nodes`: all that is done for nodes of older releases.
 //! - `identity`: checks that a URL leads to the right node.
-//! - `node`: what is known of each node. `pool`: its tasks. `rejection`: a node's error responses.
+//! - `node`: the queues and limits of each node. `pool`: its tasks. `rejection`: a node's error responses.
 //! - `post_error`: the failure of one request. `error`: a failure as the callers see it.
 
 mod calls;
@@ -29,7 +30,6 @@ mod endpoint;
 mod error;
 mod exchange;
 pub(crate) mod expired;
-mod health;
 mod identity;
 mod link;
 mod node;
@@ -48,8 +48,10 @@ mod route;
 mod route_tests;
 mod scan;
 mod send_queue;
+mod state;
 #[cfg(test)]
 pub(crate) mod tests;
+mod view;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -59,7 +61,7 @@ use register::message::RingReply;
 use register::paxos::proposer::Limits;
 use register::reconfiguration::Adoption;
 use register::timing::{QUEUE_WAIT_MS, WRITE_QUEUE_WAIT_MS};
-use register::{Epoch, Key, Request, Standing};
+use register::{Epoch, Key, Request};
 use service::Shutdown;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -70,8 +72,6 @@ pub(crate) use self::calls::KeyPage;
 pub(crate) use self::congestion::{LinkPermit, Traffic};
 pub(crate) use self::endpoint::Endpoint;
 pub(crate) use self::error::NodeError;
-pub use self::health::NodeStatus;
-pub(crate) use self::health::check_voting;
 pub(crate) use self::identity::cluster::{ForeignNode, OwnCluster};
 pub use self::link::REQUEST_TIMEOUT;
 pub(crate) use self::link::{BULK_BYTES, SUSPECT_AFTER};
@@ -79,11 +79,14 @@ pub use self::ring_results::{RingCallError, RingReport};
 pub(crate) use self::scan::ScanPage;
 pub use self::send_queue::Mailbox;
 pub(crate) use self::send_queue::Ticket;
+pub use self::state::NodeStatus;
+pub(crate) use self::view::{Contact, Lifecycle, NodeView, Room, check_voting};
 
 use self::link::EXCHANGE_TIMEOUT;
 use self::node::MessageKind;
 use self::pool::{Pool, StartedNode};
 use self::send_queue::Pending;
+use self::state::KnownState;
 use crate::clocks::Clocks;
 use crate::metrics::CoordinatorMetrics;
 use crate::ring::{Backend, NewestRing, Ring};
@@ -91,7 +94,7 @@ use crate::ring::{Backend, NewestRing, Ring};
 /// The longest wait for the lanes at shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The nodes of one ring document. Every message is sent under that document. A node's connections, queues and health are shared with the
+/// The nodes of one ring document. Every message is sent under that document. A node's connections, queues and state are shared with the
 /// transports of the other documents.
 #[derive(Debug)]
 pub struct Transport {
@@ -145,7 +148,7 @@ impl Transport {
     fn of_newest(pool: Arc<Pool>, started: &[Arc<StartedNode>]) -> Arc<Self> {
         let ring = pool.newest.get();
         let node_of = |backend: &Backend| {
-            let known = started.iter().find(|node| node.backend == *backend);
+            let known = started.iter().find(|node| node.backend() == backend);
             known.cloned().unwrap_or_else(|| pool.start(backend))
         };
         Arc::new(Self {
@@ -212,13 +215,14 @@ impl Transport {
     #[must_use]
     pub fn needs_ring_push(&self, node: usize) -> bool {
         let node = &self.nodes[node];
-        node.ring_calls.rejection().is_some() || node.is_unconfirmed(self.ring.document())
+        node.rejection().is_some() || node.is_unconfirmed(self.ring.document())
     }
 
     /// Waits until each node of the newest ring has responded or failed once, or for `limit`. Until then a new node counts as suspected.
     pub async fn until_tried(self: &Arc<Self>, limit: Duration) {
         let mut updates = self.updates();
-        let are_tried = |(): &()| !self.latest().nodes.iter().any(|node| node.health().is_untried());
+        let is_tried = |state: &KnownState| state.last_response.is_some() || state.failure.is_some();
+        let are_tried = |(): &()| self.latest().nodes.iter().all(|node| is_tried(&node.state()));
         drop(timeout(limit, updates.wait_for(are_tried)).await);
     }
 
@@ -233,7 +237,7 @@ impl Transport {
     /// A node's last response to a ring call, under whichever document. `None` before the first, and after a 404.
     #[must_use]
     pub fn ring_report(&self, node: usize) -> Option<RingReport> {
-        self.nodes[node].ring_calls.last()
+        self.nodes[node].state().ring_report.clone()
     }
 
     /// Queues one message whose ticket the caller has made.
@@ -277,28 +281,32 @@ impl Transport {
         &self.clocks
     }
 
+    /// What a node may be used for right now.
+    pub(crate) fn view(&self, node: usize) -> NodeView {
+        self.nodes[node].view()
+    }
+
+    /// A copy of all that is known of a node. Gets and puts use only [`Self::view`].
+    pub(crate) fn state(&self, node: usize) -> KnownState {
+        self.nodes[node].state().clone()
+    }
+
     /// True while a node is suspected to be down.
     #[must_use]
     pub fn is_suspected(&self, node: usize) -> bool {
-        self.nodes[node].health().is_suspected()
-    }
-
-    /// Whether a node responds and votes.
-    pub(crate) fn is_available(&self, node: usize) -> bool {
-        let status = self.nodes[node].health().status();
-        !status.suspected && status.standing == Some(Standing::Voting)
+        !self.view(node).responds()
     }
 
     /// True while messages to and from a node fail because the clocks are too far apart.
     #[must_use]
     pub fn is_skewed(&self, node: usize) -> bool {
-        self.nodes[node].health().is_skewed()
+        self.view(node).is_skewed
     }
 
     /// True once a node has voted, and its clock has been learnt.
     #[must_use]
     pub fn is_clock_known(&self, node: usize) -> bool {
-        self.nodes[node].health().is_clock_known()
+        self.nodes[node].state().is_clock_known
     }
 
     /// How many nodes there are.
@@ -316,9 +324,14 @@ impl Transport {
     /// A node's status, and the number of messages queued for it.
     #[must_use]
     pub fn status(&self, node: usize) -> (NodeStatus, usize) {
-        let mut status = self.nodes[node].health().status();
-        self.add_clock_fault(node, &mut status);
-        (status, self.nodes[node].waiting())
+        let is_time_confirmed = self.clocks.is_confirmed();
+        let status = self.nodes[node].state().status(Instant::now(), is_time_confirmed);
+        (status, self.queued(node))
+    }
+
+    /// The number of messages that wait for a node.
+    pub(crate) fn queued(&self, node: usize) -> usize {
+        self.nodes[node].waiting()
     }
 
     /// Notifies when a suspected node recovers, and when a node's incarnation or standing changes.
@@ -340,7 +353,7 @@ impl Transport {
     /// The highest commit number that a node has shown under this incarnation while it voted, since this kvfront started.
     #[must_use]
     pub fn commit_shown(&self, node: usize, incarnation: u64) -> Option<u64> {
-        self.nodes[node].health().commit_shown(incarnation)
+        self.nodes[node].state().commits.highest(incarnation)
     }
 
     /// Stops lanes and probes. Messages in flight fail as possibly delivered.

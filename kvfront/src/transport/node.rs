@@ -1,26 +1,26 @@
-//! One node of the ring: its send queues, and what this kvfront knows of it.
+//! One node of the ring: its send queues, the limits of its calls, and what this kvfront knows of it.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::ops::Deref;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
 
 use futures_util::future::BoxFuture;
 use register::message::RingReply;
-use register::timing::{Access, NodeTiming, Window};
+use register::timing::Window;
 use register::{Epoch, Standing};
 use tokio::sync::{Semaphore, watch};
-use tokio::time::Instant;
 
 use super::connection::Connection;
 use super::downlink::Downlink;
 use super::endpoint::Endpoint;
-use super::health::{Health, HealthChange, SelfReport};
 use super::identity::cluster::OwnCluster;
-use super::identity::state::{Confirmed, IdentityState};
-use super::link::{BULK_BYTES, Link};
+use super::identity::state::IdentityState;
+use super::link::BULK_BYTES;
 use super::post_error::PostError;
-use super::ring_results::{RingCallError, RingResults};
-use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Queue, lock};
-use crate::clocks::{ClockFault, Clocks};
+use super::ring_results::RingCallError;
+use super::send_queue::{ENVELOPE_MAX_REQUESTS, LaneRole, Pending, Queue};
+use super::state::{Event, KnownState};
+use super::view::{Contact, NodeView};
 use crate::metrics::CoordinatorMetrics;
 use crate::ring::{Backend, NewestRing, Ring};
 
@@ -65,115 +65,95 @@ impl MessageKind {
     }
 }
 
-/// The disk space and the memory that a node last reported.
-#[derive(Debug, Default)]
-pub(super) struct KnownDisk {
-    pub(super) status: Mutex<kv_api::internal::Capacity>,
-    /// Every write reads this, so it is outside the lock.
-    pub(super) is_full: AtomicBool,
-}
-
-/// What the membership worker has found out about a node's refill.
-#[derive(Debug, Default)]
-pub(super) struct KnownRefill {
-    /// Its files are old, and its refill could not finish yet.
-    pub(super) is_postponed: bool,
-    /// The incarnation whose replies [count](register::rollback::internal::counted_refill) while it is filling.
-    pub(super) counted: Option<u64>,
-}
-
 /// One node as this process knows it, under all ring documents that give it this name and URL.
 #[derive(Debug)]
 pub(super) struct Node {
-    pub(super) backend: Backend,
-    pub(super) own: Arc<OwnCluster>,
-    pub(super) identity_state: watch::Sender<IdentityState>,
+    pub(super) endpoint: Endpoint,
+    /// Notifies the requests that wait for the node to be identified.
+    pub(super) identity_updates: watch::Sender<()>,
+
     /// By kind.
     queues: [Queue; MessageKind::ALL.len()],
+    /// Requests per envelope, by kind: halved when a reply was too large to read, grown again by good replies.
+    pub(super) batch_max: [AtomicUsize; MessageKind::ALL.len()],
     /// Envelopes with writes that wait for their response.
     pub(super) writes_in_flight: AtomicUsize,
-    pub(super) downlink: Arc<Downlink>,
     /// The records of a page, for scans and for other lists.
     pub(super) scan_records: Mutex<Window>,
     pub(super) list_records: Mutex<Window>,
-    pub(super) endpoint: Endpoint,
-    pub(super) clocks: Arc<Clocks>,
-    pub(super) metrics: Arc<CoordinatorMetrics>,
-    pub(super) newest: Arc<NewestRing>,
-    pub(super) ring_calls: RingResults,
-    /// The last comparison of its clocks with ours.
-    pub(super) clock_fault: Mutex<Option<ClockFault>>,
-    pub(super) confirmed: Mutex<Option<Confirmed>>,
-    /// The last ring document under which it was seen voting. It never returns to an older one.
-    voted_under: Mutex<Option<Epoch>>,
-    /// The generation and incarnation with which it was last seen voting.
-    pub(super) voted_as: Mutex<Option<(u64, u64)>>,
-    pub(super) refill: Mutex<KnownRefill>,
-    pub(super) rollback_found_at: Mutex<Option<Instant>>,
-    pub(super) updates: watch::Sender<()>,
-    /// Requests per envelope, by kind: halved when a reply was too large to read, grown again by good replies.
-    pub(super) batch_max: [AtomicUsize; MessageKind::ALL.len()],
-    /// Its last poll for expired keys has not failed.
-    pub(super) reports_expiry: AtomicBool,
-    pub(super) disk: KnownDisk,
-    pub(super) damage: Mutex<kv_api::NodeDamage>,
     pub(super) calls: Semaphore,
     pub(super) background_calls: Semaphore,
     pub(super) long_calls: Semaphore,
     pub(super) idle_connections: Mutex<Vec<Connection>>,
+
+    // These are shared by all nodes.
+    pub(super) own: Arc<OwnCluster>,
+    pub(super) newest: Arc<NewestRing>,
+    pub(super) metrics: Arc<CoordinatorMetrics>,
+    pub(super) downlink: Arc<Downlink>,
+    updates: watch::Sender<()>,
 }
 
 impl Node {
     pub(super) fn new(
-        backend: Backend,
+        backend: &Backend,
         own: Arc<OwnCluster>,
         newest: Arc<NewestRing>,
         metrics: Arc<CoordinatorMetrics>,
         updates: watch::Sender<()>,
         downlink: Arc<Downlink>,
     ) -> Self {
+        let endpoint = own.endpoint(backend);
+        if !own.identifies_nodes() {
+            endpoint.apply(Event::Identified(IdentityState::Granted(None)));
+        }
         Self {
-            ring_calls: RingResults::default(),
-            endpoint: own.endpoint(&backend),
-            clock_fault: Mutex::default(),
-            backend,
-            identity_state: watch::Sender::new(if own.identifies_nodes() {
-                IdentityState::Pending
-            } else {
-                IdentityState::Granted(None)
-            }),
+            endpoint,
+            identity_updates: watch::Sender::default(),
             queues: Default::default(),
+            batch_max: MessageKind::ALL.map(|_| AtomicUsize::new(ENVELOPE_MAX_REQUESTS)),
             writes_in_flight: AtomicUsize::new(0),
-            downlink,
             scan_records: Mutex::new(Window::new(u64::MAX, 1)),
             list_records: Mutex::new(Window::new(u64::MAX, 1)),
-            clocks: Arc::clone(&own.clocks),
-            own,
-            metrics,
-            newest,
-            confirmed: Mutex::default(),
-            voted_under: Mutex::default(),
-            voted_as: Mutex::default(),
-            refill: Mutex::default(),
-            rollback_found_at: Mutex::default(),
-            updates,
-            batch_max: MessageKind::ALL.map(|_| AtomicUsize::new(ENVELOPE_MAX_REQUESTS)),
-            reports_expiry: AtomicBool::new(true),
-            disk: KnownDisk::default(),
-            damage: Mutex::default(),
             calls: Semaphore::new(CALLS_PER_NODE),
             background_calls: Semaphore::new(BACKGROUND_CALLS_PER_NODE),
             long_calls: Semaphore::new(LONG_CALLS_PER_NODE),
             idle_connections: Mutex::default(),
+            own,
+            newest,
+            metrics,
+            downlink,
+            updates,
         }
     }
 
-    pub(super) const fn health(&self) -> &Health {
-        &self.endpoint.health
+    pub(super) const fn backend(&self) -> &Backend {
+        &self.endpoint.backend
     }
 
-    pub(super) const fn link(&self) -> &Link {
-        &self.endpoint.health.link
+    pub(super) fn view(&self) -> NodeView {
+        self.endpoint.view()
+    }
+
+    /// The state is locked until the result is dropped.
+    pub(super) fn state(&self) -> impl Deref<Target = KnownState> {
+        self.endpoint.state()
+    }
+
+    /// Applies an event, and wakes the requests and workers that it concerns.
+    pub(super) fn apply(&self, event: Event<'_>) {
+        let is_report = matches!(event, Event::Responded(..) | Event::WriterResponded { .. });
+        let is_identity = matches!(event, Event::Identified(_));
+        let change = self.endpoint.apply(event);
+        if is_identity {
+            self.identity_updates.send_replace(());
+        }
+        if change.is_news && is_report {
+            self.join_cluster();
+        }
+        if change.is_news || change.has_recovered {
+            self.updates.send_replace(());
+        }
     }
 
     pub(super) fn queue(&self, kind: MessageKind) -> &Queue {
@@ -185,8 +165,16 @@ impl Node {
         self.queues.iter().map(Queue::len).sum()
     }
 
+    /// Whether it was last seen voting under this ring document. It never returns to an older one.
     pub(super) fn has_voted_under(&self, epoch: Epoch) -> bool {
-        *lock(&self.voted_under) == Some(epoch)
+        let report = self.state().last_report;
+        report.is_some_and(|report| report.standing == Standing::Voting && report.epoch == epoch)
+    }
+
+    /// Describes its rejection of the last document sent to it, if any.
+    pub(super) fn rejection(&self) -> Option<String> {
+        // Each message asks, so the usual case takes no lock.
+        (self.view().contact == Contact::Excluded).then(|| self.state().rejection())?
     }
 
     /// Handles the rejection of a message under `epoch`: adopts the node's document if that is newer, or else sends it ours. `Ok` if the
@@ -200,7 +188,7 @@ impl Node {
         if self.newest.get().epoch() != epoch {
             return Err(PostError::Outdated { is_final: true });
         }
-        let reason = match (self.ring_calls.rejection(), reply) {
+        let reason = match (self.rejection(), reply) {
             (Some(rejection), _) => rejection,
             (None, Ok(reply)) if reply.status.epoch == Some(epoch) => return Ok(()),
             (None, Err(error)) if ring.document().number > 1 => {
@@ -224,53 +212,23 @@ impl Node {
     async fn exchange_documents(&self, ring: &Ring, push: bool) -> Result<RingReply, RingCallError> {
         // Before the name is confirmed, which may send the document to another URL.
         self.addressee().await?;
-        let adoption = push.then(|| ring.adoption_for(&self.backend.name)).flatten();
+        let adoption = push.then(|| ring.adoption_for(&self.backend().name)).flatten();
         let confirmed = if push { self.confirm_name(ring).await? } else { None };
-        let before = self.ring_calls.rejection();
+        let before = self.rejection();
         let reply = self.ring_call(ring.epoch(), adoption).await?;
         if confirmed.is_some() && reply.rejected.is_none() {
-            *lock(&self.confirmed) = confirmed;
+            self.apply(Event::NameConfirmed(confirmed));
         }
         if let Some(document) = &reply.document {
-            let has_voted = self.health().commit_shown(reply.status.incarnation).is_some();
+            let has_voted = self.state().commits.highest(reply.status.incarnation).is_some();
             self.newest.offer_from_node(document, has_voted);
         }
-        if let Some(reason) = self.ring_calls.rejection() {
+        if let Some(reason) = self.rejection() {
             if before.as_ref() != Some(&reason) {
-                tracing::error!(node = %self.backend, reason, "the node cannot be used");
+                tracing::error!(node = %self.backend(), reason, "the node cannot be used");
             }
-            self.endpoint.suspect(&reason, NodeTiming::failed);
+            self.apply(Event::Failed(&reason));
         }
         Ok(reply)
-    }
-
-    pub(super) fn record_response(&self, access: Access, epoch: Epoch, report: SelfReport) {
-        self.record_ring(epoch, report.standing);
-        self.publish(self.health().record_response(access, report, self.clocks.now_unix_ms()));
-    }
-
-    /// Records the report of the node's writer. It does not clear a suspicion caused by envelopes that fail, or are still overdue.
-    pub(super) fn reported(&self, epoch: Epoch, report: SelfReport) {
-        self.record_ring(epoch, report.standing);
-        self.publish(self.health().reported(report, self.clocks.now_unix_ms()));
-        if self.writes_in_flight.load(Ordering::Relaxed) == 0 {
-            self.publish(self.health().writer_responded());
-        }
-    }
-
-    fn record_ring(&self, epoch: Epoch, standing: Standing) {
-        *lock(&self.voted_under) = (standing == Standing::Voting).then_some(epoch);
-    }
-
-    fn publish(&self, updates: HealthChange) {
-        if updates.recovered {
-            tracing::info!(node = %self.backend, "node answers");
-        }
-        if updates.changed {
-            self.join_cluster();
-        }
-        if updates.recovered || updates.changed {
-            self.updates.send_replace(());
-        }
     }
 }

@@ -12,9 +12,6 @@
 //!
 //! The headers that belong to one response are optional where they are read.
 
-use std::str::FromStr;
-use std::sync::atomic::Ordering;
-
 use http::{HeaderMap, HeaderValue, StatusCode};
 use kv_api::AllClear;
 use kv_api::internal::{Capacity, NodeReport};
@@ -22,6 +19,7 @@ use kv_http::internal::WALL_CLOCK_HEADER;
 use register::identity::{IDENTITY_HEADER, PROCESS_HEADER};
 use register::repair::refill::internal::messages::Step;
 use register::rollback::internal::START_COMMIT_HEADER;
+use std::str::FromStr;
 
 use super::Transport;
 use super::error::NodeError;
@@ -91,11 +89,6 @@ impl Transport {
             Err(error) if error.is_unsupported() => Ok(false),
             Err(error) => Err(error.into()),
         }
-    }
-
-    /// False if the node's last poll for expired keys failed, as all do with a node of an older release.
-    pub(crate) fn reports_expiry(&self, node: usize) -> bool {
-        self.nodes[node].reports_expiry.load(Ordering::Relaxed)
     }
 }
 

@@ -33,7 +33,7 @@ pub(super) struct Pool {
 impl Pool {
     pub(super) fn start(&self, backend: &Backend) -> Arc<StartedNode> {
         let node = Arc::new(Node::new(
-            backend.clone(),
+            backend,
             Arc::clone(&self.own),
             Arc::clone(&self.newest),
             Arc::clone(&self.metrics),
@@ -71,7 +71,7 @@ impl Deref for StartedNode {
 impl Drop for StartedNode {
     fn drop(&mut self) {
         self.stop.stop();
-        let name = &self.node.backend.name;
+        let name = &self.node.backend().name;
         if self.node.newest.get().node_named(name).is_none() {
             self.node.metrics.forget_node(name);
         }

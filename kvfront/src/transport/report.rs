@@ -6,6 +6,7 @@ use kv_api::internal::NodeReport;
 use register::HlcTime;
 use register::message::{NodeEnvelopeReply, RingReply};
 use register::rollback::KnownCommits;
+use register::rollback::internal::Files;
 use serde::de::DeserializeOwned;
 
 use super::node::Node;
@@ -32,7 +33,7 @@ impl NodeResponse for (NodeEnvelopeReply, NodeReport) {
     }
 
     fn compare_files(&self, node: &Node, at_send: &KnownCommits) {
-        node.compare_status(at_send, &self.0.status, self.1.start_commit);
+        node.compare_files(at_send, Files::of(&self.0.status, self.1.start_commit));
     }
 }
 

@@ -20,6 +20,7 @@ use super::post_error::PostError;
 use super::rejection::{Cause, ErrorResponse};
 use super::rollback::ROLLED_BACK;
 use super::route::{Route, Rule};
+use super::state::Event;
 
 /// The most retries of a message after updating its node's ring document. One is enough unless the node is replaced meanwhile.
 const RING_REPEATS_MAX: usize = 2;
@@ -95,7 +96,7 @@ impl Endpoint {
         slot: &mut Option<Connection>,
         request: Request<'_>,
     ) -> Result<Received<R>, PostError> {
-        let (route, sent_at, at_send) = (request.route, Instant::now(), self.health.commits());
+        let (route, sent_at, at_send) = (request.route, Instant::now(), self.state().commits);
         // Taken, so that a request that fails or is cancelled closes its connection.
         let mut connection = slot.take();
         let result = async {
@@ -179,7 +180,7 @@ impl Endpoint {
         request: &Request<'_>,
     ) -> Result<Response<Bytes>, PostError> {
         // A power cut closes no connection. Each idle one would lose a request, long after the node has returned.
-        slot.take_if(|connection| self.health.has_lost_request_since(connection.responded_at));
+        slot.take_if(|connection| self.state().lost_request_at > Some(connection.responded_at));
         let (kept_alive, sent_at) = (slot.is_some(), Instant::now());
         let result = match self.post_once(slot, addressee, request).await {
             Err(error) if kept_alive && !error.may_take_effect() => {
@@ -189,7 +190,7 @@ impl Endpoint {
             result => result,
         };
         if matches!(result, Err(PostError::Sent(_) | PostError::TimedOut(_))) {
-            self.health.record_lost_request(sent_at);
+            self.apply(Event::RequestLost(sent_at));
         }
         result
     }
@@ -201,7 +202,8 @@ impl Endpoint {
         request: &Request<'_>,
     ) -> Result<Response<Bytes>, PostError> {
         if slot.is_none()
-            && let Some(reason) = self.health.why_down()
+            && let Some((until, reason)) = self.state().down_until.clone()
+            && Instant::now() < until
         {
             return Err(PostError::unsent(reason));
         }
@@ -210,7 +212,9 @@ impl Endpoint {
         let connection = self
             .suspect_if_overdue(access.and(Some(Access::Read)), Duration::ZERO, connecting)
             .await;
-        let connection = connection.inspect_err(|error| self.health.pause_connecting(error.to_string()))?;
+        let connection = connection.inspect_err(|error| {
+            self.apply(Event::ConnectFailed(error.to_string()));
+        })?;
         // A node that needs an identity cannot prove that it is ours, so only DNS can.
         if request.route == Route::Assign && !Box::pin(leads_to(authority, connection.addr)).await {
             let addr = connection.addr;
@@ -227,11 +231,10 @@ impl Endpoint {
         ));
         let head = self.suspect_if_overdue(access, upload, head).await;
         let head = head.map_err(|_| PostError::TimedOut(timeouts.lost_after + upload))??;
-        let link = &self.health.link;
-        link.record_head(head.body().size_hint().lower());
-        let on_progress = |received, elapsed| link.record_progress(received, elapsed);
+        self.measure(|link| link.record_head(head.body().size_hint().lower()));
+        let on_progress = |received, elapsed| self.measure(|link| link.record_progress(received, elapsed));
         let response = read_body(head, timeouts.lost_after, timeouts.body, on_progress).await?;
-        link.record_transfer(access, sent_bytes, response.body().len(), sent_at.elapsed());
+        self.measure(|link| link.record_transfer(access, sent_bytes, response.body().len(), sent_at.elapsed()));
         Ok(response)
     }
 
@@ -243,13 +246,14 @@ impl Endpoint {
         mut step: impl Future<Output = T> + Unpin,
     ) -> T {
         if let Some(access) = access {
-            let limit = self.health.link.overdue_after(access, upload);
+            let limit = self.state().link.overdue_after(access, upload);
             if let Ok(result) = timeout(limit, &mut step).await {
                 return result;
             }
-            self.suspect(&format!("no answer for {} ms", limit.as_millis()), |timing| {
-                timing.overdue(access)
-            });
+            self.apply(Event::Overdue(
+                access,
+                &format!("no answer for {} ms", limit.as_millis()),
+            ));
         }
         step.await
     }
@@ -279,20 +283,21 @@ impl Node {
             },
             _ => {}
         }
-        self.metrics.node_error(&self.backend.name, route.name());
+        self.metrics.node_error(&self.backend().name, route.name());
         let is_harmless = error.is_rejection() && route.follows(Rule::HarmlessRejection);
         if is_harmless || !route.follows(Rule::Suspicion) {
-            return tracing::debug!(node = %self.backend, call = route.name(), %error, "a request to the node failed");
+            return tracing::debug!(node = %self.backend(), call = route.name(), %error, "a request to the node failed");
         }
-        self.endpoint.suspect(&error.to_string(), |timing| match error {
-            PostError::TimedOut(_) => timing.timed_out(access),
-            _ => timing.failed(),
+        let reason = error.to_string();
+        self.apply(match error {
+            PostError::TimedOut(_) => Event::TimedOut(access, &reason),
+            _ => Event::Failed(&reason),
         });
     }
 
     /// The node's clock is ahead by `ahead_ms` (negative: behind).
     fn record_clock_skew(&self, ahead_ms: i64) {
-        self.metrics.clock_rejection(&self.backend.name);
-        self.health().skewed(ahead_ms);
+        self.metrics.clock_rejection(&self.backend().name);
+        self.apply(Event::Skewed(ahead_ms));
     }
 }

@@ -1,6 +1,8 @@
 //! The *ring calls*: a node's ring document, its identity and its clocks. A node serves them under any document. They share one
 //! connection, and may also go to a URL that is not in the ring.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use http::HeaderMap;
 use kv_api::internal::NodeReport;
@@ -17,9 +19,10 @@ use super::link::{EXCHANGE_TIMEOUT, REQUEST_TIMEOUT, Timeouts};
 use super::node::Node;
 use super::post_error::PostError;
 use super::request::{NodeResponse, Request};
-use super::ring_results::{RingCallError, no_kvstore};
+use super::ring_results::{RingCallError, RingReport, no_kvstore};
 use super::route::{Route, Rule};
 use super::send_queue::lock;
+use super::state::Event;
 
 /// Whether the node has complied.
 impl NodeResponse for bool {
@@ -89,20 +92,25 @@ impl Node {
 
     /// Fetches the node's document, or sends it one, and keeps the result.
     pub(super) async fn ring_call(&self, epoch: Epoch, adoption: Option<Adoption>) -> Result<RingReply, RingCallError> {
-        let (asked_at, is_push, known) = (Instant::now(), adoption.is_some(), &self.ring_calls);
+        let (asked_at, is_push) = (Instant::now(), adoption.is_some());
         let response = self.endpoint.ring_call(Some(self), Route::Ring, epoch, adoption).await;
         if matches!(response, Err(RingCallError::Unsupported)) {
-            known.forget();
+            self.apply(Event::RingReported(None));
         }
         let (reply, _) = response?;
-        known.record(reply.clone(), asked_at);
+        self.record_ring_reply(reply.clone(), asked_at);
         if reply.rejected.is_some() {
             self.endpoint.disconnect();
         }
         if is_push {
-            known.set_rejection(reply.rejected.clone());
+            self.apply(Event::DocumentPushed(reply.rejected.clone()));
         }
         Ok(reply)
+    }
+
+    pub(super) fn record_ring_reply(&self, reply: RingReply, asked_at: Instant) {
+        let reply = Arc::new(reply);
+        self.apply(Event::RingReported(Some(RingReport { reply, asked_at })));
     }
 }
 

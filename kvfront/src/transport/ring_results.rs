@@ -1,15 +1,12 @@
 //! The replies and errors of the [ring calls](super::ring_call).
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use register::message::RingReply;
-use register::reconfiguration::AdoptionError;
 use tokio::time::Instant;
 
 use super::post_error::PostError;
 use super::rejection::Cause;
-use super::send_queue::lock;
 
 /// Why there is no [`RingReply`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -47,50 +44,6 @@ pub struct RingReport {
     pub reply: Arc<RingReply>,
     /// The time of the request.
     pub asked_at: Instant,
-}
-
-/// The results of a member's ring calls.
-#[derive(Debug, Default)]
-pub(super) struct RingResults {
-    last: Mutex<Option<RingReport>>,
-    /// The node's rejection of the last document sent to it.
-    rejection: Mutex<Option<AdoptionError>>,
-    /// Whether there is a rejection; read before each message.
-    has_rejected: AtomicBool,
-}
-
-impl RingResults {
-    /// Keeps a reply, unless one to a later request has overtaken it.
-    pub(super) fn record(&self, reply: RingReply, asked_at: Instant) {
-        let mut last = lock(&self.last);
-        if last.as_ref().is_none_or(|last| last.asked_at <= asked_at) {
-            let reply = Arc::new(reply);
-            *last = Some(RingReport { reply, asked_at });
-        }
-    }
-
-    pub(super) fn forget(&self) {
-        *lock(&self.last) = None;
-    }
-
-    pub(super) fn last(&self) -> Option<RingReport> {
-        lock(&self.last).clone()
-    }
-
-    pub(super) fn set_rejection(&self, rejection: Option<AdoptionError>) {
-        let mut known = lock(&self.rejection);
-        self.has_rejected.store(rejection.is_some(), Ordering::Relaxed);
-        *known = rejection;
-    }
-
-    /// Describes the node's rejection of the last document sent to it, if any.
-    pub(super) fn rejection(&self) -> Option<String> {
-        if !self.has_rejected.load(Ordering::Relaxed) {
-            return None;
-        }
-        let rejection = lock(&self.rejection);
-        Some(format!("the node rejects the ring document: {}", rejection.as_ref()?))
-    }
 }
 
 pub(super) fn no_kvstore() -> RingCallError {

@@ -19,8 +19,8 @@ use tokio::time::{Instant, sleep};
 use super::Transport;
 use super::changes::{ChangesClient, FeedRange};
 use super::expired::ExpiredClient;
-use super::health::RECONNECT_PAUSE;
 use super::send_queue::lock;
+use super::state::{Event, RECONNECT_PAUSE};
 use super::tests::{listener, read_request, response, transport_to};
 use crate::metrics::NODE_CALLS;
 
@@ -270,7 +270,7 @@ async fn a_denied_node_gets_no_request() {
 async fn a_node_that_rejects_the_document_gets_no_request() {
     let reject = async |node: &ScriptedNode| {
         let rejection = register::reconfiguration::AdoptionError::Stranger;
-        node.transport.nodes[0].ring_calls.set_rejection(Some(rejection));
+        node.transport.nodes[0].apply(Event::DocumentPushed(Some(rejection)));
     };
     let found = exceptions(|_| None, reject, async |node| node.calls().is_empty()).await;
     assert_eq!(found, ["ring", "identify", "set aside"]);
@@ -294,10 +294,8 @@ async fn a_node_with_another_document_is_asked_for_it() {
 #[tokio::test]
 async fn a_node_that_has_gone_back_gets_no_request() {
     let go_back = async |node: &ScriptedNode| {
-        node.transport.nodes[0].health().update_commits(|known| {
-            let at_send = *known;
-            known.compare(&at_send, 1, 0);
-        });
+        let at_send = node.transport.known_commits()[0];
+        node.transport.nodes[0].apply(Event::CommitShown(&at_send, 1, 0));
     };
     let found = exceptions(|_| None, go_back, async |node| node.calls().is_empty()).await;
     let expected = ["status", "raise", "disk", "changes", "ring", "identify", "set aside"];
@@ -306,7 +304,7 @@ async fn a_node_that_has_gone_back_gets_no_request() {
 
 #[tokio::test]
 async fn no_connection_is_tried_just_after_one_has_failed() {
-    let pause = async |node: &ScriptedNode| node.transport.nodes[0].health().pause_connecting("refused".to_owned());
+    let pause = async |node: &ScriptedNode| node.transport.nodes[0].apply(Event::ConnectFailed("refused".to_owned()));
     let found = exceptions(|_| None, pause, async |node| node.calls().is_empty()).await;
     assert_eq!(found, [""; 0]);
 }
@@ -323,7 +321,7 @@ async fn a_lost_request_retires_the_idle_connections() {
     for (loses_request, connections) in [(false, 2), (false, 2), (true, 4)] {
         sleep(RECONNECT_PAUSE).await;
         if loses_request {
-            node.transport.nodes[0].health().record_lost_request(Instant::now());
+            node.transport.nodes[0].apply(Event::RequestLost(Instant::now()));
         }
         feed.poll(&node.transport, 0, FEED).await.unwrap();
         node.transport.fetch_ring(0).await.unwrap();

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use register::{Ballot, HlcTime, Key, Standing};
+use register::{Ballot, HlcTime, Key};
 use service::Shutdown;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
 use tokio::time::{Instant, timeout};
@@ -200,11 +200,7 @@ impl Feeds {
 
     /// Whether a node responds and votes.
     pub(super) fn is_readable(&self, node: usize) -> bool {
-        let transport = &self.coordinator.transport;
-        let status = transport.status(node).0;
-        // A node with a hung disk still serves its feed.
-        let responds = !status.suspected || transport.timing(node).is_disk_hung();
-        responds && status.standing == Some(Standing::Voting)
+        self.coordinator.transport.view(node).serves_reads()
     }
 
     /// The names of the nodes that are not readable.

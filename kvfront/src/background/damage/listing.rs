@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use register::partition::partition_of;
-use register::{Ballot, Key, Standing};
+use register::{Ballot, Key};
 
 use crate::coordinator::Coordinator;
 use crate::ring::quorum_of;
+use crate::transport::Lifecycle;
 
 /// A key that some nodes cannot read.
 #[derive(Debug)]
@@ -23,12 +24,7 @@ impl Damaged {
         let can_read = |node: &usize| !self.above_by_node.contains_key(node);
         if self.key.is_ring() {
             // A node that is being filled lists the keys that it cannot get, except for the ring's own: its refill waits for those.
-            let is_filling = |node| {
-                matches!(
-                    coordinator.transport.status(node).0.standing,
-                    Some(Standing::Filling { .. })
-                )
-            };
+            let is_filling = |node| coordinator.transport.view(node).lifecycle == Lifecycle::Filling;
             return coordinator
                 .ring
                 .preference(&self.key)

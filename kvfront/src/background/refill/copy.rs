@@ -38,7 +38,7 @@ pub(super) struct OtherDriver {
 impl Pass<'_> {
     pub(super) async fn may_copy(&self) -> Result<bool, RefillError> {
         let (ring, transport) = (&self.coordinator.ring, &self.coordinator.transport);
-        if !may_copy(ring.document()) || self.others.iter().any(|other| transport.needs_refill(*other)) {
+        if !may_copy(ring.document()) || self.others.iter().any(|other| transport.view(*other).needs_refill()) {
             return Ok(false);
         }
         let probe = |(node, backend)| async move {

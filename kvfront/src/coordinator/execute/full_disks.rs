@@ -12,11 +12,12 @@ use register::paxos::proposer::{Consistency, Outcome};
 use super::{Coordinator, retry_of};
 use crate::coordinator::driver::Scope;
 use crate::model::deadline::Deadline;
+use crate::transport::Room;
 
 impl Coordinator {
     /// Whether the command writes a value, and too few of the key's nodes have space for a longer one.
     pub(super) fn may_lack_space(&self, key: &Key, command: &Command) -> bool {
-        let is_full = |node| self.transport.is_full(node);
+        let is_full = |node| self.transport.view(node).is_full();
         let is_exempt = |bytes| kv_api::is_access_record(key.name(), bytes);
         let is_lock =
             matches!(command, Command::WriteIf { new: Some(json), .. } if consul::is_lock_record(key.name(), json));
@@ -55,13 +56,14 @@ impl Coordinator {
             _ => return None,
         };
         let new_bytes = value_bytes(command)?;
-        let lacks_room = |node| self.transport.lacks_room(node, old_bytes, new_bytes);
+        let lacks_room = |node| self.transport.view(node).lacks_room(old_bytes, new_bytes);
         if !self.needs_one_of(key, lacks_room) {
             return None;
         }
         let describe = |is_disk: bool, part: &str, advice: &str| {
             let voters = self.ring.preference(key).voters().iter();
-            let full = voters.filter(|node| lacks_room(**node) && self.transport.is_disk_full(**node) == is_disk);
+            let full = voters
+                .filter(|node| lacks_room(**node) && (self.transport.view(**node).room == Room::DiskFull) == is_disk);
             let mut names: Vec<&str> = full.map(|node| &*self.ring.backends()[*node].name).collect();
             names.cold_sort();
             (!names.is_empty()).then(|| format!("the {part} is full on {}: {advice}", names.join(", ")))

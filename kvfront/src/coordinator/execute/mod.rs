@@ -317,7 +317,7 @@ impl Coordinator {
     /// failing over to another kvfront. The health probe detects when a node accepts messages again.
     fn is_clock_skewed(&self, key: &Key, consistency: Consistency) -> bool {
         let preference = self.ring.preference(key);
-        let fits = |node: usize| !self.transport.is_skewed(node);
+        let fits = |node: usize| !self.transport.view(node).is_skewed;
         match consistency {
             Consistency::Quorum => !preference.is_quorum(fits),
             Consistency::One => !preference.voters().iter().copied().any(fits),

@@ -71,7 +71,7 @@ impl Coordinator {
         let transport = &coordinator.transport;
         let missing = coordinator.describe_nodes(|node| {
             coordinator.ring.is_voter(node)
-                && (!transport.is_clock_known(node) || transport.clock_fault(node).is_some())
+                && (!transport.is_clock_known(node) || transport.state(node).clock_fault.is_some())
         });
         Err(NotStarted::Learning(match transport.clock_error() {
             Some(error) => format!("{missing}; {error}"),

@@ -12,45 +12,42 @@ use crate::transport::link::REQUEST_TIMEOUT;
 use crate::transport::node::Node;
 use crate::transport::post_error::PostError;
 use crate::transport::route::Route;
+use crate::transport::state::Event;
 use crate::transport::{RingCallError, Transport};
 
 impl Node {
     /// The identity that a request must name.
     pub(in crate::transport) async fn addressee(&self) -> Result<Option<HeaderValue>, PostError> {
-        if *self.identity_state.borrow() == IdentityState::Pending {
-            let mut identity_state = self.identity_state.subscribe();
-            let decided = identity_state.wait_for(|identity_state| *identity_state != IdentityState::Pending);
+        let mut identity = self.state().identity.clone();
+        if identity == IdentityState::Pending {
+            let mut updates = self.identity_updates.subscribe();
+            let decided = updates.wait_for(|()| self.state().identity != IdentityState::Pending);
             // Boxed: it is rare, and the future of every message would be larger for it.
             drop(Box::pin(timeout(REQUEST_TIMEOUT, decided)).await);
+            identity = self.state().identity.clone();
         }
-        match &*self.identity_state.borrow() {
+        match identity {
             IdentityState::Pending => Err(PostError::unsent("no answer to the identity request")),
             // The probes' error is newer.
             IdentityState::Unreached(reason) => Err(PostError::unsent(
-                self.health().status().error.unwrap_or_else(|| reason.to_string()),
+                self.state().error().unwrap_or_else(|| reason.to_string()),
             )),
-            IdentityState::Denied(reason) => Err(PostError::rejected(&**reason)),
-            IdentityState::Granted(addressee) => Ok(addressee.clone()),
+            IdentityState::Denied(reason) => Err(PostError::rejected(&*reason)),
+            IdentityState::Granted(addressee) => Ok(addressee),
         }
     }
 
     /// Binds this kvfront to a new cluster as soon as the node votes. The next survey may come too late for that.
     pub(in crate::transport) fn join_cluster(&self) {
-        let status = self.health().status();
-        if status.standing == Some(Standing::Voting)
-            && let Some(incarnation) = status.incarnation
-            && let IdentityState::Granted(Some(addressee)) = &*self.identity_state.borrow()
+        let state = self.state().clone();
+        if let Some(last) = state.last_report.filter(|last| last.standing == Standing::Voting)
+            && let IdentityState::Granted(Some(addressee)) = state.identity
         {
             let mut report = IdentityReport::default();
-            report.status.incarnation = incarnation;
+            report.status.incarnation = last.incarnation;
             report.identity = addressee.to_str().ok().and_then(|text| text.parse().ok());
             self.own.join(&report);
         }
-    }
-
-    /// Returns whether the state has changed.
-    fn set_identity_state(&self, identity_state: &IdentityState) -> bool {
-        self.identity_state.send_replace(identity_state.clone()) != *identity_state
     }
 }
 
@@ -58,14 +55,14 @@ impl Transport {
     /// Requests the identity of the node at a member's URL.
     pub(crate) async fn identity_report(&self, node: usize) -> Result<IdentityReport, RingCallError> {
         // Warms the DNS cache. With slow DNS, the first new connection after a quiet time would fail otherwise.
-        drop(http_client::lookup(&self.nodes[node].backend.authority, Duration::ZERO).await);
+        drop(http_client::lookup(&self.nodes[node].backend().authority, Duration::ZERO).await);
         self.nodes[node].identify().await
     }
 
     /// Whether this kvfront has seen that its cluster exists, so that it [creates no other](register::membership::may_set_up).
     pub(crate) fn knows_cluster(&self) -> bool {
         self.ring.document().number > 1
-            || (0..self.len()).any(|node| self.is_clock_known(node))
+            || self.nodes.iter().any(|node| node.state().is_clock_known)
             || self.own_cluster().known().iter().any(|node| node.status.has_data())
     }
 
@@ -77,36 +74,27 @@ impl Transport {
 
     /// Lets requests for this identity go to the node.
     pub(crate) fn grant(&self, node: usize, identity: Option<&Identity>) {
-        let identity_state = match identity.map(|own| HeaderValue::try_from(own.to_string())).transpose() {
+        let addressee = identity.map(|own| HeaderValue::try_from(own.to_string()));
+        let identity = match addressee.transpose() {
             Ok(addressee) => IdentityState::Granted(addressee),
             Err(_) => IdentityState::Denied("its name cannot be sent in a header".into()),
         };
-        if self.nodes[node].set_identity_state(&identity_state) {
-            self.pool.updates.send_replace(());
-        }
+        self.nodes[node].apply(Event::Identified(identity));
     }
 
     /// Stops all requests to the node. True if the reason is new.
     pub(crate) fn deny(&self, node: usize, reason: &str) -> bool {
+        let (node, denied) = (&self.nodes[node], IdentityState::Denied(reason.into()));
         // Any node responds to the identity request, so no error would close a connection to a wrong one.
-        self.nodes[node].endpoint.disconnect();
-        self.nodes[node].health().suspect(reason);
-        self.nodes[node].set_identity_state(&IdentityState::Denied(reason.into()))
+        node.endpoint.disconnect();
+        let is_new = node.state().identity != denied;
+        node.apply(Event::Identified(denied));
+        is_new
     }
 
-    /// Records that the identity request failed. An earlier grant stays valid.
+    /// Records that the identity request failed.
     pub(crate) fn record_unreachable(&self, node: usize, error: &RingCallError) {
-        let node = &self.nodes[node];
-        if !matches!(*node.identity_state.borrow(), IdentityState::Granted(_)) {
-            node.set_identity_state(&IdentityState::Unreached(error.to_string().into()));
-        }
-    }
-
-    /// Whether requests to the node name its identity.
-    pub(crate) fn is_identified(&self, node: usize) -> bool {
-        matches!(
-            *self.nodes[node].identity_state.borrow(),
-            IdentityState::Granted(Some(_))
-        )
+        let unreached = IdentityState::Unreached(error.to_string().into());
+        self.nodes[node].apply(Event::Identified(unreached));
     }
 }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use http_client::Credentials;
 
-use super::state::IdentityState;
 use crate::ring::Backend;
 use crate::transport::{Endpoint, RingCallError, Transport};
 
@@ -32,11 +31,5 @@ impl Transport {
     /// Whether nodes are reached over TLS.
     pub(crate) fn uses_tls(&self) -> bool {
         self.pool.own.credentials.tls.is_mutual()
-    }
-
-    /// Whether the URL leads to another node, or the node rejected the last document sent to it.
-    pub(crate) fn has_rejected(&self, node: usize) -> bool {
-        let node = &self.nodes[node];
-        node.ring_calls.rejection().is_some() || matches!(*node.identity_state.borrow(), IdentityState::Denied(_))
     }
 }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use http::HeaderValue;
 
 /// Whether the node at one URL may receive requests.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) enum IdentityState {
     /// The identity request is in flight. Other requests wait.
+    #[default]
     Pending,
     /// The identity request failed, for this reason. The node only gets probes.
     Unreached(Arc<str>),
@@ -18,7 +19,7 @@ pub(crate) enum IdentityState {
 }
 
 /// Confirms that this incarnation is the member, although the ring document gives the URL `instead_of`.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Confirmed {
     pub(crate) incarnation: u64,
     pub(crate) instead_of: Arc<str>,

@@ -16,29 +16,29 @@ use crate::transport::node::Node;
 use crate::transport::post_error::PostError;
 use crate::transport::ring_results::RingCallError;
 use crate::transport::route::Route;
-use crate::transport::send_queue::lock;
+use crate::transport::state::Event;
 
 impl Node {
     /// The member of this name as a stored document has it, if that is at another URL.
     fn stored_elsewhere(&self, document: &Document) -> Option<Backend> {
-        let name = &self.backend.name;
+        let name = &self.backend().name;
         let in_next = document.next_ring().and_then(|next| next.member(name));
         let member = in_next.or_else(|| document.ring.member(name))?;
-        (document.number > 1 && member.url != self.backend.url).then(|| Backend::of(member))
+        (document.number > 1 && member.url != self.backend().url).then(|| Backend::of(member))
     }
 
     /// Whether the document gives another URL, and the node at this one has not taken its name yet.
     pub(in crate::transport) fn is_unconfirmed(&self, document: &Document) -> bool {
         self.stored_elsewhere(document).is_some_and(|stored| {
-            let confirmed = lock(&self.confirmed);
-            confirmed.as_ref().is_none_or(|own| own.instead_of != stored.url)
+            let state = self.state();
+            state.confirmed.as_ref().is_none_or(|own| own.instead_of != stored.url)
         })
     }
 
     /// `Ok` if this node may receive the document under its name, with the confirmation to store once it accepts. If the name belongs to
     /// the node at the document's URL, that URL is used from now on.
     pub(in crate::transport) async fn confirm_name(&self, ring: &Ring) -> Result<Option<Confirmed>, RingCallError> {
-        let (document, name) = (ring.document(), &*self.backend.name);
+        let (document, name) = (ring.document(), &*self.backend().name);
         let Some(stored) = self.stored_elsewhere(document) else {
             return Ok(None);
         };
@@ -47,7 +47,7 @@ impl Node {
             incarnation: own.status.incarnation,
             instead_of: Arc::clone(&stored.url),
         });
-        if *lock(&self.confirmed) == confirmed {
+        if self.state().confirmed == confirmed {
             return Ok(confirmed);
         }
         let own_claim = claim(document, name, &own);
@@ -73,8 +73,8 @@ impl Node {
                     .rejected
                     .is_none()
             {
-                *lock(&self.confirmed) = None;
-                self.newest.drop_override(&self.backend);
+                self.apply(Event::NameConfirmed(None));
+                self.newest.drop_override(self.backend());
                 let reason = format!("it is not {name}, which is at {}", stored.url);
                 return Err(RingCallError::Refused(reason));
             }
@@ -84,14 +84,14 @@ impl Node {
 
     /// `Ok` if messages may be sent. Another node of this cluster would take them, count twice in a quorum, and look like a lost disk.
     pub(in crate::transport) async fn check_name(&self) -> Result<(), PostError> {
-        if self.ring_calls.rejection().is_none() {
+        if self.rejection().is_none() {
             let ring = self.newest.get();
             if self.is_unconfirmed(ring.document()) {
                 let reply = self.fetch_ring(&ring, true).await;
                 reply.map_err(|error| PostError::unsent(error.to_string()))?;
             }
         }
-        self.ring_calls.rejection().map(PostError::rejected).map_or(Ok(()), Err)
+        self.rejection().map(PostError::rejected).map_or(Ok(()), Err)
     }
 }
 
