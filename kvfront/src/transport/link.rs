@@ -1,7 +1,7 @@
 //! The timing of the link to one node: all measurements, and the timeouts that follow from them. [`register::timing`] has the rules that
 //! the simulator shares.
 //!
-//! A node is *slow* if its usual response is long, its disk hangs, or its link is *narrow*: a recent transfer showed a low bandwidth.
+//! A node is *slow* if it has a [bottleneck](Link::bottleneck). Its link is *narrow* if a recent transfer showed a low bandwidth.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use tokio::time::Instant;
 
 use crate::clocks::millis;
 
-/// The longest silence in an envelope to a fast node, or in a call that does not write.
+/// The longest silence in an envelope whose response should be quick, or in a call that does not write.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-/// The longest silence in an envelope to a slow node, or in a call that writes: just over an operation's deadline.
+/// The longest silence in any other envelope, or in a call that writes: just over an operation's deadline.
 pub(super) const EXCHANGE_TIMEOUT: Duration = Duration::from_millis(2_100);
 /// The longest time for the body of a response that cannot be made smaller.
 const BODY_TIMEOUT: Duration = Duration::from_secs(20);
-/// A fast node that takes this long for an envelope is suspected, so that spares are used at once. The response may still arrive.
+/// A node that usually responds at once is suspected after this long, so that spares are used at once. The response may still arrive.
 pub(crate) const SUSPECT_AFTER: Duration = Duration::from_millis(SUSPECT_AFTER_MS);
 /// A value of this size travels apart from small ones. It takes 0.1 s at 10 Mbit/s.
 pub(crate) const BULK_BYTES: usize = 128 << 10;
@@ -85,16 +85,6 @@ fn is_within(event: Option<Instant>, span: Duration) -> bool {
 }
 
 impl Link {
-    /// The definition of *slow*. A slow sync does not make reads slow.
-    fn is_slow(&self, access: Access) -> bool {
-        self.has_long_responses(access) || self.timing.is_disk_hung() || self.is_narrow()
-    }
-
-    /// Whether its usual time has raised the limit at which a response is overdue.
-    fn has_long_responses(&self, access: Access) -> bool {
-        self.timing.overdue_after_ms(access) > SUSPECT_AFTER_MS
-    }
-
     /// See [`NodeTiming::measure`].
     pub(super) fn measure(&mut self, access: Access, bytes: usize, took: Duration) {
         let now = Instant::now();
@@ -155,25 +145,28 @@ impl Link {
         self.is_busy() || is_within(self.large_head_at, BUSY_FOR)
     }
 
-    /// The part that makes the node slow, if it responds and its last measurements agree on one.
+    /// The definition of *slow*: the part that makes the node so, if it responds and its last measurements agree on one.
     pub(crate) fn bottleneck(&self) -> Option<Bottleneck> {
+        let has_long_round_trips = self.timing.overdue_after_ms(Access::Read) > SUSPECT_AFTER_MS;
         match self.timing.bottleneck()? {
-            // Long round trips explain an overdue write too.
-            Bottleneck::Disk if self.timing.is_disk_hung() && self.has_long_responses(Access::Read) => {
-                Some(Bottleneck::Link)
-            }
+            // They explain an overdue write too.
+            Bottleneck::Disk if has_long_round_trips && self.timing.is_disk_hung() => Some(Bottleneck::Link),
             // A measurement of bandwidth expires, because no large transfer may follow to correct it.
-            Bottleneck::Link => self.is_slow(Access::Read).then_some(Bottleneck::Link),
-            part => self.is_slow(Access::Write).then_some(part),
+            Bottleneck::Link if !has_long_round_trips && !self.is_narrow() => None,
+            part => Some(part),
         }
     }
 
-    /// A slow node is waited for until the deadline. The silence of a fast one more likely means a broken connection, and a new one can
-    /// still serve the messages that are queued behind this envelope.
+    /// A response that may take longer than the minimum before it is [overdue](Self::overdue_after) is waited for until the deadline, and so
+    /// is a hung disk. Other silence more likely means a broken connection, and a new one can still serve the queued messages.
     pub(super) fn envelope_timeouts(&self, access: Access) -> Timeouts {
-        let is_slow = self.is_slow(access);
+        let may_take_long = self.overdue_after(access, Duration::ZERO) > SUSPECT_AFTER || self.timing.is_disk_hung();
         Timeouts {
-            lost_after: if is_slow { EXCHANGE_TIMEOUT } else { REQUEST_TIMEOUT },
+            lost_after: if may_take_long {
+                EXCHANGE_TIMEOUT
+            } else {
+                REQUEST_TIMEOUT
+            },
             ..Timeouts::exchange(access)
         }
     }
