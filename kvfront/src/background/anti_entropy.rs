@@ -225,7 +225,7 @@ impl AntiEntropy {
         self.beat.ok();
         let (coordinator, partitions) = (&self.coordinator, &partitions);
         join_all((0..coordinator.transport.len()).map(|node| async move {
-            if coordinator.transport.is_suspected(node) || !coordinator.ring.is_voter(node) {
+            if !coordinator.transport.view(node).is_source() || !coordinator.ring.is_voter(node) {
                 return None;
             }
             let reply = coordinator.transport.hashes(node, partitions.clone()).await.ok()?;
@@ -270,7 +270,7 @@ impl AntiEntropy {
         self.beat.ok();
         let coordinator = &self.coordinator;
         join_all((0..coordinator.transport.len()).map(|node| async move {
-            if coordinator.transport.is_suspected(node) || !coordinator.ring.is_voter(node) {
+            if !coordinator.transport.view(node).is_source() || !coordinator.ring.is_voter(node) {
                 return None;
             }
             let list = List::Leaves {

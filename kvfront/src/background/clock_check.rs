@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use super::worker::{Worker, WorkerState};
 use crate::clocks::ClockFault;
 use crate::coordinator::Coordinator;
-use crate::transport::RingCallError;
+use crate::transport::{Lifecycle, RingCallError};
 
 /// The pause between two attempts at a confirmation. Requests fail meanwhile.
 const CONFIRM_EVERY: Duration = Duration::from_millis(50);
@@ -62,9 +62,8 @@ impl Worker for ClockCheck {
         let Coordinator { clocks, transport, .. } = &*self.coordinator;
         if clocks.is_confirmed() {
             let failing = (0..transport.len()).filter(|&node| {
-                transport.view(node).is_skewed
-                    || transport.is_suspected(node)
-                    || transport.state(node).clock_fault.is_some()
+                let view = transport.view(node);
+                view.is_skewed || !view.responds() || transport.state(node).clock_fault.is_some()
             });
             tokio::select! {
                 _ = join_all(failing.map(|node| self.check(node))) => {}
@@ -184,7 +183,7 @@ impl ClockCheck {
         let votes = status.is_ok_and(|(status, _)| {
             status.standing == Standing::Voting && Some((status.generation, status.commit)) >= recorded
         });
-        if !votes || transport.known_commits()[node].rolled_back().is_some() {
+        if !votes || transport.view(node).lifecycle != Lifecycle::Voting {
             return Err(Obstacle::NotVoting(name));
         }
         if damage.is_none_or(|damage| damage.status.keys > 0) {

@@ -95,7 +95,7 @@ impl DamageRepair {
     async fn restore(&self, Damaged { key, above_by_node }: Damaged) -> usize {
         let coordinator = &*self.coordinator;
         let list = coordinator.ring.preference(&key);
-        let can_help = |node| !above_by_node.contains_key(&node) && !coordinator.transport.is_suspected(node);
+        let can_help = |node| !above_by_node.contains_key(&node) && coordinator.transport.view(node).may_count();
         if !coordinator.is_ready() || !list.is_quorum(can_help) {
             return 0;
         }

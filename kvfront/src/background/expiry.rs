@@ -63,12 +63,13 @@ impl Expiry {
         let (mut client, mut updates) = (ExpiredClient::default(), transport.updates());
         let mut backoff = Backoff::new(FIRST_PAUSE, MAX_PAUSE);
         let mut limit = MIN_BATCH;
+        let is_source = |node| transport.view(node).is_source();
         loop {
             self.beat.ok();
             updates.mark_unchanged();
             // A kvfront that cannot use keys must not take them from the others.
-            let polled = if self.coordinator.is_ready() && self.is_up(node) {
-                let own = ring.first_of(|node| self.is_up(node)).swap_remove(node);
+            let polled = if self.coordinator.is_ready() && is_source(node) {
+                let own = ring.first_of(is_source).swap_remove(node);
                 client.poll(transport, node, own, limit).await
             } else {
                 Err(NodeError::Unavailable)
@@ -97,7 +98,8 @@ impl Expiry {
     /// Expires keys in a task of their own, which a new ring document does not cancel.
     fn start(&self, mut keys: Vec<Key>) -> JoinHandle<()> {
         // Without a quorum, a key would only wait for its deadline.
-        keys.retain(|key| self.coordinator.ring.preference(key).is_quorum(|node| self.is_up(node)));
+        let may_count = |node| self.coordinator.transport.view(node).may_count();
+        keys.retain(|key| self.coordinator.ring.preference(key).is_quorum(may_count));
         let coordinator = Arc::clone(&self.coordinator);
         let expire = async move {
             for _ in 0..coordinator.expire(keys).await {
@@ -105,10 +107,6 @@ impl Expiry {
             }
         };
         tokio::spawn(expire.boxed())
-    }
-
-    fn is_up(&self, node: usize) -> bool {
-        !self.coordinator.transport.is_suspected(node)
     }
 }
 

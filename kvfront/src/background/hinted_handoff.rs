@@ -35,7 +35,7 @@ use super::rest::{MAX_REST, Rest};
 use super::worker::{Worker, WorkerState, jittered};
 use crate::coordinator::Coordinator;
 use crate::ring::Preference;
-use crate::transport::{NodeError, check_voting};
+use crate::transport::{NodeError, check_source, check_voting};
 
 /// Hints per page.
 const PAGE_RECORDS: u32 = 256;
@@ -94,8 +94,8 @@ impl Worker for HintedHandoff {
             self.beat.failed("waiting for the clocks of a quorum of nodes");
         }
         let transport = &self.coordinator.transport;
-        let is_counting =
-            (0..transport.len()).any(|node| transport.is_suspected(node) || transport.view(node).is_full());
+        let mut views = (0..transport.len()).map(|node| transport.view(node));
+        let is_counting = views.any(|view| !view.responds() || view.is_full());
         let pause = if is_counting {
             (began.elapsed() * COUNTING_PAUSE_FACTOR).min(MAX_REST)
         } else {
@@ -134,9 +134,7 @@ impl HintedHandoff {
     async fn flush_node(&mut self, node: usize) -> Result<(), NodeError> {
         let (coordinator, backlog) = (&self.coordinator, &mut self.backlogs[node]);
         let backend = &coordinator.ring.backends()[node];
-        if coordinator.transport.is_suspected(node) {
-            return Err(NodeError::Suspected);
-        }
+        check_source(coordinator.transport.view(node))?;
         let mut pace = RepairPace::default();
         backlog.begin_pass(&coordinator.transport, node);
         // An older node does not count its hints. Until the end of its list the last count stands, unless that is too low.

@@ -23,7 +23,7 @@ pub(super) async fn query_all(coordinator: &Coordinator) -> Vec<ObservedNode> {
     let (mut statuses, mut is_pending) = (vec![None; nodes], vec![true; nodes]);
     let mut is_clear = ring.stage() == Stage::Settled && coordinator.is_ready();
     loop {
-        let only_suspected = (0..nodes).all(|node| !is_pending[node] || coordinator.transport.is_suspected(node));
+        let only_suspected = (0..nodes).all(|node| !is_pending[node] || !coordinator.transport.view(node).responds());
         let next = if only_suspected && ring.has_most_quorums(|node| votes(statuses[node].as_ref())) {
             timeout(SUSPECTED_WAIT, queries.next()).await.unwrap_or_default()
         } else {
@@ -31,7 +31,8 @@ pub(super) async fn query_all(coordinator: &Coordinator) -> Vec<ObservedNode> {
         };
         let Some((node, response)) = next else { break };
         let (status, is_node_clear) = response.unzip();
-        is_clear &= is_node_clear == Some(true) && votes(status.as_ref()) && !coordinator.transport.is_suspected(node);
+        is_clear &=
+            is_node_clear == Some(true) && votes(status.as_ref()) && coordinator.transport.view(node).is_source();
         if !is_clear {
             // At once, because another node may hang.
             coordinator.transport.set_all_clear(false);

@@ -33,7 +33,7 @@ use super::maintenance;
 use super::report::Report;
 use super::worker::{Worker, WorkerState, jittered};
 use crate::coordinator::Coordinator;
-use crate::transport::{NodeError, check_voting};
+use crate::transport::{NodeError, check_source, check_voting};
 
 /// The most records processed concurrently.
 const PARALLEL_RECORDS: usize = 64;
@@ -154,9 +154,7 @@ impl TombstoneGc {
 
     async fn collect_from(&mut self, node: usize, counts: &mut CollectionCounts) -> Result<(), NodeError> {
         let (coordinator, backlog) = (&self.coordinator, &mut self.backlogs[node]);
-        if coordinator.transport.is_suspected(node) {
-            return Err(NodeError::Suspected);
-        }
+        check_source(coordinator.transport.view(node))?;
         backlog.begin_pass(&coordinator.transport, node);
         for _ in 0..PAGES_PER_PASS {
             let lists_values = coordinator.transport.state(node).lacks_expiry;

@@ -127,7 +127,7 @@ pub(crate) struct Finished {
 pub(crate) fn members_of(preference: &Preference, transport: &Transport) -> (Members, Comparison) {
     let (comparison, mut suspected) = transport.compare(preference.voters());
     let future_homes = &preference.nodes[suspected.len()..];
-    suspected.extend(future_homes.iter().map(|&node| transport.is_suspected(node)));
+    suspected.extend(future_homes.iter().map(|&node| !transport.view(node).may_count()));
     let members = Members {
         lists: preference.lists.clone(),
         names: preference.names.clone(),

@@ -134,7 +134,7 @@ fn advice(coordinator: &Coordinator) -> Option<&'static str> {
     {
         return Some("this new node cannot join, so abandon the change");
     }
-    let is_down = |node| ring.is_in_settled(node) && transport.is_suspected(node);
+    let is_down = |node| ring.is_in_settled(node) && !transport.view(node).responds();
     (joining.any(|node| transport.view(node).needs_refill()) && (0..transport.len()).any(is_down))
         .then_some("a refill needs all old nodes: start the one that is down, or abandon the change and begin it again")
 }

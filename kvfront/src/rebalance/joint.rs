@@ -147,7 +147,8 @@ fn check_cover(
 }
 
 async fn until_any_suspected(coordinator: &Coordinator, responding: &AvailableNodes) {
-    while !(0..coordinator.transport.len()).any(|node| responding.has(node) && coordinator.transport.is_suspected(node))
+    while !(0..coordinator.transport.len())
+        .any(|node| responding.has(node) && !coordinator.transport.view(node).responds())
     {
         sleep(CHECK_EVERY).await;
     }

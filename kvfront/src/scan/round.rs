@@ -14,7 +14,7 @@ use crate::coordinator::{Coordinator, CoordinatorHandle};
 use crate::model::key_space::KeySpace;
 use crate::model::response::OpError;
 use crate::ring::Ring;
-use crate::transport::{NodeError, ScanPage, check_voting};
+use crate::transport::{NodeError, ScanPage, check_source, check_voting};
 
 /// Records requested beyond a node's expected share, to allow for tombstones and extra copies.
 pub(crate) const PAGE_MARGIN: usize = 16;
@@ -175,11 +175,7 @@ fn why_unavailable(coordinator: &Coordinator, node: usize) -> Option<NodeError> 
     if !coordinator.ring.is_voter(node) {
         return Some(NodeError::Joining);
     }
-    if coordinator.transport.is_suspected(node) {
-        return Some(NodeError::Suspected);
-    }
-    let standing = coordinator.transport.status(node).0.standing?;
-    check_voting(standing).err().map(NodeError::from)
+    check_source(coordinator.transport.view(node)).err()
 }
 
 async fn page(

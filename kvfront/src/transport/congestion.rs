@@ -152,7 +152,7 @@ impl Transport {
             };
             loop {
                 // Without a quorum, its value would take up the link in vain.
-                if preference.is_quorum(|node| self.view(node).responds())
+                if preference.is_quorum(|node| self.view(node).may_count())
                     && let Some(sent) = self.try_admit_write(preference, traffic.sent)
                 {
                     return LinkPermit {

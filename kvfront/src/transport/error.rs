@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::post_error::PostError;
-use super::view::NotVoting;
+use super::view::{NodeView, NotVoting};
 
 /// A request to one node failed, or was not sent. The message leaves naming the node to the caller.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -28,6 +28,15 @@ pub(crate) enum NodeError {
         "its database was damaged, and no other node has copies of its keys: save all nodes with `dronedispatch backup --from-nodes`, then restore that file into a new, empty cluster"
     )]
     SalvagedOnlyCopies,
+}
+
+/// Fails unless the node [is a source](NodeView::is_source).
+pub(crate) fn check_source(view: NodeView) -> Result<(), NodeError> {
+    match view.why_not_voting() {
+        _ if view.is_source() => Ok(()),
+        Some(reason) if view.responds() => Err(reason.into()),
+        _ => Err(NodeError::Suspected),
+    }
 }
 
 impl From<PostError> for NodeError {

@@ -71,7 +71,7 @@ pub use self::calls::CallError;
 pub(crate) use self::calls::KeyPage;
 pub(crate) use self::congestion::{LinkPermit, Traffic};
 pub(crate) use self::endpoint::Endpoint;
-pub(crate) use self::error::NodeError;
+pub(crate) use self::error::{NodeError, check_source};
 pub(crate) use self::identity::cluster::{ForeignNode, OwnCluster};
 pub use self::link::REQUEST_TIMEOUT;
 pub(crate) use self::link::{BULK_BYTES, SUSPECT_AFTER};

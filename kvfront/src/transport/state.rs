@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use super::identity::state::{Confirmed, IdentityState};
 use super::link::Link;
 use super::ring_results::RingReport;
-use super::view::{Contact, Lifecycle, NodeView, Room, check_voting};
+use super::view::{Contact, Lifecycle, NodeView, Room};
 use crate::clocks::{ClockFault, millis};
 
 /// After a failed connection attempt, messages fail at once for this long instead of each trying to connect.
@@ -269,6 +269,7 @@ impl KnownState {
             Some(Standing::Blank) => Lifecycle::Blank,
             Some(Standing::Returned) => Lifecycle::Returned,
             Some(Standing::Filling { .. }) => Lifecycle::Filling,
+            Some(Standing::Voting) if self.commits.rolled_back().is_some() => Lifecycle::RolledBack,
             Some(Standing::Voting) => Lifecycle::Voting,
         };
         let contact = match &self.link.timing {
@@ -316,7 +317,7 @@ impl KnownState {
     pub(super) fn error(&self) -> Option<String> {
         let hung =
             (self.view().contact == Contact::DiskHung).then(|| "it serves reads, but a write is overdue".to_owned());
-        let not_voting = || Some(check_voting(self.standing()?).err()?.to_string());
+        let not_voting = || Some(self.view().why_not_voting()?.to_string());
         hung.or_else(|| self.failure.clone()).or_else(not_voting)
     }
 

@@ -25,6 +25,10 @@ pub(crate) enum Lifecycle {
     Filling,
     /// It serves all its keys.
     Voting,
+    /// It still votes, but a response had fewer commits than an earlier one: it has resumed a snapshot, or another kvfront has admitted old
+    /// files. This kvfront sends it no request for a key, and discards its responses. It is refilled, or else suspended, which makes it
+    /// blank and [`Self::Postponed`]. With `RF=1` it keeps voting instead.
+    RolledBack,
 }
 
 /// Whether a node responds, at any point of its lifecycle. A slow node looks like a dead one, so a suspicion may be wrong. That only costs time.
@@ -86,6 +90,17 @@ impl NodeView {
         matches!(self.contact, Contact::Responding | Contact::DiskHung) && self.lifecycle == Lifecycle::Voting
     }
 
+    /// Why it does not vote, if it has reported.
+    pub(crate) const fn why_not_voting(self) -> Option<NotVoting> {
+        match self.lifecycle {
+            Lifecycle::Unknown | Lifecycle::Voting => None,
+            Lifecycle::Blank => Some(NotVoting::Blank),
+            Lifecycle::Returned => Some(NotVoting::Returned),
+            Lifecycle::Postponed | Lifecycle::RolledBack => Some(NotVoting::OldFiles),
+            Lifecycle::Filling => Some(NotVoting::Filling),
+        }
+    }
+
     /// Whether it is being refilled, or waits for that.
     pub(crate) fn needs_refill(self) -> bool {
         matches!(self.lifecycle, Lifecycle::Filling | Lifecycle::Postponed)
@@ -130,6 +145,7 @@ const LIFECYCLE: &[Lifecycle] = &[
     Lifecycle::Postponed,
     Lifecycle::Filling,
     Lifecycle::Voting,
+    Lifecycle::RolledBack,
 ];
 const CONTACTS: &[Contact] = &[
     Contact::Excluded,
@@ -148,6 +164,8 @@ pub(crate) enum NotVoting {
     Returned,
     #[error("its disk was lost, and it is being filled from the others")]
     Filling,
+    #[error("its files are old, and it must be refilled")]
+    OldFiles,
 }
 
 /// Fails unless a response with this standing is from a node that votes.

@@ -29,8 +29,8 @@ const ACCEPTED_WITHIN_MS: u64 = 3_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Awaited {
     All,
-    /// Only those not suspected to be down. The watcher starts sooner, but may get a few changes from before its start.
-    Unsuspected,
+    /// Only those that respond and vote. The watcher starts sooner, but may get a few changes from before its start.
+    Sources,
 }
 
 /// One [`Tail`] for each node of one ring document, and what watchers need to read them.
@@ -153,7 +153,8 @@ impl Feeds {
         let newest = self.coordinator.clocks.tick();
         let mut moved = self.moved.subscribe();
         let is_awaited = |node: usize| {
-            !self.ring.is_learner(node) && (awaited == Awaited::All || !self.coordinator.transport.is_suspected(node))
+            !self.ring.is_learner(node)
+                && (awaited == Awaited::All || self.coordinator.transport.view(node).is_source())
         };
         let all_known = async {
             while (0..self.tails.len()).any(|node| is_awaited(node) && self.tails[node].end().is_none()) {

@@ -168,7 +168,7 @@ impl Hub {
     pub(crate) async fn listen(&self, prefix: Key, listener: Arc<dyn Listener>) {
         let _listening = Arc::clone(&self.listeners);
         self.wanted.send_replace(());
-        let position = self.current_position(Awaited::Unsuspected).await;
+        let position = self.current_position(Awaited::Sources).await;
         listener.started();
         let subscription = self.feeds().subscribe(&prefix, &Arc::default());
         Watcher::new(subscription, &position).run(listener).await;

@@ -279,7 +279,7 @@ impl Tail {
                         continue;
                     }
                 };
-                let is_unexplained = polled.is_err() && !coordinator.transport.is_suspected(node);
+                let is_unexplained = polled.is_err() && coordinator.transport.view(node).responds();
                 if failure.is_due(is_unexplained)
                     && let Err(error) = &polled
                 {

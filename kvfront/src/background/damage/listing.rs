@@ -47,7 +47,7 @@ pub(crate) struct DamageListing<'a> {
 
 impl<'a> DamageListing<'a> {
     pub(crate) fn new(coordinator: &'a Coordinator) -> Self {
-        let nodes = (0..coordinator.transport.len()).filter(|node| !coordinator.transport.is_suspected(*node));
+        let nodes = (0..coordinator.transport.len()).filter(|node| coordinator.transport.view(*node).responds());
         Self {
             coordinator,
             nodes: nodes.collect(),

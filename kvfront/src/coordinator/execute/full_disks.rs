@@ -32,7 +32,7 @@ impl Coordinator {
     fn needs_one_of(&self, key: &Key, is_full: impl Fn(usize) -> bool) -> bool {
         let preference = self.ring.preference(key);
         preference.voters().iter().copied().any(&is_full)
-            && !preference.is_quorum(|node| !is_full(node) && !self.transport.is_suspected(node))
+            && !preference.is_quorum(|node| !is_full(node) && self.transport.view(node).may_count())
     }
 
     /// Reads the key, and gives the reason for rejecting the command unless a quorum has room for replacing that value.

@@ -350,20 +350,24 @@ impl Coordinator {
         Finished { outcome, preference }
     }
 
-    /// Reads a key's record from its voters. Suspected ones are asked only if the others are no quorum, because each costs a timeout.
+    /// Reads a key's record from its voters. Those that may not count are asked only if the others are no quorum, as each may cost a timeout.
     /// Nodes that fail or become suspected are left out.
     pub(crate) async fn copies(&self, key: &Key) -> Vec<(usize, Held)> {
         let (preference, began) = (self.ring.preference(key), Instant::now());
-        let is_up = |node: usize| !self.transport.is_suspected(node);
-        let (nodes, reads_all) = (preference.voters(), !preference.is_quorum(is_up));
+        let may_count = |node: usize| self.transport.view(node).may_count();
+        let (nodes, reads_all) = (preference.voters(), !preference.is_quorum(may_count));
         let (mailbox, mut left, mut copies) = (Mailbox::new(), Vec::new(), Vec::new());
-        for (rank, &node) in nodes.iter().enumerate().filter(|(_, node)| reads_all || is_up(**node)) {
+        for (rank, &node) in nodes
+            .iter()
+            .enumerate()
+            .filter(|(_, node)| reads_all || may_count(**node))
+        {
             self.transport.send(node, key.clone(), Request::Read, &mailbox, 1, rank);
             left.push(rank);
         }
         while !left.is_empty() {
             let Ok(events) = timeout(Duration::from_millis(self.limits.phase_ms), mailbox.take()).await else {
-                left.retain(|&rank| !self.transport.is_suspected(nodes[rank]) && began.elapsed() < COPIES_TIMEOUT);
+                left.retain(|&rank| may_count(nodes[rank]) && began.elapsed() < COPIES_TIMEOUT);
                 continue;
             };
             for event in events {

@@ -92,6 +92,30 @@ fn a_node_is_admitted_returns_on_old_files_and_is_refilled() {
 }
 
 #[test]
+fn a_voter_that_has_gone_back_is_used_for_nothing_until_it_has_started_on_its_newest_files() {
+    let node = endpoint();
+    node.apply(read(1, 9, Voting));
+    for (commit, standing, lifecycle, expected) in [
+        (5, Voting, Lifecycle::RolledBack, ""),
+        (12, Voting, Lifecycle::RolledBack, ""),
+        (12, Blank, Lifecycle::Blank, ""),
+        (9, Returned, Lifecycle::Returned, ""),
+        (9, Voting, Lifecycle::Voting, ALL_USES),
+    ] {
+        let files = Files {
+            incarnation: 1,
+            commit,
+            standing,
+            start_commit: None,
+        };
+        let at_send = node.state().commits;
+        assert_eq!(node.apply(Event::FilesShown(&at_send, files)).is_news, commit == 5);
+        node.apply(polled(1, report(1, commit, standing)));
+        assert_eq!((view(&node).lifecycle, &*uses(&node)), (lifecycle, expected));
+    }
+}
+
+#[test]
 fn each_loss_of_contact_ends_by_its_own_proof() {
     let node = endpoint();
     let denied = IdentityState::Denied("another node".into());

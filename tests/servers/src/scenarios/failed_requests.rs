@@ -14,7 +14,7 @@ use super::bulk::{apply, key, put_of, restart_on};
 use crate::cluster::{Cluster, Files, Program, Server, Shape};
 
 /// From now on, loses the requests of this route for which `is_lost` holds. Returns their count.
-fn lose(route: &str, mut is_lost: impl FnMut(&Sent<'_>) -> bool + 'static) -> Rc<Cell<usize>> {
+pub(super) fn lose(route: &str, mut is_lost: impl FnMut(&Sent<'_>) -> bool + 'static) -> Rc<Cell<usize>> {
     let (start, lost) = (format!("POST /internal/{route}"), Rc::new(Cell::new(0)));
     let count = Rc::clone(&lost);
     let saboteur = move |sent: Sent<'_>| {
@@ -27,7 +27,7 @@ fn lose(route: &str, mut is_lost: impl FnMut(&Sent<'_>) -> bool + 'static) -> Rc
 }
 
 /// Whether a request is more than a probe, which would end the suspicion that a failure causes.
-fn has_content(sent: &Sent<'_>) -> bool {
+pub(super) fn has_content(sent: &Sent<'_>) -> bool {
     let head = String::from_utf8_lossy(sent.bytes);
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
     length.is_some_and(|length| length.parse::<usize>().unwrap() > 40)

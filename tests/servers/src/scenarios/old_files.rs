@@ -1,11 +1,14 @@
 //! Nodes start on old files or without any, and then get their own back.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use virtual_time::{eventually, ms, secs, simulate};
 
+use super::failed_requests::{has_content, lose};
 use crate::cluster::{Cluster, Files, Server, Shape};
 
 const KEYS: usize = 30;
@@ -180,5 +183,103 @@ fn a_refill_that_outlasts_the_empty_disks_leaves_the_returned_files_alone() {
         for node in front.get("/cluster").await.body["nodes"].as_array().unwrap() {
             assert_eq!(node["generation"], 1, "{node}");
         }
+    });
+}
+
+#[test]
+fn repair_and_expiry_leave_out_a_node_that_waits_for_its_refill() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape {
+            nodes: 5,
+            ..Shape::default()
+        })
+        .await;
+        let old = cluster.nodes[0].copy_files();
+        // Some of these have no quorum when they expire.
+        for line in (0..KEYS).map(|key| format!("PUT /kv/brief{key}")) {
+            let put = cluster.fronts[0].request(&line, json!({"value": 1, "ttl_sec": 10}));
+            put.await.ok().unwrap();
+        }
+        write(&cluster, 2).await;
+        cluster.nodes[4].kill();
+        swap(&cluster, &[old]);
+        // New kvfronts have seen no later commit, so they do not suspect the node.
+        for front in &cluster.fronts {
+            front.kill();
+            front.start();
+        }
+        sleep(secs(20)).await;
+        let waiting = first_node(&cluster).await;
+        assert!(waiting["up"] == true && waiting["standing"] == "returned", "{waiting}");
+
+        let routes = Rc::new(RefCell::new(BTreeSet::new()));
+        let seen = Rc::clone(&routes);
+        lose("", move |sent| {
+            let head = String::from_utf8_lossy(sent.bytes);
+            let route = head.split(['/', ' ', '?']).nth(3).unwrap();
+            if sent.server == "n0" && (route != "exchange" || has_content(sent)) {
+                seen.borrow_mut().insert(route.to_owned());
+            }
+            false
+        });
+        sleep(secs(100)).await;
+        let for_keys = ["exchange", "expired", "hashes", "page"];
+        let routes = routes.take();
+        assert!(
+            routes.contains("node") && !for_keys.iter().any(|route| routes.contains(*route)),
+            "{routes:?}"
+        );
+        cluster.nodes[4].start();
+        assert_recovers(&cluster, 2).await;
+    });
+}
+
+#[test]
+fn a_lock_s_first_waiter_is_not_delayed_by_a_node_that_does_not_vote() {
+    simulate(async || {
+        let (cluster, old) = with_old_files(1).await;
+        lose("refill", |_| true);
+        swap(&cluster, &old);
+        sleep(secs(3)).await;
+        assert_eq!(first_node(&cluster).await["standing"], "filling");
+        let [waiter, holder] = [&cluster.fronts[0], &cluster.fronts[1]];
+        let acquire = "POST /lock/acquire/l?ttl_sec=60&wait_sec=5";
+        let token = holder.request(acquire, Value::Null).await.body["token"].take();
+        let release = async {
+            sleep(ms(50)).await;
+            let line = format!("POST /lock/release/l?token={}", token.as_str().unwrap());
+            holder.request(&line, Value::Null).await.ok().unwrap();
+        };
+        let (grant, ()) = tokio::join!(waiter.request(acquire, Value::Null), release);
+        // The watch of the locks would wait 500 ms for the node's feed.
+        assert!(grant.body["ok"] == true && grant.took() < ms(450), "{grant}");
+    });
+}
+
+#[test]
+fn old_files_that_another_kvfront_has_admitted_do_not_count_as_voting() {
+    simulate(async || {
+        let cluster = Cluster::start(Shape::default()).await;
+        let [witness, other] = [&cluster.fronts[0], &cluster.fronts[1]];
+        write(&cluster, 1).await;
+        let old = cluster.nodes[0].copy_files();
+        // Only the witness learns of the next commits, and it can neither record them nor start a refill.
+        other.kill();
+        lose("node", |sent| sent.client == "f0");
+        for key in 0..KEYS {
+            witness.put(&format!("k{key}"), 2).await.ok().unwrap();
+        }
+        swap(&cluster, &[old]);
+        other.start();
+        sleep(secs(5)).await;
+        cluster.nodes[0].get("/ready/voting").await.ok().unwrap();
+        let metrics = witness.get("/metrics").await.body;
+        assert!(
+            metrics.as_str().unwrap().contains("kvfront_node_voting{node=\"n0\"} 0"),
+            "{metrics}"
+        );
+        lose("node", |_| false);
+        assert_recovers(&cluster, 2).await;
+        assert_eq!(first_node(&cluster).await["generation"], 2);
     });
 }
