@@ -19,8 +19,8 @@ use service::clock::WallClock;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
-use super::cluster::placement::{Placement, RingState};
 use super::cluster::identity;
+use super::cluster::placement::{Placement, RingState};
 use super::commit_log::Unapplied;
 use super::database::checkpoint::Checkpoints;
 use super::database::files;
