@@ -1,6 +1,5 @@
 //! The state that the writer shares with readers.
 
-use std::fs::File;
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -10,6 +9,7 @@ use tokio::sync::{Notify, watch};
 use crate::clock::NodeClock;
 use crate::storage::cluster::placement::Placement;
 use crate::storage::database::node_row::NodeRow;
+use crate::storage::database::open::DatabaseLock;
 use crate::storage::health::Health;
 use crate::storage::metrics::StoreMetrics;
 use crate::storage::read::disk::Readers;
@@ -42,7 +42,7 @@ pub(crate) struct Shared {
     /// The incarnation whose files are being set aside.
     pub(crate) set_aside: Option<u64>,
     /// Keeps other processes out for as long as this one may write.
-    pub(crate) _lock: File,
+    pub(crate) _lock: DatabaseLock,
 }
 
 impl Shared {

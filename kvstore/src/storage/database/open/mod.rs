@@ -58,7 +58,7 @@ const READER_CACHE: i64 = -256;
 pub(crate) struct Opened {
     pub(crate) writer: Connection,
     pub(crate) loaded: Loaded,
-    pub(crate) lock: File,
+    pub(crate) lock: DatabaseLock,
 }
 
 /// Opens or creates the database at `path` when a process starts. `new_incarnation` is used if it is created. With `forget_ring` the node
@@ -301,8 +301,19 @@ pub(crate) fn checkpoint_and_close(connection: Connection) -> rusqlite::Result<(
     connection.close().map_err(|(_, error)| error)
 }
 
+/// The lock on a database, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct DatabaseLock(File);
+
+impl Drop for DatabaseLock {
+    /// Closing the file is not enough: a child process that another thread is just starting has a copy of it.
+    fn drop(&mut self) {
+        drop(self.0.unlock());
+    }
+}
+
 /// Takes the lock file beside the database. The lock ends with the process, however that ends.
-pub(crate) fn lock_database(path: &Path) -> Result<File, OpenError> {
+pub(crate) fn lock_database(path: &Path) -> Result<DatabaseLock, OpenError> {
     let dir = heap::folder_of(path);
     if !dir.is_dir() {
         return Err(OpenError::NoDirectory {
@@ -314,7 +325,9 @@ pub(crate) fn lock_database(path: &Path) -> Result<File, OpenError> {
         path: path.to_owned(),
         source,
     })?;
-    locked.ok_or_else(|| OpenError::InUse { path: path.to_owned() })
+    locked
+        .map(DatabaseLock)
+        .ok_or_else(|| OpenError::InUse { path: path.to_owned() })
 }
 
 /// Whether this file is a kvstore's database.

@@ -228,3 +228,14 @@ fn damage_is_found_at_start() {
     std::fs::write(&path, &bytes[..middle]).unwrap();
     assert!(rejection_of(&path).contains("damaged"), "a truncated file too");
 }
+
+#[test]
+fn the_lock_ends_although_a_child_process_has_a_copy_of_its_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("kv.db");
+    let lock = lock_database(&path).unwrap();
+    let _inherited = lock.0.try_clone().unwrap();
+    assert!(matches!(lock_database(&path), Err(OpenError::InUse { .. })));
+    drop(lock);
+    lock_database(&path).unwrap();
+}
