@@ -39,7 +39,13 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
         return Vec::new();
     };
     let ring = ring_of(cluster);
-    let down = nodes.iter().filter(|node| node["up"] == false).count();
+    let role = |node: &Value| {
+        let mut members = ring.iter().flat_map(|ring| &ring.nodes);
+        let member = members.find(|member| node["name"] == *member.name);
+        member.map_or(NodeRole::Member, |member| member.role)
+    };
+    let is_affected = |node: &&Value| node["up"] == false || standing_unless_voting(node, role(node)).is_some();
+    let is_alone = nodes.iter().filter(is_affected).count() <= 1;
     let mut findings = Vec::new();
     for node in nodes {
         let name = node["name"].as_str().unwrap_or("?");
@@ -49,16 +55,10 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
             findings.push(Finding::ill("clock", format!("{name}: {error}"), advice));
             continue;
         }
-        let in_ring = ring.iter().flat_map(|ring| &ring.nodes).find(|node| node.name == name);
         let slowness = slowness(node, name);
         // A node that is suspected for being slow needs neither a start nor a replacement.
         if slowness.is_none() || node["up"] != false {
-            findings.extend(state(
-                node,
-                name,
-                in_ring.map_or(NodeRole::Member, |node| node.role),
-                down <= 1,
-            ));
+            findings.extend(state(node, name, role(node), is_alone));
         }
         findings.extend(slowness);
         findings.extend(disk(node, name));
@@ -83,7 +83,11 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
             "only {} % of the keys have a quorum; the others and all scans return 503",
             (100.0 * share).floor()
         );
-        findings.push(Finding::ill("cluster", found, "start the nodes that are down"));
+        findings.push(Finding::ill(
+            "cluster",
+            found,
+            "start the nodes that are down or have old files, on their newest files",
+        ));
     }
     if findings.is_empty() {
         let waiting = cluster["hints_waiting"].as_u64().unwrap_or(0);
@@ -154,16 +158,21 @@ fn state(node: &Value, name: &str, role: NodeRole, is_alone: bool) -> Option<Fin
             ),
         });
     }
-    // A joining node votes only after it has been admitted.
-    let standing = node["standing"]
-        .as_str()
-        .filter(|standing| *standing != "voting" && role != NodeRole::Joining)?;
+    let standing = standing_unless_voting(node, role)?;
+    let why = node["error"].as_str().map(|error| format!(": {error}"));
     Some(Finding::hint(
         "cluster",
-        format!("{name} is {standing}"),
+        format!("{name} is {standing}{}", why.unwrap_or_default()),
         "a single node is refilled or compared automatically: keep the others up meanwhile; if a quorum of disks is lost or old, start \
          those nodes on their newest files, or else `dronedispatch backup --from-nodes` saves the rest",
     ))
+}
+
+/// A joining node votes only after it has been admitted, so its standing is no finding.
+fn standing_unless_voting(node: &Value, role: NodeRole) -> Option<&str> {
+    node["standing"]
+        .as_str()
+        .filter(|standing| *standing != "voting" && role != NodeRole::Joining)
 }
 
 fn rollback(node: &Value, name: &str) -> Option<Finding> {

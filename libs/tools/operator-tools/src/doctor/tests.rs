@@ -211,6 +211,20 @@ fn the_cluster_tells_of_its_nodes() {
 }
 
 #[test]
+fn a_dead_node_may_be_replaced_only_while_the_others_vote() {
+    for (standing, is_advised) in [("voting", true), ("filling", false), ("returned", false)] {
+        let other = json!({"name": "b", "up": true, "standing": standing, "error": "it waits for a"});
+        let cluster = json!({"nodes": [{"name": "a", "up": false}, other]});
+        let findings = format!(
+            "{:?}",
+            Probes::with(&all_ready_but(&[]), Vec::new(), Some(cluster)).findings()
+        );
+        assert_eq!(findings.contains("ring replace"), is_advised, "{findings}");
+        assert_eq!(findings.contains("it waits for a"), !is_advised, "{findings}");
+    }
+}
+
+#[test]
 fn only_a_clock_that_causes_rejections_is_blamed() {
     let complaint = "this node's clock is 0.8 s ahead of that of its coordinators";
     let answers = all_ready_but(&[("kvstore_a", not_ready("clock", None, complaint))]);
