@@ -17,7 +17,6 @@ use super::state::Api;
 use crate::cluster_report::{Cluster, EngineName, Member, Node, OwnEngine, Phase, RingSize};
 use crate::engine::Engine;
 use crate::ring::{PARTITIONS, VNODES_PER_NODE, quorum_of};
-use crate::transport::Lifecycle;
 
 #[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Health {
@@ -111,7 +110,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                 error: coordinator
                     .transport
                     .why_not_refillable(node)
-                    .filter(|_| !status.suspected || state.view().lifecycle == Lifecycle::Postponed)
+                    .filter(|_| !status.suspected)
                     .or(status.error),
                 code: coordinator.transport.set_back(node).map(|_| CLOCK_SET_BACK),
                 last_answer_ms_ago: status.last_answer_ms_ago,

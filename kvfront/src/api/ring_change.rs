@@ -17,7 +17,6 @@ use crate::background::ring_progress::Progress;
 use crate::coordinator::{Coordinator, CoordinatorHandle};
 use crate::rebalance::{Rejection, request, role};
 use crate::ring::{Backend, quorum_of};
-use crate::transport::Lifecycle;
 
 /// How long the response waits for the first response of a new node, so that it does not show the node as down.
 const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -139,7 +138,7 @@ pub(super) fn status(coordinator: &Coordinator, progress: Progress) -> RingStatu
             up: !health.suspected,
             error: health
                 .error
-                .filter(|_| health.suspected && coordinator.transport.view(node).lifecycle != Lifecycle::Postponed)
+                .filter(|_| health.suspected)
                 .or_else(|| coordinator.transport.why_not_refillable(node)),
             standing: health.standing.map(Into::into),
             records: coordinator

@@ -95,7 +95,7 @@ impl Worker for HintedHandoff {
         }
         let transport = &self.coordinator.transport;
         let mut views = (0..transport.len()).map(|node| transport.view(node));
-        let is_counting = views.any(|view| !view.responds() || view.is_full());
+        let is_counting = views.any(|view| !view.may_take_copy() || view.is_full());
         let pause = if is_counting {
             (began.elapsed() * COUNTING_PAUSE_FACTOR).min(MAX_REST)
         } else {

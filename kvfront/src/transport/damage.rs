@@ -57,13 +57,13 @@ impl Transport {
         if self.too_many_lost().is_some() {
             return Some(TOO_MANY_LOST.to_owned());
         }
-        let is_silent = |other| !self.view(other).responds() && self.view(other).lifecycle != Lifecycle::Postponed;
+        let is_silent = |other| !self.view(other).responds();
         let silent =
             (0..self.len()).find(|&other| other != node && self.ring.is_in_settled(other) && is_silent(other))?;
         let loss = if self.view(node).lifecycle == Lifecycle::Postponed {
             "its files are old"
         } else {
-            "its disk was lost"
+            "its files were lost or old"
         };
         Some(format!(
             "{loss}, and its refill waits for {}: start that node, on an empty disk if its own is lost too",

@@ -70,19 +70,21 @@ impl Endpoint {
     }
 
     pub(super) fn apply(&self, event: Event<'_>) -> Change {
-        let mut state = lock(&self.state);
-        let (before, is_news) = (self.view(), state.apply(event, Instant::now()));
+        let (mut state, now) = (lock(&self.state), Instant::now());
+        let (before, is_news) = (self.view(), state.apply(event, now));
         let after = state.view();
         self.view.store(after.to_bits(), Ordering::Relaxed);
-        let is_suspected = before.responds() && matches!(after.contact, Contact::Silent | Contact::DiskHung);
-        let suspicion = is_suspected.then(|| state.failure.clone());
+        let is_logged = state.contact_log.is_due(after.responds(), now);
+        let failure = is_logged.then(|| state.failure.clone());
         drop(state);
 
-        let has_recovered = !before.responds() && after.responds();
-        if let Some(reason) = suspicion {
-            tracing::warn!(node = %self.backend, reason, "node suspected");
-        } else if has_recovered {
-            tracing::info!(node = %self.backend, "node answers");
+        match failure {
+            Some(_) if after.responds() => tracing::info!(node = %self.backend, "node answers"),
+            // Whoever excludes a node logs why.
+            Some(reason) if after.contact != Contact::Excluded => {
+                tracing::warn!(node = %self.backend, reason, "node suspected")
+            }
+            _ => {}
         }
         if after.lifecycle == Lifecycle::Postponed && before.lifecycle != Lifecycle::Postponed {
             tracing::warn!(node = %self.backend, "the node's files are old; it serves nothing until a refill can finish, or its newest files are back");
@@ -90,7 +92,10 @@ impl Endpoint {
         if is_degraded(after) && !is_degraded(before) {
             self.degraded.notify_one();
         }
-        Change { has_recovered, is_news }
+        Change {
+            has_recovered: !before.responds() && after.responds(),
+            is_news,
+        }
     }
 
     /// Closes the connection, so that the next call resolves the name again.

@@ -11,7 +11,7 @@
 //! - Every request passes through `request` and `connection` to an `endpoint`. `route` has its rules, and the table of exceptions.
 //! - A Paxos message passes through `send_queue` and `exchange` first.
 //! - Other requests: `calls`, `scan`, `ring_call`, `clock`, `damage`, `disk`, `refill`, and the long polls `changes` and `expired`.
-//! - `view`: a node's life, and what it may be used for. `state`: the state machine behind that view.
+//! - `view`: a node's life, and what it may be used for. `state`: the state machine behind that view. `contact_log`: its log.
 //! - `link`: a node's measured speed and its timeouts. `congestion` and `downlink`: full links.
 //! - `report`: a node's description of itself. `older_nodes`: all that is done for nodes of older releases.
 //! - `identity`: checks that a URL leads to the right node.
@@ -23,6 +23,7 @@ pub(crate) mod changes;
 mod clock;
 mod congestion;
 mod connection;
+mod contact_log;
 mod damage;
 mod disk;
 mod downlink;

@@ -37,6 +37,9 @@ pub(super) enum PostError {
     /// The response has a clock that is too far ahead.
     #[error(transparent)]
     Skew(#[from] SkewError),
+    /// The node [has gone back](register::rollback), so the request was not sent, or its response was discarded. The node may be up.
+    #[error("it has gone back to an older state, and must be refilled")]
+    RolledBack { is_sent: bool },
     /// The node rejected it, and this kvfront has a newer ring document by now. The node is healthy.
     #[error("the ring has changed")]
     Outdated { is_final: bool },
@@ -67,6 +70,7 @@ impl PostError {
             Self::Rejected { reason, .. } => Self::Rejected { reason, is_final },
             Self::Status { response, .. } => Self::Status { response, is_final },
             Self::Outdated { .. } => Self::Outdated { is_final },
+            Self::RolledBack { .. } => Self::RolledBack { is_sent: true },
             Self::Sent(_) | Self::TimedOut(_) | Self::TooLarge { .. } | Self::Undecodable(_) | Self::Skew(_) => self,
         }
     }
@@ -75,6 +79,7 @@ impl PostError {
     pub(super) const fn may_take_effect(&self) -> bool {
         match self {
             Self::Unsent(_) => false,
+            Self::RolledBack { is_sent } => *is_sent,
             Self::Rejected { is_final, .. } | Self::Status { is_final, .. } | Self::Outdated { is_final } => !*is_final,
             Self::Sent(_) | Self::TimedOut(_) | Self::TooLarge { .. } | Self::Undecodable(_) | Self::Skew(_) => true,
         }

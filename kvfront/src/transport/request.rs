@@ -18,7 +18,6 @@ use super::link::Timeouts;
 use super::node::Node;
 use super::post_error::PostError;
 use super::rejection::{Cause, ErrorResponse};
-use super::rollback::ROLLED_BACK;
 use super::route::{Route, Rule};
 use super::state::Event;
 
@@ -101,7 +100,7 @@ impl Endpoint {
         let mut connection = slot.take();
         let result = async {
             if route.follows(Rule::Rollback) && at_send.rolled_back().is_some() {
-                return Err(PostError::unsent(ROLLED_BACK));
+                return Err(PostError::RolledBack { is_sent: false });
             }
             let (head, body) = self.post(member, &mut connection, &request).await?.into_parts();
             let (headers, bytes, took) = (head.headers, body.len(), sent_at.elapsed());
@@ -272,8 +271,8 @@ impl Node {
     /// Draws all consequences of a failed request.
     pub(super) fn record_failure(&self, route: Route, access: Access, error: &PostError) {
         match error {
-            // The node is healthy.
-            PostError::TooLarge { .. } | PostError::Outdated { .. } => return,
+            // These do not show that the node is down.
+            PostError::TooLarge { .. } | PostError::Outdated { .. } | PostError::RolledBack { .. } => return,
             PostError::Skew(skew) => self.record_clock_skew(skew.ahead_ms.cast_signed()),
             PostError::Status { response, .. } => match (response.cause(), response.sender_ahead_ms()) {
                 (Some(Cause::Identity), _) => self.own.recheck.notify_one(),
@@ -288,7 +287,13 @@ impl Node {
         if is_harmless || !route.follows(Rule::Suspicion) {
             return tracing::debug!(node = %self.backend(), call = route.name(), %error, "a request to the node failed");
         }
-        let reason = error.to_string();
+        let reason = match error {
+            // A proxy may fail one route alone.
+            PostError::Status { .. } | PostError::Undecodable(_) if !error.is_rejection() => {
+                format!("{error} ({})", route.path())
+            }
+            _ => error.to_string(),
+        };
         self.apply(match error {
             PostError::TimedOut(_) => Event::TimedOut(access, &reason),
             _ => Event::Failed(&reason),

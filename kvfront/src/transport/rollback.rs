@@ -10,9 +10,6 @@ use super::node::Node;
 use super::post_error::PostError;
 use super::state::Event;
 
-/// Why a node's responses are discarded.
-pub(super) const ROLLED_BACK: &str = "it has gone back to an older state, and must be refilled";
-
 /// Why the replies of a node do not count at the start of its refill.
 pub(super) const REFILL_NOT_RECORDED: &str = "its disk was lost, and the other nodes have not recorded its refill yet";
 
@@ -53,7 +50,7 @@ impl Node {
             );
         }
         if self.state().commits.discards(at_send) {
-            return Err(PostError::sent(ROLLED_BACK));
+            return Err(PostError::RolledBack { is_sent: true });
         }
         Ok(())
     }

@@ -16,6 +16,7 @@ use register::timing::Access;
 use register::{Ballot, Epoch, HlcTime, Standing};
 use tokio::time::Instant;
 
+use super::contact_log::ContactLog;
 use super::identity::state::{Confirmed, IdentityState};
 use super::link::Link;
 use super::ring_results::RingReport;
@@ -55,7 +56,7 @@ pub(super) enum Event<'a> {
 
     /// It has served an envelope.
     Responded(Access, SelfReport),
-    /// Its writer has served a membership request. That ends no silence, because envelopes may still fail.
+    /// Its writer has served a membership request. That ends no silence, because envelopes may still fail, unless it gets none.
     WriterResponded {
         report: SelfReport,
         generation: u64,
@@ -112,6 +113,7 @@ pub(crate) struct KnownState {
     pub(crate) link: Link,
     pub(super) last_response: Option<Instant>,
     pub(super) last_read: Option<Instant>,
+    pub(super) contact_log: ContactLog,
     /// Why it is suspected.
     pub(super) failure: Option<String>,
     /// The end of the pause after a failed connection attempt, and its error.
@@ -142,8 +144,9 @@ pub(crate) struct KnownState {
 }
 
 impl KnownState {
-    /// Returns whether the workers must look at the node again: it has another incarnation, standing or identity, or has gone back.
+    /// Returns whether the workers must look at the node again: it has another incarnation, standing or identity, or other files.
     pub(super) fn apply(&mut self, event: Event<'_>, now: Instant) -> bool {
+        let rolled_back = self.commits.rolled_back();
         match event {
             Event::Identified(identity) => {
                 let is_granted = identity != self.identity && matches!(identity, IdentityState::Granted(_));
@@ -186,6 +189,11 @@ impl KnownState {
                     // Once a refilled disk votes, the one that it has replaced is behind, whatever its commit number.
                     self.commits.record(replaced, u64::MAX);
                 }
+                // It gets no probe while its files are old.
+                if self.commits.rolled_back().is_some() {
+                    self.last_response = Some(now);
+                    self.link.timing.responded(Access::Read);
+                }
                 if is_idle {
                     self.link.timing.writer_responded();
                 }
@@ -209,11 +217,11 @@ impl KnownState {
 
             Event::FilesShown(at_send, files) => {
                 files.compare(&mut self.commits, at_send);
-                return self.has_gone_back_since(at_send);
+                return self.commits.rolled_back() != rolled_back;
             }
             Event::CommitShown(at_send, incarnation, commit) => {
                 self.commits.compare(at_send, incarnation, commit);
-                return self.has_gone_back_since(at_send);
+                return self.commits.rolled_back() != rolled_back;
             }
             Event::OnlyCopiesRolledBack => self.commits = KnownCommits::default(),
             Event::RollbackReported => self.rollback_reported_at = Some(now),
@@ -258,18 +266,14 @@ impl KnownState {
         before.is_none_or(|before| (before.incarnation, before.standing) != (report.incarnation, report.standing))
     }
 
-    fn has_gone_back_since(&self, at_send: &KnownCommits) -> bool {
-        at_send.rolled_back().is_none() && self.commits.rolled_back().is_some()
-    }
-
     pub(crate) fn view(&self) -> NodeView {
         let lifecycle = match self.standing() {
             None => Lifecycle::Unknown,
             Some(Standing::Blank | Standing::Returned) if self.is_postponed => Lifecycle::Postponed,
             Some(Standing::Blank) => Lifecycle::Blank,
             Some(Standing::Returned) => Lifecycle::Returned,
+            Some(_) if self.commits.rolled_back().is_some() => Lifecycle::RolledBack,
             Some(Standing::Filling { .. }) => Lifecycle::Filling,
-            Some(Standing::Voting) if self.commits.rolled_back().is_some() => Lifecycle::RolledBack,
             Some(Standing::Voting) => Lifecycle::Voting,
         };
         let contact = match &self.link.timing {

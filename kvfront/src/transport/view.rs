@@ -6,28 +6,28 @@ use register::Standing;
 
 /// The state of a node's files. The node reports its [`Standing`], and the membership worker changes that by the verdicts of
 /// `libs/kv/register/src/voting.rs`.
+///
+/// An *incarnation* is the random id of a node's database, and its *commits* count its writes. Files are *old* if the other nodes or this
+/// kvfront know of a later incarnation, or of more commits. With `RF=1` old files vote anyway, because no other node has their keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Lifecycle {
     /// It has not reported since this kvfront started.
     Unknown,
-    /// It has nothing to vote with, and serves no key. It is admitted if no other node remembers it. Otherwise its disk was lost or its
-    /// refill interrupted, and it is refilled.
+    /// It has nothing to vote with, and serves no key. It is admitted if no other node remembers it. Otherwise its disk was lost, and its
+    /// refill starts at once, as there are no files to protect. After an interrupted refill, its files count as old.
     Blank,
-    /// It has restarted, and serves no key. It is admitted if it has the incarnation and every commit that the other nodes or this kvfront
-    /// know of. Otherwise its files are old: it is refilled, or [`Self::Postponed`]. With `RF=1` it is admitted anyway, under a new
-    /// incarnation, because no other node has its keys.
+    /// It has restarted, and serves no key. It is admitted unless its files are old. Then it is refilled, or [`Self::Postponed`].
     Returned,
-    /// Its files are old, and a refill could not finish: another node is down or does not vote, or too many need one. It serves no key. It
-    /// keeps its incarnation, so that it can still be restarted on its newest files.
+    /// Its files are old, and a refill could not finish: another node is down or does not vote, or more than a minority of a key's list
+    /// need one. It serves no key. It keeps its incarnation, so it is admitted if it restarts on its newest files.
     Postponed,
-    /// It gets its keys from the other nodes, under a new incarnation, and then votes. Meanwhile it takes writes, and serves the keys that
-    /// were written since. Its replies count once the others have recorded that incarnation.
+    /// It gets its keys from the other nodes, under a new incarnation, and then votes. Once the others have recorded that incarnation, its
+    /// former files are old and its replies count. It accepts prepared writes, and serves only the keys that it has got that way.
     Filling,
     /// It serves all its keys.
     Voting,
-    /// It still votes, but a response had fewer commits than an earlier one: it has resumed a snapshot, or another kvfront has admitted old
-    /// files. This kvfront sends it no request for a key, and discards its responses. It is refilled, or else suspended, which makes it
-    /// blank and [`Self::Postponed`]. With `RF=1` it keeps voting instead.
+    /// It serves as if nothing had happened, but a response has shown old files: it has resumed a snapshot, or another kvfront has admitted
+    /// it. This kvfront sends it no request for a key and discards its responses. It is refilled, or else stopped and [`Self::Postponed`].
     RolledBack,
 }
 
@@ -162,7 +162,7 @@ pub(crate) enum NotVoting {
     Blank,
     #[error("the cluster is being set up: this node has restarted and is being verified")]
     Returned,
-    #[error("its disk was lost, and it is being filled from the others")]
+    #[error("its files were lost or old, and it is being filled from the others")]
     Filling,
     #[error("its files are old, and it must be refilled")]
     OldFiles,

@@ -95,6 +95,7 @@ fn a_node_is_admitted_returns_on_old_files_and_is_refilled() {
 fn a_voter_that_has_gone_back_is_used_for_nothing_until_it_has_started_on_its_newest_files() {
     let node = endpoint();
     node.apply(read(1, 9, Voting));
+    node.apply(Event::Failed("restarting"));
     for (commit, standing, lifecycle, expected) in [
         (5, Voting, Lifecycle::RolledBack, ""),
         (12, Voting, Lifecycle::RolledBack, ""),
@@ -109,8 +110,12 @@ fn a_voter_that_has_gone_back_is_used_for_nothing_until_it_has_started_on_its_ne
             start_commit: None,
         };
         let at_send = node.state().commits;
-        assert_eq!(node.apply(Event::FilesShown(&at_send, files)).is_news, commit == 5);
+        assert_eq!(
+            node.apply(Event::FilesShown(&at_send, files)).is_news,
+            commit == 5 || standing == Returned
+        );
         node.apply(polled(1, report(1, commit, standing)));
+        assert!(view(&node).responds());
         assert_eq!((view(&node).lifecycle, &*uses(&node)), (lifecycle, expected));
     }
 }

@@ -85,6 +85,15 @@ fn waiting_nodes_serve_nothing_even_after_their_witnesses_are_gone() {
         let waiting = first_node(&cluster).await;
         assert_eq!(waiting["incarnation"], before["incarnation"]);
         assert!(waiting["error"].to_string().contains("newest files"), "{waiting}");
+        assert_eq!(waiting["state"], "up");
+        cluster.nodes[0].kill();
+        sleep(secs(2)).await;
+        let dead = first_node(&cluster).await;
+        assert!(
+            dead["up"] == false && dead["error"].to_string().contains("refused"),
+            "{dead}"
+        );
+        cluster.nodes[0].start();
 
         cluster.nodes[2].kill();
         for front in &cluster.fronts {
@@ -203,7 +212,7 @@ fn repair_and_expiry_leave_out_a_node_that_waits_for_its_refill() {
         write(&cluster, 2).await;
         cluster.nodes[4].kill();
         swap(&cluster, &[old]);
-        // New kvfronts have seen no later commit, so they do not suspect the node.
+        // New kvfronts have seen no later commit, so only its standing keeps their requests from the node.
         for front in &cluster.fronts {
             front.kill();
             front.start();
