@@ -112,11 +112,20 @@ impl History {
     /// When all values have expired, also those with an unknown outcome.
     pub fn last_expiry(&self) -> Duration {
         let keys = self.keys.borrow();
-        let earliest = keys
-            .values()
+        let end = |&(earliest, latest): &(Duration, Duration)| {
+            let by_deadline = earliest + 2 * self.skew + secs(2);
+            // A kvfront that sleeps may store a value long after the deadline.
+            if latest == Duration::MAX {
+                by_deadline
+            } else {
+                by_deadline.max(latest)
+            }
+        };
+        keys.values()
             .flat_map(|key| key.expiries.values())
-            .map(|(earliest, _)| *earliest);
-        earliest.max().unwrap_or_default() + 2 * self.skew + secs(2)
+            .map(end)
+            .max()
+            .unwrap_or_default()
     }
 
     pub fn check(&self) {
