@@ -9,6 +9,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use kv_api::{ChangeEnd, RingBody, RingNode, RingStatus};
 use register::reconfiguration::{Obstacle, Stage};
 use service::http::{ApiError, Json, Warnings, detached};
+use tokio::time::Instant;
 use tokio::time::timeout;
 
 use super::errors::{RETRY_AFTER_SEC, not_started};
@@ -129,7 +130,8 @@ pub(super) fn status(coordinator: &Coordinator, progress: Progress) -> RingStatu
         let seat = next.and_then(|next| next.member(&backend.name)).map(|own| &own.seat);
         let mut holders = document.ring.nodes.iter();
         let replaced = holders.find(|holder| holder.name != backend.name && Some(&holder.seat) == seat);
-        let (health, _) = coordinator.transport.status(node);
+        let state = coordinator.transport.state(node);
+        let health = state.status(Instant::now(), coordinator.clocks.is_confirmed());
         RingNode {
             name: backend.name.to_string(),
             url: backend.url.to_string(),
@@ -145,8 +147,8 @@ pub(super) fn status(coordinator: &Coordinator, progress: Progress) -> RingStatu
                 .transport
                 .ring_report(node)
                 .map(|report| report.reply.records),
-            disk: coordinator.transport.state(node).capacity.disk,
-            damage: coordinator.transport.state(node).damage(),
+            disk: state.capacity.disk,
+            damage: state.damage(),
             share: share(&homes, node),
             next_share: next_homes.as_deref().map(|homes| share(homes, node)),
         }

@@ -75,16 +75,15 @@ impl Endpoint {
         let after = state.view();
         self.view.store(after.to_bits(), Ordering::Relaxed);
         let is_logged = state.contact_log.is_due(after.responds(), now);
-        let failure = is_logged.then(|| state.failure.clone());
+        let reason = if is_logged { state.failure.clone() } else { None };
         drop(state);
 
-        match failure {
-            Some(_) if after.responds() => tracing::info!(node = %self.backend, "node answers"),
-            // Whoever excludes a node logs why.
-            Some(reason) if after.contact != Contact::Excluded => {
-                tracing::warn!(node = %self.backend, reason, "node suspected")
-            }
-            _ => {}
+        match after.contact {
+            _ if !is_logged => {}
+            Contact::Responding => tracing::info!(node = %self.backend, "node answers"),
+            Contact::Silent | Contact::DiskHung => tracing::warn!(node = %self.backend, reason, "node suspected"),
+            // The discovery worker and the ring calls log the reason for an exclusion.
+            Contact::Excluded => {}
         }
         if after.lifecycle == Lifecycle::Postponed && before.lifecycle != Lifecycle::Postponed {
             tracing::warn!(node = %self.backend, "the node's files are old; it serves nothing until a refill can finish, or its newest files are back");

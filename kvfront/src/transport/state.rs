@@ -56,7 +56,7 @@ pub(super) enum Event<'a> {
 
     /// It has served an envelope.
     Responded(Access, SelfReport),
-    /// Its writer has served a membership request. That ends no silence, because envelopes may still fail, unless it gets none.
+    /// Its writer has served a membership request. Envelopes may still fail, so this ends a silence only while the node's files are old.
     WriterResponded {
         report: SelfReport,
         generation: u64,

@@ -129,7 +129,7 @@ impl NodeView {
     pub(super) fn from_bits(bits: u32) -> Self {
         let [lifecycle, contact, room, is_skewed] = bits.to_le_bytes().map(usize::from);
         Self {
-            lifecycle: LIFECYCLE[lifecycle],
+            lifecycle: LIFECYCLES[lifecycle],
             contact: CONTACTS[contact],
             room: ROOMS[room],
             is_skewed: is_skewed > 0,
@@ -138,7 +138,7 @@ impl NodeView {
 }
 
 // Each is indexed by its enum's discriminant.
-const LIFECYCLE: &[Lifecycle] = &[
+const LIFECYCLES: &[Lifecycle] = &[
     Lifecycle::Unknown,
     Lifecycle::Blank,
     Lifecycle::Returned,
