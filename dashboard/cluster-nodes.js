@@ -37,17 +37,22 @@ export function roleText({ role, replaces } = {}) {
   return role === "leaving" ? t("node.leaving") : "";
 }
 
-/// `damaged`, `diskLow` or `diskFull`, for a node that has no other trouble.
-function diskTrouble({ shown, damage, disk }) {
-  if (shown !== "up") return undefined;
-  return damage?.keys ? "damaged" : { low: "diskLow", full: "diskFull" }[disk?.state];
+/// `low` or `full`. kvfront reports a node's memory only from two thirds of its budget on.
+const memoryState = ({ memory }) => memory && (memory.records >= memory.max_records ? "full" : "low");
+
+/// The name of a node's damage or lack of room, if it has no other trouble.
+function storageTrouble(node) {
+  if (node.shown !== "up") return undefined;
+  if (node.damage?.keys) return "damaged";
+  const named = (state, name) => (node.disk?.state === state ? `disk${name}` : memoryState(node) === state && `memory${name}`);
+  return named("full", "Full") || named("low", "Low");
 }
 
-/// The `name` of a node's state or of its disk's trouble, and the `state` whose colour and shape it gets.
+/// The `name` of a node's state or of its storage's trouble, and the `state` whose colour and shape it gets.
 export function nodeCondition(node) {
-  const trouble = diskTrouble(node);
+  const trouble = storageTrouble(node);
   if (!trouble) return { name: node.shown, state: node.shown };
-  return { name: trouble, state: trouble === "diskFull" || node.damage?.unrestorable ? "down" : "suspected" };
+  return { name: trouble, state: trouble.endsWith("Full") || node.damage?.unrestorable ? "down" : "suspected" };
 }
 
 /// The consequences of damaged files with their remedies, the most serious first.
@@ -72,7 +77,7 @@ const FACTS = {
     clock: (node) => sign(node.clock_ahead_ms),
     answer: (node) => ago(node.last_answer_ms_ago),
     share,
-    records: (node) => count(node.inRing?.records),
+    records: ({ memory, inRing }) => (memory ? `${count(memory.records)} / ${count(memory.max_records)}` : count(inRing?.records)),
     generation: (node) => count(node.generation),
     free: freeSpace,
   },
@@ -122,6 +127,7 @@ export class NodeCards {
     const { name, state } = nodeCondition(node);
     setAttribute(root, "data-state", node.shown);
     setAttribute(root, "data-disk", node.disk?.state ?? "unknown");
+    setAttribute(root, "data-memory", memoryState(node) ?? "ok");
     const damage = damageNotes(node);
     notes.update(damage, ({ kind }) => kind);
     setAttribute(root, "data-damage", damage[0]?.kind ?? "none");

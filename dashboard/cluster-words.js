@@ -49,6 +49,8 @@ addWords({
   "node.share": ["ring share", "quota dell’anello"],
   "node.diskLow": ["up, disk nearly full", "attivo, disco quasi pieno"],
   "node.diskFull": ["disk full, no new keys", "disco pieno, niente nuove chiavi"],
+  "node.memoryLow": ["up, memory low", "attivo, memoria scarsa"],
+  "node.memoryFull": ["memory full, no new keys", "memoria piena, niente nuove chiavi"],
   "node.damaged": ["damaged keys", "chiavi danneggiate"],
   "damage.unrestorable": ["Keys that cannot be restored: {count}. kvfront’s GET /damage lists them, and POST /damage/rescue accepts a key’s newest surviving copy.",
     "Chiavi non ripristinabili: {count}. GET /damage di kvfront le elenca, e POST /damage/rescue accetta la copia superstite più recente di una chiave."],

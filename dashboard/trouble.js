@@ -13,6 +13,8 @@ addWords({
   "trouble.kv": ["Orders are rejected: the KV does not respond.", "Gli ordini sono rifiutati: il KV non risponde."],
   "trouble.quorum": ["Orders are rejected: only {up} of {all} KV nodes respond.", "Gli ordini sono rifiutati: rispondono solo {up} nodi KV su {all}."],
   "trouble.disk": ["Orders may be rejected: the disk is full on {nodes}.", "Gli ordini possono essere rifiutati: il disco è pieno su {nodes}."],
+  "trouble.memory": ["Orders may be rejected: the memory is full on {nodes}.", "Gli ordini possono essere rifiutati: la memoria è piena su {nodes}."],
+  "trouble.reads": ["Reads can fail too, until {nodes} is back.", "Anche le letture possono fallire, finché {nodes} non torna."],
   "trouble.damage": ["Some requests fail: damaged keys on {nodes} cannot be restored.", "Alcune richieste falliscono: le chiavi danneggiate su {nodes} non sono ripristinabili."],
   "trouble.alarm": ["Orders are rejected: etcd has raised the alarm {alarm}.", "Gli ordini sono rifiutati: etcd ha dato l’allarme {alarm}."],
   "trouble.dispatch": ["No dispatcher is running, so orders wait.", "Nessun dispatcher è attivo, quindi gli ordini attendono."],
@@ -46,9 +48,9 @@ export class Trouble {
     const nodes = (cluster?.nodes ?? []).filter((node) => !joining.has(node.name));
     const refused = () => (nodes.length ? t("trouble.quorum", { up: nodes.filter((node) => node.up).length, all: nodes.length }) : t("trouble.kv"));
     const alarm = cluster?.alarms?.join(", ");
-    const full = nodes.filter((node) => node.disk?.state === "full").map((node) => node.name).join(", ");
+    const full = lackOfRoom(nodes);
     if (alarm) this.set("kv", () => t("trouble.alarm", { alarm }));
-    else if (full && hasQuorum !== false) this.set("kv", () => t("trouble.disk", { nodes: full }));
+    else if (full && hasQuorum !== false) this.set("kv", full);
     else this.set("kv", hasQuorum === false ? refused : null);
     const damaged = nodes.filter((node) => node.damage?.unrestorable).map((node) => node.name).join(", ");
     this.set("damage", damaged ? () => t("trouble.damage", { nodes: damaged }) : null);
@@ -70,6 +72,16 @@ export class Trouble {
     setAttribute(this.banner, "data-severity", lines[0]?.severity ?? "");
     setTabTitle(lines.length ? `⚠ ${lines[0].text}` : null);
   }
+}
+
+/** The words for full disks or memories, if there are any. @param {object[]} nodes @returns {(() => string) | null} */
+function lackOfRoom(nodes) {
+  const names = (wanted) => nodes.filter(wanted).map((node) => node.name).join(", ");
+  const disks = names((node) => node.disk?.state === "full");
+  const memories = names(({ memory }) => memory && memory.records >= memory.max_records);
+  const missing = names((node) => !node.up || node.standing !== "voting");
+  if (!disks && !memories) return null;
+  return () => t(disks ? "trouble.disk" : "trouble.memory", { nodes: disks || memories }) + (missing && ` ${t("trouble.reads", { nodes: missing })}`);
 }
 
 function makeRow({ parcel }) {

@@ -288,9 +288,10 @@ tests:
   # So does a node's memory.
   - interval: 1m
     input_series:
-      - { series: "kvstore_records", values: "79x4 80x4 100x4 50x4" }
+      - { series: "kvstore_records", values: "66x4 67x4 100x4 50x4" }
       - { series: "kvstore_max_records", values: "100x19" }
     promql_expr_test:
+      - { expr: 'count(ALERTS{alertname=~"Memory.*"})', eval_time: 4m, exp_samples: [] }
       - expr: 'count by (alertname) (ALERTS{alertname=~"Memory.*", alertstate="firing"})'
         eval_time: 8m
         exp_samples: [{ labels: '{alertname="MemoryNearlyFull"}', value: 1 }]

@@ -131,12 +131,12 @@ groups:
           summary: 'the disk of {{ $labels.instance }} is full'
           description: 'It rejects new keys and longer values. Delete keys or add space: docs/operations/operations.md, "A disk is full".'
       - alert: MemoryNearlyFull
-        expr: 'kvstore_records / kvstore_max_records >= 0.8 < 1'
+        expr: 'kvstore_records / kvstore_max_records >= 2 / 3 < 1'
         for: 1m
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.instance }} holds {{ $value | humanizePercentage }} of the records that fit into its memory'
-          description: 'Delete keys, or add memory or nodes: docs/operations/operations.md, "The memory is full".'
+          description: 'Reads can fill it while another node is down. Delete keys, or add memory or nodes: docs/operations/operations.md, "The memory is full".'
       - alert: MemoryFull
         expr: 'kvstore_records >= kvstore_max_records'
         for: 0s

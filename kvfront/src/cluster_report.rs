@@ -157,7 +157,7 @@ pub(crate) struct Node {
     pub(crate) hints_waiting: Option<usize>,
     /// The space on its disk; null if it has not told.
     pub(crate) disk: Option<DiskStatus>,
-    /// Its budget of records; missing unless that is nearly spent.
+    /// Its budget of records; missing until two thirds are spent.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "MemoryStatus")]
     pub(crate) memory: Option<MemoryStatus>,

@@ -13,6 +13,7 @@ use crate::background::discovery::Discovery;
 use crate::background::disks::DiskWatch;
 use crate::background::expiry::Expiry;
 use crate::background::hinted_handoff::HintedHandoff;
+use crate::background::hints_first::HintsFirst;
 use crate::background::membership::Membership;
 use crate::background::quorum::{self, QuorumWatch};
 use crate::background::refill::RefillWorker;
@@ -51,6 +52,7 @@ pub(crate) struct Reports {
     pub(crate) repair: Report<RepairCounts>,
     /// The progress of a ring change.
     change: SharedProgress,
+    hints_first: HintsFirst,
 }
 
 impl Reports {
@@ -64,6 +66,7 @@ impl Reports {
             collection: self.collection.clone(),
             repair: self.repair.clone(),
             change: self.change.carry_over(ring.document(), now_unix_ms),
+            hints_first: HintsFirst::default(),
         }
     }
 }
@@ -91,6 +94,7 @@ impl Workers {
             collection: Report::default(),
             repair: Report::default(),
             change: SharedProgress::new(ring.document()),
+            hints_first: HintsFirst::default(),
         };
         Self {
             newest: Mutex::new((Arc::clone(ring), Arc::new(reports))),
@@ -127,7 +131,11 @@ impl Workers {
         worker::start(tasks, coordinators, MAX_SILENCE, ClockCheck::new);
         worker::start(tasks, coordinators, MAX_SILENCE, Discovery::new);
         worker::start(tasks, coordinators, MAX_SILENCE, RingSync::new);
-        worker::start(tasks, coordinators, quorum::MAX_SILENCE, QuorumWatch::new);
+        let room = tasks.check("room", quorum::MAX_SILENCE);
+        room.set_optional();
+        worker::start(tasks, coordinators, quorum::MAX_SILENCE, move |coordinator, beat| {
+            QuorumWatch::new(coordinator, beat, room.clone())
+        });
         let reports = reports_of();
         worker::start(tasks, coordinators, MEMBERSHIP_MAX_SILENCE, move |coordinator, beat| {
             let members = reports(&coordinator).members.clone();
@@ -136,8 +144,8 @@ impl Workers {
         let (reports, every) = (reports_of(), config.hint_flush());
         let max_silence = (every * HINT_SILENT_PERIODS).max(HINT_MIN_SILENCE);
         worker::start(tasks, coordinators, max_silence, move |coordinator, beat| {
-            let hints = reports(&coordinator).hints.clone();
-            HintedHandoff::new(coordinator, hints, every, beat)
+            let Reports { hints, hints_first, .. } = &*reports(&coordinator);
+            HintedHandoff::new(coordinator, hints.clone(), hints_first.clone(), every, beat)
         });
         let shared_throttle = Arc::new(Throttle::new(config.repair_keys_per_sec));
         let (reports, throttle) = (reports_of(), Arc::clone(&shared_throttle));
@@ -153,17 +161,27 @@ impl Workers {
         worker::start(tasks, coordinators, MAX_SILENCE, DiskWatch::new);
         let (reports, every, keep) = (reports_of(), config.collect_every(), config.tombstone_keep());
         worker::start(tasks, coordinators, every + MAX_SILENCE, move |coordinator, beat| {
-            let counts = reports(&coordinator).collection.clone();
-            TombstoneGc::new(coordinator, counts, every, keep, beat)
+            let Reports {
+                collection,
+                hints_first,
+                ..
+            } = &*reports(&coordinator);
+            TombstoneGc::new(coordinator, collection.clone(), hints_first.clone(), every, keep, beat)
         });
         let (reports, every, throttle) = (reports_of(), config.repair_every(), Arc::clone(&shared_throttle));
         worker::start(tasks, coordinators, every + MAX_SILENCE, move |coordinator, beat| {
-            let Reports { repair, change, .. } = &*reports(&coordinator);
+            let Reports {
+                repair,
+                change,
+                hints_first,
+                ..
+            } = &*reports(&coordinator);
             AntiEntropy::new(
                 coordinator,
                 repair.clone(),
                 change.clone(),
                 Arc::clone(&throttle),
+                hints_first.clone(),
                 every,
                 beat,
             )

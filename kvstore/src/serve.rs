@@ -125,14 +125,18 @@ impl Node {
 /// Logs when the memory becomes low, full or sufficient. Collection makes the number of records waver, so it must have moved by 1 %.
 fn log_memory(memory: MemoryStatus, logged: &mut Option<MemoryStatus>) {
     let MemoryStatus { records, max_records } = memory;
-    let level = |memory: MemoryStatus| (memory.is_low(), memory.is_full());
-    let is_news = logged.map_or(memory.is_low(), |logged| {
+    let level = |memory: MemoryStatus| (memory.needs_warning(), memory.is_full());
+    let is_news = logged.map_or(memory.needs_warning(), |logged| {
         level(memory) > level(logged) || level(memory) < level(logged) && records + max_records / 100 < logged.records
     });
     match level(memory) {
         _ if !is_news => return,
         (_, true) => tracing::error!(records, max_records, "the memory is full; new keys are rejected"),
-        (true, _) => tracing::warn!(records, max_records, "memory is low; all writes are accepted"),
+        (true, _) => tracing::warn!(
+            records,
+            max_records,
+            "memory is low; all writes are accepted, but reads can fill it while another node is down"
+        ),
         _ => tracing::info!(records, max_records, "there is enough memory again"),
     }
     *logged = Some(memory);

@@ -36,10 +36,11 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use service::Heartbeat;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use self::compare::{Differences, differs, find_differences};
 use super::hinted_handoff::hand_over_record;
+use super::hints_first::HintsFirst;
 use super::maintenance::{self, UNKNOWN_BYTES};
 use super::report::Report;
 use super::ring_progress::SharedProgress;
@@ -52,8 +53,8 @@ use crate::transport::{BULK_BYTES, KeyPage};
 
 /// The pause before differing partitions are compared again: far longer than a change takes.
 const RECHECK_AFTER: Duration = Duration::from_secs(1);
-/// The delay after a node recovers, so that hinted handoff runs first.
-const HINTS_FIRST: Duration = Duration::from_secs(1);
+/// The delay after a node recovers. Writes that began without it are still under way.
+const AFTER_RECOVERY: Duration = Duration::from_secs(1);
 /// Partitions per request for leaves.
 const LEAVES_OF_PARTITIONS: usize = 256;
 /// Records per page.
@@ -84,6 +85,7 @@ pub(crate) struct AntiEntropy {
     counts: Report<RepairCounts>,
     change: SharedProgress,
     throttle: Arc<Throttle>,
+    hints_first: HintsFirst,
     every: Duration,
     updates: watch::Receiver<()>,
     beat: Heartbeat,
@@ -95,6 +97,7 @@ impl AntiEntropy {
         counts: Report<RepairCounts>,
         change: SharedProgress,
         throttle: Arc<Throttle>,
+        hints_first: HintsFirst,
         every: Duration,
         beat: Heartbeat,
     ) -> Self {
@@ -103,6 +106,7 @@ impl AntiEntropy {
             counts,
             change,
             throttle,
+            hints_first,
             every,
             updates: coordinator.transport.updates(),
             beat,
@@ -141,14 +145,9 @@ impl Worker for AntiEntropy {
     async fn idle(&mut self, pause: Duration) {
         tokio::select! {
             () = sleep(pause) => {}
-            _ = self.updates.changed() => sleep(HINTS_FIRST.min(self.every)).await,
+            _ = self.updates.changed() => sleep(AFTER_RECOVERY.min(self.every)).await,
         }
-        // On a narrow link, handoff takes longer. This pass would send the same values beside it.
-        let began = Instant::now();
-        while self.coordinator.transport.is_link_narrow() && began.elapsed() < self.every {
-            self.beat.ok();
-            sleep(HINTS_FIRST.min(self.every)).await;
-        }
+        self.hints_first.wait(&self.beat).await;
     }
 }
 

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kv_api::DiskState;
+use kv_api::internal::MemoryStatus;
 use register::membership::NodeRequest;
+use register::state::digest_of;
 use register::{Ballot, Key, Reply, Request, State};
 use service::Heartbeat;
 use tokio::time::{Instant, timeout};
@@ -83,7 +85,8 @@ impl Worker for DiskWatch {
         self.beat.ok();
         let mut disks = (0..transport.len()).filter_map(|node| transport.state(node).capacity.disk);
         let are_ok = disks.all(|disk| disk.state == DiskState::Ok)
-            && (0..transport.len()).all(|node| transport.state(node).capacity.memory.is_none());
+            && (0..transport.len())
+                .all(|node| !transport.state(node).capacity.memory.is_some_and(MemoryStatus::is_low));
         WorkerState::Idle(if are_ok { POLL_EVERY } else { POLL_LOW_EVERY })
     }
 
@@ -104,6 +107,10 @@ pub(super) async fn full_home(
     let preference = coordinator.ring.preference(key);
     for &home in &preference.nodes[..preference.homes()] {
         if !coordinator.transport.view(home).is_full() {
+            continue;
+        }
+        let digest = maintenance::request(coordinator, home, key, Request::ReadDigest).await;
+        if digest == Some(Reply::Digest(digest_of(accepted, state))) {
             continue;
         }
         let Some(Reply::Holds(held)) = maintenance::request(coordinator, home, key, Request::Read).await else {

@@ -28,6 +28,7 @@ use tokio::time::Instant;
 
 use super::backlog::{Backlog, Obstacle};
 use super::disks::full_home;
+use super::hints_first::HintsFirst;
 use super::maintenance;
 use super::membership::MEMBERSHIP_EVERY;
 use super::report::Report;
@@ -43,6 +44,8 @@ const PAGE_RECORDS: u32 = 256;
 const PAGES_PER_PASS: usize = 64;
 /// While a node is down or full, a pass delivers little, but its pages carry the values. The pause is then this many times the pass.
 const COUNTING_PAUSE_FACTOR: u32 = 4;
+/// The longest usual pause while [other jobs wait](HintsFirst) for this one.
+const AWAITED_EVERY: Duration = Duration::from_secs(1);
 
 /// See the [module](self).
 pub(crate) struct HintedHandoff {
@@ -51,6 +54,7 @@ pub(crate) struct HintedHandoff {
     waiting: Report<Vec<Option<usize>>>,
     every: Duration,
     backlogs: Vec<Backlog>,
+    hints_first: HintsFirst,
     updates: watch::Receiver<()>,
     beat: Heartbeat,
     rest: Rest,
@@ -60,6 +64,7 @@ impl HintedHandoff {
     pub(crate) fn new(
         coordinator: Arc<Coordinator>,
         waiting: Report<Vec<Option<usize>>>,
+        hints_first: HintsFirst,
         every: Duration,
         beat: Heartbeat,
     ) -> Self {
@@ -71,6 +76,7 @@ impl HintedHandoff {
             rest: Rest::new(coordinator.transport.all_clear()),
             waiting,
             every,
+            hints_first,
             backlogs: vec![Backlog::default(); coordinator.transport.len()],
             updates: coordinator.transport.updates(),
             beat,
@@ -83,7 +89,7 @@ impl Worker for HintedHandoff {
     const NAME: &'static str = "hint_flush";
 
     fn first_state(&self) -> WorkerState {
-        WorkerState::Idle(jittered(self.every))
+        WorkerState::Idle(jittered(self.period()))
     }
 
     async fn work(&mut self) -> WorkerState {
@@ -101,12 +107,14 @@ impl Worker for HintedHandoff {
         } else {
             Duration::ZERO
         };
-        WorkerState::Idle(jittered(self.every.max(pause)))
+        WorkerState::Idle(jittered(self.period().max(pause)))
     }
 
     async fn idle(&mut self, pause: Duration) {
         // The status poll cannot replace passes that are more frequent than itself.
-        let may_rest = self.every >= MEMBERSHIP_EVERY && self.waiting.snapshot().iter().all(|hints| *hints == Some(0));
+        let may_rest = self.every >= MEMBERSHIP_EVERY
+            && !self.hints_first.is_pending()
+            && self.waiting.snapshot().iter().all(|hints| *hints == Some(0));
         tokio::select! {
             () = self.rest.wait(pause, if may_rest { MAX_REST } else { pause }) => {}
             _ = self.updates.changed() => {}
@@ -115,13 +123,29 @@ impl Worker for HintedHandoff {
 }
 
 impl HintedHandoff {
+    fn period(&self) -> Duration {
+        if self.hints_first.is_pending() {
+            self.every.min(AWAITED_EVERY)
+        } else {
+            self.every
+        }
+    }
+
     async fn flush_all(&mut self) {
-        let mut failed = Vec::new();
+        let (mut failed, mut is_complete) = (Vec::new(), true);
+        let updates = self.coordinator.transport.updates();
         let ring = Arc::clone(&self.coordinator.ring);
         for node in (0..self.backlogs.len()).filter(|node| ring.is_in_settled(*node)) {
-            if let Err(error) = self.flush_node(node).await {
-                failed.push(format!("{}: {error}", ring.backends()[node]));
+            match self.flush_node(node).await {
+                Ok(is_end) => is_complete &= is_end,
+                Err(error) => {
+                    is_complete &= !self.coordinator.transport.view(node).is_source();
+                    failed.push(format!("{}: {error}", ring.backends()[node]));
+                }
             }
+        }
+        if is_complete {
+            self.hints_first.complete(updates);
         }
         // The pass counts as healthy as long as it has reached most nodes.
         if 2 * failed.len() < self.backlogs.len() {
@@ -131,7 +155,8 @@ impl HintedHandoff {
         }
     }
 
-    async fn flush_node(&mut self, node: usize) -> Result<(), NodeError> {
+    /// Returns whether it has reached the end of the node's list.
+    async fn flush_node(&mut self, node: usize) -> Result<bool, NodeError> {
         let (coordinator, backlog) = (&self.coordinator, &mut self.backlogs[node]);
         let backend = &coordinator.ring.backends()[node];
         check_source(coordinator.transport.view(node))?;
@@ -173,10 +198,10 @@ impl HintedHandoff {
                 None => publish(backlog.count(|_| true), is_end),
             }
             if is_end {
-                break;
+                return Ok(true);
             }
         }
-        Ok(())
+        Ok(false)
     }
 }
 

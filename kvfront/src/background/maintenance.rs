@@ -9,6 +9,7 @@ use register::message::Held;
 use register::paxos::proposer::{Event, Outcome};
 use register::repair::maintenance::{Action, Ended, Maintenance};
 use register::repair::refill::Refill;
+use register::repair::refill::internal::claim_room;
 use register::timing::RepairPace;
 use register::{Ballot, Key, Reply, Request, State};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -138,7 +139,18 @@ pub(super) async fn refill(
         match run(coordinator, key, preference, &mut job).await {
             Ended::Done(true) => return Refilled::Done,
             Ended::Done(false) if job.is_blocked_by_damage() => return Refilled::Unrestorable,
-            Ended::Settle if settled < SETTLES_PER_KEY && settle(coordinator, key, value_bytes).await => {}
+            Ended::Settle if settled < SETTLES_PER_KEY => {
+                let is_full = |node: &&usize| coordinator.transport.view(**node).is_full();
+                let claim = |node: &usize| (*node, key.clone(), claim_room(coordinator.clocks.tick()));
+                request_many(
+                    coordinator,
+                    preference.voters().iter().filter(is_full).map(claim).collect(),
+                )
+                .await;
+                if !settle(coordinator, key, value_bytes).await {
+                    break;
+                }
+            }
             _ => break,
         }
     }

@@ -5,7 +5,7 @@
 //! | [`discovery`] | `identity` | find out which URL leads to which node |
 //! | [`clock_check`] | `clock` | have this machine's time confirmed, and empty a node whose clock was set back |
 //! | [`ring_sync`] | `ring` | fetch newer ring documents, and push them to the nodes |
-//! | [`quorum`] | `quorum` | detect the loss of a quorum |
+//! | [`quorum`] | `quorum`, `room` | detect the loss of a quorum, or of one with room |
 //! | [`membership`] | `membership` | decide with the nodes who votes |
 //! | [`hinted_handoff`] | `hint_flush` | move records that spares keep for a home back to it |
 //! | [`refill`] | `refill` | fill a node whose disk was lost |
@@ -28,6 +28,7 @@ pub(crate) mod discovery;
 pub(crate) mod disks;
 pub(crate) mod expiry;
 pub(crate) mod hinted_handoff;
+pub(crate) mod hints_first;
 pub(crate) mod maintenance;
 pub(crate) mod membership;
 pub(crate) mod quorum;

@@ -1,12 +1,13 @@
 //! Checks whether a quorum is available. It updates `/ready` and the gauges, and distinguishes local clock skew from failing nodes.
 //!
-//! kvfront stays ready while most keys have a quorum, because a load balancer would otherwise take those away too.
+//! kvfront stays ready while most keys have a quorum, because a load balancer would otherwise take those away too. Full nodes fail only
+//! the optional check `room`, because deletes must still get through.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use cold::ColdSort;
-use kv_api::internal::check_codes::{CLOCK_SET_BACK, OWN_CLOCK_DIFFERS};
+use kv_api::internal::check_codes::{CLOCK_SET_BACK, NO_ROOM, OWN_CLOCK_DIFFERS};
 use service::Heartbeat;
 use service::internal::{FAILED, fail_check};
 use tokio::time::Instant;
@@ -28,6 +29,7 @@ pub(crate) const MAX_SILENCE: Duration = Duration::from_secs(2);
 pub(crate) struct QuorumWatch {
     coordinator: Arc<Coordinator>,
     beat: Heartbeat,
+    room: Heartbeat,
     rest: Rest,
     missing_since: Option<Instant>,
     /// The loss has been logged.
@@ -35,11 +37,12 @@ pub(crate) struct QuorumWatch {
 }
 
 impl QuorumWatch {
-    pub(crate) fn new(coordinator: Arc<Coordinator>, beat: Heartbeat) -> Self {
+    pub(crate) fn new(coordinator: Arc<Coordinator>, beat: Heartbeat, room: Heartbeat) -> Self {
         Self {
             rest: Rest::new(coordinator.transport.all_clear()),
             coordinator,
             beat,
+            room,
             missing_since: None,
             is_logged: false,
         }
@@ -51,6 +54,10 @@ impl Worker for QuorumWatch {
     const IS_REQUIRED: bool = true;
 
     async fn work(&mut self) -> WorkerState {
+        match self.coordinator.transport.lack_of_room() {
+            Some(error) => fail_check(&self.room, NO_ROOM, error),
+            None => self.room.ok(),
+        }
         let (is_serving, missing) = check(&self.coordinator);
         if is_serving {
             self.beat.ok();

@@ -12,7 +12,8 @@
 //! of its future lists. While it is joint, no node is filled.
 //!
 //! Where all keys are committed again, a call that fails is retried in place. After other failures there is a new pass, in which the node
-//! keeps its floor and what it was given. Several kvfronts may fill one node, but they leave the copying to one while that advances.
+//! keeps its floor and what it was given. A node that is full gets no new pass until it has room or restarts.
+//! Several kvfronts may fill one node, but they leave the copying to one while that advances.
 
 mod copy;
 mod error;
@@ -22,10 +23,12 @@ mod sources;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kv_api::internal::check_codes::NO_ROOM;
 use register::membership::{NodeRequest, NodeStatus};
 use register::reconfiguration::Stage;
 use register::{Ballot, Key, Standing};
 use service::Heartbeat;
+use service::internal::fail_check;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -37,6 +40,7 @@ use super::report::Report;
 use super::throttle::Throttle;
 use super::worker::{Worker, WorkerState, sleep_or_update};
 use crate::coordinator::Coordinator;
+use crate::ring::Backend;
 use crate::transport::{Lifecycle, NodeError};
 
 /// The interval between checks for a node to fill, unless a change of a node's state triggers one sooner.
@@ -48,6 +52,8 @@ pub(crate) struct RefillWorker {
     /// The progress of this kvfront's refills, by node.
     progress: Report<Vec<Option<RefillProgress>>>,
     other_driver: Option<OtherDriver>,
+    /// By node, the incarnation whose pass has ended for lack of room.
+    found_full: Vec<Option<u64>>,
     throttle: Arc<Throttle>,
     updates: watch::Receiver<()>,
     beat: Heartbeat,
@@ -63,6 +69,7 @@ impl RefillWorker {
         Self {
             progress,
             other_driver: None,
+            found_full: vec![None; coordinator.transport.len()],
             throttle,
             updates: coordinator.transport.updates(),
             beat,
@@ -77,15 +84,19 @@ impl Worker for RefillWorker {
     async fn work(&mut self) -> WorkerState {
         self.updates.mark_unchanged();
         let failed = self.fill_all().await;
-        // A node that cannot be filled yet is not a failure of this kvfront. The health line still says what the refill waits for.
-        self.beat.ok();
-        WorkerState::Idle(match failed {
-            Some(failed) => {
-                self.beat.failed(failed);
-                RETRY_AFTER
-            }
-            None => POLL_EVERY,
-        })
+        let Some((backend, error)) = failed else {
+            self.beat.ok();
+            return WorkerState::Idle(POLL_EVERY);
+        };
+        let message = format!("filling {backend}: {error}");
+        if matches!(error, RefillError::NoRoom(_)) {
+            fail_check(&self.beat, NO_ROOM, message);
+        } else {
+            // Other failures pass by themselves, or fail another check. The health line still says what the refill waits for.
+            self.beat.ok();
+            self.beat.failed(message);
+        }
+        WorkerState::Idle(RETRY_AFTER)
     }
 
     async fn idle(&mut self, pause: Duration) {
@@ -95,7 +106,7 @@ impl Worker for RefillWorker {
 
 impl RefillWorker {
     /// Runs one pass for each node that needs filling. Returns the last error, if any.
-    async fn fill_all(&mut self) -> Option<String> {
+    async fn fill_all(&mut self) -> Option<(Backend, RefillError)> {
         if self.coordinator.ring.stage() == Stage::Joint {
             return None;
         }
@@ -116,11 +127,12 @@ impl RefillWorker {
                     self.progress.update(|nodes| nodes[node] = None);
                 }
                 Ok(false) => {}
+                Err(error @ RefillError::NoRoom(_)) => failed = Some((backend, error)),
                 Err(error) => {
                     tracing::debug!(node = %backend, error = error.to_string(), "the node is not filled yet");
                     self.progress
                         .update(|nodes| nodes[node].get_or_insert_default().passes += 1);
-                    failed = Some(format!("filling {backend}: {error}"));
+                    failed = Some((backend, error));
                 }
             }
         }
@@ -129,12 +141,24 @@ impl RefillWorker {
 
     /// One pass for one node; false when it does not need it any more, or another kvfront does the work.
     async fn fill(&mut self, node: usize) -> Result<bool, RefillError> {
-        let coordinator = &self.coordinator;
-        let reply = coordinator.transport.call_node(node, NodeRequest::Status).await;
+        let transport = &self.coordinator.transport;
+        let reply = transport.call_node(node, NodeRequest::Status).await;
         let status = reply.map_err(NodeError::from)?.status;
         let Standing::Filling { above } = status.standing else {
             return Ok(false);
         };
+        if self.found_full[node] == Some(status.incarnation)
+            && let Some(why) = transport.why_refill_lacks_room(node)
+        {
+            return Err(RefillError::NoRoom(why));
+        }
+        let result = self.run_pass(node, &status, above).await;
+        self.found_full[node] = matches!(result, Err(RefillError::NoRoom(_))).then_some(status.incarnation);
+        result
+    }
+
+    async fn run_pass(&mut self, node: usize, status: &NodeStatus, above: Ballot) -> Result<bool, RefillError> {
+        let coordinator = &self.coordinator;
         coordinator.transport.check_refillable(node).await?;
         while coordinator.clocks.now_unix_ms() <= above.time.unix_ms() {
             let left_ms = above.time.unix_ms().saturating_sub(coordinator.clocks.now_unix_ms());
@@ -180,7 +204,7 @@ impl RefillWorker {
             return Err(RefillError::TooManyLost { nodes: lost });
         }
         pass.fill_each(failed_keys).await?;
-        vote(coordinator, node, &status, above, &others).await?;
+        vote(coordinator, node, status, above, &others).await?;
         Ok(true)
     }
 }

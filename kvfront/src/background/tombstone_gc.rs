@@ -11,7 +11,7 @@
 //!   [`CollectTombstone`], which needs every node of the key's list: while one is down, its keys' tombstones wait.
 //! - A promise without a state is dropped by its node alone.
 //!
-//! While the ring changes, nodes drop nothing: values still expire, and all else waits.
+//! After a node's return, [its hints go first](super::hints_first). While the ring changes, nodes drop nothing: values still expire, and all else waits.
 //!
 //! Several kvfronts may collect the same keys at the same time.
 
@@ -29,6 +29,7 @@ use serde::Serialize;
 use service::Heartbeat;
 
 use super::backlog::{Backlog, Obstacle};
+use super::hints_first::HintsFirst;
 use super::maintenance;
 use super::report::Report;
 use super::worker::{Worker, WorkerState, jittered};
@@ -93,6 +94,7 @@ pub(crate) struct TombstoneGc {
     keep: Duration,
     /// By node.
     backlogs: Vec<Backlog>,
+    hints_first: HintsFirst,
     beat: Heartbeat,
 }
 
@@ -100,6 +102,7 @@ impl TombstoneGc {
     pub(crate) fn new(
         coordinator: Arc<Coordinator>,
         counts: Report<CollectionCounts>,
+        hints_first: HintsFirst,
         every: Duration,
         keep: Duration,
         beat: Heartbeat,
@@ -109,6 +112,7 @@ impl TombstoneGc {
             counts,
             every,
             keep,
+            hints_first,
             backlogs: vec![Backlog::default(); coordinator.transport.len()],
             beat,
             coordinator,
@@ -172,6 +176,9 @@ impl TombstoneGc {
             };
             let page = coordinator.transport.page(node, list, PAGE_RECORDS).await?;
             check_voting(page.standing)?;
+            if !page.records.is_empty() {
+                self.hints_first.wait(&self.beat).await;
+            }
             let is_end = backlog.pass_page(&page);
             let (keep, beat) = (self.keep, &self.beat);
             let visits: Vec<(u64, Visit)> = stream::iter(page.records)

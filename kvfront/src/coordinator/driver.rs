@@ -363,6 +363,15 @@ impl<'a> Driver<'a> {
         if let Some(failure) = &running.last_failure {
             append_failure(&mut outcome, failure);
         }
+        if let Outcome::Unknown { reason } | Outcome::Unavailable { reason, .. } = &mut outcome
+            && let Some(cause) = running
+                .moved
+                .as_deref()
+                .unwrap_or(self.transport)
+                .why_no_room(&running.preference)
+        {
+            *reason = format!("{cause}; {reason}");
+        }
         self.metrics.op_done(running.kind, &outcome, running.started.elapsed());
         if let Outcome::Corrupt { ballot } = &outcome {
             let key = running.operation.key();

@@ -72,7 +72,7 @@ impl Transport {
     }
 
     /// Whether several nodes are behind a narrow link. They probably share it, so no other node would be faster.
-    pub(crate) fn is_link_narrow(&self) -> bool {
+    fn is_link_narrow(&self) -> bool {
         self.nodes.iter().filter(|node| node.state().link.is_narrow()).count() >= self.len().min(2)
     }
 

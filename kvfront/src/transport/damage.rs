@@ -57,6 +57,9 @@ impl Transport {
         if self.too_many_lost().is_some() {
             return Some(TOO_MANY_LOST.to_owned());
         }
+        if let Some(why) = self.why_refill_lacks_room(node) {
+            return Some(why.to_owned());
+        }
         let is_silent = |other| !self.view(other).responds();
         let silent =
             (0..self.len()).find(|&other| other != node && self.ring.is_in_settled(other) && is_silent(other))?;

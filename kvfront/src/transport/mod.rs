@@ -44,6 +44,7 @@ mod request;
 mod ring_call;
 mod ring_results;
 mod rollback;
+mod room;
 mod route;
 #[cfg(test)]
 mod route_tests;

@@ -163,7 +163,16 @@ impl Pass<'_> {
         let rejected: HashSet<Key> = self.coordinator.transport.refill_step(self.node, step).await?;
         pace.record(bytes, millis(began.elapsed()));
         self.count(sent.len().saturating_sub(rejected.len()) as u64);
-        unsettled.extend(sent.iter().filter(|copy| rejected.contains(&copy.key)).map(sized_key));
+        let rejected = sent.iter().filter(|copy| rejected.contains(&copy.key));
+        // Newer states are never copied.
+        if rejected
+            .clone()
+            .flat_map(|copy| &copy.accepted)
+            .any(|(ballot, _)| *ballot < self.above)
+        {
+            self.check_room().await?;
+        }
+        unsettled.extend(rejected.map(sized_key));
         Ok(rest)
     }
 }

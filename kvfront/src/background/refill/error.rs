@@ -22,6 +22,8 @@ pub(super) enum RefillError {
     Restarted,
     #[error("cannot mark the keys whose other copies are damaged as unreadable on this node: {0}")]
     CannotAbstain(NodeError),
+    #[error("{0}")]
+    NoRoom(&'static str),
     #[error("{count} keys could not be filled")]
     TooManyFailedKeys { count: usize },
     #[error("{count} keys could not be filled, among them {first:?}")]

@@ -138,6 +138,9 @@ impl Pass<'_> {
             .map(|(key, bytes)| (*bytes, self.fill_key(key, *bytes)))
             .collect();
         let results = maintenance::paced(pace, jobs).await;
+        if results.contains(&Refilled::NotYet) {
+            self.check_room().await?;
+        }
         let mut unrestorable = Vec::new();
         for (result, (key, bytes)) in results.into_iter().zip(keys) {
             match result {
@@ -157,6 +160,16 @@ impl Pass<'_> {
         };
         let sent = self.coordinator.transport.abstain(self.node, abstain).await;
         sent.map_err(RefillError::CannotAbstain)
+    }
+
+    /// Fails if the node is full. Call it when the node has not taken a key: each retry would only write on the other nodes.
+    pub(super) async fn check_room(&self) -> Result<(), RefillError> {
+        let transport = &self.coordinator.transport;
+        transport.refresh_disk(self.node).await;
+        transport
+            .why_refill_lacks_room(self.node)
+            .map(RefillError::NoRoom)
+            .map_or(Ok(()), Err)
     }
 
     async fn fill_key(&self, key: &Key, bytes: usize) -> Refilled {

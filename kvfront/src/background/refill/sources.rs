@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use register::Key;
 use register::partition::PARTITIONS;
 use register::repair::refill::internal::messages::{Cursor, Listed, Listing, Range, Step};
-use register::repair::refill::internal::{Holding, Role, is_at_rest, read_order};
+use register::repair::refill::internal::{Holding, Role, is_at_rest, read_order, was_never_chosen};
 use register::scan::Partitions;
 use register::timing::RepairPace;
 use tokio::time::Instant;
@@ -90,7 +90,11 @@ impl<'a> Sources<'a> {
                     .map_or(Holding::Nothing, |(_, copy)| copy.holding)
             };
             let others = roles(self.pass.coordinator.ring.preference(&key)).filter(|(node, _)| *node != self.pass.node);
-            let is_at_rest = is_at_rest(others.map(|(node, role)| (role, held_by(node))));
+            let holdings = others.map(|(node, role)| (role, held_by(node)));
+            if was_never_chosen(holdings.clone()) {
+                continue;
+            }
+            let is_at_rest = is_at_rest(holdings);
             let with_state = copies
                 .into_iter()
                 .map(|(_, copy)| copy)
@@ -166,7 +170,7 @@ fn reached_by(sources: &[Source]) -> Cursor {
         .unwrap_or(Cursor::End)
 }
 
-fn roles(list: &Preference) -> impl Iterator<Item = (usize, Role)> {
+fn roles(list: &Preference) -> impl Iterator<Item = (usize, Role)> + Clone {
     let role = |rank| if rank < list.homes() { Role::Home } else { Role::Spare };
     list.nodes
         .iter()

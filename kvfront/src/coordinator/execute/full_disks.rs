@@ -3,7 +3,6 @@
 //! The nodes enforce the same rule. But a write that has been sent ends only at its deadline, with an unknown outcome, and completing one
 //! that a minority has accepted uses up the reserves of the others.
 
-use cold::ColdSort;
 use kv_api::internal::consul;
 use register::Key;
 use register::command::{Answer, Command};
@@ -12,7 +11,6 @@ use register::paxos::proposer::{Consistency, Outcome};
 use super::{Coordinator, retry_of};
 use crate::coordinator::driver::Scope;
 use crate::model::deadline::Deadline;
-use crate::transport::Room;
 
 impl Coordinator {
     /// Whether the command writes a value, and too few of the key's nodes have space for a longer one.
@@ -60,26 +58,8 @@ impl Coordinator {
         if !self.needs_one_of(key, lacks_room) {
             return None;
         }
-        let describe = |is_disk: bool, part: &str, advice: &str| {
-            let voters = self.ring.preference(key).voters().iter();
-            let full = voters
-                .filter(|node| lacks_room(**node) && (self.transport.view(**node).room == Room::DiskFull) == is_disk);
-            let mut names: Vec<&str> = full.map(|node| &*self.ring.backends()[*node].name).collect();
-            names.cold_sort();
-            (!names.is_empty()).then(|| format!("the {part} is full on {}: {advice}", names.join(", ")))
-        };
-        describe(
-            true,
-            "disk",
-            "new keys and longer values are rejected; delete keys or add space",
-        )
-        .or_else(|| {
-            describe(
-                false,
-                "memory",
-                "new keys are rejected; delete keys, or add memory or nodes",
-            )
-        })
+        let voters = self.ring.preference(key).voters().iter().copied();
+        self.transport.describe_full(voters.filter(|node| lacks_room(*node)))
     }
 }
 

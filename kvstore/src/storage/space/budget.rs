@@ -3,7 +3,7 @@
 //! Rejecting is always safe, because the protocol allows any node to fail any request.
 
 use kv_api::internal::consul;
-use register::{Key, Record, Request};
+use register::{Key, Record, Request, Standing};
 
 use super::usage::Usage;
 
@@ -89,6 +89,7 @@ pub(crate) enum NoRoom {
 pub(crate) struct Budget {
     usage: Usage,
     is_full: bool,
+    is_filling: bool,
     /// The room that the batch's changes so far will leave.
     left: u64,
 }
@@ -96,7 +97,18 @@ pub(crate) struct Budget {
 impl Budget {
     pub(super) fn new(usage: Usage, is_full: bool) -> Self {
         let left = usage.room();
-        Self { usage, is_full, left }
+        Self {
+            usage,
+            is_full,
+            is_filling: false,
+            left,
+        }
+    }
+
+    /// A node that is being refilled gets the write-backs' room too, so that the keys of a full disk fit on one of the same size.
+    pub(crate) fn as_node(self, standing: Standing) -> Self {
+        let is_filling = matches!(standing, Standing::Filling { .. });
+        Self { is_filling, ..self }
     }
 
     /// Takes the space for replacing `old` with `new`.
@@ -112,8 +124,10 @@ impl Budget {
         let priority = Priority::of(key, request, old, new);
         let fits = match priority {
             // The last value crosses the limit, so that the status says `full` when growth is rejected.
-            Priority::Growth => !self.is_full && self.left > self.usage.full_at() && after > reserve / 2,
-            Priority::WriteBack => self.left > reserve / 8 * 7 && after > reserve / 2,
+            Priority::Growth if !self.is_filling => {
+                !self.is_full && self.left > self.usage.full_at() && after > reserve / 2
+            }
+            Priority::Growth | Priority::WriteBack => self.left > reserve / 8 * 7 && after > reserve / 2,
             Priority::Routine => after > reserve / 2,
             Priority::Promise => after > reserve / 8 * 3,
             Priority::Access => after > reserve / 4,

@@ -4,7 +4,8 @@
 //! not fit. New keys stop first, which leaves room for the records that deletes, locks and reads need. Opening the files has no budget.
 
 use kv_api::internal::{MemoryStatus, consul};
-use register::{Key, Record, Request};
+use register::repair::refill::internal::claims_room;
+use register::{Key, Record, Request, Standing};
 use service::memory::internal::{hard_limit_bytes, scaled_to};
 
 use super::budget::{NoRoom, Priority, value_bytes};
@@ -27,6 +28,8 @@ pub(crate) struct Memory {
     /// While another node is down, reads would otherwise take all the rest, with their promises and write-backs.
     for_reads: u64,
     for_all: u64,
+    /// A refill needs promises from the other nodes, however full they are. kvfront soon drops them again.
+    for_refills: u64,
 }
 
 /// How a node divides its memory.
@@ -88,7 +91,17 @@ impl Memory {
             for_new_keys,
             for_reads: for_new_keys.max(records).midpoint(for_all),
             for_all,
+            for_refills: for_all + (allocated - for_all).div_ceil(6),
         }
+    }
+
+    /// A node that is being refilled may use all its room. It also gets the tombstones that the others have piled up meanwhile, and those
+    /// are collected only once it votes.
+    pub(crate) fn as_node(mut self, standing: Standing) -> Self {
+        if matches!(standing, Standing::Filling { .. }) {
+            (self.for_new_keys, self.for_reads) = (self.for_all, self.for_all);
+        }
+        self
     }
 
     pub(crate) fn status(self, records: u64) -> MemoryStatus {
@@ -101,6 +114,28 @@ impl Memory {
     /// The budget of the next batch.
     pub(crate) fn budget(self, records: u64) -> RecordBudget {
         RecordBudget { limits: self, records }
+    }
+
+    /// The number of other records at which a change is rejected, if there is any.
+    fn limit(self, key: &Key, request: &Request, old: Option<&Record>, new: &Record) -> Option<u64> {
+        // A mere promise would be dropped, so a state in its place needs room of its own.
+        let replaces_record = old.is_some_and(|old| old.state.is_some() || new.state.is_none());
+        match Priority::of(key, request, old, new) {
+            _ if key.is_ring()
+                || key.is_data() && kv_api::is_access_record(key.name(), value_bytes(new).unwrap_or(0)) =>
+            {
+                None
+            }
+            // A tombstone would be collected, so a value in its place is a new key too.
+            Priority::Growth if old.and_then(value_bytes).is_none() => Some(self.for_new_keys),
+            _ if replaces_record => None,
+            Priority::WriteBack => Some(self.for_reads),
+            Priority::Promise if claims_room(request) => Some(self.for_refills),
+            Priority::Promise if key.is_data() && !key.name().starts_with(consul::SESSION_PREFIX) => {
+                Some(self.for_reads)
+            }
+            _ => Some(self.for_all),
+        }
     }
 }
 
@@ -120,18 +155,12 @@ impl RecordBudget {
         old: Option<&Record>,
         new: &Record,
     ) -> Result<(), NoRoom> {
-        let has_room_for_reads = self.records < self.limits.for_reads;
+        let other_records = self.records - u64::from(old.is_some());
         let fits = self.records < self.limits.for_new_keys
-            || match Priority::of(key, request, old, new) {
-                // A promise or a tombstone would be collected, so a value in its place is a new key too.
-                Priority::Growth => old.and_then(value_bytes).is_some(),
-                Priority::WriteBack => old.is_some() || has_room_for_reads,
-                Priority::Access | Priority::Essential => true,
-                Priority::Promise if key.is_data() && !key.name().starts_with(consul::SESSION_PREFIX) => {
-                    has_room_for_reads
-                }
-                _ => old.is_some() || self.records < self.limits.for_all,
-            };
+            || self
+                .limits
+                .limit(key, request, old, new)
+                .is_none_or(|limit| other_records < limit);
         self.records += u64::from(fits && old.is_none());
         fits.then_some(()).ok_or(NoRoom::Memory)
     }
@@ -139,32 +168,84 @@ impl RecordBudget {
 
 #[cfg(test)]
 mod tests {
+    use register::paxos::acceptor::{Change, decide};
+    use register::repair::refill::internal::claim_room;
+    use register::{Ballot, HlcTime, Lineage, State};
+
     use super::*;
 
-    #[test]
-    fn reads_leave_room_for_locks_and_sessions() {
-        reads_leave_room_for(Key::lock("a"));
-        reads_leave_room_for(Key::data("consul:session/a"));
+    const MEMORY: Memory = Memory {
+        for_new_keys: 88,
+        for_reads: 91,
+        for_all: 94,
+        for_refills: 95,
+    };
+
+    fn ballot(sec: u64) -> Ballot {
+        Ballot {
+            time: HlcTime::from_unix_ms(1_000 * sec),
+            incarnation: 1,
+        }
     }
 
-    fn reads_leave_room_for(other: Key) {
-        let mut budget = Memory {
-            for_new_keys: 88,
-            for_reads: 91,
-            for_all: 94,
-        }
-        .budget(88);
-        let ballot = register::Ballot::ZERO;
-        let mut granted = |key: Key| {
-            (0..9)
-                .filter(|_| {
-                    budget
-                        .spend(&key, &Request::Prepare { ballot }, None, &Record::empty(ballot))
-                        .is_ok()
-                })
-                .count()
+    fn accept(version_sec: u64, value: Option<&str>) -> Request {
+        let state = State {
+            value: value.map(Into::into),
+            version: ballot(version_sec),
+            fence: 0,
+            expires_at_ms: None,
+            lineage: Lineage::default(),
         };
-        assert_eq!((granted(Key::data("a")), granted(other)), (3, 3));
+        Request::Accept {
+            ballot: ballot(100),
+            state,
+            blind: false,
+            reserve: None,
+            hint_for: None,
+        }
+    }
+
+    /// The most records with which a node ends up after these requests for a new key, up to 99.
+    fn most_records(memory: Memory, key: &Key, requests: &[&Request]) -> u64 {
+        let fits = |records: &u64| {
+            let (mut budget, mut old) = (memory.budget(records - 1), None);
+            requests.iter().all(|request| {
+                let Change::Put(new) = decide(old.as_ref(), Ballot::ZERO, request).change else {
+                    panic!("{request:?}")
+                };
+                budget
+                    .spend(key, request, old.replace(new.clone()).as_ref(), &new)
+                    .is_ok()
+            })
+        };
+        (1..100).rfind(fits).unwrap()
+    }
+
+    #[test]
+    fn reads_leave_room_for_locks_and_only_a_refill_s_promises_get_the_rest() {
+        let (data, lock, session) = (Key::data("a"), Key::lock("a"), Key::data("consul:session/a"));
+        let prepare = &Request::Prepare { ballot: ballot(100) };
+        let (put, write_back, delete) = (&accept(100, Some("1")), &accept(1, Some("1")), &accept(100, None));
+        let claim = &claim_room(ballot(99).time);
+        for (key, requests, most) in [
+            (&data, &[put][..], 88),
+            (&data, &[prepare, put], 88),
+            (&data, &[prepare], 91),
+            (&data, &[prepare, write_back], 91),
+            (&data, &[delete], 94),
+            (&session, &[prepare], 94),
+            (&lock, &[prepare, put], 94),
+            (&data, &[claim, prepare], 95),
+            (&data, &[claim, write_back], 91),
+            (&data, &[claim, delete], 94),
+            (&Key::data("auth:key:1"), &[prepare, put], 99),
+            (&Key::ring("2"), &[prepare, put], 99),
+        ] {
+            assert_eq!(most_records(MEMORY, key, requests), most, "{key:?}: {requests:?}");
+        }
+        let filling = MEMORY.as_node(Standing::Filling { above: ballot(99) });
+        assert_eq!(most_records(filling, &data, &[put]), 94);
+        assert!(!filling.status(93).is_full() && filling.status(94).is_full());
     }
 
     #[test]

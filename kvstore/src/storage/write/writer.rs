@@ -231,8 +231,11 @@ impl Writer {
             self.node,
             &self.shared.view,
             &self.placement,
-            self.shared.space.budget(),
-            self.shared.memory.budget(self.node.records),
+            self.shared
+                .space
+                .budget()
+                .map(|budget| budget.as_node(self.node.standing)),
+            self.shared.memory.as_node(self.node.standing).budget(self.node.records),
             jobs.iter().map(Job::request_count).sum(),
         );
         let mut waiting = Vec::with_capacity(jobs.len());

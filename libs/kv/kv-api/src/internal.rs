@@ -34,6 +34,8 @@ pub mod check_codes {
     pub const OWN_CLOCK_SET_BACK: &str = "own_clock_set_back";
     /// This kvfront's clock differs from those of most nodes.
     pub const OWN_CLOCK_DIFFERS: &str = "own_clock_differs";
+    /// Full disks or memories make requests fail, or hold up a refill.
+    pub const NO_ROOM: &str = "no_room";
 }
 
 /// A node's budget of records. Its index keeps an entry for each one in memory.
@@ -46,7 +48,13 @@ pub struct MemoryStatus {
 }
 
 impl MemoryStatus {
-    /// Whether four fifths of the budget are spent.
+    /// Whether two thirds of the budget are spent. From then on, reads may fill the node while another one is down.
+    #[must_use]
+    pub const fn needs_warning(self) -> bool {
+        self.records >= self.max_records - self.max_records / 3
+    }
+
+    /// Whether four fifths of the budget are spent. Coordinators then poll the node more often.
     #[must_use]
     pub const fn is_low(self) -> bool {
         self.records >= self.max_records - self.max_records / 5
@@ -65,7 +73,7 @@ pub struct Capacity {
     /// `None` if the file system reports no size.
     #[serde(flatten)]
     pub disk: Option<DiskStatus>,
-    /// Only while it [is low](MemoryStatus::is_low).
+    /// Only while it [needs a warning](MemoryStatus::needs_warning).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory: Option<MemoryStatus>,
 }
@@ -78,7 +86,7 @@ impl From<&NodeReport> for Capacity {
             .map(|max_records| MemoryStatus { records, max_records });
         Self {
             disk: report.disk,
-            memory: memory.filter(|memory| memory.is_low()),
+            memory: memory.filter(|memory| memory.needs_warning()),
         }
     }
 }

@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 
 #[doc(hidden)]
 pub use crate::compat::renamed::Seen;
-use crate::mutants::{CopyMutant, Mutant};
+use crate::mutants::{Mutant, ScriptedMutant};
 use crate::paxos::ballot::Ballot;
 pub use crate::voting::plan;
 
@@ -372,5 +372,5 @@ fn raise_floor(floor: Ballot, up_to: Ballot) -> (Ballot, DropRecords) {
 /// Rule: of the records below a refill's floor, only its copies stay, because earlier ones would bring deleted keys back. A copy has that
 /// floor as its promise, which is above all earlier promises.
 pub(crate) fn is_copy(accepted: Ballot, promised: Ballot, above: Ballot) -> bool {
-    !accepted.is_zero() && accepted < above && (promised == above || CopyMutant::EarlierRecordsKept.is_active())
+    !accepted.is_zero() && accepted < above && (promised == above || ScriptedMutant::EarlierRecordsKept.is_active())
 }

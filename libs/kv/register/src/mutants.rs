@@ -278,9 +278,9 @@ impl IdentityMutant {
     }
 }
 
-/// A bug in the rules by which a refill copies. Each needs a rare order of events, so a scripted history exposes it.
+/// A bug that needs a rare order of events, so a scripted history exposes it. The comment of its rule describes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CopyMutant {
+pub(crate) enum ScriptedMutant {
     BarIgnored,
     HomesReadFirst,
     SparesIgnored,
@@ -290,12 +290,17 @@ pub(crate) enum CopyMutant {
     CopyAfterDrop,
     CopyOverNewer,
     EarlierRecordsKept,
+    LostVoteNotCounted,
+    AnyFloorConfirms,
+    AnyDigestIsHint,
+    UnchosenHintInstalled,
+    InstallTrusted,
 }
 
-impl CopyMutant {
+impl ScriptedMutant {
     /// Whether this bug is injected on this thread.
     pub(crate) fn is_active(self) -> bool {
-        cfg!(test) && INJECTED_COPY.get() == Some(self)
+        cfg!(test) && INJECTED_SCRIPTED.get() == Some(self)
     }
 }
 
@@ -328,7 +333,7 @@ thread_local! {
     static CHECKS_ON: Cell<bool> = const { Cell::new(true) };
     static VIOLATION: Cell<Option<&'static str>> = const { Cell::new(None) };
     static INJECTED: Cell<Option<Mutant>> = const { Cell::new(None) };
-    static INJECTED_COPY: Cell<Option<CopyMutant>> = const { Cell::new(None) };
+    static INJECTED_SCRIPTED: Cell<Option<ScriptedMutant>> = const { Cell::new(None) };
     static INJECTED_IDENTITY: Cell<Option<IdentityMutant>> = const { Cell::new(None) };
 }
 
@@ -347,10 +352,10 @@ pub fn inject_identity(mutant: Option<IdentityMutant>) {
     set_invariant_checks(mutant.is_none());
 }
 
-/// Like [`inject`], for the rules by which a refill copies.
+/// Like [`inject`], for a scripted history.
 #[cfg(test)]
-pub(crate) fn inject_copy(mutant: Option<CopyMutant>) {
-    INJECTED_COPY.set(mutant);
+pub(crate) fn inject_scripted(mutant: Option<ScriptedMutant>) {
+    INJECTED_SCRIPTED.set(mutant);
 }
 
 /// Turns this thread's [invariant checks](crate::invariant) on or off until the next [`inject`], and clears its last violation.

@@ -12,5 +12,7 @@
 pub mod hinted_handoff;
 pub mod maintenance;
 pub mod merkle;
+#[cfg(test)]
+mod outage_tests;
 pub mod refill;
 pub mod tombstone_gc;

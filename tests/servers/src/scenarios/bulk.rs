@@ -1,5 +1,6 @@
 //! Helpers of the scenarios whose cost must not grow with the data.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::ops::Range;
 use std::time::Duration;
@@ -54,6 +55,15 @@ pub async fn apply(front: &Server, keys: Range<u64>, op: &Value) {
     }
 }
 
+/// Reads all keys, as a backup does.
+pub async fn export(front: &Server) -> Result<(), String> {
+    let mut page = front.get("/export").await.ok()?;
+    while let Some(next) = page["next"].as_str() {
+        page = front.get(&format!("/export?after={next}")).await.ok()?;
+    }
+    Ok(())
+}
+
 pub fn restart_on(node: &Server, files: &Files) {
     node.kill();
     node.replace_files(files);
@@ -68,15 +78,25 @@ pub async fn until_voting(node: &Server, limit: Duration) -> Duration {
     now() - began
 }
 
+pub async fn until_no_hints(cluster: &Cluster, limit: Duration) {
+    eventually("the hints are handed off", limit, async || {
+        sleep(ms(200)).await;
+        let hints = cluster.fronts[0].get("/cluster").await.ok()?["hints_waiting"].take();
+        (hints == 0).then_some(()).ok_or(hints.to_string())
+    })
+    .await;
+}
+
 pub async fn records(node: &Server) -> u64 {
     node.get("/status").await.ok().unwrap()["records"].as_u64().unwrap()
 }
 
 /// The bytes that all servers have sent.
 pub fn traffic(cluster: &Cluster) -> u64 {
-    cluster
-        .servers()
-        .map(|server| server.machine.link(|link| link.sent_bytes))
+    let machines = BTreeSet::from_iter(cluster.servers().map(|server| server.machine));
+    machines
+        .iter()
+        .map(|machine| machine.link(|link| link.sent_bytes))
         .sum()
 }
 

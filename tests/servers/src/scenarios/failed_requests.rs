@@ -142,9 +142,12 @@ fn refill_through_failures(has_crash: bool) {
             let explained = front.get(&format!("/explain/{key}")).await.ok().unwrap();
             own.extend((explained["nodes"][2]["name"] != "n0").then_some(key));
         }
-        // The hints keep these keys from being at rest, so they are not simply copied.
+        // The other two nodes differ, so these keys are not simply copied.
         node.kill();
         apply(front, 0..30, &put_of(1)).await;
+        for key in &own {
+            cluster.nodes[1].put(key, 2).await.ok().unwrap();
+        }
         let until = now() + secs(4);
         let lost = lose("exchange", move |sent| sent.at < until && has_content(sent));
         restart_on(node, &Files::default());

@@ -5,6 +5,7 @@ mod bulk;
 mod clocks;
 mod deadlines;
 mod failed_requests;
+mod full_survivors;
 mod hardware;
 mod large_rings;
 mod memory;

@@ -1,10 +1,11 @@
 //! Repairs, large values and scans make progress when kvfront reaches all nodes over one narrow link.
 
 use futures_util::future::join_all;
+use serde_json::json;
 use tokio::time::sleep;
-use virtual_time::{Machine, eventually, ms, now, secs, simulate};
+use virtual_time::{Machine, eventually, ms, note, now, secs, simulate};
 
-use super::bulk::{apply, key, put_of};
+use super::bulk::{apply, at_two_sizes, key, put_of, records, traffic, until_no_hints};
 use crate::cluster::{Cluster, Files, Program, Server, Shape, front_flags};
 
 const VALUE_BYTES: u64 = 10_000;
@@ -99,6 +100,31 @@ fn hints_are_handed_off() {
         kill_first_node(&cluster).await;
         apply(&cluster.fronts[0], 0..500, &put_of(VALUE_BYTES)).await;
         assert_repaired(&cluster, 500).await;
+    });
+}
+
+#[test]
+fn a_handoff_moves_each_value_twice_beside_collection_and_anti_entropy() {
+    at_two_sizes(1_000, async |hints| {
+        let (cluster, keys) = (start().await, hints * 3 / 2);
+        let (node, front) = (&cluster.nodes[0], &cluster.fronts[0]);
+        front.kill();
+        *front.flags.borrow_mut() += " --repair-every-sec=1 --collect-every-sec=1 --tombstone-keep-sec=1";
+        front.start();
+        eventually("kvfront is back", secs(30), async || cluster.health().await).await;
+        kill_first_node(&cluster).await;
+        apply(front, 0..keys, &put_of(VALUE_BYTES)).await;
+        // Collecting these raises the node's floor above all its hints.
+        apply(front, keys..keys + 20, &json!({"op": "delete"})).await;
+        sleep(secs(10)).await;
+        limit_link(&cluster, 10);
+        let (before, began) = (traffic(&cluster), now());
+        node.start();
+        until_no_hints(&cluster, secs(200)).await;
+        let (moved, took) = (traffic(&cluster) - before, now() - began);
+        let bytes = records(node).await * VALUE_BYTES;
+        note(format_args!("measured: {moved} bytes moved for {bytes} in {took:?}"));
+        assert!(moved < bytes * 5 / 2 && took < secs(2) + ms(bytes / 500));
     });
 }
 

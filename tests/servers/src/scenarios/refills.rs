@@ -4,7 +4,10 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 use virtual_time::{eventually, ms, note, now, secs, simulate};
 
-use super::bulk::{apply, at_two_sizes, key, put_of, records, restart_on, traffic, traffic_per_sec, until_voting};
+use super::bulk::{
+    apply, at_two_sizes, export, key, put_of, records, restart_on, traffic, traffic_per_sec, until_no_hints,
+    until_voting,
+};
 use crate::cluster::{Cluster, Files, Shape};
 
 const VALUE_BYTES: u64 = 10_000;
@@ -88,6 +91,32 @@ fn ten_megabytes_take_half_a_minute_at_ten_megabits() {
 fn a_ring_of_24_moves_only_the_lost_keys() {
     at_two_sizes(1_000, async |keys| {
         assert_cheap_refill(&filled(24, keys).await, async {}).await
+    });
+}
+
+#[test]
+fn a_backup_during_the_outage_adds_one_transfer_to_each_value() {
+    at_two_sizes(1_000, async |keys| {
+        let cluster = Cluster::start(Shape {
+            fronts: 1,
+            ..Shape::default()
+        })
+        .await;
+        let (node, front) = (&cluster.nodes[0], &cluster.fronts[0]);
+        apply(front, 0..keys, &put_of(VALUE_BYTES)).await;
+        let held = records(node).await;
+        node.kill();
+        export(front).await.unwrap();
+        sleep(secs(10)).await;
+        let before = traffic(&cluster);
+        node.replace_files(&Files::default());
+        node.start();
+        until_voting(node, secs(60)).await;
+        until_no_hints(&cluster, secs(60)).await;
+        let moved = traffic(&cluster) - before;
+        note(format_args!("measured: {moved} bytes moved for {}", held * VALUE_BYTES));
+        assert!(moved < held * VALUE_BYTES * 33 / 10 + 200_000);
+        assert_eq!(records(node).await, held);
     });
 }
 

@@ -3,6 +3,7 @@
 use virtual_time::note;
 
 use super::disks::{damage_disk, lose_disk, mount_wrong_disks, write_ahead};
+use super::memory::starve_refill;
 use super::outages::{outage, relay};
 use super::plan::Dice;
 use super::rings::change_ring;
@@ -18,13 +19,17 @@ enum Episode {
     Relay,
     RingChange,
     LostDisk,
+    /// A lost disk, whose node returns with too little memory.
+    SmallMemory,
     DamagedDisk,
     WrongDisks,
     FutureVersion,
 }
 
 pub async fn run_one(world: &World, dice: &Dice) {
-    use Episode::{DamagedDisk, FutureVersion, LostDisk, Outage, Relay, RingChange, WideOutage, WrongDisks};
+    use Episode::{
+        DamagedDisk, FutureVersion, LostDisk, Outage, Relay, RingChange, SmallMemory, WideOutage, WrongDisks,
+    };
     let (cluster, tolerance) = (world.cluster(), world.tolerance());
     let servers = dice.shuffled(cluster.servers().cloned().collect());
     let nodes = dice.shuffled(cluster.nodes);
@@ -35,7 +40,16 @@ pub async fn run_one(world: &World, dice: &Dice) {
     ]
     .concat();
     if tolerance > 0 {
-        episodes.extend([LostDisk, LostDisk, LostDisk, DamagedDisk, WrongDisks, Relay, Relay]);
+        episodes.extend([
+            LostDisk,
+            LostDisk,
+            LostDisk,
+            SmallMemory,
+            DamagedDisk,
+            WrongDisks,
+            Relay,
+            Relay,
+        ]);
         // The clock of a whole machine has to jump.
         if servers
             .iter()
@@ -55,6 +69,7 @@ pub async fn run_one(world: &World, dice: &Dice) {
         Relay => relay(world, dice, &nodes[..3]).await,
         RingChange => change_ring(world, dice).await,
         LostDisk => lose_disk(world, dice, &nodes[0], &servers).await,
+        SmallMemory => starve_refill(world, dice, &nodes[0]).await,
         DamagedDisk => damage_disk(world, dice, &nodes[0]).await,
         WrongDisks => mount_wrong_disks(world, dice).await,
         FutureVersion => write_ahead(world, dice, &nodes[0]).await,

@@ -3,7 +3,7 @@
 //! | file | job |
 //! |---|---|
 //! | `plan.rs`, `world.rs`, `placement.rs` | The settings of a run, and its shared state |
-//! | `episodes.rs`, `outages.rs`, `disks.rs`, `rings.rs`, `faults.rs`, `requests.rs`, `patterns.rs` | What breaks, and when |
+//! | `episodes.rs`, `outages.rs`, `disks.rs`, `memory.rs`, `rings.rs`, `faults.rs`, `requests.rs`, `patterns.rs` | What breaks, and when |
 //! | `hot_keys.rs`, `cold_keys.rs`, `dormant.rs`, `scans.rs`, `watchers.rs` | The clients |
 //! | `exceptions.rs` | Which promises a fault lifts, and for how long |
 //! | `history.rs` | Checks that responses are linearizable |
@@ -23,6 +23,7 @@ mod exceptions;
 mod faults;
 mod history;
 mod hot_keys;
+mod memory;
 mod outages;
 mod patterns;
 mod placement;
@@ -97,6 +98,10 @@ async fn run(seed: u64) {
     requests::fail_some(&world, dice, requests::REPAIR, &world.cluster().nodes);
     tokio::time::sleep(world.history.last_expiry().saturating_sub(now())).await;
     check_at_rest("").await;
+    if memory::is_squeezed(&world, dice) {
+        memory::squeeze(&world, dice).await;
+        check_at_rest("").await;
+    }
     requests::uninstall();
     replicas::check_idle().await;
     dormant::check(&world).await;

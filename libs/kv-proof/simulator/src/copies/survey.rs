@@ -2,7 +2,7 @@
 
 use register::paxos::proposer::Event;
 use register::repair::maintenance::{Action, Ended, Maintenance};
-use register::repair::refill::internal::{Holding, Role, is_at_rest, read_order};
+use register::repair::refill::internal::{Holding, Role, is_at_rest, read_order, was_never_chosen};
 use register::state::digest_of;
 use register::{Ballot, Lists, Reply, Request, State};
 
@@ -71,6 +71,10 @@ impl Maintenance for Survey {
                 rank,
                 request: Request::Read,
             },
+            None if was_never_chosen(self.found.iter().copied()) => {
+                self.accepted = None;
+                Action::End(Ended::Done(true))
+            }
             None => Action::End(Ended::Done(is_at_rest(self.found.iter().copied()))),
         }]
     }

@@ -173,7 +173,7 @@ fn is_joint_quorum(change: &ListChange, ranks: impl Iterator<Item = usize> + Clo
 }
 
 /// Rule: a quorum is more than half of the nodes. Any two then share a node, so no operation can miss a completed write.
-fn majority(nodes: usize) -> usize {
+pub(crate) fn majority(nodes: usize) -> usize {
     if Mutant::SmallQuorum.is_active() {
         return nodes / 2;
     }

@@ -6,19 +6,19 @@
 //!
 //! `kvfront/src/background/hinted_handoff.rs` lists the hints and runs one [`Handoff`] for each:
 //!
-//! 1. Read the key on the homes.
+//! 1. Compare the homes' digests with the record's. A home that differs is read in full only if the next step depends on its state.
 //! 2. Send the record to those that lag: by `Install` when a quorum is known to hold exactly it (it is chosen, so no promise may stop it),
 //!    otherwise by an ordinary `Accept`.
 //! 3. Once every home holds it or something newer, tell the spare to forget it.
 //!
 //! Every step may be lost, repeated or interrupted: the next flush starts over.
 
-use crate::mutants::{Mutant, setup};
+use crate::mutants::{Mutant, ScriptedMutant, setup};
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::{Reply, Request};
 use crate::paxos::proposer::Event;
 use crate::repair::maintenance::{Action, Ended, Exchange, Maintenance, end};
-use crate::state::State;
+use crate::state::{State, digest_of};
 
 /// The homes are read twice: before and after they are sent the record.
 const MAX_CHECKS: u32 = 2;
@@ -26,9 +26,17 @@ const MAX_CHECKS: u32 = 2;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     New,
+    Comparing,
     Reading,
     Writing,
     Forgetting,
+}
+
+/// The ballot and the fence of a home's state; zero if it has none.
+#[derive(Debug, Clone, Copy)]
+struct HomeCopy {
+    accepted: Ballot,
+    fence: u64,
 }
 
 /// The handoff of one record from a spare to its homes.
@@ -40,7 +48,9 @@ enum Phase {
 pub struct Handoff {
     ballot: Ballot,
     state: State,
-    homes: usize,
+    digest: u64,
+    /// By rank. `None` for a home that holds some other state, and has not been read.
+    homes: Vec<Option<HomeCopy>>,
     spare: usize,
     quorum: usize,
     phase: Phase,
@@ -55,8 +65,9 @@ impl Handoff {
     pub fn new(ballot: Ballot, state: State, homes: usize, spare: usize, nodes: usize) -> Self {
         Self {
             ballot,
+            digest: digest_of(ballot, &state),
             state,
-            homes,
+            homes: vec![None; homes],
             spare,
             quorum: nodes / 2 + 1,
             phase: Phase::New,
@@ -65,47 +76,88 @@ impl Handoff {
         }
     }
 
-    fn read_homes(&mut self) -> Vec<Action> {
+    fn compare_homes(&mut self) -> Vec<Action> {
         self.checks += 1;
-        self.phase = Phase::Reading;
-        self.exchange.send(0..self.homes, &Request::Read)
+        self.phase = Phase::Comparing;
+        self.homes.fill(None);
+        self.exchange.send(0..self.homes.len(), &Request::ReadDigest)
+    }
+
+    /// The ranks of the homes whose copies are as described.
+    fn homes_with(&self, wanted: impl Fn(Option<HomeCopy>) -> bool) -> Vec<usize> {
+        (0..self.homes.len()).filter(|rank| wanted(self.homes[*rank])).collect()
     }
 
     fn evaluate_reads(&mut self) -> Vec<Action> {
-        let (mut lagging, mut exact) = (Vec::new(), 1); // the spare itself holds it
-        let (mut fence_known, mut fence_missing) = (false, false);
-        for (rank, reply) in self.exchange.replies.iter().take(self.homes).enumerate() {
-            let Some(Reply::Holds(held)) = reply else {
-                return end(Ended::Done(false));
+        let (ballot, fence) = (self.ballot, self.state.fence);
+        for rank in self.homes_with(|copy| copy.is_none()) {
+            self.homes[rank] = match &self.exchange.replies[rank] {
+                Some(Reply::Holds(held)) => Some(HomeCopy {
+                    accepted: held.accepted,
+                    fence: held.state.as_ref().map_or(0, |state| state.fence),
+                }),
+                Some(Reply::Digest(digest)) if self.phase == Phase::Comparing => {
+                    self.is_hint(*digest).then_some(HomeCopy {
+                        accepted: ballot,
+                        fence,
+                    })
+                }
+                _ => return end(Ended::Done(false)),
             };
-            if held.accepted < self.ballot {
-                lagging.push(rank);
-            }
-            exact += usize::from(held.accepted == self.ballot);
-            // A newer state can lack our fence if it stems from a blind write, which does not read the key first.
-            let knows_fence = held.state.as_ref().is_some_and(|state| state.fence >= self.state.fence);
-            fence_known |= held.accepted >= self.ballot && knows_fence;
-            fence_missing |= held.accepted > self.ballot && !knows_fence;
         }
+        let others = self.homes_with(|copy| copy.is_none_or(|copy| copy.accepted != ballot));
+        let is_chosen = self.is_chosen(self.homes.len() - others.len());
+        let unread = self.homes_with(|copy| copy.is_none());
+        if unread.is_empty() {
+            self.decide(is_chosen)
+        } else if is_chosen && self.checks < MAX_CHECKS {
+            // A home with a newer state ignores it.
+            self.write(others, is_chosen)
+        } else {
+            self.phase = Phase::Reading;
+            self.exchange.send(unread, &Request::Read)
+        }
+    }
+
+    /// Rule: only the record's own digest shows that a home has it. Any other may be that of an older state.
+    fn is_hint(&self, digest: u64) -> bool {
+        digest == self.digest || ScriptedMutant::AnyDigestIsHint.is_active()
+    }
+
+    /// Rule: a record is installed only if the spare and the homes that hold it are a quorum. An install bypasses promises.
+    fn is_chosen(&self, equal_homes: usize) -> bool {
+        equal_homes + 1 >= self.quorum || ScriptedMutant::UnchosenHintInstalled.is_active()
+    }
+
+    /// Takes the next step, once the copies of all homes are known.
+    fn decide(&mut self, is_chosen: bool) -> Vec<Action> {
+        let (ballot, fence, mut copies) = (self.ballot, self.state.fence, self.homes.iter().flatten());
+        // A newer state can lack our fence if it stems from a blind write, which does not read the key first.
+        let fence_known = copies
+            .clone()
+            .any(|copy| copy.accepted >= ballot && copy.fence >= fence);
+        let fence_missing = copies.any(|copy| copy.accepted > ballot && copy.fence < fence);
         // If only some homes know the fence, dropping the spare's copy could leave a quorum without it. If no home knows it, the copy may
         // go: the record was never chosen, because every quorum includes a home, and that home would have kept the fence.
         if fence_known && fence_missing {
             return end(Ended::Settle);
         }
+        let lagging = self.homes_with(|copy| copy.is_some_and(|copy| copy.accepted < ballot));
         if may_drop_hint(lagging.len()) {
-            self.phase = Phase::Forgetting;
-            return self
-                .exchange
-                .send([self.spare], &Request::Forget { ballot: self.ballot });
+            return self.forget();
         }
         if self.checks >= MAX_CHECKS {
             // A home was sent the record but did not store it: other keys have raised its floor above the record's ballot. Settling commits
             // the key at a new ballot, above that floor.
             return end(Ended::Settle);
         }
+        self.write(lagging, is_chosen)
+    }
+
+    fn write(&mut self, homes: Vec<usize>, is_chosen: bool) -> Vec<Action> {
         self.phase = Phase::Writing;
         let (ballot, state) = (self.ballot, self.state.clone());
-        let request = if exact >= self.quorum || setup::installs_every_hint() {
+        let request = if is_chosen || setup::installs_every_hint() {
             Request::Install { ballot, state }
         } else {
             Request::Accept {
@@ -116,7 +168,13 @@ impl Handoff {
                 hint_for: None,
             }
         };
-        self.exchange.send(lagging, &request)
+        self.exchange.send(homes, &request)
+    }
+
+    fn forget(&mut self) -> Vec<Action> {
+        self.phase = Phase::Forgetting;
+        self.exchange
+            .send([self.spare], &Request::Forget { ballot: self.ballot })
     }
 
     fn evaluate_writes(&mut self) -> Vec<Action> {
@@ -124,8 +182,11 @@ impl Handoff {
         if self.exchange.replies.iter().any(is_rejection) {
             return end(Ended::Settle);
         }
-        // A node also replies `Installed` when it ignores a record below its floor. So read again to check that the record was stored.
-        self.read_homes()
+        if must_check_write() {
+            self.compare_homes()
+        } else {
+            self.forget()
+        }
     }
 }
 
@@ -135,8 +196,8 @@ impl Maintenance for Handoff {
             return Vec::new();
         }
         match self.phase {
-            Phase::New => self.read_homes(),
-            Phase::Reading => self.evaluate_reads(),
+            Phase::New => self.compare_homes(),
+            Phase::Comparing | Phase::Reading => self.evaluate_reads(),
             Phase::Writing => self.evaluate_writes(),
             Phase::Forgetting => end(Ended::Done(self.exchange.replies[self.spare] == Some(Reply::Forgotten))),
         }
@@ -146,6 +207,11 @@ impl Maintenance for Handoff {
 /// Rule: a spare drops its copy only when every home has it, or a newer one. Until then, the write's quorum may depend on that copy.
 fn may_drop_hint(lagging_homes: usize) -> bool {
     lagging_homes == 0 || lagging_homes == 1 && Mutant::ForgetBeforeHome.is_active()
+}
+
+/// Rule: the homes are read again after the write. A node also replies `Installed` when it ignores a record below its floor.
+fn must_check_write() -> bool {
+    !ScriptedMutant::InstallTrusted.is_active()
 }
 
 #[cfg(test)]

@@ -188,6 +188,10 @@ impl Maintenance for Refill {
                 _ if self.abstains(self.target) => Ended::Settle,
                 reply => Ended::Done(*reply == Some(Reply::Installed)),
             }),
+            // It may have no room. Committing the key again would not change that.
+            Phase::Installing if self.exchange.replies[self.target] != Some(Reply::Installed) => {
+                end(Ended::Done(false))
+            }
             Phase::Installing => {
                 // A node also replies `Installed` when it ignores a state below its floor. So read to check that it was stored.
                 self.phase = Phase::Checking;

@@ -236,7 +236,11 @@ fn memory(node: &Value, name: &str) -> Option<Finding> {
     Some(if memory.is_full() {
         Finding::ill("memory", format!("{found}, so it rejects new keys"), advice)
     } else {
-        Finding::hint("memory", found, advice)
+        Finding::hint(
+            "memory",
+            format!("{found}; reads can fill it while another node is down"),
+            advice,
+        )
     })
 }
 

@@ -2,11 +2,14 @@
 //!
 //! Suppose a fallback node (*spare*) hands a record off to both primary replicas (*homes*) and drops it. A home that was read *before* the
 //! handoff and the spare read *after* it both report nothing, and together they are a quorum. Only the spare's *floor* reveals this: an
-//! upper bound on the ballots that it has dropped. A read then continues with a prepare, and a prepare is repeated.
+//! upper bound on the ballots that it has dropped. So the round is repeated.
+//!
+//! A node's next record lies above the floor that it has reported, and dropping that record raises the floor. A node that is empty twice
+//! under one floor has therefore held nothing in between. Once that is known of a quorum, the key was absent when the last round began.
 
 use super::evidence::Evidence;
 use super::operation::{Operation, Phase};
-use crate::mutants::Mutant;
+use crate::mutants::{Mutant, ScriptedMutant};
 use crate::paxos::ballot::Ballot;
 
 impl Operation {
@@ -20,13 +23,13 @@ impl Operation {
         }
     }
 
-    /// Records the floors that the prepare at `ballot` found. Returns true if the prepare must be repeated, because one of them is new.
+    /// Records the floors that a round has found, and the `ballot` that it has used. Returns true if the round must be repeated, because
+    /// one of them is new.
     ///
-    /// A node that drops a record raises its floor above the record's promise. So if an earlier prepare saw the same floor there, each
-    /// dropped state was on the homes before this round began, or was never chosen. The floors of all earlier prepares are kept, because
-    /// each may get the replies of another quorum.
+    /// The floors of all earlier rounds are kept, because each may get the replies of another quorum. One from before the operation does not
+    /// count: the node may have had a hint below it.
     pub(super) fn record_new_floors(&mut self, evidence: &Evidence, ballot: Ballot) -> bool {
-        let is_new = |(rank, floor): (&usize, &Ballot)| self.unresolved.get(rank) != Some(floor);
+        let is_new = |(rank, floor): (&usize, &Ballot)| !is_same_floor(self.unresolved.get(rank), *floor);
         let must_repeat = self.may_miss_state(evidence) && evidence.unresolved.iter().any(is_new);
         if must_repeat {
             self.unresolved.extend(&evidence.unresolved);
@@ -39,4 +42,9 @@ impl Operation {
     pub(super) fn is_conclusive(&self, evidence: &Evidence) -> bool {
         !self.may_miss_state(evidence) && self.is_chosen(evidence) && !evidence.lacks_fence()
     }
+}
+
+/// Rule: a second empty reply counts only under the same floor. Otherwise the node may have got the key and dropped it in between.
+fn is_same_floor(earlier: Option<&Ballot>, floor: Ballot) -> bool {
+    earlier.is_some_and(|earlier| *earlier == floor || ScriptedMutant::AnyFloorConfirms.is_active())
 }

@@ -162,7 +162,7 @@ pub struct Operation {
     pub(super) round: Round,
     /// The highest ballot seen in a rejection.
     pub(super) seen: Ballot,
-    /// The floors (bounds on dropped records' ballots) that may have hidden a newer state from an earlier prepare.
+    /// The floors (bounds on dropped records' ballots) that may have hidden a newer state from an earlier round.
     pub(super) unresolved: UnresolvedFloors,
     /// A home has failed to respond, so each further round also goes to the spares.
     pub(super) spares_at_once: bool,

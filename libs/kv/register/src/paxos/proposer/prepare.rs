@@ -54,7 +54,8 @@ impl Operation {
     /// Applies the command to the state with the highest ballot among the promises, and sends the result as an accept.
     fn propose(&mut self, cx: &mut Context<'_>, ballot: Ballot, evidence: &Evidence) {
         let copies = evidence.holders.len();
-        let agreed = self.is_conclusive(evidence);
+        // No floor is new, so an empty quorum shows that the key is absent.
+        let agreed = evidence.newest.is_zero() || self.is_conclusive(evidence);
         let state = evidence.with_fence();
         let earlier = self.earlier_attempt(state.as_ref(), evidence.floor);
         let Applied { next, answer } = match (&earlier, &state) {

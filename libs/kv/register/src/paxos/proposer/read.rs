@@ -7,10 +7,13 @@ use super::Consistency;
 use super::operation::{Context, Next, Operation, Phase};
 use crate::command;
 use crate::mutants::Mutant;
+use crate::paxos::ballot::Ballot;
 use crate::paxos::message::Request;
 
 /// One read in this many fetches the full state from all homes: a digest does not show that its state has become unreadable.
 const READS_IN_FULL: u64 = 64;
+/// If an absent key's [floors](super::empty_reply) still rise after so many rounds, a prepare follows. Its promises hold them still.
+const MAX_READ_ROUNDS: u32 = 3;
 
 impl Operation {
     pub(super) fn on_read_reply(&mut self, cx: &mut Context<'_>) {
@@ -47,12 +50,16 @@ impl Operation {
             }
             return self.respond(cx, answer, copies);
         }
+        if evidence.newest.is_zero() {
+            return match self.record_new_floors(&evidence, Ballot::ZERO) {
+                false => self.respond(cx, answer, copies),
+                true if self.round.number < MAX_READ_ROUNDS => self.begin(cx, Next::Begin),
+                true => self.begin_prepare(cx),
+            };
+        }
         // A read cannot resolve an expired value, a possibly dropped record or a missing fence. These need a prepare.
         if must_commit_expiry(expired) || self.may_miss_state(&evidence) || evidence.lacks_fence() {
             return self.begin_prepare(cx);
-        }
-        if evidence.newest.is_zero() {
-            return self.respond(cx, answer, copies);
         }
         self.repair_and_respond(cx, evidence, answer);
     }

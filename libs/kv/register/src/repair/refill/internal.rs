@@ -3,7 +3,7 @@
 //!
 //! 1. The other nodes set a *bar* at the refill's floor. It ends every proposal for which the lost disk may have voted.
 //! 2. A coordinator reads the key on its other spares, and then on its other homes.
-//! 3. If only the homes hold it, and they agree, nothing newer was chosen with the lost disk. The node gets their state at its own ballot.
+//! 3. If the homes agree, and no spare holds another state, nothing newer was chosen with the lost disk. The node gets their state at its own ballot.
 //!
 //! The node serves a copy only once it votes. Any key that these rules reject goes through [`Refill`](super::Refill).
 
@@ -12,9 +12,11 @@ pub mod messages;
 mod tests;
 
 use crate::membership::{NodeStatus, Standing, is_copy};
-use crate::mutants::CopyMutant;
+use crate::mutants::ScriptedMutant;
 use crate::paxos::acceptor::Change;
-use crate::paxos::ballot::Ballot;
+use crate::paxos::ballot::{Ballot, HlcTime};
+use crate::paxos::message::Request;
+use crate::paxos::quorum::majority;
 use crate::reconfiguration::{Document, RingRules, Stage};
 use crate::state::{Record, State};
 
@@ -48,7 +50,7 @@ pub fn may_copy(document: &Document) -> bool {
 /// quorum with a vote of the lost disk, after the key was copied.
 #[must_use]
 pub fn with_bar(mut rules: RingRules, bar: Ballot) -> RingRules {
-    if !CopyMutant::BarIgnored.is_active() {
+    if !ScriptedMutant::BarIgnored.is_active() {
         rules.bar = rules.bar.max(bar);
     }
     rules
@@ -58,34 +60,59 @@ pub fn with_bar(mut rules: RingRules, bar: Ballot) -> RingRules {
 /// places.
 #[must_use]
 pub fn read_order() -> [Role; 2] {
-    if CopyMutant::HomesReadFirst.is_active() {
+    if ScriptedMutant::HomesReadFirst.is_active() {
         return [Role::Home, Role::Spare];
     }
     [Role::Spare, Role::Home]
 }
 
+/// Rule: the node needs nothing of a key whose holders are no quorum even with the lost disk. Such a write was never chosen, and committing
+/// it would need room on nodes that may be full.
+pub fn was_never_chosen(others: impl Iterator<Item = (Role, Holding)> + Clone) -> bool {
+    let holders = others.clone().filter(|(_, holding)| *holding != Holding::Nothing);
+    let lost_disk = usize::from(!ScriptedMutant::LostVoteNotCounted.is_active());
+    holders.count() + lost_disk < majority(others.count() + 1)
+}
+
+/// A prepare that only claims a record for the key, which a full node grants from room that no client can use up. The commit that follows
+/// needs that record for its promise. No coordinator has this incarnation.
+#[must_use]
+pub const fn claim_room(time: HlcTime) -> Request {
+    let incarnation = u64::MAX;
+    Request::Prepare {
+        ballot: Ballot { time, incarnation },
+    }
+}
+
+/// Whether it is such a [claim](claim_room).
+#[must_use]
+pub fn claims_room(request: &Request) -> bool {
+    *request == claim_room(request.newest())
+}
+
 /// Whether a key is at rest, given what each other node of its list holds.
-pub fn is_at_rest(mut others: impl Iterator<Item = (Role, Holding)>) -> bool {
-    let mut first_home = None;
+pub fn is_at_rest(mut others: impl Iterator<Item = (Role, Holding)> + Clone) -> bool {
+    let first_home = others.clone().find(|(role, _)| *role == Role::Home);
+    let first_home = first_home.map_or(Holding::Nothing, |(_, holding)| holding);
     others.all(|(role, holding)| match role {
-        Role::Spare => is_empty_spare(holding),
-        Role::Home => is_readable(holding) && homes_agree(*first_home.get_or_insert(holding), holding),
+        Role::Spare => spare_adds_nothing(first_home, holding),
+        Role::Home => is_readable(holding) && homes_agree(first_home, holding),
     })
 }
 
-/// Rule: a key is not at rest while a spare may hold it. That state may have been chosen with the lost disk.
-fn is_empty_spare(holding: Holding) -> bool {
-    holding == Holding::Nothing || CopyMutant::SparesIgnored.is_active()
+/// Rule: a key is not at rest while a spare may hold another state than its homes. That one may have been chosen with the lost disk.
+fn spare_adds_nothing(home: Holding, spare: Holding) -> bool {
+    spare == Holding::Nothing || spare == home || ScriptedMutant::SparesIgnored.is_active()
 }
 
 /// Rule: a key is not at rest while its homes differ. Either state may have been chosen with the lost disk.
 fn homes_agree(first: Holding, other: Holding) -> bool {
-    first == other || CopyMutant::FirstHomeTrusted.is_active()
+    first == other || ScriptedMutant::FirstHomeTrusted.is_active()
 }
 
 /// Rule: a damaged key is not at rest. The node would get no copy, and report the key absent.
 fn is_readable(holding: Holding) -> bool {
-    holding != Holding::Damaged || CopyMutant::DamageAtRest.is_active()
+    holding != Holding::Damaged || ScriptedMutant::DamageAtRest.is_active()
 }
 
 /// Decides a copy for the refill of this `incarnation`, given the node's intact `record` of the key. `None` if the node rejects it.
@@ -100,7 +127,7 @@ pub fn decide_copy(
     let Standing::Filling { above } = node.standing else {
         return None;
     };
-    if !is_own_refill(node, incarnation) || !has_dropped_nothing(node, above) || !is_copy(ballot, above, above) {
+    if !is_own_refill(node, incarnation) {
         return None;
     }
     let is_from_refill = |record: &&Record| record.accepted > above || is_copy(record.accepted, record.promised, above);
@@ -109,6 +136,9 @@ pub fn decide_copy(
         .is_some_and(|record| !copy_is_newer(ballot, record.accepted))
     {
         return Some(Change::Nothing);
+    }
+    if !has_dropped_nothing(node, above) || !is_copy(ballot, above, above) {
+        return None;
     }
     Some(Change::Put(Record {
         accepted: ballot,
@@ -120,15 +150,15 @@ pub fn decide_copy(
 
 /// Rule: a copy counts only in the refill that read it. The key may have been deleted and collected before the next one.
 fn is_own_refill(node: &NodeStatus, incarnation: u64) -> bool {
-    node.incarnation == incarnation || CopyMutant::CopyOfEarlierRefill.is_active()
+    node.incarnation == incarnation || ScriptedMutant::CopyOfEarlierRefill.is_active()
 }
 
 /// Rule: a node takes copies only until it drops a record, which raises its floor. A late copy would bring a collected key back.
 fn has_dropped_nothing(node: &NodeStatus, above: Ballot) -> bool {
-    node.floor == above || CopyMutant::CopyAfterDrop.is_active()
+    node.floor == above || ScriptedMutant::CopyAfterDrop.is_active()
 }
 
 /// Rule: a copy replaces no newer state of this refill, which the node may have acknowledged.
 fn copy_is_newer(ballot: Ballot, accepted: Ballot) -> bool {
-    ballot > accepted || CopyMutant::CopyOverNewer.is_active()
+    ballot > accepted || ScriptedMutant::CopyOverNewer.is_active()
 }

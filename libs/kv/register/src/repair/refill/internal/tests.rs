@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::membership::{self, Epoch, NodeRequest};
-use crate::mutants::inject_copy;
+use crate::mutants::inject_scripted;
 use crate::paxos::ballot::HlcTime;
 use crate::paxos::message::{Reply, Request};
 use crate::state::Lineage;
@@ -158,6 +158,9 @@ impl Cluster {
                 copy = copy.or(record.filter(|_| rank == HOME && !is_damaged));
             }
         }
+        if was_never_chosen(found.iter().copied()) {
+            return Some((self.floor, None));
+        }
         is_at_rest(found.into_iter()).then_some((self.floor, copy))
     }
 
@@ -210,9 +213,9 @@ impl Cluster {
 }
 
 /// `history` returns the value that clients were last told.
-fn assert_exposes(mutant: CopyMutant, homes: usize, history: fn(&mut Cluster) -> Option<&'static str>) {
+fn assert_exposes(mutant: ScriptedMutant, homes: usize, history: fn(&mut Cluster) -> Option<&'static str>) {
     for injected in [Some(mutant), None] {
-        inject_copy(injected);
+        inject_scripted(injected);
         let mut cluster = Cluster::new(homes);
         let acknowledged = history(&mut cluster);
         assert_eq!(
@@ -237,7 +240,7 @@ fn a_copy_keeps_its_ballot_and_the_lost_promises_and_is_served_only_after_the_vo
 
 #[test]
 fn a_late_accept_forms_no_quorum_with_the_lost_disk() {
-    assert_exposes(CopyMutant::BarIgnored, 2, |cluster| {
+    assert_exposes(ScriptedMutant::BarIgnored, 2, |cluster| {
         cluster.write(&[LOST], 5, Some("new"));
         cluster.refill(Node::default());
         Some(if cluster.accepts(HOME, 5, Some("new")) {
@@ -250,7 +253,10 @@ fn a_late_accept_forms_no_quorum_with_the_lost_disk() {
 
 #[test]
 fn a_write_that_one_home_missed_survives() {
-    for (mutant, homes) in [(CopyMutant::SparesIgnored, 2), (CopyMutant::FirstHomeTrusted, 3)] {
+    for (mutant, homes) in [
+        (ScriptedMutant::SparesIgnored, 2),
+        (ScriptedMutant::FirstHomeTrusted, 3),
+    ] {
         assert_exposes(mutant, homes, |cluster| {
             cluster.write(&[LOST, THIRD], 5, Some("new"));
             cluster.refill(Node::default());
@@ -260,8 +266,63 @@ fn a_write_that_one_home_missed_survives() {
 }
 
 #[test]
+fn a_write_that_one_other_node_has_survives() {
+    assert_exposes(ScriptedMutant::LostVoteNotCounted, 2, |cluster| {
+        cluster.refill(Node::default());
+        Some("old")
+    });
+}
+
+/// Whatever the nodes hold, a refill that commits nothing gives a home the newest state that may have been chosen with its lost disk.
+#[test]
+fn no_chosen_state_is_skipped_with_two_or_three_copies() {
+    let is_right = |rf: usize, digits: u64| {
+        // Zero is nothing, and a higher number a newer state.
+        let times: Vec<u64> = (0..2 * rf as u32 - 2).map(|at| digits / 3_u64.pow(at) % 3).collect();
+        let others = times.iter().enumerate().map(|(at, &time)| {
+            let role = if at + 1 < rf { Role::Home } else { Role::Spare };
+            (
+                role,
+                if time == 0 {
+                    Holding::Nothing
+                } else {
+                    Holding::State(time)
+                },
+            )
+        });
+        let may_be_chosen = |time: &u64| times.iter().filter(|held| *held >= time).count() + 1 >= rf;
+        let newest = (1..3).rfind(may_be_chosen).unwrap_or(0);
+        if was_never_chosen(others.clone()) {
+            return newest == 0;
+        }
+        !is_at_rest(others) || times[0] == newest
+    };
+    use ScriptedMutant::{LostVoteNotCounted, SparesIgnored};
+    for rf in [2, 3] {
+        for injected in [Some(SparesIgnored), Some(LostVoteNotCounted), None] {
+            inject_scripted(injected);
+            let is_safe = (0..81).all(|digits| is_right(rf, digits));
+            assert_eq!(is_safe, injected.is_none(), "RF={rf}, {injected:?}");
+        }
+    }
+}
+
+#[test]
+fn a_copy_that_a_read_has_left_on_the_spare_needs_no_commit() {
+    let mut cluster = Cluster::new(2);
+    cluster.write(&[THIRD], 1, Some("old"));
+    cluster.replace_disk(Node::default());
+    let copy = cluster.read(|_| {}).unwrap();
+    assert!(cluster.deliver(copy));
+    // A read during the refill gives the node a state that is too new for a copy.
+    cluster.write(&[LOST, HOME, THIRD], 105, Some("old"));
+    let copy = cluster.read(|_| {}).unwrap();
+    assert!(cluster.deliver(copy));
+}
+
+#[test]
 fn a_handoff_between_the_reads_hides_no_write() {
-    assert_exposes(CopyMutant::HomesReadFirst, 2, |cluster| {
+    assert_exposes(ScriptedMutant::HomesReadFirst, 2, |cluster| {
         cluster.write(&[LOST, THIRD], 5, Some("new"));
         // The handoff has already seen the write on the disk that is lost now.
         cluster.replace_disk(Node::default());
@@ -277,7 +338,7 @@ fn a_handoff_between_the_reads_hides_no_write() {
 
 #[test]
 fn a_key_that_is_unreadable_for_a_moment_is_not_skipped() {
-    assert_exposes(CopyMutant::DamageAtRest, 2, |cluster| {
+    assert_exposes(ScriptedMutant::DamageAtRest, 2, |cluster| {
         cluster.nodes[HOME].is_damaged = true;
         cluster.refill(Node::default());
         Some("old")
@@ -286,7 +347,7 @@ fn a_key_that_is_unreadable_for_a_moment_is_not_skipped() {
 
 #[test]
 fn a_late_copy_replaces_no_newer_write() {
-    assert_exposes(CopyMutant::CopyOverNewer, 2, |cluster| {
+    assert_exposes(ScriptedMutant::CopyOverNewer, 2, |cluster| {
         cluster.replace_disk(Node::default());
         let copy = cluster.read(|_| {});
         cluster.write(&[LOST, HOME], 105, Some("new"));
@@ -297,7 +358,7 @@ fn a_late_copy_replaces_no_newer_write() {
 
 #[test]
 fn a_late_copy_revives_no_collected_key() {
-    assert_exposes(CopyMutant::CopyAfterDrop, 2, |cluster| {
+    assert_exposes(ScriptedMutant::CopyAfterDrop, 2, |cluster| {
         cluster.replace_disk(Node::default());
         let copy = cluster.read(|_| {});
         cluster.delete_and_collect(105);
@@ -308,7 +369,7 @@ fn a_late_copy_revives_no_collected_key() {
 
 #[test]
 fn a_copy_from_an_earlier_refill_revives_no_collected_key() {
-    assert_exposes(CopyMutant::CopyOfEarlierRefill, 2, |cluster| {
+    assert_exposes(ScriptedMutant::CopyOfEarlierRefill, 2, |cluster| {
         cluster.replace_disk(Node::default());
         let copy = cluster.read(|_| {});
         cluster.finish(copy.clone());
@@ -321,7 +382,7 @@ fn a_copy_from_an_earlier_refill_revives_no_collected_key() {
 
 #[test]
 fn old_files_revive_no_collected_key_even_if_they_hold_a_copy() {
-    assert_exposes(CopyMutant::EarlierRecordsKept, 2, |cluster| {
+    assert_exposes(ScriptedMutant::EarlierRecordsKept, 2, |cluster| {
         cluster.refill(Node::default());
         let old_files = cluster.nodes[LOST].clone();
         cluster.delete_and_collect(105);

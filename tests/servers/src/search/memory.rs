@@ -1,0 +1,170 @@
+//! Small memory budgets: a refilled node without room, and survivors that clients have filled.
+
+use std::rc::Rc;
+
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+use tokio::time::sleep;
+use virtual_time::{eventually, ms, note, secs};
+
+use super::disks::swap_disk;
+use super::faults::restart_fronts;
+use super::plan::{Dice, is_small};
+use super::requests;
+use super::world::{COLD, REPAIR_TIME, World};
+use crate::cluster::{Files, Server};
+
+/// The memory that gives an index room for about one more record.
+const BYTES_PER_RECORD: u64 = 128;
+/// The prefix of keys that are only ever deleted.
+const ABSENT: &str = "absent/";
+
+fn set_memory(node: &Server, bytes: u64) {
+    node.machine.hardware(|machine| machine.memory_bytes = bytes);
+}
+
+async fn status(node: &Server) -> Value {
+    eventually("the node responds", REPAIR_TIME, async || {
+        node.get("/status").await.ok()
+    })
+    .await
+}
+
+/// A node returns on an empty disk, with memory for about a quarter of its records. It gets its memory back after a while.
+pub async fn starve_refill(world: &World, dice: &Dice, node: &Rc<Server>) {
+    let usual = node.machine.hardware(|machine| machine.memory_bytes);
+    set_memory(
+        node,
+        status(node).await["records"].as_u64().unwrap() * BYTES_PER_RECORD / 3,
+    );
+    swap_disk(world, dice, node, &Files::default()).await;
+    status(node).await;
+    // It has read its limit. Other nodes may share the machine.
+    set_memory(node, usual);
+    eventually("the refill ends, or says that it lacks room", REPAIR_TIME, async || {
+        if status(node).await["standing"] == "voting" {
+            return Ok(());
+        }
+        let check = world.any_front(dice).get("/ready").await.body["checks"]["refill"].take();
+        (check["code"] == "no_room").then_some(()).ok_or(check.to_string())
+    })
+    .await;
+    sleep(dice.time(&[0, 3_000, 10_000])).await;
+    restart(world, node);
+}
+
+fn restart(world: &World, node: &Rc<Server>) {
+    let outage = world.lose(std::slice::from_ref(node));
+    node.kill();
+    node.start();
+    outage.end();
+}
+
+/// Sends a batch whose operations may fail, and returns whether any has succeeded.
+async fn attempt(world: &World, dice: &Dice, op: &str, keys: impl Iterator<Item = String>) -> bool {
+    let ops = Value::from_iter(keys.map(|key| json!({"op": op, "key": key})));
+    let batch = world
+        .any_front(dice)
+        .request("POST /kv/batch", json!({"ops": ops}))
+        .await;
+    let mut results = batch.body["results"].as_array().into_iter().flatten();
+    results.any(|result| result["ok"] == true)
+}
+
+/// Whether this run ends with [`squeeze`].
+pub fn is_squeezed(world: &World, dice: &Dice) -> bool {
+    let is_picked = dice.one_in(4) && is_small(world.plan.cold_keys, world.plan.value_bytes) && world.tolerance() > 0;
+    world
+        .report
+        .borrow_mut()
+        .count(format_args!("FullSurvivors"), is_picked);
+    is_picked
+}
+
+/// All nodes get a small budget, one loses its disk, and reads and deletes fill the others. Its refill has to write nothing while it lacks
+/// room, and to end once it has some. No value changes, and no other client runs, so that every commit is the refill's.
+pub async fn squeeze(world: &World, dice: &Dice) {
+    note("episode: FullSurvivors");
+    let nodes = dice.shuffled(world.cluster().nodes);
+    let statuses = join_all(nodes.iter().map(|node| status(node))).await;
+    let records = statuses.iter().filter_map(|status| status["records"].as_u64());
+    let bytes = (records.max().unwrap() * 4 / 3).next_power_of_two() * BYTES_PER_RECORD;
+    for node in &nodes {
+        set_memory(node, bytes);
+        restart(world, node);
+    }
+    world.recover().await;
+
+    let (lost, outage) = (&nodes[0], world.lose(&nodes));
+    let delete = async || {
+        attempt(
+            world,
+            dice,
+            "delete",
+            (0..40).map(|_| format!("{ABSENT}{}", world.new_id())),
+        )
+        .await
+    };
+    let read = async || {
+        attempt(
+            world,
+            dice,
+            "get",
+            dice.shuffled(world.history.keys(COLD)).into_iter().take(40),
+        )
+        .await
+    };
+    lost.kill();
+    for _ in 0..dice.pick(&[0, 5]) {
+        read().await;
+    }
+    for _ in 0..12 {
+        if !delete().await {
+            break;
+        }
+    }
+    set_memory(lost, if dice.one_in(2) { bytes / 4 } else { bytes * 2 });
+    lost.replace_files(&Files::default());
+    lost.start();
+    if dice.one_in(2) {
+        check_waiting(world, lost, &nodes).await;
+    }
+    if status(lost).await["max_records"].as_u64() < Some(bytes / BYTES_PER_RECORD) {
+        set_memory(lost, bytes * 2);
+        restart(world, lost);
+    }
+    requests::fail_some(world, dice, requests::REFILL, &nodes);
+    if dice.one_in(3) {
+        restart_fronts(world, dice, &world.cluster().fronts).await;
+    }
+    let clients = async {
+        loop {
+            tokio::join!(delete(), read(), sleep(ms(300)));
+        }
+    };
+    let votes = async || lost.get("/ready/voting").await.ok();
+    tokio::select! {
+        () = clients => {}
+        _ = eventually("the refill ends beside full nodes", REPAIR_TIME, votes) => {}
+    }
+    outage.end();
+    world.recover().await;
+}
+
+/// If the node is full, all commits stop once the other jobs have ended theirs.
+async fn check_waiting(world: &World, lost: &Server, nodes: &[Rc<Server>]) {
+    let commits = async || {
+        let report = world.cluster().fronts[0].get("/cluster").await.ok().unwrap();
+        Vec::from_iter((0..nodes.len()).map(|node| report["nodes"][node]["commit"].clone()))
+    };
+    sleep(2 * world.plan.tombstone_keep + secs(30)).await;
+    let (before, status) = (commits().await, status(lost).await);
+    if status["standing"] != "voting" {
+        assert!(
+            status["records"].as_u64() >= status["max_records"].as_u64(),
+            "it has room: {status}"
+        );
+        sleep(secs(10)).await;
+        assert_eq!(commits().await, before, "a refill without room writes");
+    }
+}
