@@ -29,6 +29,7 @@ class Ring:
     phase: str = "settled"
     down: list[str] = field(default_factory=list)
     disks: Json = field(default_factory=dict)
+    memories: Json = field(default_factory=dict)
     damage: Json = field(default_factory=dict)
     # Further fields of the change's status.
     change: Json = field(default_factory=dict)
@@ -66,6 +67,7 @@ class Ring:
                 "standing": "voting",
                 "hints_waiting": 0,
                 "disk": self.disks.get(name),
+                "memory": self.memories.get(name),
                 "damage": self.damage.get(name),
                 "home_partitions": (name in self.old) * RF * PARTITIONS // len(self.old),
             }

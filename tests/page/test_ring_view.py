@@ -126,6 +126,17 @@ def test_low_and_full_disks_are_shown(page: Page, script: Script) -> None:
     expect(cards.locator("[data-fact=free]")).to_contain_text(["100 MiB", "0 MiB"])
 
 
+def test_low_and_full_memories_are_shown_with_the_requests_that_fail(page: Page, script: Script) -> None:
+    memories = {THREE[0]: {"records": 70, "max_records": 100}, THREE[1]: {"records": 104, "max_records": 100}}
+    script.ring = Ring(THREE, down=[THREE[2]], memories=memories)
+    cards = page.get_by_test_id("node-card")
+    expect(cards.locator(".state-word")).to_have_text(["up, memory low", "memory full, no new keys", "down"])
+    expect(cards.locator("[data-fact=records]")).to_contain_text(["70 / 100", "104 / 100"])
+    banner = f"the memory is full on {THREE[1]}. Reads can fail too, until {THREE[2]} is back."
+    expect(page.get_by_text(banner)).to_be_visible()
+    page.screenshot(path=LOGS / "ring-memory.png", full_page=True)
+
+
 @pytest.mark.parametrize(
     ("width", "language", "state", "banner"),
     [
