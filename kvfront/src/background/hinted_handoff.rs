@@ -160,7 +160,8 @@ impl HintedHandoff {
         let (coordinator, backlog) = (&self.coordinator, &mut self.backlogs[node]);
         let backend = &coordinator.ring.backends()[node];
         check_source(coordinator.transport.view(node))?;
-        let mut pace = RepairPace::default();
+        // A commit moves its value about five times, so a group that suits handoffs would fill the link with them.
+        let (mut pace, mut settle_pace) = (RepairPace::default(), RepairPace::default());
         backlog.begin_pass(&coordinator.transport, node);
         // An older node does not count its hints. Until the end of its list the last count stands, unless that is too low.
         let publish = |counted: usize, is_complete: bool| {
@@ -179,7 +180,7 @@ impl HintedHandoff {
             check_voting(page.standing)?;
             let is_end = backlog.pass_page(&page);
             publish(total.unwrap_or(page.records.len()), total.is_some());
-            let (mut jobs, mut delivered) = (Vec::new(), 0);
+            let (mut jobs, mut settles, mut delivered) = (Vec::new(), Vec::new(), 0);
             for record in page.records {
                 let (commit, bytes) = (record.commit, maintenance::size_of(&record.held));
                 match hand_over(coordinator, &self.beat, node, record) {
@@ -189,10 +190,20 @@ impl HintedHandoff {
             }
             for (commit, result) in maintenance::paced(&mut pace, jobs).await {
                 match result {
-                    Ok(()) => delivered += 1,
+                    Ok(Attempt::Delivered) => delivered += 1,
+                    Ok(Attempt::NeedsSettle { key, bytes }) => {
+                        // Whatever the outcome, the next pass checks the key again.
+                        backlog.postpone(commit, Obstacle::NextPass);
+                        let beat = &self.beat;
+                        settles.push((bytes, async move {
+                            maintenance::settle(coordinator, &key, bytes).await;
+                            beat.ok();
+                        }));
+                    }
                     Err(obstacle) => backlog.postpone(commit, obstacle),
                 }
             }
+            maintenance::paced(&mut settle_pace, settles).await;
             match total {
                 Some(total) => publish(total.saturating_sub(delivered), true),
                 None => publish(backlog.count(|_| true), is_end),
@@ -205,13 +216,21 @@ impl HintedHandoff {
     }
 }
 
-/// The job that delivers one hint, if its homes are up. It succeeds once the spare has dropped the hint.
+/// The result of one attempt to move a record from a spare to its homes.
+enum Attempt {
+    /// The spare has dropped it.
+    Delivered,
+    /// The key must be committed again first.
+    NeedsSettle { key: Key, bytes: usize },
+}
+
+/// The job that delivers one hint, if its homes are up.
 fn hand_over(
     coordinator: &Arc<Coordinator>,
     beat: &Heartbeat,
     node: usize,
     record: PageRecord,
-) -> Result<impl Future<Output = Result<(), Obstacle>>, Obstacle> {
+) -> Result<impl Future<Output = Result<Attempt, Obstacle>>, Obstacle> {
     let PageRecord { key, held, .. } = record;
     let preference = Arc::clone(coordinator.ring.preference(&key));
     let (Some(rank), Some(state)) = (preference.rank_of(node), held.state) else {
@@ -230,7 +249,7 @@ fn hand_over(
     Ok(async move {
         // A home may have failed while this job waited for its turn.
         missing_home(&preference).map_or(Ok(()), Err)?;
-        let done = hand_over_record(coordinator, &key, &preference, rank, held.accepted, state).await;
+        let done = attempt(coordinator, &key, &preference, rank, held.accepted, state).await;
         // A pass over many hints may take minutes, so report progress. Hints that still wait for their home are not progress.
         beat.ok();
         done
@@ -246,6 +265,23 @@ pub(crate) async fn hand_over_record(
     accepted: Ballot,
     state: State,
 ) -> Result<(), Obstacle> {
+    match attempt(coordinator, key, preference, rank, accepted, state).await? {
+        Attempt::Delivered => Ok(()),
+        Attempt::NeedsSettle { key, bytes } => {
+            maintenance::settle(coordinator, &key, bytes).await;
+            Err(Obstacle::NextPass)
+        }
+    }
+}
+
+async fn attempt(
+    coordinator: &Coordinator,
+    key: &Key,
+    preference: &Preference,
+    rank: usize,
+    accepted: Ballot,
+    state: State,
+) -> Result<Attempt, Obstacle> {
     // A home with a full disk would reject the value, and settling the key would then store it in that node's reserve.
     if let Some(obstacle) = full_home(coordinator, key, accepted, &state).await {
         return Err(obstacle);
@@ -259,15 +295,14 @@ pub(crate) async fn hand_over_record(
         maintenance::run(coordinator, key, preference, hand_over).await
     };
     match ended {
-        Ended::Settle => {
-            // Whatever the outcome, the next pass checks the key again.
-            maintenance::settle(coordinator, key, bytes).await;
-            Err(Obstacle::NextPass)
-        }
+        Ended::Settle => Ok(Attempt::NeedsSettle {
+            key: key.clone(),
+            bytes,
+        }),
         Ended::Done(false) => Err(Obstacle::NextPass),
         Ended::Done(true) => {
             coordinator.metrics.hint_handed_over();
-            Ok(())
+            Ok(Attempt::Delivered)
         }
     }
 }

@@ -89,6 +89,9 @@ impl World<'_> {
         let (homes, list) = (ranked.lists.homes(), ranked.nodes.len());
         let cut = self.fronts[front].requests_cut | self.fronts[front].responses_cut;
         let now_ms = self.wall_ms(self.fronts[front].offset_ms);
+        // kvfront hands nothing to a home that does not vote. Such jobs would end at once, and make the link look fast to the refill.
+        let is_missing = |node: &u8| !self.nodes[usize::from(*node)].votes();
+        let is_postponed = self.liveness.is_some() && ranked.nodes[..homes].iter().any(is_missing);
         let mut differs = false;
         let mut home_holds = None;
         let mut ended = false;
@@ -127,7 +130,7 @@ impl World<'_> {
             {
                 let task = Task::Collect(CollectTombstone::new(ballot, state, list));
                 self.begin_soon(front, small_key(key), task);
-            } else if rank >= homes && is_allowed(&rules, &Request::Forget { ballot }) {
+            } else if rank >= homes && !is_postponed && is_allowed(&rules, &Request::Forget { ballot }) {
                 let task = Task::HandOver(Handoff::new(ballot, state, homes, rank, list));
                 self.begin_soon(front, small_key(key), task);
             }

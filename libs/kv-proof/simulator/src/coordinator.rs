@@ -312,8 +312,14 @@ impl World<'_> {
                 }
                 maintenance::Action::End(ended) => ended,
             };
-            if ended == Ended::Settle {
-                self.settle(usize::from(front), key);
+            let is_handoff = self
+                .machines()
+                .get(id)
+                .is_some_and(|machine| matches!(machine.running, Running::Task(Task::HandOver(_))));
+            match &mut self.liveness {
+                _ if ended != Ended::Settle => {}
+                Some(liveness) if is_handoff => liveness.queue_settle(usize::from(front), key),
+                _ => self.settle(usize::from(front), key),
             }
             if let Some(Machine {
                 running: Running::Task(task),

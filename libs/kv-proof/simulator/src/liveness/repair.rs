@@ -5,6 +5,7 @@ use register::command::Command;
 use register::paxos::proposer::{Consistency, Operation, Retry};
 use register::timing::Access;
 
+use super::state::Group;
 use crate::coordinator::state::{Machine, Owner};
 use crate::event::LaneId;
 use crate::ids::small_key;
@@ -44,18 +45,39 @@ impl World<'_> {
             usize::try_from(self.live().conditions.value_bytes).unwrap_or(0),
         );
         let front = &mut self.live().fronts[index];
-        if let Some((bytes, began_us)) = front.group.take() {
-            front.pace.record(bytes, (now_us - began_us) / US_PER_MS);
+        if let Some(group) = front.group.take() {
+            let pace = if group.has_settles {
+                &mut front.settle_pace
+            } else {
+                &mut front.pace
+            };
+            pace.record(group.bytes, (now_us - group.began_us) / US_PER_MS);
         }
-        if front.tasks.is_empty() {
-            // As in kvfront, each pass measures anew. Handoffs that a filling node rejects say nothing about its refill.
-            front.pace = register::timing::RepairPace::default();
-        }
-        if front.tasks.is_empty() || front.peers.iter().any(|peer| peer.timing.is_suspected()) {
+        let has_settles = !front.settles.is_empty();
+        if front.tasks.is_empty() && !has_settles {
+            // As in kvfront, each pass measures anew.
+            (front.pace, front.settle_pace) = Default::default();
             return;
         }
-        let (keys, bytes) = front.pace.next_group(front.tasks.iter().map(|_| size));
-        front.group = Some((bytes, now_us));
+        if front.peers.iter().any(|peer| peer.timing.is_suspected()) {
+            return;
+        }
+        let (keys, bytes) = if has_settles {
+            front.settle_pace.next_group(front.settles.iter().map(|_| size))
+        } else {
+            front.pace.next_group(front.tasks.iter().map(|_| size))
+        };
+        front.group = Some(Group {
+            bytes,
+            began_us: now_us,
+            has_settles,
+        });
+        if has_settles {
+            for key in front.settles.drain(..keys).collect::<Vec<_>>() {
+                self.settle(index, key);
+            }
+            return;
+        }
         for (key, task) in front.tasks.drain(..keys).collect::<Vec<_>>() {
             self.start_task(index, key, task);
         }

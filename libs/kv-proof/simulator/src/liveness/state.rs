@@ -56,8 +56,18 @@ pub(super) struct Front {
     /// The tasks that wait for their group, each with its key.
     pub(super) tasks: VecDeque<(u16, Task)>,
     pub(super) pace: RepairPace,
-    /// The bytes of the running group, and its start in microseconds.
-    pub(super) group: Option<(u64, u64)>,
+    /// The keys that handoffs have left to be committed again. As in kvfront, they have their own groups.
+    pub(super) settles: VecDeque<u16>,
+    pub(super) settle_pace: RepairPace,
+    pub(super) group: Option<Group>,
+}
+
+/// The running group of background work.
+#[derive(Debug)]
+pub(super) struct Group {
+    pub(super) bytes: u64,
+    pub(super) began_us: u64,
+    pub(super) has_settles: bool,
 }
 
 /// One node, as one coordinator knows it.
@@ -109,6 +119,10 @@ impl Liveness {
     /// Queues a task for the coordinator's next group.
     pub(crate) fn queue_task(&mut self, front: usize, key: u16, task: Task) {
         self.fronts[front].tasks.push_back((key, task));
+    }
+
+    pub(crate) fn queue_settle(&mut self, front: usize, key: u16) {
+        self.fronts[front].settles.push_back(key);
     }
 
     pub(super) fn timing(&mut self, lane: LaneId) -> &mut NodeTiming {
