@@ -18,6 +18,7 @@ use crate::background::ring_progress::Progress;
 use crate::coordinator::{Coordinator, CoordinatorHandle};
 use crate::rebalance::{Rejection, request, role};
 use crate::ring::{Backend, quorum_of};
+use crate::transport::Room;
 
 /// How long the response waits for the first response of a new node, so that it does not show the node as down.
 const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -28,6 +29,7 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(1);
 const NOT_STORED: &str = "most members have not stored the new ring yet; keep the nodes that have left running";
 /// The advice in the error for a conditional header.
 const USE_IF_NUMBER: &str = "; for a conditional change, put if_number in the body of PUT /ring";
+const MEMORY_FULL: &str = "its memory is full, so it rejects new keys";
 
 type Accepted = (StatusCode, Json<RingStatus>);
 
@@ -141,7 +143,9 @@ pub(super) fn status(coordinator: &Coordinator, progress: Progress) -> RingStatu
             error: health
                 .error
                 .filter(|_| health.suspected)
-                .or_else(|| coordinator.transport.why_not_refillable(node)),
+                .or_else(|| coordinator.transport.why_not_refillable(node))
+                // This status has no field for the memory.
+                .or_else(|| (state.view().room == Room::MemoryFull).then(|| MEMORY_FULL.to_owned())),
             standing: health.standing.map(Into::into),
             records: coordinator
                 .transport

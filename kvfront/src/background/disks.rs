@@ -103,7 +103,6 @@ pub(super) async fn full_home(
     accepted: Ballot,
     state: &State,
 ) -> Option<Obstacle> {
-    let value = state.value.as_ref()?;
     let preference = coordinator.ring.preference(key);
     for &home in &preference.nodes[..preference.homes()] {
         if !coordinator.transport.view(home).is_full() {
@@ -116,8 +115,13 @@ pub(super) async fn full_home(
         let Some(Reply::Holds(held)) = maintenance::request(coordinator, home, key, Request::Read).await else {
             return Some(Obstacle::NextPass);
         };
-        let old_bytes = held.state.and_then(|old| Some(old.value?.len()));
-        if held.accepted < accepted && coordinator.transport.view(home).lacks_room(old_bytes, value.len()) {
+        let view = coordinator.transport.view(home);
+        let lacks_room = match (&state.value, held.state) {
+            (Some(value), old) => view.lacks_room(old.and_then(|old| Some(old.value?.len())), value.len()),
+            // A tombstone in place of a state frees room. Without one, the home need not have it for its collection.
+            (None, old) => old.is_none(),
+        };
+        if held.accepted < accepted && lacks_room {
             return Some(Obstacle::Room(home));
         }
     }

@@ -176,7 +176,9 @@ impl TombstoneGc {
             };
             let page = coordinator.transport.page(node, list, PAGE_RECORDS).await?;
             check_voting(page.standing)?;
-            if !page.records.is_empty() {
+            // A full node needs the room more than the handoff needs to be cheap.
+            let is_full = |node| coordinator.transport.view(node).is_full();
+            if !page.records.is_empty() && !(0..coordinator.transport.len()).any(is_full) {
                 self.hints_first.wait(&self.beat).await;
             }
             let is_end = backlog.pass_page(&page);

@@ -11,11 +11,29 @@ impl Transport {
         self.view(node).may_count() && !self.view(node).is_full()
     }
 
-    /// Names the full ones among these nodes, and the remedy.
-    pub(crate) fn describe_full(&self, nodes: impl Iterator<Item = usize> + Clone) -> Option<String> {
+    /// Names the full ones among these nodes that `lack_room`, and the remedy.
+    pub(crate) fn describe_shortage(
+        &self,
+        nodes: impl Iterator<Item = usize> + Clone,
+        lack_room: impl Fn(usize) -> bool,
+    ) -> Option<String> {
+        let is_missing = |node: &usize| self.ring.is_voter(*node) && !self.view(*node).is_source();
+        let outage = self.names(nodes.clone().filter(is_missing)).map(|missing| {
+            format!(
+                "until {missing} votes again, even reads and deletes need room; start any node that is down, on an empty disk if its \
+                 own is lost"
+            )
+        });
         let describe = |room: Room, part: &str, advice: &str| {
-            let names = self.names(nodes.clone().filter(|node| self.view(*node).room == room))?;
-            Some(format!("the {part} is full on {names}: {advice}"))
+            let names = self.names(
+                nodes
+                    .clone()
+                    .filter(|node| self.view(*node).room == room && lack_room(*node)),
+            )?;
+            Some(format!(
+                "the {part} is full on {names}: {}",
+                outage.as_deref().unwrap_or(advice)
+            ))
         };
         let disk_advice = "new keys and longer values are rejected; delete keys or add space";
         let memory_advice = "new keys are rejected; delete keys, or add memory or nodes";
@@ -26,7 +44,7 @@ impl Transport {
     pub(crate) fn why_no_room(&self, list: &Preference) -> Option<String> {
         let is_blocked =
             !list.is_quorum(|node| self.takes_new_keys(node)) && list.is_quorum(|node| self.view(node).may_count());
-        is_blocked.then(|| self.describe_shortage(list.voters().iter().copied()))?
+        is_blocked.then(|| self.describe_shortage(list.voters().iter().copied(), |_| true))?
     }
 
     /// Describes the requests that full nodes make fail, or else a refill that waits for room.
@@ -43,7 +61,7 @@ impl Transport {
             ))
         };
         let requests = self
-            .describe_shortage(nodes.clone())
+            .describe_shortage(nodes.clone(), |_| true)
             .filter(|_| share > 0.0)
             .map(|cause| {
                 format!(
@@ -69,17 +87,6 @@ impl Transport {
             ),
             _ => None,
         }
-    }
-
-    fn describe_shortage(&self, nodes: impl Iterator<Item = usize> + Clone) -> Option<String> {
-        let full = self.describe_full(nodes.clone())?;
-        let is_missing = |node: &usize| self.ring.is_voter(*node) && !self.view(*node).is_source();
-        Some(match self.names(nodes.filter(is_missing)) {
-            Some(missing) => {
-                format!("{full}; while {missing} is missing, reads and backups need room too, so bring it back first")
-            }
-            None => full,
-        })
     }
 
     fn names(&self, nodes: impl Iterator<Item = usize>) -> Option<String> {

@@ -50,16 +50,16 @@ impl Coordinator {
                 ..
             } => Some(value.len()),
             Outcome::Answered { .. } => None,
-            // The nodes decide.
-            _ => return None,
+            // The nodes decide, unless even the read has lacked room.
+            _ => return self.transport.why_no_room(self.ring.preference(key)),
         };
         let new_bytes = value_bytes(command)?;
         let lacks_room = |node| self.transport.view(node).lacks_room(old_bytes, new_bytes);
         if !self.needs_one_of(key, lacks_room) {
             return None;
         }
-        let voters = self.ring.preference(key).voters().iter().copied();
-        self.transport.describe_full(voters.filter(|node| lacks_room(*node)))
+        self.transport
+            .describe_shortage(self.ring.preference(key).voters().iter().copied(), lacks_room)
     }
 }
 

@@ -73,7 +73,7 @@ pub(super) fn value_bytes(record: &Record) -> Option<usize> {
     record.state.as_ref()?.value.as_deref().map(str::len)
 }
 
-/// The rejection of a change for lack of space.
+/// The rejection of a change for lack of space. Coordinators recognise these texts up to the colon.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NoRoom {
     #[error("the node's disk is full: new keys and longer values are rejected; delete keys or add space")]

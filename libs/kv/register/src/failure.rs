@@ -50,6 +50,11 @@ impl Failure {
     }
 }
 
+/// Whether a node has failed a request for this reason because its disk or memory is full.
+pub(crate) fn is_lack_of_room(reason: &str) -> bool {
+    reason.starts_with("the node's disk is full") || reason.starts_with("the node's memory is full")
+}
+
 impl Reply {
     /// The cause, if this is a failure with a known one.
     #[must_use]

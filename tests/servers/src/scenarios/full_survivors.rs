@@ -1,9 +1,7 @@
 //! While a node is missing, reads write to its spares. That must not stop its refill.
 
 use std::ops::Range;
-use std::rc::Rc;
 
-use futures_util::future::join_all;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use virtual_time::{eventually, ms, note, secs, simulate};
@@ -46,9 +44,13 @@ async fn attempt(front: &Server, op: &str, keys: Range<u64>) -> Vec<Value> {
     results
 }
 
-async fn commits(nodes: &[Rc<Server>]) -> Vec<Value> {
-    let commit = async |node: &Rc<Server>| node.get("/status").await.ok().unwrap()["commit"].take();
-    join_all(nodes.iter().map(commit)).await
+/// The commits of all nodes but the first, which is the one that fails.
+async fn commits(cluster: &Cluster) -> u64 {
+    // kvfront polls them every second.
+    sleep(ms(1_500)).await;
+    let report = cluster.fronts[0].get("/cluster").await.ok().unwrap();
+    let survivors = &report["nodes"].as_array().unwrap()[1..];
+    survivors.iter().map(|node| node["commit"].as_u64().unwrap()).sum()
 }
 
 async fn assert_all_readable(cluster: &Cluster, keys: u64) {
@@ -81,13 +83,13 @@ async fn assert_lookups_write_nothing(mut shape: Shape) {
     let (lost, front) = (&cluster.nodes[0], &cluster.fronts[0]);
     restart_on(lost, &Files::default());
     sleep(secs(4)).await;
-    let before = commits(&cluster.nodes[1..]).await;
+    let before = commits(&cluster).await;
     let results = attempt(front, "get", ABSENT..ABSENT + 2_000).await;
     assert_eq!(results.iter().find(|result| result["status"] != 404), None);
     for number in 0..20 {
         assert_eq!(front.get(&format!("/lock/{number}")).await.body["held"], false);
     }
-    assert_eq!(commits(&cluster.nodes[1..]).await, before);
+    assert_eq!(commits(&cluster).await, before);
     assert_eq!(lost.get("/status").await.body["standing"], "filling");
     until_voting(lost, secs(60)).await;
     assert_all_readable(&cluster, keys).await;
@@ -127,7 +129,7 @@ async fn assert_refill_ends(shape: Shape, percent: u64, reads: u64) {
         () = clients => {}
         took = until_voting(lost, secs(60)) => note(format_args!("measured: {took:?}")),
     }
-    eventually("the tombstones and hints go", secs(120), async || {
+    eventually("the tombstones and hints go", secs(80), async || {
         let mut held = 0;
         for node in &cluster.nodes {
             held += records(node).await;
@@ -160,9 +162,28 @@ fn a_refill_of_three_copies_ends_beside_full_survivors() {
 }
 
 #[test]
+fn full_homes_cost_no_commits_while_a_refill_of_three_copies_waits() {
+    simulate(async || {
+        let (cluster, _) = filled(shapes()[1].clone(), 75).await;
+        let (lost, front) = (&cluster.nodes[0], &cluster.fronts[0]);
+        lost.kill();
+        attempt(front, "delete", ABSENT..ABSENT + 1_500).await;
+        lost.machine.hardware(|machine| machine.memory_bytes = MEMORY_BYTES / 2);
+        lost.replace_files(&Files::default());
+        lost.start();
+        // By then, the promises of the failed deletes are collected.
+        sleep(secs(45)).await;
+        let before = commits(&cluster).await;
+        sleep(secs(30)).await;
+        assert_eq!(commits(&cluster).await, before);
+        assert_eq!(lost.get("/status").await.body["standing"], "filling");
+    });
+}
+
+#[test]
 fn a_warning_precedes_the_outage_that_a_backup_cannot_outlast() {
     simulate(async || {
-        let (cluster, _) = filled(Shape::default(), 75).await;
+        let (cluster, keys) = filled(Shape::default(), 75).await;
         let front = &cluster.fronts[0];
         sleep(secs(20)).await;
         for node in front.get("/cluster").await.body["nodes"].as_array().unwrap() {
@@ -171,10 +192,26 @@ fn a_warning_precedes_the_outage_that_a_backup_cannot_outlast() {
         assert_eq!(front.get("/ready").await.body["checks"]["room"]["ok"], true);
 
         cluster.nodes[0].kill();
-        for error in [export(front).await.unwrap_err(), lack_of_room(front).await] {
-            let names_both = error.contains("the memory is full on n") && error.contains("while n0 is missing");
+        assert!(export(front).await.unwrap_err().contains("memory is full"));
+        for error in [lack_of_room(front).await, export(front).await.unwrap_err()] {
+            let names_both = error.contains("the memory is full on n") && error.contains("until n0 votes again");
             assert!(names_both, "{error}");
         }
+        let ring = front.get("/ring/change").await.body["nodes"][1]["error"].to_string();
+        assert!(ring.contains("memory is full"), "{ring}");
+        // Requests that cannot succeed neither wait for their deadline nor keep writing.
+        let gets = attempt(front, "get", 0..keys).await;
+        let unreadable = key(gets.iter().position(|get| get["status"] == 503).unwrap() as u64);
+        let before = commits(&cluster).await;
+        for failed in [
+            front.get(&format!("/kv/{unreadable}")).await,
+            front.put(&unreadable, "y").await,
+        ] {
+            let is_clear = failed.to_string().contains("the memory is full on") && !failed.is_unknown();
+            assert!(is_clear && failed.took() < ms(200), "{failed}");
+        }
+        assert!(commits(&cluster).await <= before + 12);
+
         cluster.nodes[0].start();
         eventually("the backup succeeds", secs(30), async || export(front).await).await;
     });
@@ -190,10 +227,10 @@ fn a_refill_waits_for_room_and_writes_nothing() {
         let before = records(&cluster.nodes[1]).await;
         restart_with(lost, MEMORY_BYTES / 2, &Files::default());
         sleep(secs(15)).await;
-        let committed = commits(&cluster.nodes).await;
+        let committed = commits(&cluster).await;
         let waiting = traffic_per_sec(&cluster, 30).await;
         note(format_args!("measured: {waiting} bytes/s, and {idle} before"));
-        assert_eq!(commits(&cluster.nodes).await, committed);
+        assert_eq!(commits(&cluster).await, committed);
         assert_eq!(records(&cluster.nodes[1]).await, before);
         assert!(waiting < idle + 50_000);
 

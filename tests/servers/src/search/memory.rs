@@ -82,7 +82,7 @@ pub fn is_squeezed(world: &World, dice: &Dice) -> bool {
 }
 
 /// All nodes get a small budget, one loses its disk, and reads and deletes fill the others. Its refill has to write nothing while it lacks
-/// room, and to end once it has some. No value changes, and no other client runs, so that every commit is the refill's.
+/// room, and to end once it has some. No value changes, and the other clients have ended.
 pub async fn squeeze(world: &World, dice: &Dice) {
     note("episode: FullSurvivors");
     let nodes = dice.shuffled(world.cluster().nodes);
@@ -126,8 +126,10 @@ pub async fn squeeze(world: &World, dice: &Dice) {
     set_memory(lost, if dice.one_in(2) { bytes / 4 } else { bytes * 2 });
     lost.replace_files(&Files::default());
     lost.start();
-    if dice.one_in(2) {
-        check_waiting(world, lost, &nodes).await;
+    // Watches read the keys of failed deletes again and again, and other jobs go on with the keys that the lost node has no part in.
+    let is_only_job = world.plan.watchers == 0 && nodes.len() < 2 * world.rf();
+    if is_only_job || dice.one_in(2) {
+        check_waiting(world, lost, if is_only_job { &nodes } else { &nodes[..1] }).await;
     }
     if status(lost).await["max_records"].as_u64() < Some(bytes / BYTES_PER_RECORD) {
         set_memory(lost, bytes * 2);
@@ -151,11 +153,13 @@ pub async fn squeeze(world: &World, dice: &Dice) {
     world.recover().await;
 }
 
-/// If the node is full, all commits stop once the other jobs have ended theirs.
+/// If the lost node is full, these `nodes` commit nothing once the promises of failed requests are collected.
 async fn check_waiting(world: &World, lost: &Server, nodes: &[Rc<Server>]) {
     let commits = async || {
         let report = world.cluster().fronts[0].get("/cluster").await.ok().unwrap();
-        Vec::from_iter((0..nodes.len()).map(|node| report["nodes"][node]["commit"].clone()))
+        let is_watched = |shown: &&Value| nodes.iter().any(|node| shown["name"] == node.name);
+        let watched = report["nodes"].as_array().unwrap().iter().filter(is_watched);
+        Vec::from_iter(watched.map(|shown| shown["commit"].as_u64().unwrap()))
     };
     sleep(2 * world.plan.tombstone_keep + secs(30)).await;
     let (before, status) = (commits().await, status(lost).await);

@@ -35,6 +35,11 @@ fn finding(check: &str, found: String) -> Finding {
             found,
             "check JWT_ISSUER; a private authority belongs in JWT_CA_FILE",
         ),
+        "room" => Finding::ill(
+            "check",
+            found,
+            "see \"The memory is full\" and \"A disk is full\" in docs/operations/operations.md",
+        ),
         _ if check.ends_with("certificate expiry") => {
             Finding::ill("check", found, "renew it; see docs/operations/security.md")
         }

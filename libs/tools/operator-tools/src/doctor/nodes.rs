@@ -46,6 +46,7 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
     };
     let is_affected = |node: &&Value| node["up"] == false || standing_unless_voting(node, role(node)).is_some();
     let is_alone = nodes.iter().filter(is_affected).count() <= 1;
+    let has_full_nodes = nodes.iter().any(is_full);
     let mut findings = Vec::new();
     for node in nodes {
         let name = node["name"].as_str().unwrap_or("?");
@@ -58,7 +59,7 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
         let slowness = slowness(node, name);
         // A node that is suspected for being slow needs neither a start nor a replacement.
         if slowness.is_none() || node["up"] != false {
-            findings.extend(state(node, name, role(node), is_alone));
+            findings.extend(state(node, name, role(node), is_alone, has_full_nodes));
         }
         findings.extend(slowness);
         findings.extend(disk(node, name));
@@ -134,7 +135,7 @@ fn ring_of(cluster: &Value) -> Option<RingStatus> {
     RingStatus::deserialize(&cluster["change"]).ok()
 }
 
-fn state(node: &Value, name: &str, role: NodeRole, is_alone: bool) -> Option<Finding> {
+fn state(node: &Value, name: &str, role: NodeRole, is_alone: bool, has_full_nodes: bool) -> Option<Finding> {
     if node["up"] == false {
         let error = node["error"].as_str().unwrap_or("it does not answer");
         let found = format!("kvfront suspects {name}: {error}");
@@ -143,6 +144,11 @@ fn state(node: &Value, name: &str, role: NodeRole, is_alone: bool) -> Option<Fin
                 "cluster",
                 found,
                 "several nodes are affected: start them on their newest files, and wipe or replace none",
+            ),
+            NodeRole::Member if has_full_nodes => Finding::ill(
+                "cluster",
+                found,
+                "start it, on an empty disk if its own is lost; the full nodes may have no room for a replacement's copies",
             ),
             NodeRole::Member => Finding::ill(
                 "cluster",
@@ -160,12 +166,21 @@ fn state(node: &Value, name: &str, role: NodeRole, is_alone: bool) -> Option<Fin
     }
     let standing = standing_unless_voting(node, role)?;
     let why = node["error"].as_str().map(|error| format!(": {error}"));
+    let found = format!("{name} is {standing}{}", why.unwrap_or_default());
+    if standing == "filling" && is_full(node) {
+        let advice = "its refill needs more memory or space on that node; keep the others up meanwhile";
+        return Some(Finding::ill("cluster", found, advice));
+    }
     Some(Finding::hint(
         "cluster",
-        format!("{name} is {standing}{}", why.unwrap_or_default()),
+        found,
         "a single node is refilled or compared automatically: keep the others up meanwhile; if a quorum of disks is lost or old, start \
          those nodes on their newest files, or else `dronedispatch backup --from-nodes` saves the rest",
     ))
+}
+
+fn is_full(node: &Value) -> bool {
+    node["disk"]["state"] == "full" || MemoryStatus::deserialize(&node["memory"]).is_ok_and(MemoryStatus::is_full)
 }
 
 /// A joining node votes only after it has been admitted, so its standing is no finding.
@@ -226,7 +241,10 @@ fn disk(node: &Value, name: &str) -> Option<Finding> {
 }
 
 fn memory(node: &Value, name: &str) -> Option<Finding> {
-    let memory = MemoryStatus::deserialize(&node["memory"]).ok()?;
+    // A full node's refill has its own finding.
+    let memory = MemoryStatus::deserialize(&node["memory"])
+        .ok()
+        .filter(|_| node["standing"] != "filling" || !is_full(node))?;
     let found = format!(
         "{name} holds {} records, and has memory for {}",
         memory.records, memory.max_records
@@ -330,6 +348,20 @@ mod tests {
             assert_eq!(findings[1].state, expected);
             assert!(findings[1].found.contains("has memory for 100"), "{findings:?}");
         }
+    }
+
+    #[test]
+    fn full_nodes_change_the_advice_for_a_missing_one() {
+        let memory = json!({"records": 100, "max_records": 100});
+        let filling =
+            json!({"name": "a", "up": true, "standing": "filling", "error": "its memory is full", "memory": memory});
+        let findings = examine(&json!({"nodes": [filling]}));
+        assert_eq!((findings.len(), findings[1].state), (2, State::Ill), "{findings:?}");
+        assert!(findings[1].found.ends_with("its memory is full") && findings[1].advice.contains("more memory"));
+
+        let findings =
+            examine(&json!({"nodes": [{"name": "a", "up": false}, {"name": "b", "up": true, "memory": memory}]}));
+        assert!(findings[1].advice.contains("empty disk") && !findings[1].advice.contains("ring replace"));
     }
 
     #[test]

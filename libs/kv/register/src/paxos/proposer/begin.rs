@@ -6,6 +6,9 @@ use crate::paxos::ballot::{Ballot, SkewError};
 use crate::paxos::message::Request;
 use crate::state::Lineage;
 
+/// The most retries of a round that has failed for lack of room. Each writes on the other nodes, and room seldom appears within a deadline.
+const RETRIES_WITHOUT_ROOM: u32 = 2;
+
 impl Operation {
     pub(super) fn begin(&mut self, cx: &mut Context<'_>, next: Next) {
         match next {
@@ -68,6 +71,9 @@ impl Operation {
     pub(super) fn back_off(&mut self, cx: &mut Context<'_>, next: Next) {
         if !self.may_retry(cx) {
             return self.give_up(cx, "the deadline has passed");
+        }
+        if self.round.lacks_room && self.round.rejections() == 0 && self.tries >= RETRIES_WITHOUT_ROOM {
+            return self.give_up(cx, "too few nodes have room");
         }
         self.seen = self.seen.max(self.round.higher);
         let (other, own) = (self.round.higher.incarnation, cx.coordinator.clock.incarnation());

@@ -3,7 +3,7 @@
 
 use std::cmp::Reverse;
 
-use crate::failure::Failure;
+use crate::failure::{Failure, is_lack_of_room};
 use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
 use crate::paxos::message::{Held, Reply, Request};
@@ -38,6 +38,8 @@ pub(super) struct Round {
     pub(super) higher: Ballot,
     /// A node rejected it for having seen a higher fence.
     pub(super) fenced: bool,
+    /// A node is too full for it.
+    pub(super) lacks_room: bool,
     /// The last failure, for the error message.
     pub(super) last_error: Option<String>,
     /// A reply is overdue.
@@ -54,6 +56,7 @@ impl Round {
             slots: vec![Slot::Unsent; nodes],
             higher: Ballot::ZERO,
             fenced: false,
+            lacks_room: false,
             last_error: None,
             late: false,
             abstaining: Vec::new(),
@@ -95,6 +98,7 @@ impl Round {
                 if Failure::parse(&reason) == Some(Failure::Damaged) {
                     self.abstaining.push(rank);
                 }
+                self.lacks_room |= is_lack_of_room(&reason);
                 self.last_error = Some(reason);
                 // It says that nothing was changed; still, its transaction may have reached the disk, so it counts as delivered.
                 Slot::Failed { delivered: true }
