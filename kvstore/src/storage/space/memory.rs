@@ -155,7 +155,7 @@ impl RecordBudget {
         old: Option<&Record>,
         new: &Record,
     ) -> Result<(), NoRoom> {
-        let other_records = self.records - u64::from(old.is_some());
+        let other_records = self.records.saturating_sub(u64::from(old.is_some()));
         let fits = self.records < self.limits.for_new_keys
             || self
                 .limits

@@ -337,6 +337,11 @@ impl Running {
             for action in job.handle(event) {
                 match action {
                     maintenance::Action::Send { round, rank, request } => {
+                        // A digest only saves bytes. The lessons show the value that it stands for.
+                        let request = match request {
+                            Request::ReadDigest => Request::Read,
+                            other => other,
+                        };
                         actions.push(Action::Send { round, rank, request })
                     }
                     maintenance::Action::End(ended) => job_end = Some(ended),

@@ -909,7 +909,7 @@ class Node(TypedDict):
     """Changes when its database is replaced."""
     last_answer_ms_ago: int | None
     memory: NotRequired[MemoryStatus]
-    """Its budget of records; missing unless that is nearly spent."""
+    """Its budget of records; missing until two thirds are spent."""
     name: str
     """Its name in the ring, or else its URL."""
     queued: int

@@ -110,7 +110,7 @@ fn claims(lesson: &str, has_rule: bool) -> Vec<Claim> {
         "hinted-handoff" => (
             &[("belongs to n2", "1 (-) 1>n2", "ann ok")],
             &[("only then lets n3 forget", "1 1 floor", ""), ("The copy is home", "1 1 floor", "")],
-            &[("Only the copy on n1", "1 - floor", ""), ("write is lost", "(1) tombstone tombstone>n1", "bob none")],
+            &[("Only the copy on n1", "1 - floor", ""), ("write is lost", "(1) - floor", "bob none")],
         ),
         "damaged-record" => (&[("n1 is destroyed", "damaged 1 -", "ann ok")], &[
             ("n1 abstains", "damaged 1 -", ""),
@@ -118,9 +118,9 @@ fn claims(lesson: &str, has_rule: bool) -> Vec<Claim> {
             ("before it is restored", "damaged 1 1>n1", ""),
             ("replace a damaged record", "1 1 1>n1", ""),
         ], &[
-            ("as a tombstone", "tombstone 1 tombstone>n2", "bob none"),
-            ("overwrites that copy", "tombstone tombstone tombstone>n2", ""),
-            ("lost on every node", "tombstone tombstone tombstone>n2", ""),
+            ("finds no change", "damaged 1 -", "bob none"),
+            ("has missed a completed write", "damaged 1 -", ""),
+            ("restores nothing", "damaged 1 -", ""),
         ]),
         _ => panic!("add the claims of {lesson}"),
     };
