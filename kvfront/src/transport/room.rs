@@ -24,7 +24,7 @@ impl Transport {
                  own is lost"
             )
         });
-        let describe = |room: Room, part: &str, advice: &str| {
+        let describe = move |room: Room, part: &str, advice: &str| {
             let names = self.names(
                 nodes
                     .clone()

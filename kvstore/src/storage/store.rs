@@ -251,7 +251,9 @@ impl Store {
 
     /// The budget of records as of the last commit.
     pub(crate) fn memory(&self) -> MemoryStatus {
-        self.memory.as_node(self.progress().standing).status(self.records())
+        self.memory
+            .with_standing(self.progress().standing)
+            .status(self.records())
     }
 
     /// The current disk fault. `None` if the last commit succeeded and none hangs.

@@ -106,7 +106,7 @@ impl Budget {
     }
 
     /// A node that is being refilled gets the write-backs' room too, so that the keys of a full disk fit on one of the same size.
-    pub(crate) fn as_node(self, standing: Standing) -> Self {
+    pub(crate) fn with_standing(self, standing: Standing) -> Self {
         let is_filling = matches!(standing, Standing::Filling { .. });
         Self { is_filling, ..self }
     }

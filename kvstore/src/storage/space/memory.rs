@@ -97,7 +97,7 @@ impl Memory {
 
     /// A node that is being refilled may use all its room. It also gets the tombstones that the others have piled up meanwhile, and those
     /// are collected only once it votes.
-    pub(crate) fn as_node(mut self, standing: Standing) -> Self {
+    pub(crate) fn with_standing(mut self, standing: Standing) -> Self {
         if matches!(standing, Standing::Filling { .. }) {
             (self.for_new_keys, self.for_reads) = (self.for_all, self.for_all);
         }
@@ -243,7 +243,7 @@ mod tests {
         ] {
             assert_eq!(most_records(MEMORY, key, requests), most, "{key:?}: {requests:?}");
         }
-        let filling = MEMORY.as_node(Standing::Filling { above: ballot(99) });
+        let filling = MEMORY.with_standing(Standing::Filling { above: ballot(99) });
         assert_eq!(most_records(filling, &data, &[put]), 94);
         assert!(!filling.status(93).is_full() && filling.status(94).is_full());
     }

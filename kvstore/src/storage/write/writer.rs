@@ -234,8 +234,11 @@ impl Writer {
             self.shared
                 .space
                 .budget()
-                .map(|budget| budget.as_node(self.node.standing)),
-            self.shared.memory.as_node(self.node.standing).budget(self.node.records),
+                .map(|budget| budget.with_standing(self.node.standing)),
+            self.shared
+                .memory
+                .with_standing(self.node.standing)
+                .budget(self.node.records),
             jobs.iter().map(Job::request_count).sum(),
         );
         let mut waiting = Vec::with_capacity(jobs.len());

@@ -278,7 +278,9 @@ fn a_write_that_one_other_node_has_survives() {
 fn no_chosen_state_is_skipped_with_two_or_three_copies() {
     let is_right = |rf: usize, digits: u64| {
         // Zero is nothing, and a higher number a newer state.
-        let times: Vec<u64> = (0..2 * rf as u32 - 2).map(|at| digits / 3_u64.pow(at) % 3).collect();
+        let times: Vec<u64> = (0..2 * u32::try_from(rf).unwrap() - 2)
+            .map(|at| digits / 3_u64.pow(at) % 3)
+            .collect();
         let others = times.iter().enumerate().map(|(at, &time)| {
             let role = if at + 1 < rf { Role::Home } else { Role::Spare };
             (
