@@ -101,6 +101,12 @@ impl Batches {
         }
     }
 
+    /// Begins with a single key again.
+    pub(super) fn slow_down(&self) {
+        self.window.store(1, Ordering::Relaxed);
+        self.size.store(1, Ordering::Relaxed);
+    }
+
     /// Passes all items to `work`, throttled. `None` if `should_abort` returns true after a batch.
     pub(super) async fn run<T, F: Future<Output = Tally>>(
         &self,

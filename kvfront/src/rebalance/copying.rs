@@ -7,10 +7,11 @@ use std::time::Duration;
 use kv_api::NodeRole;
 use register::Standing;
 use service::clock::backoff;
-use tokio::time::Instant;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::batches::{Batches, Tally};
-use super::context::Context;
+use super::context::{Context, RETRY_AFTER};
 use super::copy_keys::{Job, copy_keys};
 use super::copy_plan::{CopyPlan, plan_copy};
 use super::estimate::Density;
@@ -30,6 +31,8 @@ const STALLED_PASSES: u32 = 3;
 const MIN_STABLE_TIME: Duration = Duration::from_secs(2);
 /// The longest such time.
 const MAX_STABLE_TIME: Duration = Duration::from_secs(60);
+/// The longest pause after a key has failed beside full nodes. It may have had another cause.
+const NO_ROOM_PAUSE: Duration = Duration::from_secs(10);
 
 /// Runs the phase until a newer ring document cancels it.
 pub(super) async fn drive(context: &Context) {
@@ -189,14 +192,45 @@ async fn pass(context: &Context, leaves: &[Leaf], present: &AvailableNodes, batc
         advance(listed - jobs.len(), 0);
         jobs
     };
+    let no_room = &Notify::new();
     let work = |jobs: Vec<Job>| async move {
         let keys = jobs.len();
         let tally = copy_keys(coordinator, jobs).await;
         advance(keys, tally.done);
         shared_progress.wait_for(tally.error("copied").map(|error| error.to_string()));
+        if tally.failed > 0 && lack_of_room(coordinator, present).is_some() {
+            no_room.notify_one();
+        }
         tally
     };
-    context.pass((leaves, present), batches, plan, work).await
+    tokio::select! {
+        biased;
+        () = no_room.notified() => {}
+        tally = context.pass((leaves, present), batches, plan, work) => return tally,
+    }
+    batches.slow_down();
+    wait_for_room(context, present).await;
+    None
+}
+
+/// The cause, if a node is missing and its spares are full. Each key that fails for that reason makes the other nodes commit.
+fn lack_of_room(coordinator: &Coordinator, present: &AvailableNodes) -> Option<String> {
+    coordinator.transport.lack_of_room().filter(|_| !present.has_all())
+}
+
+async fn wait_for_room(context: &Context, present: &AvailableNodes) {
+    let coordinator = &*context.coordinator;
+    // The next pass counts the keys again.
+    context.shared_progress.update(|progress| progress.after = None);
+    let lasts = async {
+        while AvailableNodes::now(coordinator) == *present
+            && let Some(why) = lack_of_room(coordinator, present)
+        {
+            context.shared_progress.wait_for(Some(why));
+            sleep(RETRY_AFTER).await;
+        }
+    };
+    timeout(NO_ROOM_PAUSE, lasts).await.ok();
 }
 
 /// The required time of stable node health before the joint phase. `index` is the copying document's index in its change (1, 3, 5 …).

@@ -18,10 +18,14 @@ impl Transport {
         lack_room: impl Fn(usize) -> bool,
     ) -> Option<String> {
         let is_missing = |node: &usize| self.ring.is_voter(*node) && !self.view(*node).is_source();
-        let outage = self.names(nodes.clone().filter(is_missing)).map(|missing| {
+        let missing = nodes.clone().filter(is_missing);
+        let remedy = self
+            .names(missing.clone().filter(|node| !self.view(*node).responds()))
+            .map(|down| format!("; start {down}, on an empty disk if its own is lost"));
+        let outage = self.names(missing).map(|missing| {
             format!(
-                "until {missing} votes again, even reads and deletes need room; start any node that is down, on an empty disk if its \
-                 own is lost"
+                "until {missing} votes again, even reads need room, and deleted keys are not collected{}",
+                remedy.unwrap_or_default()
             )
         });
         let describe = move |room: Room, part: &str, advice: &str| {
@@ -65,7 +69,7 @@ impl Transport {
             .filter(|_| share > 0.0)
             .map(|cause| {
                 format!(
-                    "{} % of the keys have no quorum with room; {cause}",
+                    "new records have no quorum with room in {} % of the ring; {cause}",
                     (100.0 * share).ceil()
                 )
             });

@@ -4,10 +4,10 @@ use std::ops::Range;
 
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use virtual_time::{eventually, ms, note, secs, simulate};
+use virtual_time::{Machine, eventually, ms, note, secs, simulate};
 
 use super::bulk::{apply, export, key, put_of, records, restart_on, traffic_per_sec, until_voting};
-use crate::cluster::{Cluster, Files, Server, Shape};
+use crate::cluster::{Cluster, Files, Program, Server, Shape};
 
 /// It gives a node room for 1,576 records.
 const MEMORY_BYTES: u64 = 250_000;
@@ -245,6 +245,45 @@ fn a_refill_waits_for_room_and_writes_nothing() {
         }
         restart_with(lost, MEMORY_BYTES, &lost.copy_files());
         until_voting(lost, secs(10)).await;
+        assert_all_readable(&cluster, keys).await;
+    });
+}
+
+#[test]
+fn a_ring_change_waits_quietly_until_the_refill_beside_full_survivors_has_ended() {
+    simulate(async || {
+        let (cluster, keys) = filled(Shape::default(), 85).await;
+        let (lost, front) = (&cluster.nodes[0], &cluster.fronts[0]);
+        lost.kill();
+        attempt(front, "get", 0..keys).await;
+        let newcomer = Server::new(Program::Kvstore, "new", Machine::add(), "");
+        let nodes = Value::from_iter(cluster.nodes.iter().chain([&newcomer]).map(|node| node.entry()));
+        let begin = async || front.request("PUT /ring", json!({"nodes": nodes})).await.ok();
+        eventually("it begins", secs(5), begin).await;
+        sleep(secs(20)).await;
+        let before = commits(&cluster).await;
+        sleep(secs(30)).await;
+        let waiting = commits(&cluster).await - before;
+        note(format_args!("measured: {waiting} commits"));
+        // The driver's lease and progress.
+        assert!(waiting < 500, "{waiting}");
+        let status = front.get("/ring/change").await.body;
+        let why = status["waiting_for"].to_string();
+        assert!(
+            why.contains("the memory is full on") && why.contains("start n0"),
+            "{status}"
+        );
+
+        lost.replace_files(&Files::default());
+        lost.start();
+        let took = until_voting(lost, secs(60)).await;
+        note(format_args!("measured: {took:?}"));
+        eventually("it completes", secs(120), async || {
+            let status = front.get("/ring/change").await.ok()?;
+            let is_done = status["last_change"] == "completed";
+            is_done.then_some(()).ok_or(status.to_string())
+        })
+        .await;
         assert_all_readable(&cluster, keys).await;
     });
 }

@@ -249,7 +249,7 @@ fn memory(node: &Value, name: &str) -> Option<Finding> {
         "{name} holds {} records, and has memory for {}",
         memory.records, memory.max_records
     );
-    let advice = "start any node that is down; then delete keys, add nodes, or restart it with twice the memory \
+    let advice = "once all nodes vote, delete keys, add nodes, or restart it with twice the memory \
         (docs/operations/operations.md, \"The memory is full\")";
     Some(if memory.is_full() {
         Finding::ill("memory", format!("{found}, so it rejects new keys"), advice)
