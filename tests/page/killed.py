@@ -139,10 +139,10 @@ def comes_back(checks: Checks, page: Page, stack: Stack) -> None:
         return
     killed_at = time.monotonic()
     stack.kill(serving)
-    told = wait_for(lambda: "Connected again" in text_of(page, "#notice"), BACK_SEC, page)
+    told = wait_for(lambda: "Connected again" in text_of(page, "#notice") and is_live(page), BACK_SEC, page)
     took = time.monotonic() - killed_at
     print(f"# the page was fed again {took:.1f} s after its gateway was killed", flush=True)
-    checks.check(f"its gateway is killed: it is fed again by itself within {BACK_SEC} s", told and is_live(page), text_of(page, ".link"))
+    checks.check(f"its gateway is killed: it is fed again by itself within {BACK_SEC} s", told, text_of(page, ".link"))
     before = place_of(page)
     checks.check("and drones move on", wait_for(lambda: place_of(page) != before, BACK_SEC, page), before)
     other = stack.serving()
