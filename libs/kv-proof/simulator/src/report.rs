@@ -20,6 +20,7 @@ pub struct Report {
 /// Repeats a failing world with smaller and smaller limits, and reports the smallest one that still fails.
 #[must_use]
 pub fn explain(spec: &Spec, failure: &Failure) -> Report {
+    let original = failure.to_string();
     let (smallest, failure) = smaller(spec, failure.clone());
     let mut text = String::new();
     // Writing to a string cannot fail.
@@ -34,6 +35,10 @@ pub fn explain(spec: &Spec, failure: &Failure) -> Report {
     }
     let Failure::History(violation) = &failure else {
         let _ = writeln!(text, "{failure}");
+        // A smaller world can fail for another reason, for example because it has no clients.
+        if failure.to_string() != original {
+            let _ = writeln!(text, "the whole world fails with: {original}");
+        }
         return Report { text, svg: None };
     };
     let key: Vec<Entry> = violation
