@@ -8,10 +8,10 @@ use kv_api::NodeRole;
 use register::Standing;
 use service::clock::backoff;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::batches::{Batches, Tally};
-use super::context::{Context, RETRY_AFTER};
+use super::context::Context;
 use super::copy_keys::{Job, copy_keys};
 use super::copy_plan::{CopyPlan, plan_copy};
 use super::estimate::Density;
@@ -226,8 +226,7 @@ async fn wait_for_room(context: &Context, present: &AvailableNodes) {
         while AvailableNodes::now(coordinator) == *present
             && let Some(why) = lack_of_room(coordinator, present)
         {
-            context.shared_progress.wait_for(Some(why));
-            sleep(RETRY_AFTER).await;
+            context.wait(why).await;
         }
     };
     timeout(NO_ROOM_PAUSE, lasts).await.ok();
