@@ -8,7 +8,7 @@
 # `prebuilt` comes first and needs nothing but the base, and why there are no cache mounts and no `# syntax=` line.
 
 ARG BASE_IMAGE=debian:bookworm-slim
-ARG RUST_IMAGE=rust:1.95-bookworm
+ARG RUST_IMAGE=rust:1.100-bookworm
 # What the compiler starts from. With an earlier image of the target `builder`, only the crates that differ from it
 # and their dependents are compiled: docs/operations/operations.md, "Rebuild after an edit".
 ARG BUILD_FROM=dependencies

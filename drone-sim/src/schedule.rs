@@ -4,12 +4,11 @@
 //! remains the source of truth: an aborted course loses its unwritten distance and battery use together, so whatever another
 //! process has decided from the record still holds.
 
+use std::f64::consts::GOLDEN_RATIO;
+
 use domain::drone::number_of;
 
 use crate::motion::Course;
-
-/// Multiples of this spread evenly between two whole numbers, however many there are.
-const GOLDEN_RATIO: f64 = 1.618_033_988_749_895;
 
 /// Most ticks of delay that a drone catches up in one step: those of a second, but at least three.
 #[must_use]
@@ -37,6 +36,7 @@ impl Schedule {
         Self {
             tick_sec,
             interval_sec,
+            // Its multiples spread evenly between two whole numbers, however many there are.
             phase: (f64::from(number_of(id).unwrap_or(0)) * GOLDEN_RATIO).fract(),
             course: None,
             moved_sec: now_sec,

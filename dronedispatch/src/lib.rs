@@ -68,7 +68,6 @@ impl FromArgMatches for Invocation {
 }
 
 /// The program.
-#[must_use]
 pub fn main() -> ExitCode {
     let Invocation(Cli { command, up }, matches) = service::settings::parse_with_groups(cli::COMMAND_GROUPS);
     let result = match command.unwrap_or(Command::Up(up)) {

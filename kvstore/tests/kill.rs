@@ -99,7 +99,7 @@ async fn what_was_acknowledged_survives_kill_9() {
 /// Sends a coordinator's request and returns the response.
 async fn call<T: DeserializeOwned>(running: &Process, path: &str, message: &impl Serialize) -> T {
     let client = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).build();
-    let body = postcard::to_stdvec(message).expect("messages can be encoded");
+    let body = postcard::to_vec(message).expect("messages can be encoded");
     let post = client
         .expect("nothing of it is unusual")
         .post(format!("{}{path}", running.url));

@@ -54,7 +54,6 @@ async fn burst(server: &Process, clients: usize, call: &str, body: &Value) -> Ve
     .await
 }
 
-#[expect(clippy::print_stderr, reason = "a test's report")]
 async fn check(name: &str, server: &Process, call: &str, small: &Value, large: &Value) {
     // Storing thousands of requests would take most of the test's time.
     let has_database = ["kvstore", "workflow", "distributor"].contains(&name);

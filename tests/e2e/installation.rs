@@ -229,7 +229,6 @@ impl Installation {
 }
 
 /// The lines are also shown if the test fails.
-#[expect(clippy::print_stderr, reason = "a test's report")]
 fn forward(output: impl Read + Send + 'static, sender: mpsc::Sender<String>) {
     std::thread::spawn(move || {
         for line in BufReader::new(output).lines().map_while(Result::ok) {

@@ -1,7 +1,5 @@
 //! kvfront stays within its memory limit while clients read and watch large values. `--nocapture` shows the peaks.
 
-#![expect(clippy::unwrap_used, reason = "a panic in a helper fails the test")]
-
 use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
@@ -51,7 +49,6 @@ async fn event(stream: &mut BufReader<TcpStream>) -> Option<(String, Value)> {
     }
 }
 
-#[expect(clippy::print_stderr, reason = "a test's report")]
 fn check_peak(kv: &Cluster, after: &str) {
     let peak_mib = kv.front().peak_memory_kib() / 1_024;
     eprintln!("{after}: peak {peak_mib} MiB");

@@ -326,7 +326,6 @@ async fn assert_recovered(kv: &Cluster) {
 }
 
 /// Prints information that is not a failure.
-#[expect(clippy::print_stdout, reason = "a test's report")]
 fn report(text: &str) {
     println!("{text}");
 }

@@ -370,7 +370,6 @@ impl Deadline {
 }
 
 /// The output of a program is shown if its test fails.
-#[expect(clippy::print_stderr, reason = "a test's report")]
 fn print_line(name: &str, line: &str) {
     eprintln!("[{name}] {line}");
 }

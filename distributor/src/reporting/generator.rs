@@ -89,7 +89,7 @@ impl Generator {
         let mut tally = Tally::new(&self.objectives, &filter, period.clone(), has(&[Collected]));
         let presentation = to.presentation();
         // None stands for all tenants.
-        let owner = Some(&to.owner).filter(|_| !presentation.all_tenants);
+        let owner = (!presentation.all_tenants).then_some(&to.owner);
         if owner.is_none() {
             tally.tell_tenants_apart();
         }

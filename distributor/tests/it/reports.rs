@@ -276,7 +276,7 @@ async fn a_report_counts_orders_that_waited_for_long_among_many_that_did_not() {
             json!({ "id": id, "status": status, "timestamp": 1.7e9, "deadline": 1.71e9, "delivered_at": delivered_at });
         distributor.kv.set(&domain::keys::delivery(&id), &record);
     };
-    (0..3_500).for_each(|n| store(n, Some(1.7e9).filter(|_| ![1_500, 2_500].contains(&n))));
+    (0..3_500).for_each(|n| store(n, (![1_500, 2_500].contains(&n)).then_some(1.7e9)));
     for (round, n) in [(1, 1_500), (2, 2_500)] {
         store(n, Some(service::clock::unix_sec() - 60.0));
         let demand = json!({ "subscription_id": "asked", "report_type": "PERFORMANCE_REPORT" });

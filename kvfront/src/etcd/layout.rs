@@ -167,9 +167,9 @@ impl Layout {
 }
 
 pub(super) fn encode(state: &State) -> Bytes {
-    postcard::to_extend(state, vec![FORMAT])
-        .expect("a state has nothing that cannot be written")
-        .into()
+    let mut bytes = vec![FORMAT];
+    postcard::to_extend(state, &mut bytes).expect("a state has nothing that cannot be written");
+    bytes.into()
 }
 
 /// The next possible key.

@@ -108,7 +108,7 @@ impl Sizes {
             Some(_) => (&self.grown_bytes, 0),
         };
         // It is written only if it changes, because all threads read it.
-        let _ = recent.fetch_update(Relaxed, Relaxed, |old| {
+        let _ = recent.try_update(Relaxed, Relaxed, |old| {
             Some(unexpected.max(old - old / DECAY)).filter(|new| *new != old)
         });
     }

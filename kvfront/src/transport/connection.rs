@@ -224,7 +224,7 @@ pub(super) fn encode<T: serde::Serialize>(message: &T) -> Result<Bytes, PostErro
 
 /// Encodes into a buffer with a capacity of `bytes`.
 pub(super) fn encode_sized<T: serde::Serialize>(message: &T, bytes: usize) -> Result<Bytes, PostError> {
-    postcard::to_extend(message, Vec::with_capacity(bytes))
-        .map(Bytes::from)
-        .map_err(|e| PostError::unsent(format!("cannot be encoded: {e}")))
+    let mut buffer = Vec::with_capacity(bytes);
+    postcard::to_extend(message, &mut buffer).map_err(|e| PostError::unsent(format!("cannot be encoded: {e}")))?;
+    Ok(buffer.into())
 }

@@ -1,5 +1,6 @@
 //! The ways in which one request to a node fails.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use http::StatusCode;
@@ -7,6 +8,9 @@ use register::duplicates::is_rejection_final;
 use register::paxos::ballot::SkewError;
 
 use super::rejection::ErrorResponse;
+
+/// A message from a node cannot be decoded.
+pub(super) type DecodeError = postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>;
 
 /// The failure of a request. A rejection `is_final` if it [holds for every copy](register::duplicates) of the request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -104,8 +108,8 @@ impl From<ErrorResponse> for PostError {
     }
 }
 
-impl From<postcard::Error> for PostError {
-    fn from(error: postcard::Error) -> Self {
+impl From<DecodeError> for PostError {
+    fn from(error: DecodeError) -> Self {
         Self::Undecodable(format!("it is not the message of a kvstore ({error})"))
     }
 }

@@ -188,7 +188,7 @@ fn ring_reply() -> RingReply {
 }
 
 fn ok(reply: &impl serde::Serialize) -> Option<(u16, Vec<u8>)> {
-    Some((200, postcard::to_stdvec(reply).unwrap()))
+    Some((200, postcard::to_vec(reply).unwrap()))
 }
 
 #[tokio::test]

@@ -12,6 +12,7 @@ use super::Transport;
 use super::calls::CallError;
 use super::connection::encode;
 use super::link::Timeouts;
+use super::post_error::DecodeError;
 use super::post_error::PostError;
 use super::request::{NodeResponse, Received, Request};
 use super::route::Route;
@@ -32,7 +33,7 @@ enum Message<'a> {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum InvalidPage {
     #[error("a record cannot be read: {0}")]
-    Undecodable(postcard::Error),
+    Undecodable(DecodeError),
     #[error("{key:?} is out of order")]
     OutOfOrder { key: String },
     #[error("got {found} records; expected {announced}")]
@@ -156,9 +157,9 @@ impl ScanPage {
             end,
             records: u32::try_from(records.len()).unwrap(),
         };
-        let mut bytes = postcard::to_extend(&head, Vec::new()).unwrap();
+        let mut bytes = postcard::to_vec(&head).unwrap();
         for record in records {
-            bytes = postcard::to_extend(record, bytes).unwrap();
+            postcard::to_extend(record, &mut bytes).unwrap();
         }
         Self::read(&HeaderMap::new(), bytes.into()).unwrap()
     }

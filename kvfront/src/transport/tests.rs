@@ -97,7 +97,7 @@ pub(super) async fn response(stream: &mut TcpStream, envelope: &Envelope) {
 }
 
 async fn write_response<T: serde::Serialize>(stream: &mut TcpStream, reply: &T) {
-    let body = postcard::to_stdvec(reply).unwrap();
+    let body = postcard::to_vec(reply).unwrap();
     let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", body.len());
     stream.write_all(head.as_bytes()).await.unwrap();
     stream.write_all(&body).await.unwrap();

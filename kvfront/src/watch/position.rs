@@ -68,11 +68,11 @@ pub(crate) struct ParsePositionError;
 
 impl fmt::Display for Position {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut bytes = postcard::to_stdvec(self).map_err(|_| fmt::Error)?;
+        let mut bytes = postcard::to_vec(self).map_err(|_| fmt::Error)?;
         if let Some(mark) = &self.ring {
-            bytes = postcard::to_extend(mark, bytes).map_err(|_| fmt::Error)?;
+            postcard::to_extend(mark, &mut bytes).map_err(|_| fmt::Error)?;
             let runs: Vec<_> = self.cursors.iter().map(|(_, cursor)| cursor.run).collect();
-            bytes = postcard::to_extend(&(self.complete_up_to, self.has_undecided_delete, runs), bytes)
+            postcard::to_extend(&(self.complete_up_to, self.has_undecided_delete, runs), &mut bytes)
                 .map_err(|_| fmt::Error)?;
         }
         f.write_str(FORMAT)?;
@@ -102,26 +102,26 @@ impl FromStr for Position {
             })
             .collect::<Option<Vec<u8>>>()
             .ok_or(ParsePositionError)?;
-        decode(&bytes).map_err(|_| ParsePositionError)
+        decode(&bytes).ok_or(ParsePositionError)
     }
 }
 
-fn decode(bytes: &[u8]) -> postcard::Result<Position> {
-    let (mut position, rest): (Position, _) = postcard::take_from_bytes(bytes)?;
+fn decode(bytes: &[u8]) -> Option<Position> {
+    let (mut position, rest): (Position, _) = postcard::take_from_bytes(bytes).ok()?;
     if rest.is_empty() {
-        return Ok(position);
+        return Some(position);
     }
-    let (mark, rest) = postcard::take_from_bytes(rest)?;
+    let (mark, rest) = postcard::take_from_bytes(rest).ok()?;
     position.ring = Some(mark);
     if rest.is_empty() {
-        return Ok(position);
+        return Some(position);
     }
     let runs: Vec<_>;
-    (position.complete_up_to, position.has_undecided_delete, runs) = postcard::from_bytes(rest)?;
+    (position.complete_up_to, position.has_undecided_delete, runs) = postcard::from_bytes(rest).ok()?;
     for ((_, cursor), run) in position.cursors.iter_mut().zip(runs) {
         cursor.run = run;
     }
-    Ok(position)
+    Some(position)
 }
 
 #[cfg(test)]

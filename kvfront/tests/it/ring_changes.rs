@@ -272,8 +272,8 @@ async fn a_joint_ring_whose_newcomers_are_dead_goes_back_to_copying() {
     for store in [3, 4] {
         rig.stores[store].stop().await;
     }
-    for store in 0..3 {
-        rig.stores[store].adopt(joint.adoption_for(&format!("n{store}"))).await;
+    for (number, store) in rig.stores[..3].iter().enumerate() {
+        store.adopt(joint.adoption_for(&format!("n{number}"))).await;
     }
     rig.start_kvfront(FAST).await;
     let status = rig
@@ -300,8 +300,8 @@ async fn the_joint_phase_transfers_the_keys_that_copying_has_left() {
     rig.start_kvfront(FAST).await;
     rig.status("completed", |status| status["last_change"] == "completed")
         .await;
-    for store in 0..3 {
-        rig.stores[store].stop().await;
+    for store in &mut rig.stores[..3] {
+        store.stop().await;
     }
     rig.check_values().await;
 }

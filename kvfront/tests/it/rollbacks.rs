@@ -25,7 +25,7 @@ async fn resume(store: &Store) {
         },
     };
     let request = reqwest::Client::new().post(format!("{}/internal/node", store.url()));
-    let response = request.body(postcard::to_stdvec(&envelope).unwrap()).send().await;
+    let response = request.body(postcard::to_vec(&envelope).unwrap()).send().await;
     assert_eq!(response.unwrap().status(), 200);
 }
 

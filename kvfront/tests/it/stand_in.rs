@@ -166,7 +166,7 @@ async fn node_itself(State(node): State<StandIn>, body: Bytes) -> Response {
     if node.behaviour() == Behaviour::DropsReplies {
         std::future::pending::<()>().await;
     }
-    postcard::to_stdvec(&reply).unwrap().into_response()
+    postcard::to_vec(&reply).unwrap().into_response()
 }
 
 async fn exchange(State(node): State<StandIn>, body: Bytes) -> Response {
@@ -220,7 +220,7 @@ async fn exchange(State(node): State<StandIn>, body: Bytes) -> Response {
     if node.behaviour() == Behaviour::DropsReplies {
         std::future::pending::<()>().await;
     }
-    postcard::to_stdvec(&reply).unwrap().into_response()
+    postcard::to_vec(&reply).unwrap().into_response()
 }
 
 async fn page(State(node): State<StandIn>, body: Bytes) -> Response {
@@ -281,7 +281,7 @@ async fn page(State(node): State<StandIn>, body: Bytes) -> Response {
         records,
         end,
     };
-    postcard::to_stdvec(&reply).unwrap().into_response()
+    postcard::to_vec(&reply).unwrap().into_response()
 }
 
 async fn scan(State(node): State<StandIn>, body: Bytes) -> Response {
@@ -312,12 +312,12 @@ async fn scan(State(node): State<StandIn>, body: Bytes) -> Response {
         let shown = ScanRecord {
             key: text,
             digest: state.map_or(0, |state| {
-                let copy = postcard::to_stdvec(&(record.accepted, state)).unwrap();
+                let copy = postcard::to_vec(&(record.accepted, state)).unwrap();
                 Digest::default().bytes(&copy).finish()
             }),
             told: told.filter(|_| range.tell.contains(partition_of_text(text))),
         };
-        records = postcard::to_extend(&shown, records).unwrap();
+        postcard::to_extend(&shown, &mut records).unwrap();
         count += 1;
     }
     let head = ScanHead {
@@ -328,7 +328,7 @@ async fn scan(State(node): State<StandIn>, body: Bytes) -> Response {
         end,
         records: count,
     };
-    let mut reply = postcard::to_stdvec(&head).unwrap();
+    let mut reply = postcard::to_vec(&head).unwrap();
     reply.extend(records);
     reply.into_response()
 }

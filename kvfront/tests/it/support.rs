@@ -213,7 +213,7 @@ impl Store {
 
     async fn call_internal<Q: Serialize, R: DeserializeOwned>(&self, path: &str, message: &Q) -> R {
         let url = format!("http://{}/internal/{path}", self.addr);
-        let body = postcard::to_stdvec(message).unwrap();
+        let body = postcard::to_vec(message).unwrap();
         let response = reqwest::Client::new().post(url).body(body).send().await.unwrap();
         let (status, body) = (response.status(), response.bytes().await.unwrap());
         assert_eq!(status, 200, "{}", String::from_utf8_lossy(&body));

@@ -1,5 +1,6 @@
 //! The store's errors, and the classification of I/O and SQLite errors.
 
+use std::convert::Infallible;
 use std::{fmt, io};
 
 use register::paxos::ballot::SkewError;
@@ -43,7 +44,7 @@ pub(super) fn is_sqlite_damage(error: &rusqlite::Error) -> bool {
                 error.code,
                 ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt | ErrorCode::Unknown
             ) || matches!(
-                error.extended_code,
+                error.extended_code.get(),
                 ffi::SQLITE_IOERR_READ
                     | ffi::SQLITE_IOERR_SHORT_READ
                     | ffi::SQLITE_IOERR_CORRUPTFS
@@ -121,3 +122,8 @@ impl fmt::Display for RingError {
         }
     }
 }
+
+/// A value cannot be encoded.
+pub(crate) type EncodeError = postcard::SerializerError<Infallible, Infallible>;
+/// Stored bytes cannot be decoded.
+pub(crate) type DecodeError = postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>;

@@ -120,7 +120,7 @@ impl Load {
         let sample = took.as_secs_f32();
         let add = |bits| Some(Average::unpack(bits).with(sample, now_ms).pack());
         // Never fails: the closure always has a new value.
-        let _ = self.average.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        let _ = self.average.try_update(Ordering::Relaxed, Ordering::Relaxed, add);
     }
 
     /// Records a failure or an error after `took`.

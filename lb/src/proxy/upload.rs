@@ -46,7 +46,7 @@ impl ReplayMemory {
 
     fn reserve(self: &Arc<Self>, bytes: usize) -> Option<ReplayReservation> {
         self.used
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
                 used.checked_add(bytes).filter(|used| *used <= self.total_bytes)
             })
             .ok()?;

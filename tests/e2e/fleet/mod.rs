@@ -175,7 +175,6 @@ fn format_counts(counts: &BTreeMap<String, u32>) -> String {
 }
 
 /// Prints information that is not a failure.
-#[expect(clippy::print_stdout, reason = "a test's report")]
 fn report(text: &str) {
     println!("{text}");
 }

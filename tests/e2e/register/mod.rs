@@ -139,7 +139,6 @@ impl TestRun {
 }
 
 /// Prints information that is not a failure.
-#[expect(clippy::print_stdout, reason = "a test's report")]
 fn report(text: &str) {
     println!("{text}");
 }

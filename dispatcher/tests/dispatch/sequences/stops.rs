@@ -254,7 +254,7 @@ impl System {
             self.reference.has_unmarked_stop |= self.reference.is_fleet_stopped;
         }
         let drone = self.record.take().unwrap();
-        let order = Some(&self.order).filter(|_| drone.order_id().is_some());
+        let order = drone.order_id().is_some().then_some(&self.order);
         let (drone, action, to) = if is_real {
             let decision = world.rules.mission().decide(&drone, order, zones, world.now());
             let drone = decision.apply(&drone).unwrap_or(drone);

@@ -44,7 +44,7 @@ pub(crate) fn parse(chain: Option<&str>, key: Option<&str>) -> Result<Option<Cer
 /// Why receivers will reject the certificate at this time. That is no error, so that its destination can still be changed.
 pub(crate) fn date_warning(chain: &str, now: Timestamp) -> Option<String> {
     let chain = parse_chain(chain).ok()?;
-    let validity = Certificate::from_der(&chain[0]).ok()?.tbs_certificate.validity;
+    let validity = *Certificate::from_der(&chain[0]).ok()?.tbs_certificate().validity();
     let (start, end, now) = (validity.not_before, validity.not_after, now.since(Timestamp::EPOCH));
     if now > end.to_unix_duration() {
         return Some(format!("configuration.{CERTIFICATE} expired at {end}"));
@@ -80,7 +80,7 @@ fn is_pair(certified: &CertifiedKey) -> Result<bool> {
         Err(rustls::Error::InconsistentKeys(_)) => Ok(false),
         Err(_) => {
             let own = Certificate::from_der(&certified.cert[0]).map_err(|_| not_a_certificate())?;
-            let public_key = own.tbs_certificate.subject_public_key_info.to_der().ok();
+            let public_key = own.tbs_certificate().subject_public_key_info().to_der().ok();
             Ok(public_key.as_deref() == certified.key.public_key().as_deref())
         }
     }

@@ -64,8 +64,8 @@ pub(super) fn encode<T: Serialize>(message: &T) -> Result<Response, ApiError> {
 
 /// Encodes the message and appends `rest`, which is encoded already.
 pub(super) fn encode_before<T: Serialize>(message: &T, rest: &[u8]) -> Result<Response, ApiError> {
-    let room = Vec::with_capacity(HEAD_BYTES + rest.len());
-    let mut bytes = postcard::to_extend(message, room).map_err(|error| {
+    let mut bytes = Vec::with_capacity(HEAD_BYTES + rest.len());
+    postcard::to_extend(message, &mut bytes).map_err(|error| {
         ApiError::internal(format!("the response cannot be encoded: {error}")).with("outcome", "unknown")
     })?;
     bytes.extend_from_slice(rest);

@@ -37,9 +37,7 @@ async fn coordinators_exchange_and_page() {
         list,
         limit: u32::MAX,
     };
-    let (status, body) = bench
-        .raw("/internal/page", postcard::to_stdvec(&request).unwrap())
-        .await;
+    let (status, body) = bench.raw("/internal/page", postcard::to_vec(&request).unwrap()).await;
     assert_eq!(status, 200);
     let page: PageReply = postcard::from_bytes(&body).unwrap();
     let keys: Vec<_> = page.records.iter().map(|record| record.key.clone()).collect();
@@ -54,7 +52,7 @@ async fn skewed_and_unreadable_messages_are_rejected_whole() {
         let bench = &bench;
         async move {
             let (status, body) = bench
-                .raw("/internal/exchange", postcard::to_stdvec(&envelope).unwrap())
+                .raw("/internal/exchange", postcard::to_vec(&envelope).unwrap())
                 .await;
             (status.as_u16(), String::from_utf8_lossy(&body).into_owned())
         }
@@ -95,13 +93,13 @@ async fn skewed_and_unreadable_messages_are_rejected_whole() {
         super::super::MAX_ENVELOPE_REQUESTS + 1
     ]);
     assert_eq!(rejection_of(many).await.0, 413);
-    let unnamed: Key = postcard::from_bytes(&postcard::to_stdvec("xkey").unwrap()).unwrap();
+    let unnamed: Key = postcard::from_bytes(&postcard::to_vec("xkey").unwrap()).unwrap();
     assert_eq!(rejection_of(envelope(vec![(unnamed, Request::Read)])).await.0, 400);
     assert_eq!(
         bench.raw("/internal/exchange", vec![0xff; 30]).await.0,
         StatusCode::BAD_REQUEST
     );
-    let mut long = postcard::to_stdvec(&envelope(vec![])).unwrap();
+    let mut long = postcard::to_vec(&envelope(vec![])).unwrap();
     long.push(0);
     assert_eq!(bench.raw("/internal/exchange", long).await.0, StatusCode::BAD_REQUEST);
     let oversized = vec![0; super::super::MAX_ENVELOPE_BYTES + 1];

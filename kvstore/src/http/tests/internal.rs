@@ -379,7 +379,7 @@ async fn a_node_reports_its_clock_skew() {
     ] {
         let bench = Bench::new().await;
         // The same message again and again, whatever the node's clock shows.
-        let message = postcard::to_stdvec(&envelope(vec![(Key::data("a"), Request::Read)])).unwrap();
+        let message = postcard::to_vec(&envelope(vec![(Key::data("a"), Request::Read)])).unwrap();
         let until = async |expected: StatusCode| {
             let deadline = Instant::now() + TIMEOUT;
             loop {
@@ -429,7 +429,7 @@ async fn a_node_reports_all_clear_on_request_unless_it_has_a_hint_or_a_proposal(
     for trouble in [(Key::data("hint"), hint), (Key::ring("2"), accept(ballot(2), "1"))] {
         let bench = Bench::new().await;
         let records = async |path| {
-            let (_, body) = bench.raw(path, postcard::to_stdvec(&status).unwrap()).await;
+            let (_, body) = bench.raw(path, postcard::to_vec(&status).unwrap()).await;
             let (_, rest) = postcard::take_from_bytes::<register::message::NodeEnvelopeReply>(&body).unwrap();
             (!rest.is_empty()).then(|| serde_json::from_slice::<kv_api::AllClear>(rest).unwrap().records)
         };

@@ -155,14 +155,14 @@ impl Bench {
 
     /// The response to a coordinator's message.
     async fn internal<T: DeserializeOwned>(&self, path: &str, message: &impl Serialize) -> T {
-        let (status, body) = self.raw(path, postcard::to_stdvec(message).unwrap()).await;
+        let (status, body) = self.raw(path, postcard::to_vec(message).unwrap()).await;
         assert_eq!(status, 200, "{}", String::from_utf8_lossy(&body));
         postcard::from_bytes(&body).unwrap()
     }
 
     /// The status and body of a rejected coordinator's message.
     async fn rejection(&self, path: &str, message: &impl Serialize) -> (u16, Value) {
-        let (status, body) = self.raw(path, postcard::to_stdvec(message).unwrap()).await;
+        let (status, body) = self.raw(path, postcard::to_vec(message).unwrap()).await;
         (status.as_u16(), serde_json::from_slice(&body).unwrap())
     }
 

@@ -11,7 +11,7 @@ use super::*;
 const CLOCK: HlcTime = HlcTime::from_unix_ms(START_MS);
 
 async fn post(bench: &Bench, path: &str, message: &impl Serialize) -> reqwest::Response {
-    let body = postcard::to_stdvec(message).unwrap();
+    let body = postcard::to_vec(message).unwrap();
     let response = bench.client.post(bench.url(path)).body(body).send().await.unwrap();
     response.error_for_status().unwrap()
 }

@@ -166,7 +166,7 @@ async fn an_envelope_is_rejected_only_if_nothing_of_it_was_done() {
                 ])
             };
             let (status, _) = bench
-                .raw("/internal/exchange", postcard::to_stdvec(&message).unwrap())
+                .raw("/internal/exchange", postcard::to_vec(&message).unwrap())
                 .await;
             let is_stored = bench.node.store().record(&key).await.unwrap().is_some();
             assert_eq!(status, if is_stored { 200 } else { 409 });

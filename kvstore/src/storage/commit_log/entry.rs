@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::storage::database::checksums::{KeySum, at_position};
 use crate::storage::database::node_row::NodeRow;
 use crate::storage::database::rows::{self, KeyChange, Stored};
-use crate::storage::error::damaged;
+use crate::storage::error::{EncodeError, damaged};
 
 /// Bytes of the length in front of an entry.
 pub(super) const LENGTH_BYTES: usize = 4;
@@ -66,7 +66,7 @@ pub(super) fn encode(
     position: u64,
     node: &NodeRow,
     changes: &[(Key, KeyChange)],
-) -> Result<Vec<u8>, postcard::Error> {
+) -> Result<Vec<u8>, EncodeError> {
     let mut summary = Summary {
         counters: Counters {
             floor: node.floor,
@@ -82,7 +82,7 @@ pub(super) fn encode(
     for (key, change) in changes {
         let begin = buffer.len();
         if let Some(stored) = &change.now {
-            buffer = postcard::to_extend(&(stored.commit, &stored.record), buffer)?;
+            postcard::to_extend(&(stored.commit, &stored.record), &mut buffer)?;
         }
         summary.changes.push(Change {
             key: key.as_text(),
@@ -91,7 +91,7 @@ pub(super) fn encode(
         });
     }
     let begin = buffer.len();
-    buffer = postcard::to_extend(&summary, buffer)?;
+    postcard::to_extend(&summary, &mut buffer)?;
     buffer.extend(at_position(position, &buffer[begin..]));
     let summary = begin..buffer.len();
     // The head and the first summary depend on the records, so they are appended and then moved to the front.

@@ -28,6 +28,7 @@ use rusqlite::Connection;
 
 use crate::storage::database::node_row::NodeRow;
 use crate::storage::database::rows::{self, KeyChange, KeyRow, Stored};
+use crate::storage::error::EncodeError;
 
 /// Rows of the log: 4 MiB. A generation then holds some thousand small records, and frequently changed ones occur in it several times.
 /// Tests use few slots, so that they often begin a new generation.
@@ -82,11 +83,7 @@ impl CommitLog {
 
     /// Encodes a commit into the buffer. Returns the number of slots it needs, or none if it has to go into the heap: it is too large,
     /// or has a placeholder.
-    pub(crate) fn encode(
-        &mut self,
-        node: &NodeRow,
-        changes: &[(Key, KeyChange)],
-    ) -> Result<Option<u64>, postcard::Error> {
+    pub(crate) fn encode(&mut self, node: &NodeRow, changes: &[(Key, KeyChange)]) -> Result<Option<u64>, EncodeError> {
         let values = changes
             .iter()
             .filter_map(|(_, slot)| slot.now.as_ref()?.record.state.as_ref()?.value.as_ref());

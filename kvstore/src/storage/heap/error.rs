@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use register::Key;
 
-use crate::storage::error::{describe, is_io_out_of_space, is_sqlite_damage, is_sqlite_out_of_space};
+use crate::storage::error::{DecodeError, describe, is_io_out_of_space, is_sqlite_damage, is_sqlite_out_of_space};
 
 /// An error of the heap, or of the database beside it.
 #[derive(Debug, thiserror::Error)]
@@ -63,7 +63,7 @@ pub(crate) enum EntryError {
     #[error("the checksum is wrong")]
     Checksum,
     #[error("{0}")]
-    Encoding(postcard::Error),
+    Encoding(DecodeError),
     /// It is truncated, or is not the one that the index or the manifest has for this offset.
     #[error("it is not the entry that was written")]
     Unexpected,

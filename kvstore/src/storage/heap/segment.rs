@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::error::{EntryError, HeapError};
 use super::fingerprint::Fingerprint;
 use crate::storage::database::rows::{DAMAGED, Stored};
+use crate::storage::error::EncodeError;
 
 /// Entries begin at multiples of this, so that the index needs fewer bits for an offset.
 pub(crate) const ENTRY_ALIGNMENT: usize = 16;
@@ -128,10 +129,10 @@ impl Entry<'_> {
     }
 
     /// Appends the entry to `to`. Returns the number of bytes it took.
-    pub(super) fn append(&self, to: &mut Vec<u8>) -> Result<usize, postcard::Error> {
+    pub(super) fn append(&self, to: &mut Vec<u8>) -> Result<usize, EncodeError> {
         let begin = to.len();
         to.extend([0; HEAD_BYTES]);
-        *to = postcard::to_extend(self, std::mem::take(to))?;
+        postcard::to_extend(self, to)?;
         let body = to.split_at(begin + HEAD_BYTES).1;
         let (length, checksum) = (body.len() as u64, crc32fast::hash(body));
         // The caller rejects an entry that is too long for the length field.

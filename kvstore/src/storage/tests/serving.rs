@@ -195,7 +195,7 @@ async fn pages_end_early_when_values_are_large() {
         records: page.records,
         end: page.end,
     };
-    assert!(postcard::to_stdvec(&reply).unwrap().len() < 2 * MAX_PAGE_BYTES);
+    assert!(postcard::to_vec(&reply).unwrap().len() < 2 * MAX_PAGE_BYTES);
 }
 
 /// The records of a page of a scan.

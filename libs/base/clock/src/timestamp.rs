@@ -141,7 +141,7 @@ mod tests {
         assert_eq!(read(r#""2025-11-21T06:59:25.250+01:00""#).unwrap(), AT);
         assert_eq!(read("1763704765250").unwrap(), AT);
         assert!(read(r#""2025-11-21T05:59:25Z ""#).is_err());
-        let bytes = postcard::to_stdvec(&AT).unwrap();
+        let bytes = postcard::to_vec(&AT).unwrap();
         assert_eq!(postcard::from_bytes(&bytes), Ok(AT.0));
         assert_eq!(postcard::from_bytes(&bytes), Ok(AT));
     }

@@ -17,7 +17,6 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 ///
 /// # Errors
 /// All addresses have failed, or `limit` has passed.
-#[must_use]
 pub fn connect(addrs: &[SocketAddr], limit: Duration) -> Pending<'_, TcpStream> {
     Box::pin(async move {
         let socket = first_success(addrs.iter().copied().map(TcpStream::connect).collect(), limit).await?;

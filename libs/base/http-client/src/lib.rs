@@ -239,7 +239,11 @@ mod tests {
         let url = Url::parse(&format!("http://{addr}/spans")).unwrap();
         let options = Options::new(Duration::from_secs(60), Duration::from_secs(60));
         for (exempt, expected) in [("", format!("{url} Basic YTpi")), ("127.0.0.1", "/spans -".to_owned())] {
-            let proxies = Matcher::builder().http(format!("http://a:b@{addr}")).no(exempt).build();
+            let proxies = Matcher::builder()
+                .http(format!("http://a:b@{addr}"))
+                .no(exempt)
+                .build_strict()
+                .unwrap();
             let response = Client::with_proxy(&proxies, &url, options).get(&url).send().await;
             assert_eq!(response.unwrap().bytes().await.unwrap(), expected.as_bytes());
         }

@@ -73,7 +73,6 @@ pub async fn lookup(authority: &str, limit: Duration) -> io::Result<Vec<SocketAd
 }
 
 /// [`lookup`] with a choice of the fallback. Boxed, so that callers do not compile it again.
-#[must_use]
 pub fn lookup_with(authority: &str, limit: Duration, fallback: Fallback) -> Pending<'_, Vec<SocketAddr>> {
     static LOOKUPS: Lookups = Lookups(Mutex::new(BTreeMap::new()));
     Box::pin(async move {

@@ -80,9 +80,9 @@ fn detect_encoding(head: &[u8]) -> Result<Encoding, TextError> {
 /// 0.
 fn unmarked_utf16(head: &[u8]) -> Option<bool> {
     memchr::memchr(0, head)?;
-    let units = head.chunks_exact(2);
+    let (units, _) = head.as_chunks::<2>();
     let all = units.len();
-    let [high, low] = [0, 1].map(|side| units.clone().filter(|unit| unit[side] == 0).count());
+    let [high, low] = [0, 1].map(|side| units.iter().filter(|unit| unit[side] == 0).count());
     match (high, low) {
         (0, zeros) if 2 * zeros >= all => Some(false),
         (zeros, 0) if 2 * zeros >= all => Some(true),

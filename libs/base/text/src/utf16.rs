@@ -55,7 +55,7 @@ impl<R: Read> Utf16<R> {
         if whole >= 2 && (0xD800..0xDC00).contains(&unit(&self.raw[whole - 2..whole])) {
             whole -= 2;
         }
-        self.text = char::decode_utf16(self.raw[..whole].chunks_exact(2).map(unit))
+        self.text = char::decode_utf16(self.raw[..whole].as_chunks::<2>().0.iter().map(|pair| unit(pair)))
             .collect::<Result<_, _>>()
             .map_err(|_| TextError::HalfCharacter)?;
         self.given = 0;

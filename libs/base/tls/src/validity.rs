@@ -54,7 +54,7 @@ struct Period {
 
 impl Period {
     fn of(subject: &'static str, certificate: &Certificate) -> Self {
-        let validity = certificate.tbs_certificate.validity;
+        let validity = certificate.tbs_certificate().validity();
         Self {
             subject,
             start: validity.not_before.to_date_time(),
@@ -65,7 +65,8 @@ impl Period {
     /// The one that ends last among the `candidates` that have the name of the certificate's issuer.
     fn of_issuer(subject: &'static str, certificate: &Certificate, candidates: &[CertificateDer<'_>]) -> Option<Self> {
         let others = candidates.iter().filter_map(|other| Certificate::from_der(other).ok());
-        let issuers = others.filter(|other| other.tbs_certificate.subject == certificate.tbs_certificate.issuer);
+        let issuers =
+            others.filter(|other| other.tbs_certificate().subject() == certificate.tbs_certificate().issuer());
         issuers
             .map(|issuer| Self::of(subject, &issuer))
             .max_by_key(|period| period.end)
@@ -110,7 +111,7 @@ impl Validity {
     /// Requires that a server may present it.
     pub(crate) fn for_server(mut self) -> Self {
         let own = Certificate::from_der(&self.chain[0]).ok();
-        let usage = own.and_then(|own| own.tbs_certificate.get::<ExtendedKeyUsage>().ok()?);
+        let usage = own.and_then(|own| own.tbs_certificate().get_extension::<ExtendedKeyUsage>().ok()?);
         if usage.is_some_and(|(_, usage)| !usage.0.contains(&ID_KP_SERVER_AUTH)) {
             self.flaw = Some(self.file.error("the certificate's extended key usage excludes servers"));
         }

@@ -9,7 +9,7 @@ use crate::numbers::Decimal;
 use crate::{BadLine, Notes};
 
 /// Column separators, the most common first.
-const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const DELIMITERS: [u8; 4] = *b",;\t|";
 
 /// The header must be among this many first rows.
 const HEADER_SEARCH_ROWS: usize = 100;

@@ -95,8 +95,8 @@ impl World<'_> {
         let mut differs = false;
         let mut home_holds = None;
         let mut ended = false;
-        for rank in 0..list {
-            let index = usize::from(ranked.nodes[rank]);
+        for (rank, &index) in ranked.nodes[..list].iter().enumerate() {
+            let index = usize::from(index);
             let node = &self.nodes[index];
             if !node.votes() || node.paused || cut >> index & 1 == 1 || !self.accepts_document(index, document) {
                 continue;

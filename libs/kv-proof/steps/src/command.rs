@@ -55,13 +55,11 @@ pub struct Args {
 }
 
 /// Runs the command.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     exit_code(run(args, &mut io::stdout().lock()))
 }
 
 /// Prints an error, unless it only says that a reader such as `head` has closed the output.
-#[must_use]
 pub fn exit_code(result: anyhow::Result<u8>) -> ExitCode {
     match result {
         Ok(code) => code.into(),

@@ -75,12 +75,12 @@ fn measure<T: Serialize + DeserializeOwned>(criterion: &mut Criterion, name: &st
     let mut group = criterion.benchmark_group(name);
     for messages in [8, 64] {
         let message = make(messages);
-        let bytes = postcard::to_stdvec(&message).expect("numbers and texts");
+        let bytes = postcard::to_vec(&message).expect("numbers and texts");
         let (read, rest) = postcard::take_from_bytes::<T>(&bytes).expect("what was just written");
-        assert!(rest.is_empty() && postcard::to_stdvec(&read).is_ok_and(|again| again == bytes));
+        assert!(rest.is_empty() && postcard::to_vec(&read).is_ok_and(|again| again == bytes));
         group.throughput(Throughput::Elements(messages));
         group.bench_function(BenchmarkId::new("write", messages), |bencher| {
-            bencher.iter(|| postcard::to_stdvec(black_box(&message)));
+            bencher.iter(|| postcard::to_vec(black_box(&message)));
         });
         group.bench_function(BenchmarkId::new("read", messages), |bencher| {
             bencher

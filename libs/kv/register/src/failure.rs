@@ -90,7 +90,7 @@ mod tests {
     fn failures_keep_their_bytes_on_the_wire() {
         let (rules, zero) = (RingRules::default(), Ballot::ZERO);
         let check = |decision: Decision, failure, bytes: &[u8]| {
-            assert_eq!(postcard::to_extend(&decision.reply, Vec::new()).unwrap(), bytes);
+            assert_eq!(postcard::to_vec(&decision.reply).unwrap(), bytes);
             let reply: Reply = postcard::from_bytes(bytes).unwrap();
             assert_eq!(reply.failure(), Some(failure));
             assert_eq!(reply.is_abstention(), failure == Failure::Damaged);

@@ -453,7 +453,7 @@ mod tests {
         fn a_lineage_comes_back_from_its_bytes(lineage in lineages()) {
             let bytes = lineage.to_bytes();
             prop_assert_eq!(Lineage::from_bytes(&bytes), Some(lineage.clone()));
-            let packed = postcard::to_stdvec(&lineage).unwrap();
+            let packed = postcard::to_vec(&lineage).unwrap();
             prop_assert_eq!(postcard::from_bytes::<Lineage>(&packed), Ok(lineage));
         }
 
@@ -486,12 +486,12 @@ mod tests {
                 let mut bytes = Vec::new();
                 push_step(&mut bytes, step, flag);
                 let number = u128::from(step) << 1 | u128::from(flag);
-                assert_eq!(bytes, postcard::to_stdvec(&number).unwrap());
+                assert_eq!(bytes, postcard::to_vec(&number).unwrap());
                 assert_eq!(take_step(&mut &bytes[..]), Some((step, flag)));
             }
         }
         for too_large in [1_u128 << 65, 1 << 70, u128::MAX] {
-            assert_eq!(take_step(&mut &postcard::to_stdvec(&too_large).unwrap()[..]), None);
+            assert_eq!(take_step(&mut &postcard::to_vec(&too_large).unwrap()[..]), None);
         }
     }
 

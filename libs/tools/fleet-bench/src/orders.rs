@@ -28,7 +28,7 @@ pub(crate) struct Counts {
 pub(crate) async fn place(http: Client, url: String, rate: f64, seed: u64, counts: Arc<Counts>) {
     let mut rng = StdRng::seed_from_u64(seed);
     let (begun, every) = (Instant::now(), Duration::from_secs_f64(1.0 / rate));
-    for number in 0_u32.. {
+    for number in 0..u32::MAX {
         sleep_until(begun + every * number).await;
         if counts.under_way.load(Ordering::Relaxed) >= UNDER_WAY_MAX {
             counts.refused.fetch_add(1, Ordering::Relaxed);

@@ -25,7 +25,6 @@ pub struct Args {
 }
 
 /// The command.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     ended(
         run(|shutdown| async move { shutdown.token().run_until_cancelled(show(args)).await.unwrap_or(Ok(1)) }),

@@ -104,7 +104,6 @@ struct Service {
 }
 
 /// The command.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     ended(
         renew(args).with_context(|| format!("certificates in {:?}", args.dir)),

@@ -122,7 +122,6 @@ fn seconds(text: &str) -> Result<u64, String> {
 }
 
 /// The command.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     let done = run(async |shutdown| {
         let done = shutdown.token().run_until_cancelled(act(&args.action)).await;

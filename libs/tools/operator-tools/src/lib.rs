@@ -85,7 +85,6 @@ where
 
 /// The exit code of a tool. On an error, it prints the error and returns `failed`. A closed output pipe is not an
 /// error: the reader has seen enough.
-#[must_use]
 pub fn ended(result: anyhow::Result<u8>, failed: u8) -> ExitCode {
     match result {
         Ok(code) => ExitCode::from(code),

@@ -115,7 +115,6 @@ struct RunSummary {
 }
 
 /// The command.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     ended(run(|shutdown| watch(args, shutdown)), WRONG_CALL)
 }

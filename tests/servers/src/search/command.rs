@@ -81,7 +81,7 @@ pub fn search(runner: &Runner) {
     let next_seed = || {
         let is_wanted = args.sec.is_none_or(|sec| began.elapsed().as_secs() < sec)
             && (args.keep_going || failed.lock().unwrap().is_empty());
-        let number = started.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| {
+        let number = started.try_update(Ordering::Relaxed, Ordering::Relaxed, |n| {
             (is_wanted && n < count).then_some(n + 1)
         });
         Some(first.wrapping_add(number.ok()?))

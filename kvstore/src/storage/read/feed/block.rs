@@ -21,7 +21,8 @@ pub(super) struct Block {
 impl Block {
     /// None if there are no changes, or they cannot be encoded.
     pub(super) fn pack(changes: &[AcceptedChange], bytes: usize, now: Instant) -> Option<Self> {
-        let encoded = postcard::to_extend(changes, Vec::with_capacity(bytes)).ok()?;
+        let mut encoded = Vec::with_capacity(bytes);
+        postcard::to_extend(changes, &mut encoded).ok()?;
         Some(Self {
             last_commit: changes.last()?.commit,
             changes: changes.len(),

@@ -1,6 +1,6 @@
 //! The bounds of a list in key order.
 
-use rusqlite::types::ToSqlOutput;
+use rusqlite::types::ValueRef;
 
 /// The range of keys that a list covers.
 pub(super) struct KeyRange<'a> {
@@ -30,7 +30,7 @@ impl<'a> KeyRange<'a> {
     }
 
     /// The key at which the list starts. SQLite sorts every text below a blob.
-    pub(super) fn start(&self) -> ToSqlOutput<'_> {
+    pub(super) fn start(&self) -> ValueRef<'_> {
         match &self.high {
             _ if !self.reverse => self.low.into(),
             Some(high) => high.as_str().into(),

@@ -504,7 +504,7 @@ pub(crate) fn read_scan(snapshot: &RecordSnapshot<'_>, range: &ScanRange, limit:
         if count >= limit || records.len() >= MAX_PAGE_BYTES {
             return Ok(ControlFlow::Break(()));
         }
-        records = write_scan_record(found, &range.tell, std::mem::take(&mut records))?;
+        write_scan_record(found, &range.tell, &mut records)?;
         count += 1;
         Ok(ControlFlow::Continue(()))
     };
@@ -521,11 +521,9 @@ pub(crate) fn read_scan(snapshot: &RecordSnapshot<'_>, range: &ScanRange, limit:
 }
 
 /// Appends a record to a scan's response. Its value is included, and read, only if its key's partition is in `with_values`.
-fn write_scan_record(found: ListedRecord<'_>, with_values: &Partitions, mut to: Vec<u8>) -> Result<Vec<u8>, HeapError> {
+fn write_scan_record(found: ListedRecord<'_>, with_values: &Partitions, to: &mut Vec<u8>) -> Result<(), HeapError> {
     let (key, digest) = (found.key(), found.digest());
-    let mut write = |digest, told: Option<ScanValue<'_>>| {
-        postcard::to_extend(&ScanRecord { key, digest, told }, std::mem::take(&mut to))
-    };
+    let mut write = |digest, told: Option<ScanValue<'_>>| postcard::to_extend(&ScanRecord { key, digest, told }, to);
     let written = match digest {
         DAMAGED => None,
         _ if digest == 0 || !with_values.contains(partition_of_text(key)) => Some(write(digest, None)),

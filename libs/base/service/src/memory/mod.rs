@@ -176,7 +176,7 @@ impl Reservation {
         let more = bytes.min(self.max_bytes()).saturating_sub(held);
         let grown = pool
             .used_bytes
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
                 let is_nearly_empty = used.saturating_sub(held) < pool.size_bytes / NEARLY_EMPTY;
                 (is_nearly_empty || used + more <= pool.size_bytes && pool.gauge.has_room_for(more))
                     .then_some(used + more)

@@ -117,7 +117,8 @@ impl Ballot {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         let mut text = [b'-'; 33];
         let mut write = |start: usize, bits: u64| {
-            for (digit, byte) in text[start..start + 16].chunks_exact_mut(2).zip(bits.to_be_bytes()) {
+            let (digits, _) = text[start..start + 16].as_chunks_mut::<2>();
+            for (digit, byte) in digits.iter_mut().zip(bits.to_be_bytes()) {
                 digit[0] = DIGITS[usize::from(byte >> 4)];
                 digit[1] = DIGITS[usize::from(byte & 0xf)];
             }

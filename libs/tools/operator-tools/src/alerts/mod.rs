@@ -85,7 +85,6 @@ struct Row<'a> {
 }
 
 /// The command.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     let done = run(|shutdown| async move { shutdown.token().run_until_cancelled(act(args)).await.unwrap_or(Ok(1)) });
     ended(done, 1)

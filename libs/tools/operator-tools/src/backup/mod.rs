@@ -173,7 +173,6 @@ impl Args {
 }
 
 /// The command `backup`.
-#[must_use]
 pub fn backup(args: &Args) -> ExitCode {
     const INTERRUPTED: &str = "interrupted; no backup was written";
     match args.from_nodes.0.as_slice() {
@@ -183,7 +182,6 @@ pub fn backup(args: &Args) -> ExitCode {
 }
 
 /// The command `restore`.
-#[must_use]
 pub fn restore(args: &Args) -> ExitCode {
     interruptible(
         restore::run(args),

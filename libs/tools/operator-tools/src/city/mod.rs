@@ -274,7 +274,6 @@ impl FileArgs {
 }
 
 /// The command.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     let result = run(|shutdown| async move {
         let done = shutdown.token().run_until_cancelled(act(&args.action)).await;

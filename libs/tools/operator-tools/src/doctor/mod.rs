@@ -76,7 +76,6 @@ struct Diagnosis {
 }
 
 /// The command.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     ended(run(|_| examine(args)), COULD_NOT_RUN)
 }

@@ -74,7 +74,7 @@ fn readable(path: &Path) -> Option<Finding> {
 fn certificate(setting: &'static str, path: &Path) -> Finding {
     let period = || {
         let first = PemFile::new(setting, path).certificates()?.remove(0);
-        let validity = Certificate::from_der(&first)?.tbs_certificate.validity;
+        let validity = *Certificate::from_der(&first)?.tbs_certificate().validity();
         anyhow::Ok((
             validity.not_before.to_unix_duration(),
             validity.not_after.to_unix_duration(),

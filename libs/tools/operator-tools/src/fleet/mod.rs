@@ -142,7 +142,6 @@ impl From<Parcel> for ParcelChoice {
 }
 
 /// Runs the tool.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     let tool = |shutdown: service::Shutdown| async move {
         let result = shutdown.token().run_until_cancelled(act(args)).await;

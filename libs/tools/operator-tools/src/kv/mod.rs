@@ -208,7 +208,6 @@ impl Command {
 }
 
 /// The command.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     ended(run(|shutdown| run_command(args, shutdown)), COULD_NOT_RUN)
 }

@@ -89,7 +89,6 @@ pub struct Args {
 }
 
 /// The command.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     ended(run(|shutdown| receive(args, shutdown)), COULD_NOT_RUN)
 }

@@ -153,7 +153,6 @@ struct Waiting {
 }
 
 /// The command.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     ended(run(|shutdown| run_command(args, shutdown)), COULD_NOT_RUN)
 }

@@ -96,7 +96,6 @@ pub enum WindowEnd {
 }
 
 /// The command.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     ended(run(|shutdown| watch(args, &[], shutdown)), COULD_NOT_RUN)
 }
@@ -106,7 +105,6 @@ pub mod internal {
     use super::{ArgMatches, Args, COULD_NOT_RUN, ExitCode, ended, run, watch_all};
 
     /// The command, with the additional files that only its `matches` have.
-    #[must_use]
     pub fn main(args: &Args, matches: &ArgMatches) -> ExitCode {
         ended(run(|shutdown| watch_all(args, matches, shutdown)), COULD_NOT_RUN)
     }

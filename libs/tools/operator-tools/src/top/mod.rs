@@ -80,7 +80,6 @@ pub struct Args {
 }
 
 /// The command.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     ended(run(|shutdown| watch(args, shutdown)), COULD_NOT_RUN)
 }

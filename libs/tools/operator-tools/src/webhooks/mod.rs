@@ -74,7 +74,6 @@ enum Action {
 }
 
 /// The command.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     if args.action.is_some() {
         args.scope.reject_before_command();

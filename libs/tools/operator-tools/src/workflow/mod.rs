@@ -87,7 +87,6 @@ enum Then {
 }
 
 /// Runs the tool.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     ended(run(|shutdown| Box::pin(act_and_watch(args, shutdown))), 2)
 }

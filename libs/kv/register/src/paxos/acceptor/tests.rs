@@ -375,7 +375,7 @@ proptest! {
                     prop_assert_eq!(node.record.as_ref().map(|r| r.accepted), Some(*ballot));
                 }
                 (Request::Accept { ballot, .. }, Reply::Fenced { .. }) => {
-                    let (old, new) = (before.record.clone().unwrap(), node.record.clone().unwrap());
+                    let (old, new) = (before.record.unwrap(), node.record.clone().unwrap());
                     prop_assert!(new.promised > *ballot);
                     prop_assert_eq!(Record { promised: old.promised, ..new }, old);
                 }

@@ -107,7 +107,7 @@ impl Node {
 
     async fn send<T: Serialize>(&self, route: &str, request: impl Fn(HlcTime) -> T) -> Result<Response, Failure> {
         let post = async |clock| {
-            let body = postcard::to_stdvec(&request(clock)).expect("a request has no sequence of unknown length");
+            let body = postcard::to_vec(&request(clock)).expect("a request has no sequence of unknown length");
             let request = self.client.post(format!("{}/internal/{route}", self.url));
             request.body(body.into()).send().await.map_err(Failure::Unreachable)
         };
