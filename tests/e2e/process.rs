@@ -25,18 +25,11 @@ const POLL_EVERY_MAX: Duration = Duration::from_millis(200);
 /// The path of the program `name`, which was built together with this test.
 pub(crate) fn program(name: &str) -> PathBuf {
     let test = std::env::current_exe().expect("a test has a path");
-    // From target/PROFILE/deps/e2e-HASH to target/PROFILE/NAME.
-    let path = test
-        .parent()
-        .and_then(|deps| deps.parent())
-        .expect("two folders up")
-        .join(name);
-    assert!(
-        path.exists(),
-        "{} is not built: run `cargo build --workspace --bins` first",
-        path.display()
-    );
-    path
+    // The programs are in target/PROFILE. Cargo does not promise how far below that a test is.
+    let mut paths = test.ancestors().skip(1).map(|folder| folder.join(name));
+    paths
+        .find(|path| path.is_file())
+        .unwrap_or_else(|| panic!("{name} is not built: run `cargo build --workspace --bins` first"))
 }
 
 /// Runs a command of `dronedispatch`. Returns all that it has printed, as an error if it has failed.
