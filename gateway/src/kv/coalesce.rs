@@ -8,6 +8,7 @@
 //! - So the load on the KV does not depend on the number of callers.
 
 use std::future::Future;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use service::http::ApiError;
@@ -23,10 +24,13 @@ pub(crate) struct Coalesced<T> {
     /// Held during a read, so that other callers wait for its result. Tokio's lock is fair, and a caller that
     /// hangs up releases it.
     last: Mutex<Option<LastRead<T>>>,
+    /// The number of reads that have started. Unlike the clock, it orders a call and a read within one tick.
+    reads: AtomicU64,
 }
 
 #[derive(Debug)]
 struct LastRead<T> {
+    number: u64,
     started: Instant,
     took: Duration,
     result: Result<T, ApiError>,
@@ -39,6 +43,7 @@ impl<T: Clone> Coalesced<T> {
             min_interval,
             adaptive: false,
             last: Mutex::new(None),
+            reads: AtomicU64::new(0),
         }
     }
 
@@ -65,7 +70,7 @@ impl<T: Clone> Coalesced<T> {
         {
             return last.result.clone();
         }
-        read_into(&mut last, read).await
+        read_into(&mut last, &self.reads, read).await
     }
 
     /// Returns the result of `read`, or of another caller's read that started after this call.
@@ -74,10 +79,10 @@ impl<T: Clone> Coalesced<T> {
         F: FnOnce() -> Fut,
         Fut: Future<Output = Result<T, ApiError>>,
     {
-        let called_at = Instant::now();
+        let earlier_reads = self.reads.load(Ordering::SeqCst);
         let mut last = self.last.lock().await;
         if let Some(last) = &*last {
-            if last.started > called_at {
+            if last.number > earlier_reads {
                 return last.result.clone();
             }
             let interval = if self.adaptive {
@@ -87,20 +92,21 @@ impl<T: Clone> Coalesced<T> {
             };
             sleep_until(last.started + interval).await;
         }
-        read_into(&mut last, read).await
+        read_into(&mut last, &self.reads, read).await
     }
 }
 
 /// Calls `read` and stores its result with its times.
-async fn read_into<T, F, Fut>(last: &mut Option<LastRead<T>>, read: F) -> Result<T, ApiError>
+async fn read_into<T, F, Fut>(last: &mut Option<LastRead<T>>, reads: &AtomicU64, read: F) -> Result<T, ApiError>
 where
     T: Clone,
     F: FnOnce() -> Fut,
     Fut: Future<Output = Result<T, ApiError>>,
 {
-    let started = Instant::now();
+    let (number, started) = (reads.fetch_add(1, Ordering::SeqCst) + 1, Instant::now());
     let result = read().await;
     *last = Some(LastRead {
+        number,
         started,
         took: started.elapsed(),
         result: result.clone(),
