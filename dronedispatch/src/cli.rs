@@ -6,7 +6,7 @@ use clap::{Parser, Subcommand};
 use service::settings::help::CommandGroup;
 
 pub use self::up::{Orders, UpArgs};
-use crate::extras;
+use crate::{check, extras};
 
 /// How the help groups long lists of commands.
 pub const COMMAND_GROUPS: &[CommandGroup] = &[
@@ -14,7 +14,7 @@ pub const COMMAND_GROUPS: &[CommandGroup] = &[
     CommandGroup::new(
         "dronedispatch",
         "Key-value store",
-        &["kv", "ring", "steps", "new-cluster-id"],
+        &["kv", "ring", "steps", "check", "new-cluster-id"],
     ),
     CommandGroup::new(
         "dronedispatch",
@@ -77,6 +77,8 @@ pub const COMMAND_GROUPS: &[CommandGroup] = &[
 /// list.
 #[derive(Debug, Parser)]
 #[command(name = "dronedispatch", version, args_conflicts_with_subcommands = true, after_help = extras::NOTICE)]
+// The released `Command` cannot gain a variant, so `main` looks for this subcommand itself.
+#[command(subcommands = [<check::Args as clap::CommandFactory>::command()])]
 pub struct Cli {
     /// The command to run; `up` by default.
     #[command(subcommand)]

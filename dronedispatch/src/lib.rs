@@ -13,6 +13,7 @@
 //! - [`ports`]: the listeners of all services
 //! - [`ring`]: reads and changes the ring of the process's own KV
 //! - [`new_cluster_id`], [`steps`]: the commands of those names
+//! - `check`: judges a student's coordinator
 //! - [`cli`]: the settings
 //! - `extras`: what the demo build lacks
 //! - `security`: what `--secure` adds
@@ -20,6 +21,7 @@
 //! - [`chaos`]: failure injection
 
 pub mod chaos;
+mod check;
 pub mod cli;
 mod compat;
 mod extras;
@@ -41,8 +43,12 @@ use service::settings::{CommonArgs, exit_with};
 use crate::cli::up::UpArgs;
 use crate::cli::{Bench, Cli, Command};
 
-/// The command line with its matches, which also hold the flags that have no field in [`Cli`].
-struct Invocation(Cli, ArgMatches);
+/// The command line.
+enum Invocation {
+    /// A command of [`Cli`]. The matches also hold the flags that have no field there.
+    Cli(Box<Cli>, ArgMatches),
+    Check(check::Args),
+}
 
 impl Parser for Invocation {}
 
@@ -58,18 +64,23 @@ impl CommandFactory for Invocation {
 
 impl FromArgMatches for Invocation {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        Ok(Self(Cli::from_arg_matches(matches)?, matches.clone()))
+        match matches.subcommand_matches(check::NAME) {
+            Some(matches) => check::Args::from_arg_matches(matches).map(Self::Check),
+            None => Ok(Self::Cli(Box::new(Cli::from_arg_matches(matches)?), matches.clone())),
+        }
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        self.1.clone_from(matches);
-        self.0.update_from_arg_matches(matches)
+        Self::from_arg_matches(matches).map(|parsed| *self = parsed)
     }
 }
 
 /// The program.
 pub fn main() -> ExitCode {
-    let Invocation(Cli { command, up }, matches) = service::settings::parse_with_groups(cli::COMMAND_GROUPS);
+    let (Cli { command, up }, matches) = match service::settings::parse_with_groups(cli::COMMAND_GROUPS) {
+        Invocation::Cli(cli, matches) => (*cli, matches),
+        Invocation::Check(args) => return check::main(&args),
+    };
     let result = match command.unwrap_or(Command::Up(up)) {
         Command::Up(args) => run_up(&args),
         Command::NewClusterId(args) => new_cluster_id::main(&args),

@@ -22,7 +22,6 @@ mod tests;
 mod value;
 mod waiting;
 mod watch;
-mod watchdog;
 
 use std::process::ExitCode;
 

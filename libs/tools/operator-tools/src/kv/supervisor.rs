@@ -16,8 +16,8 @@ use service::Shutdown;
 use super::INTERRUPTED;
 use super::job::{Change, Job};
 use super::outage::Outage;
-use super::watchdog::Watchdog;
 use crate::screen;
+use crate::watchdog::Watchdog;
 
 /// Exit code: another client has the lock or the key.
 pub(super) const TAKEN: u8 = 75;

@@ -1,16 +1,15 @@
 //! Paths and retries of requests to the workflow service, and the commands that send them.
 
-use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use expr::Json;
 use kv_api::encode_key;
 use service::settings::is_set;
-use service::visible::visible_in_line;
 
 use crate::connection::Lookup;
 use crate::gateway::{Gateway, status_of};
+use crate::shell::quoted;
 
 /// How long a service may be unavailable, and the pause between two attempts.
 const OUTAGE_MAX: Duration = Duration::from_secs(30);
@@ -43,16 +42,8 @@ pub(super) fn command(api: &Gateway, words: &[&str]) -> String {
         }
         line.push(word);
     }
+    // Authors choose the options of an approval, and the person who pastes the command must not run their text.
     line.into_iter().map(quoted).collect::<Vec<_>>().join(" ")
-}
-
-/// Authors choose the options of an approval, and the person who pastes the command must not run their text.
-fn quoted(word: &str) -> Cow<'_, str> {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.into();
-    }
-    format!("'{}'", visible_in_line(word).replace('\'', r"'\''")).into()
 }
 
 /// Repeats a request while the service is unavailable, as during an upgrade. Repeating it must be harmless.

@@ -1,0 +1,96 @@
+//! The links between the two copies of the program and the three nodes, and their faults.
+
+use std::fmt;
+
+/// A copy of the program under test.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct CopyId(pub(super) usize);
+
+pub(super) const FIRST: CopyId = CopyId(0);
+pub(super) const SECOND: CopyId = CopyId(1);
+pub(super) const COPIES: [CopyId; 2] = [FIRST, SECOND];
+
+impl fmt::Display for CopyId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "copy {}", self.0 + 1)
+    }
+}
+
+/// A kvstore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct NodeId(pub(super) usize);
+
+pub(super) const NODES: [NodeId; 3] = [NodeId(0), NodeId(1), NodeId(2)];
+
+impl NodeId {
+    pub(super) fn next(self) -> Self {
+        Self((self.0 + 1) % NODES.len())
+    }
+}
+
+impl fmt::Display for NodeId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(["a", "b", "c"][self.0])
+    }
+}
+
+/// What a link does with a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fate {
+    Delivered,
+    /// The connection closes, and the node gets nothing.
+    Lost,
+    /// The node gets the request, but the connection closes before the reply.
+    ReplyLost,
+    /// It waits until the schedule releases it, even if its sender has given up or crashed.
+    Held,
+    /// It waits for so many milliseconds.
+    Slowed(u64),
+}
+
+/// No limit on the requests that pass.
+pub(super) const ALL: usize = usize::MAX;
+
+/// Lets only the first requests of a copy through to each node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Cut {
+    pub(super) passes: [usize; 3],
+    /// The fate of the last request that passes.
+    pub(super) last: Fate,
+    /// The fate of all later ones.
+    pub(super) rest: Fate,
+}
+
+impl Cut {
+    pub(super) const NONE: Self = Self::new([ALL; 3], Fate::Lost);
+
+    pub(super) const fn new(passes: [usize; 3], rest: Fate) -> Self {
+        let last = Fate::Delivered;
+        Self { passes, last, rest }
+    }
+
+    /// The fate of a request that has `earlier` ones before it on its link.
+    pub(super) fn fate(&self, node: NodeId, earlier: usize) -> Fate {
+        match self.passes[node.0].saturating_sub(earlier) {
+            0 => self.rest,
+            1 => self.last,
+            _ => Fate::Delivered,
+        }
+    }
+
+    /// Whether an operation should succeed without waiting: two nodes work, and the third fails at once.
+    pub(super) fn leaves_quorum(&self) -> bool {
+        self.rest == Fate::Lost && self.passes.iter().filter(|passes| **passes == ALL).count() >= 2
+    }
+
+    /// A sentence for each link that it limits.
+    pub(super) fn faults(&self) -> impl Iterator<Item = String> {
+        let rest = if self.rest == Fate::Lost { "lost" } else { "delayed" };
+        NODES.into_iter().filter_map(move |node| match self.passes[node.0] {
+            ALL => None,
+            0 => Some(format!("requests to {node} are {rest}")),
+            1 => Some(format!("requests to {node} are {rest} after the first")),
+            passes => Some(format!("requests to {node} are {rest} after the first {passes}")),
+        })
+    }
+}

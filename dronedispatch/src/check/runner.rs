@@ -1,0 +1,223 @@
+//! Runs the steps of one schedule on a new key.
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use super::cluster::Cluster;
+use super::faults::{COPIES, CopyId, Cut};
+use super::network::{Route, Session, lock};
+use super::operation::{Call, RESPONSE_TIMEOUT};
+use super::schedules::{Request, Schedule, Step};
+use super::trace::{Event, Trace};
+
+/// An operation has got as far as it can when none of its requests has reached a node for this long.
+const QUIET: Duration = Duration::from_millis(40);
+/// Longest wait for that, because a program may poll the nodes.
+const QUIET_TIMEOUT: Duration = Duration::from_millis(500);
+const POLL: Duration = Duration::from_millis(5);
+/// A program may need some time to notice that a fault has begun or ended. So a series of operations is tried this often.
+const PROGRESS_ATTEMPTS: usize = 10;
+const PROGRESS_PAUSE: Duration = Duration::from_millis(500);
+/// No third or later attempt starts after this time.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
+/// The size of a race.
+const RACERS: usize = 4;
+const OPERATIONS_PER_RACER: usize = 4;
+
+/// How a schedule has ended, whether or not its responses are right.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ending {
+    Complete,
+    /// An operation has failed although two nodes worked for it, so the schedule may have missed a mistake. Correct programs do that
+    /// now and then, because other schedules have faults too.
+    Inconclusive,
+    /// The last operation has failed under this single fault, as in all attempts before.
+    NoProgress(Cut),
+}
+
+#[derive(Debug)]
+pub(super) struct Run {
+    pub(super) trace: Trace,
+    pub(super) ending: Ending,
+    /// Whether the program's requests to the nodes have named the key.
+    pub(super) has_seen_key: bool,
+}
+
+/// Sends operations for one key, and records them.
+#[derive(Clone)]
+struct Clients {
+    cluster: Arc<Cluster>,
+    key: String,
+    session: Arc<Mutex<Session>>,
+}
+
+/// An exclusive schedule applies its faults to all requests, so no other may run beside it.
+pub(super) async fn run(
+    cluster: &Arc<Cluster>,
+    schedule: &Schedule,
+    key: String,
+    is_exclusive: bool,
+) -> anyhow::Result<Run> {
+    let (routes, session) = (&cluster.network.routes, Arc::default());
+    let clients = Clients {
+        cluster: Arc::clone(cluster),
+        key: key.clone(),
+        session: Arc::clone(&session),
+    };
+    lock(routes).push(Route {
+        key,
+        is_exclusive,
+        session,
+    });
+    let (mut running, mut ending) = (COPIES.map(|_| JoinSet::new()), Ending::Complete);
+    for step in &schedule.steps {
+        match clients.take_step(step, &mut running).await? {
+            Ending::Complete => continue,
+            other => ending = other,
+        }
+        // Stopping early keeps a program that hangs from costing a timeout for each step.
+        if ending != Ending::Inconclusive || !schedule.is_exclusive() {
+            break;
+        }
+    }
+    for copy in COPIES {
+        clients.release(copy, &mut running[copy.0]).await;
+    }
+    lock(routes).retain(|route| route.key != clients.key);
+    let mut session = lock(&clients.session);
+    let (trace, has_seen_key) = (std::mem::take(&mut session.trace), session.has_seen_key);
+    Ok(Run {
+        trace,
+        ending,
+        has_seen_key,
+    })
+}
+
+impl Clients {
+    /// `running` has the unfinished operations of each copy.
+    async fn take_step(&self, step: &Step, running: &mut [JoinSet<bool>; 2]) -> anyhow::Result<Ending> {
+        match *step {
+            Step::Send(copy, request, cut) => {
+                lock(&self.session).links[copy.0].set_cut(cut);
+                let operation = self.clone().operate(copy, request, cut);
+                if cut.leaves_quorum() {
+                    return Ok(if operation.await {
+                        Ending::Complete
+                    } else {
+                        Ending::Inconclusive
+                    });
+                }
+                let operation = running[copy.0].spawn(operation);
+                self.wait(RESPONSE_TIMEOUT, |session| {
+                    operation.is_finished() || session.links[copy.0].is_stopped()
+                })
+                .await;
+                self.wait(QUIET_TIMEOUT, |session| session.is_quiet_for(QUIET)).await;
+            }
+            Step::Release(copy) => {
+                self.release(copy, &mut running[copy.0]).await;
+                self.wait(QUIET_TIMEOUT, |session| session.is_quiet_for(QUIET)).await;
+            }
+            Step::Progress(cut, ref operations) => return Ok(self.require_progress(cut, operations).await),
+            Step::Race { seed, has_faults } => self.start_race(seed, has_faults, running).await,
+            Step::Crash(copy) => {
+                self.record_fault(format!("{copy} is killed, and starts again"));
+                self.cluster.restart_copy(copy).await?;
+            }
+            Step::Restart(node) => {
+                self.record_fault(format!("node {node} crashes, and starts again with its data"));
+                self.cluster.restart_node(node).await?;
+            }
+        }
+        Ok(Ending::Complete)
+    }
+
+    /// Returns whether the outcome is known. `cut` is only recorded.
+    async fn operate(self, copy: CopyId, request: Request, cut: Cut) -> bool {
+        let (index, call) = {
+            let trace = &mut lock(&self.session).trace;
+            let new = trace.next_value();
+            let call = match request {
+                Request::Get => Call::Get,
+                Request::Put => Call::Put(new),
+                Request::Cas(old) => Call::Cas { old, new },
+                Request::CasOnLatest => Call::Cas {
+                    old: trace.latest_value(),
+                    new,
+                },
+            };
+            (trace.begin(copy, call, cut.faults().collect()), call)
+        };
+        let outcome = self.cluster.send(copy, call, &self.key).await;
+        let trace = &mut lock(&self.session).trace;
+        trace.end(index, outcome);
+        trace.operations[index].is_known()
+    }
+
+    async fn release(&self, copy: CopyId, running: &mut JoinSet<bool>) {
+        lock(&self.session).release(copy);
+        while running.join_next().await.is_some() {}
+    }
+
+    /// Requires an unbroken series, so that a program cannot pass by choosing its nodes at random.
+    async fn require_progress(&self, cut: Cut, operations: &[(CopyId, Request)]) -> Ending {
+        for copy in COPIES {
+            let mut session = lock(&self.session);
+            session.random = None;
+            session.release(copy);
+            session.links[copy.0].set_cut(cut);
+        }
+        let began = Instant::now();
+        'attempts: for attempt in 1.. {
+            for &(copy, request) in operations {
+                if !self.clone().operate(copy, request, cut).await {
+                    let is_late = attempt > 1 && began.elapsed() > PROGRESS_TIMEOUT;
+                    if attempt == PROGRESS_ATTEMPTS || is_late || self.cluster.ended_copy().is_some() {
+                        return Ending::NoProgress(cut);
+                    }
+                    sleep(PROGRESS_PAUSE).await;
+                    continue 'attempts;
+                }
+            }
+            break;
+        }
+        Ending::Complete
+    }
+
+    async fn start_race(&self, seed: u64, has_faults: bool, running: &mut [JoinSet<bool>; 2]) {
+        let mut random = StdRng::seed_from_u64(seed);
+        for copy in COPIES.into_iter().cycle().take(RACERS) {
+            let choices = [Request::Get, Request::Put, Request::CasOnLatest, Request::CasOnLatest];
+            let requests = [(); OPERATIONS_PER_RACER].map(|()| choices[random.random_range(0..choices.len())]);
+            let clients = self.clone();
+            running[copy.0].spawn(async move {
+                let mut is_known = true;
+                for request in requests {
+                    is_known &= clients.clone().operate(copy, request, Cut::NONE).await;
+                }
+                is_known
+            });
+        }
+        lock(&self.session).random = has_faults.then_some(random);
+        let half = RACERS * OPERATIONS_PER_RACER / 2;
+        self.wait(RESPONSE_TIMEOUT, |session| session.trace.operations.len() > half)
+            .await;
+    }
+
+    fn record_fault(&self, text: String) {
+        lock(&self.session).trace.record(Event::Fault(text));
+    }
+
+    /// Going on too early only makes a schedule less directed, and cannot make a correct program fail.
+    async fn wait(&self, at_most: Duration, is_reached: impl Fn(&Session) -> bool) {
+        let began = Instant::now();
+        while !is_reached(&lock(&self.session)) && began.elapsed() < at_most {
+            sleep(POLL).await;
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! Takes the program through the schedules of a stage, until one fails.
+
+use std::cell::Cell;
+use std::fmt;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::anyhow;
+use futures_util::{StreamExt as _, stream};
+use serde::Serialize;
+use tokio::time::timeout;
+
+use super::cluster::Cluster;
+use super::faults::{COPIES, NODES};
+use super::report::{Failure, Kind, judge};
+use super::runner::{self, Ending, Run};
+use super::schedules::{self, MAX_DEPTH, MIN_DEPTH, STAGES, Schedule};
+
+/// Schedules that run side by side, each on its own key. They hide the time in which a program waits or backs off.
+const CONCURRENT_SCHEDULES: usize = 6;
+/// Longest time for a stage.
+const STAGE_TIMEOUT: Duration = Duration::from_mins(5);
+/// The limits of `--schedule`. A program's threads and random choices may differ each time, so one run is not enough.
+const MAX_REPEATS: usize = 20;
+const REPEAT_TIME: Duration = Duration::from_secs(5);
+
+/// Why a check ends early.
+#[derive(Debug)]
+pub(super) enum Stop {
+    Failed {
+        stage: usize,
+        failure: Box<Failure>,
+        /// Whether its schedule alone has caused it.
+        is_repeatable: bool,
+    },
+    NoVerdict(anyhow::Error),
+}
+
+impl From<anyhow::Error> for Stop {
+    fn from(error: anyhow::Error) -> Self {
+        Self::NoVerdict(error)
+    }
+}
+
+/// The figures of a stage that has passed.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Passed {
+    stage: usize,
+    schedules: usize,
+    inconclusive: usize,
+    operations: usize,
+    duration_ms: u128,
+}
+
+impl Passed {
+    fn count(&mut self, run: &Run) {
+        self.schedules += 1;
+        self.inconclusive += usize::from(run.ending == Ending::Inconclusive);
+        self.operations += run.trace.operations.len();
+    }
+}
+
+impl fmt::Display for Passed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (title, sec) = (STAGES[self.stage - 1], self.duration_ms as f64 / 1e3);
+        write!(
+            f,
+            "stage {} passed: {title} ({} operations, {sec:.1} s",
+            self.stage, self.operations
+        )?;
+        if self.inconclusive > 0 {
+            write!(
+                f,
+                "; {} of {} schedules inconclusive",
+                self.inconclusive, self.schedules
+            )?;
+        }
+        f.write_str(")")
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Examiner {
+    cluster: Arc<Cluster>,
+    stage: usize,
+    keys: Cell<usize>,
+    /// The most requests that an operation without faults has sent to one node.
+    depth: usize,
+    /// Schedules can run side by side only if the program's requests to the nodes name their keys.
+    concurrency: usize,
+    is_repeating: bool,
+}
+
+impl Examiner {
+    pub(super) fn new(cluster: Arc<Cluster>) -> Self {
+        Self {
+            cluster,
+            stage: 1,
+            keys: Cell::new(0),
+            depth: MIN_DEPTH,
+            concurrency: 1,
+            is_repeating: false,
+        }
+    }
+
+    pub(super) async fn run_stage(&mut self, stage: usize) -> Result<Passed, Stop> {
+        let (began, mut passed) = (
+            Instant::now(),
+            Passed {
+                stage,
+                ..Passed::default()
+            },
+        );
+        self.stage = stage;
+        let too_slow = |_| {
+            anyhow!("stage {stage} has not ended within {STAGE_TIMEOUT:?}; shorten the program's timeouts and pauses")
+        };
+        timeout(STAGE_TIMEOUT, self.run_schedules(&mut passed))
+            .await
+            .map_err(too_slow)??;
+        let Passed {
+            schedules,
+            inconclusive,
+            ..
+        } = passed;
+        // A program that only returns errors is never wrong.
+        if inconclusive * 4 > schedules * 3 {
+            return Err(Stop::NoVerdict(anyhow!(
+                "in {inconclusive} of the {schedules} schedules of stage {stage}, an operation failed although two nodes worked for it. \
+                 Faults differ from key to key and change quickly, so try a node even if an earlier request to it has failed"
+            )));
+        }
+        passed.duration_ms = began.elapsed().as_millis();
+        Ok(passed)
+    }
+
+    /// Returns the number of runs.
+    pub(super) async fn repeat(&mut self, stage: usize, schedule: &Schedule) -> Result<usize, Stop> {
+        (self.stage, self.is_repeating) = (stage, true);
+        let (began, mut passed) = (Instant::now(), Passed::default());
+        while passed.schedules < MAX_REPEATS && began.elapsed() < REPEAT_TIME {
+            passed.count(&self.run(schedule).await?);
+        }
+        match passed.schedules - passed.inconclusive {
+            0 => Err(anyhow!(
+                "in each run, an operation failed although two nodes worked for it; `--stage {stage}` shows more"
+            )
+            .into()),
+            runs => Ok(runs),
+        }
+    }
+
+    async fn run_schedules(&mut self, passed: &mut Passed) -> Result<(), Stop> {
+        let all = schedules::of_stage(self.stage, self.depth);
+        for group in all.chunk_by(|a, b| !a.is_exclusive() && !b.is_exclusive()) {
+            if group[0].is_exclusive() {
+                let run = self.run(&group[0]).await?;
+                passed.count(&run);
+                if self.stage == 1 {
+                    self.adapt_to(&run);
+                }
+            } else {
+                self.run_side_by_side(group, passed).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn run_side_by_side(&self, schedules: &[Schedule], passed: &mut Passed) -> Result<(), Stop> {
+        let mut waiting = schedules.iter();
+        while waiting.len() > 0 {
+            // After some inconclusive schedules in a row, the program may hang. That is tested before the others start.
+            let in_a_row = Cell::new(0);
+            let next = std::iter::from_fn(|| (in_a_row.get() < CONCURRENT_SCHEDULES).then(|| waiting.next())?);
+            let mut runs = stream::iter(next)
+                .map(|schedule| self.run(schedule))
+                .buffer_unordered(self.concurrency);
+            while let Some(run) = runs.next().await.transpose()? {
+                passed.count(&run);
+                in_a_row.update(|count| if run.ending == Ending::Complete { 0 } else { count + 1 });
+            }
+            self.run(&schedules::recovery()).await?;
+        }
+        Ok(())
+    }
+
+    fn adapt_to(&mut self, run: &Run) {
+        let Run {
+            trace, has_seen_key, ..
+        } = run;
+        for (index, node) in (0..trace.operations.len()).flat_map(|index| NODES.map(|node| (index, node))) {
+            let sent = trace
+                .messages()
+                .filter(|message| message.node == node && trace.may_have_sent(index, message));
+            self.depth = self.depth.max(sent.count()).min(MAX_DEPTH);
+        }
+        self.concurrency = if *has_seen_key { CONCURRENT_SCHEDULES } else { 1 };
+    }
+
+    /// Runs and judges one schedule.
+    async fn run(&self, schedule: &Schedule) -> Result<Run, Stop> {
+        self.keys.update(|keys| keys + 1);
+        // All keys have the same length, so that none contains another.
+        let key = format!("key{:04}", self.keys.get());
+        let run = runner::run(
+            &self.cluster,
+            schedule,
+            key,
+            schedule.is_exclusive() || self.concurrency == 1,
+        )
+        .await?;
+        let ended = self.cluster.ended_copy();
+        let has_ended = ended.is_some();
+        let Some(mut failure) = judge(schedule, &run, ended, self.is_repeating)? else {
+            return Ok(run);
+        };
+        let copies = COPIES
+            .into_iter()
+            .filter(|copy| self.is_repeating || failure.failed_copy == Some(*copy));
+        failure.output = copies.filter_map(|copy| self.cluster.output(copy)).collect();
+        let is_own_fault = failure.kind == Kind::WrongResult || !has_ended;
+        let is_repeatable = is_own_fault && schedule.name != schedules::recovery().name;
+        Err(Stop::Failed {
+            stage: self.stage,
+            failure: Box::new(failure),
+            is_repeatable,
+        })
+    }
+}

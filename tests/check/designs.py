@@ -1,0 +1,140 @@
+"""Coordinators for the tests of `dronedispatch check`: python3 designs.py abd|paxos [VARIANT...].
+
+Without a variant, `abd` is correct up to stage 3, and `paxos` in all stages. Both use the starter's server.
+"""
+
+import hashlib
+import itertools
+import os
+import random
+import runpy
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from http.server import HTTPServer, ThreadingHTTPServer
+from pathlib import Path
+
+STARTER = runpy.run_path(str(Path(__file__).parents[2] / "docs/examples/coordinator.py"))
+NODES, call, Handler = STARTER["NODES"], STARTER["call"], STARTER["Handler"]
+DESIGN, *VARIANTS = sys.argv[1:]
+EMPTY = {"promised": [0, 0], "version": [0, 0], "value": None}
+COUNTER = itertools.count(1)
+LOCAL_LOCK = threading.Lock()
+
+
+def quorum(ask, nodes=NODES, needed=2):
+    """The first results of `ask(node)`. It raises OSError for a node that does not count."""
+    pool = ThreadPoolExecutor(len(nodes))
+    results = []
+    asked = [pool.submit(ask, node) for node in nodes]
+    pool.shutdown(wait="waits-for-all" in VARIANTS)
+    for done in as_completed(asked):
+        if not isinstance(done.exception(), OSError):
+            results.append(done.result())
+        if len(results) == needed:
+            return results
+    raise OSError("no quorum")
+
+
+def name(key):
+    return hashlib.sha256(key.encode()).hexdigest() if "hashed-keys" in VARIANTS else key
+
+
+def read(node, key):
+    reply = call(node, "GET", f"/kv/{name(key)}")
+    return reply and reply["value"]["data"]
+
+
+def update(node, key, change):
+    """Applies `change` to the node's record, and returns the record from before."""
+    record = read(node, key)
+    while (new := change(record or EMPTY)) is not None:
+        if "plain-put" in VARIANTS:
+            call(node, "PUT", f"/kv/{name(key)}", {"value": new})
+            break
+        reply = call(node, "POST", "/kv/cas", {"key": name(key), "old": record, "new": new})
+        if reply["ok"]:
+            break
+        record = reply["current"]
+    return record or EMPTY
+
+
+def newest(records):
+    return max((record or EMPTY for record in records), key=lambda record: record["version"])
+
+
+def store(key, new):
+    quorum(lambda node: update(node, key, lambda old: new if old["version"] < new["version"] else None))
+
+
+def abd_get(key):
+    if "reads-one" in VARIANTS:
+        return newest(quorum(lambda node: read(node, key), needed=1))["value"]
+    record = newest(quorum(lambda node: read(node, key)))
+    if "repairs-later" in VARIANTS:
+        ThreadPoolExecutor(1).submit(store, key, record)
+    elif "no-write-back" not in VARIANTS:
+        store(key, record)
+    return record["value"]
+
+
+def abd_put(key, value):
+    number = newest(quorum(lambda node: read(node, key)))["version"][0] + 1
+    store(key, {"version": [number, 0 if "equal-versions" in VARIANTS else random.getrandbits(48)], "value": value})
+
+
+def abd_cas(key, old, new):
+    with LOCAL_LOCK:
+        record = newest(quorum(lambda node: read(node, key)))
+        if record["value"] != old:
+            store(key, record)
+            return {"ok": False, "current": record["value"]}
+        store(key, {"version": [record["version"][0] + 1, random.getrandbits(48)], "value": new})
+        return {"ok": True}
+
+
+def propose(key, change, may_retry):
+    """One CASPaxos change. Returns the value from before it."""
+    deadline = time.monotonic() + (2 if "until-deadline" in VARIANTS else 0)
+    for attempt in itertools.count(1):
+        ballot = [time.time_ns() // 1000, os.getpid() << 20 | next(COUNTER)]
+        has_written = False
+
+        def vote(node, fields, ballot=ballot):
+            def keep_promise(record):
+                is_checked = "value" not in fields or "no-promise" not in VARIANTS
+                if is_checked and record["promised"] > ballot:
+                    raise OSError("outbid")
+                return {**record, "promised": max(ballot, record["promised"]), **fields}
+
+            return update(node, key, keep_promise)
+
+        try:
+            before = newest(quorum(lambda node: vote(node, {})))["value"]
+            state = {"version": ballot, "value": change(before)}
+            has_written = state["value"] != before
+            quorum(lambda node, state=state: vote(node, state))
+            return before
+        except OSError:
+            if (has_written and not may_retry) or (attempt >= 3 and time.monotonic() > deadline):
+                raise
+            time.sleep(random.random() * 0.02 * attempt)
+
+
+def paxos_cas(key, old, new):
+    before = propose(key, lambda value: new if value == old else value, "retries-cas" in VARIANTS)
+    return {"ok": True} if before == old else {"ok": False, "current": before}
+
+
+OPERATIONS = {
+    "abd": {"get": abd_get, "put": abd_put, "cas": abd_cas},
+    "paxos": {
+        "get": lambda key: propose(key, lambda value: value, True),
+        "put": lambda key, value: propose(key, lambda _: value, "retries-put" in VARIANTS),
+        "cas": paxos_cas,
+    },
+}
+Handler.route.__globals__.update(OPERATIONS[DESIGN])
+host, port = os.environ["LISTEN"].rsplit(":", 1)
+(HTTPServer if "one-thread" in VARIANTS else ThreadingHTTPServer)((host, int(port)), Handler).serve_forever()
