@@ -10,9 +10,11 @@ pub(super) enum Mistake {
     NeedsAllNodes,
     NoTimeout,
     Stuck,
+    Exit,
     StaleRead,
     NoWriteBack,
     Order,
+    Overwrite,
     Comparison,
     Race,
     HiddenSwap,
@@ -53,6 +55,11 @@ impl Mistake {
                 "Operations may fail during faults, but must succeed again afterwards. Look for an error that is not caught, and \
                  for a lock, a thread or a connection that a failed operation keeps.",
             ),
+            Self::Exit => (
+                "spare",
+                "The program must keep running. A node that is down closes the connection without a reply, and a client may hang \
+                 up. Catch these errors, also of requests that you no longer wait for.",
+            ),
             Self::StaleRead => (
                 "quorum",
                 "A write had succeeded before this operation began, yet it found an older value. Let two nodes confirm each write, \
@@ -66,7 +73,12 @@ impl Mistake {
             Self::Order => (
                 "last-write-wins",
                 "The nodes do not agree on the order of two writes. No two writes may have the same version, even after a failure or \
-                 a crash. A node must keep the higher version if the lower one arrives later, so replace its value by CAS.",
+                 a crash. Add something unique to each, such as a random number, and compare that if the versions are equal.",
+            ),
+            Self::Overwrite => (
+                "last-write-wins",
+                "A delayed request has replaced a newer value on a node. A node must keep the higher version, whichever arrives \
+                 last. So write with the node's CAS, and only over a lower version; a GET followed by a PUT is not atomic.",
             ),
             Self::Comparison => (
                 "racing-cas",

@@ -83,14 +83,19 @@ impl Cut {
         self.rest == Fate::Lost && self.passes.iter().filter(|passes| **passes == ALL).count() >= 2
     }
 
-    /// A sentence for each link that it limits.
-    pub(super) fn faults(&self) -> impl Iterator<Item = String> {
+    /// Such as `requests to b and c are lost after the first 2`, unless it limits nothing.
+    pub(super) fn describe(&self) -> Option<String> {
         let rest = if self.rest == Fate::Lost { "lost" } else { "delayed" };
-        NODES.into_iter().filter_map(move |node| match self.passes[node.0] {
-            ALL => None,
-            0 => Some(format!("requests to {node} are {rest}")),
-            1 => Some(format!("requests to {node} are {rest} after the first")),
-            passes => Some(format!("requests to {node} are {rest} after the first {passes}")),
-        })
+        let mut parts = Vec::new();
+        for (index, &count) in self.passes.iter().enumerate() {
+            let nodes = NODES.iter().filter(|node| self.passes[node.0] == count);
+            let nodes = nodes.map(NodeId::to_string).collect::<Vec<_>>().join(" and ");
+            match count {
+                _ if count == ALL || self.passes[..index].contains(&count) => {}
+                0 => parts.push(format!("requests to {nodes} are {rest}")),
+                _ => parts.push(format!("requests to {nodes} are {rest} after the first {count}")),
+            }
+        }
+        (!parts.is_empty()).then(|| parts.join("; ").replace("a and b and c", "all nodes"))
     }
 }

@@ -118,7 +118,7 @@ pub(crate) fn main(args: &Args) -> ExitCode {
             let Failure { lesson, repeat, .. } = &*failure;
             let title = STAGES[stage - 1];
             args.print(&format!(
-                "stage {stage} FAILED: {title}\n{failure}\nLesson:  {own} steps {lesson}\nRepeat:  {repeat}"
+                "stage {stage} FAILED: {title}\n{failure}\nLesson: {own} steps {lesson}\nRepeat: {repeat}"
             ));
             (report.verdict, report.failure) = (Verdict::Fail, Some(failure));
         }

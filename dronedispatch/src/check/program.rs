@@ -85,11 +85,11 @@ impl Program {
             .env("BACKENDS", backends)
             .env("DRONEDISPATCH_CHECK", &mark)
             // Otherwise Python would keep its output back, and a campus proxy would get the requests to the nodes.
-            .envs([
-                ("PYTHONUNBUFFERED", "1"),
-                ("no_proxy", "127.0.0.1"),
-                ("NO_PROXY", "127.0.0.1"),
-            ])
+            .env("PYTHONUNBUFFERED", "1")
+            .envs(
+                ["no_proxy", "NO_PROXY"]
+                    .map(|name| (name, format!("127.0.0.1,{}", std::env::var(name).unwrap_or_default()))),
+            )
             .stdin(Stdio::null())
             .stdout(writer.try_clone()?)
             .stderr(writer)

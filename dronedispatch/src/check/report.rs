@@ -16,6 +16,7 @@ use super::trace::{Event, Message, Trace};
 
 /// Most messages that are shown for one operation. The rest are usually retries.
 const SHOWN_MESSAGES: usize = 15;
+const ADVICE_COLUMNS: usize = 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -81,9 +82,9 @@ pub(super) fn judge(
                 .iter()
                 .position(|operation| operation.copy == copy && !operation.is_known()),
         );
-        (kind, summary, mistake, marked, failed_copy) = (Kind::NoProgress, how, Mistake::Stuck, None, Some(copy));
+        (kind, summary, mistake, marked, failed_copy) = (Kind::NoProgress, how, Mistake::Exit, None, Some(copy));
     } else if let Ending::NoProgress(cut) = run.ending {
-        let fault = cut.faults().next().unwrap_or("no fault is active".to_owned());
+        let fault = cut.describe().unwrap_or("no fault is active".to_owned());
         summary = format!("Operations keep failing while {fault}. This is the last one.");
         mistake = match cut.rest {
             _ if matches!(schedule.target, Some(Mistake::NotShared | Mistake::Comparison)) => Mistake::Interface,
@@ -123,9 +124,9 @@ fn events(trace: &Trace, shown: &[usize]) -> Vec<String> {
     let (mut lines, mut messages) = (Vec::new(), vec![0; trace.operations.len()]);
     for (at, event) in &trace.events {
         let text = match event {
-            Event::Began(index, faults) if shown.contains(index) => {
+            Event::Began(index, cut) if shown.contains(index) => {
                 let Operation { copy, call, .. } = &trace.operations[*index];
-                let faults: String = faults.iter().map(|fault| format!("; {fault}")).collect();
+                let faults = cut.describe().map(|text| format!("; {text}")).unwrap_or_default();
                 format!("{copy} begins {call}{faults}")
             }
             Event::Ended(index) if shown.contains(index) => {
@@ -206,6 +207,10 @@ impl fmt::Display for Failure {
             lines.iter().try_for_each(|line| writeln!(f, "  {line}"))?;
         }
         self.output.iter().try_for_each(|output| writeln!(f, "\n{output}"))?;
-        writeln!(f, "\n{}", service::wrap::wrapped(self.advice, 100))
+        writeln!(
+            f,
+            "\n{}",
+            service::wrap::wrapped(&format!("Advice: {}", self.advice), ADVICE_COLUMNS)
+        )
     }
 }

@@ -151,7 +151,7 @@ impl Clients {
                     new,
                 },
             };
-            (trace.begin(copy, call, cut.faults().collect()), call)
+            (trace.begin(copy, call, cut), call)
         };
         let outcome = self.cluster.send(copy, call, &self.key).await;
         let trace = &mut lock(&self.session).trace;

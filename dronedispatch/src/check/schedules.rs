@@ -103,7 +103,7 @@ pub(super) fn recovery() -> Schedule {
     Schedule::new("recovery", Some(Mistake::Stuck), &[&steps])
 }
 
-/// The schedules of a stage from 1 to 5. A greater depth only adds to them.
+/// The schedules of a stage from 1 to 5. A greater depth only adds to them, and leaves the first one as it is.
 pub(super) fn of_stage(stage: usize, depth: usize) -> Vec<Schedule> {
     match stage {
         1 => vec![without_faults()],
@@ -147,6 +147,17 @@ fn reads(depth: usize) -> Vec<Schedule> {
         // The second put cannot see the first one, and may choose the same version.
         let parts: [&[Step]; 3] = [&put, &[Send(SECOND, Put, without(node))], &gets()];
         all.push(Schedule::new(named("two-puts", passes), Some(Mistake::Order), &parts));
+        // A put's or a write-back's request arrives after a newer put. A get then asks that node, and the one that missed the put.
+        let (passes, missed) = (apart(node, count, ALL), node.next());
+        for (kind, request) in [("late-put", Put), ("late-get", Get)] {
+            let old = [
+                Send(SECOND, Put, without(node)),
+                Send(FIRST, request, Cut::new(passes, Fate::Held)),
+            ];
+            let gets = [missed.next(), node].map(|node| Send(SECOND, Get, without(node)));
+            let parts: [&[Step]; 3] = [&old, &[Send(SECOND, Put, without(missed)), Release(FIRST)], &gets];
+            all.push(Schedule::new(named(kind, passes), Some(Mistake::Overwrite), &parts));
+        }
     }
     all
 }
@@ -203,17 +214,6 @@ fn delays(depth: usize) -> Vec<Schedule> {
             vec![(FIRST, write), (SECOND, Get)],
         )]
     })];
-    // A request of an old put arrives after a newer put. The first get asks that node, and the one that missed the newer put.
-    for (node, count) in nodes_and_counts(depth) {
-        let (passes, missed) = (apart(node, count, ALL), node.next());
-        let puts = [
-            Send(FIRST, Put, Cut::new(passes, Fate::Held)),
-            Send(SECOND, Put, without(missed)),
-        ];
-        let gets = [missed.next(), node].map(|node| Send(SECOND, Get, without(node)));
-        let parts: [&[Step]; 4] = [&[SETUP], &puts, &[Release(FIRST)], &gets];
-        all.push(Schedule::new(named("late-put", passes), Some(Mistake::Order), &parts));
-    }
     // A write takes effect without its sender's knowledge, and is read and overwritten before it can be retried.
     for (kind, write) in [("retried-put", Put), ("retried-cas", Cas(Some(1)))] {
         for count in 1..=depth {

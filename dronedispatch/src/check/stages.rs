@@ -11,7 +11,7 @@ use serde::Serialize;
 use tokio::time::timeout;
 
 use super::cluster::Cluster;
-use super::faults::{COPIES, NODES};
+use super::faults::{COPIES, Fate, NODES};
 use super::report::{Failure, Kind, judge};
 use super::runner::{self, Ending, Run};
 use super::schedules::{self, MAX_DEPTH, MIN_DEPTH, STAGES, Schedule};
@@ -151,14 +151,13 @@ impl Examiner {
     }
 
     async fn run_schedules(&mut self, passed: &mut Passed) -> Result<(), Stop> {
+        let first = self.run(&schedules::of_stage(self.stage, self.depth)[0]).await?;
+        passed.count(&first);
+        self.adapt_to(&first);
         let all = schedules::of_stage(self.stage, self.depth);
-        for group in all.chunk_by(|a, b| !a.is_exclusive() && !b.is_exclusive()) {
+        for group in all[1..].chunk_by(|a, b| !a.is_exclusive() && !b.is_exclusive()) {
             if group[0].is_exclusive() {
-                let run = self.run(&group[0]).await?;
-                passed.count(&run);
-                if self.stage == 1 {
-                    self.adapt_to(&run);
-                }
+                passed.count(&self.run(&group[0]).await?);
             } else {
                 self.run_side_by_side(group, passed).await?;
             }
@@ -184,17 +183,19 @@ impl Examiner {
         Ok(())
     }
 
+    /// Learns from a run without faults. With faults, retries would count too.
     fn adapt_to(&mut self, run: &Run) {
-        let Run {
-            trace, has_seen_key, ..
-        } = run;
+        let trace = &run.trace;
+        if trace.messages().any(|message| message.fate != Fate::Delivered) {
+            return;
+        }
         for (index, node) in (0..trace.operations.len()).flat_map(|index| NODES.map(|node| (index, node))) {
             let sent = trace
                 .messages()
                 .filter(|message| message.node == node && trace.may_have_sent(index, message));
             self.depth = self.depth.max(sent.count()).min(MAX_DEPTH);
         }
-        self.concurrency = if *has_seen_key { CONCURRENT_SCHEDULES } else { 1 };
+        self.concurrency = if run.has_seen_key { CONCURRENT_SCHEDULES } else { 1 };
     }
 
     /// Runs and judges one schedule.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use http::{Method, StatusCode};
 
-use super::faults::{CopyId, Fate, NodeId};
+use super::faults::{CopyId, Cut, Fate, NodeId};
 use super::operation::{Call, Operation, Outcome};
 
 /// No further messages are recorded beyond so many events, so that a program in a loop cannot fill the memory.
@@ -30,8 +30,8 @@ pub(super) struct Message {
 
 #[derive(Debug)]
 pub(super) enum Event {
-    /// The operation with this index starts, under these faults.
-    Began(usize, Vec<String>),
+    /// The operation with this index starts, under this cut.
+    Began(usize, Cut),
     Ended(usize),
     /// A node has replied to the message, or it was lost.
     Message(Message),
@@ -72,7 +72,7 @@ impl Trace {
     }
 
     /// Returns the operation's index.
-    pub(super) fn begin(&mut self, copy: CopyId, call: Call, faults: Vec<String>) -> usize {
+    pub(super) fn begin(&mut self, copy: CopyId, call: Call, cut: Cut) -> usize {
         let (index, began, ended) = (self.operations.len(), self.events.len(), usize::MAX);
         let outcome = Outcome::Unknown("no response yet".to_owned());
         self.operations.push(Operation {
@@ -82,7 +82,7 @@ impl Trace {
             began,
             ended,
         });
-        self.record(Event::Began(index, faults));
+        self.record(Event::Began(index, cut));
         index
     }
 
