@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A coordinator that passes only stage 1 of docs/learn/coordinator.md: it writes to all nodes, and reads from the first."""
+"""Passes only stage 1 of docs/learn/coordinator.md: it writes to all nodes, and reads from the first."""
 
 import json
 import os

@@ -14,6 +14,7 @@ channels   |  900 | python3 psql pgbouncer | the channels of the distributor aga
 e2e        | 2700 | + python3 go rabbitmq-server strace psql etcd etcdctl | the whole system over real processes; with --all also real servers and long fault runs
 python     |  600 | python3 git curl | the Python package against real programs; its models, its installation and its manual
 examples   |  600 | python3 wrk ab curl jq | the example drones and load tests of the manual; the MAVLink bridge with a scripted vehicle
+check      |  900 | python3 pgrep | dronedispatch check with correct, wrong and broken coordinators
 consul     |  600 | python3 | the Consul API against a real Consul and with its command; tokens, TLS and backups
 outside    |  600 | python3 etcd | real programs while DNS, a certificate, the JWT issuer or the reader of their log fails, and at their limits
 secure     |  600 | python3 curl openssl | a closed installation: keys, rights, tenants, JWT, TLS
@@ -119,6 +120,7 @@ step_compose() { tests/compose/run --programs "$PROGRAMS"; }
 step_demo() { tests/demo/run; }
 step_packages() { tests/packages/run; }
 step_examples() { tests/examples/run; }
+step_check() { tests/check/run; }
 step_python() { clients/python/tests/run; }
 step_consul() { tests/consul/run; }
 step_outside() { tests/outside/run; }

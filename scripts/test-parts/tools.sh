@@ -33,6 +33,7 @@ debian_package() { # TOOL
     nginx) echo nginx-light ;;
     objdump | strip) echo binutils ;;
     pdftotext) echo poppler-utils ;;
+    pgrep) echo procps ;;
     psql) echo postgresql ;;
     python3) echo python3-venv ;;
     sftp-server) echo openssh-sftp-server ;;

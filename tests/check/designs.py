@@ -3,6 +3,7 @@
 Without a variant, `abd` is correct up to stage 3, and `paxos` in all stages. Both use the starter's server.
 """
 
+import functools
 import hashlib
 import itertools
 import os
@@ -11,23 +12,26 @@ import runpy
 import sys
 import threading
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from http.server import HTTPServer, ThreadingHTTPServer
 from pathlib import Path
+from typing import Any
 
 STARTER = runpy.run_path(str(Path(__file__).parents[2] / "docs/examples/coordinator.py"))
 NODES, call, Handler = STARTER["NODES"], STARTER["call"], STARTER["Handler"]
 DESIGN, *VARIANTS = sys.argv[1:]
-EMPTY = {"promised": [0, 0], "version": [0, 0], "value": None}
+Record = dict[str, Any]
+EMPTY: Record = {"promised": [0, 0], "version": [0, 0], "value": None}
 COUNTER = itertools.count(1)
 LOCAL_LOCK = threading.Lock()
 
 
-def quorum(ask, nodes=NODES, needed=2):
+def quorum(ask: Callable[[str], Any], needed: int = 2) -> list[Any]:
     """The first results of `ask(node)`. It raises OSError for a node that does not count."""
-    pool = ThreadPoolExecutor(len(nodes))
+    pool = ThreadPoolExecutor(len(NODES))
     results = []
-    asked = [pool.submit(ask, node) for node in nodes]
+    asked = [pool.submit(ask, node) for node in NODES]
     pool.shutdown(wait="waits-for-all" in VARIANTS)
     for done in as_completed(asked):
         if not isinstance(done.exception(), OSError):
@@ -37,16 +41,16 @@ def quorum(ask, nodes=NODES, needed=2):
     raise OSError("no quorum")
 
 
-def name(key):
+def name(key: str) -> str:
     return hashlib.sha256(key.encode()).hexdigest() if "hashed-keys" in VARIANTS else key
 
 
-def read(node, key):
+def read(node: str, key: str) -> Any:
     reply = call(node, "GET", f"/kv/{name(key)}")
     return reply and reply["value"]["data"]
 
 
-def update(node, key, change):
+def update(node: str, key: str, change: Callable[[Record], Record | None]) -> Record:
     """Applies `change` to the node's record, and returns the record from before."""
     record = read(node, key)
     while (new := change(record or EMPTY)) is not None:
@@ -60,15 +64,15 @@ def update(node, key, change):
     return record or EMPTY
 
 
-def newest(records):
+def newest(records: list[Record | None]) -> Record:
     return max((record or EMPTY for record in records), key=lambda record: record["version"])
 
 
-def store(key, new):
+def store(key: str, new: Record) -> None:
     quorum(lambda node: update(node, key, lambda old: new if old["version"] < new["version"] else None))
 
 
-def abd_get(key):
+def abd_get(key: str) -> Any:
     if "reads-one" in VARIANTS:
         return newest(quorum(lambda node: read(node, key), needed=1))["value"]
     record = newest(quorum(lambda node: read(node, key)))
@@ -79,12 +83,12 @@ def abd_get(key):
     return record["value"]
 
 
-def abd_put(key, value):
+def abd_put(key: str, value: Any) -> None:
     number = newest(quorum(lambda node: read(node, key)))["version"][0] + 1
     store(key, {"version": [number, 0 if "equal-versions" in VARIANTS else random.getrandbits(48)], "value": value})
 
 
-def abd_cas(key, old, new):
+def abd_cas(key: str, old: Any, new: Any) -> Record:
     with LOCAL_LOCK:
         record = newest(quorum(lambda node: read(node, key)))
         if record["value"] != old:
@@ -94,27 +98,27 @@ def abd_cas(key, old, new):
         return {"ok": True}
 
 
-def propose(key, change, may_retry):
+def vote(key: str, ballot: list[int], fields: Record, node: str) -> Record:
+    """A prepare, or with `fields` an accept."""
+
+    def keep_promise(record: Record) -> Record:
+        if record["promised"] > ballot and not (fields and "no-promise" in VARIANTS):
+            raise OSError("outbid")
+        return {**record, "promised": max(ballot, record["promised"]), **fields}
+
+    return update(node, key, keep_promise)
+
+
+def propose(key: str, change: Callable[[Any], Any], may_retry: bool) -> Any:
     """One CASPaxos change. Returns the value from before it."""
     deadline = time.monotonic() + (2 if "until-deadline" in VARIANTS else 0)
     for attempt in itertools.count(1):
         ballot = [time.time_ns() // 1000, os.getpid() << 20 | next(COUNTER)]
         has_written = False
-
-        def vote(node, fields, ballot=ballot):
-            def keep_promise(record):
-                is_checked = "value" not in fields or "no-promise" not in VARIANTS
-                if is_checked and record["promised"] > ballot:
-                    raise OSError("outbid")
-                return {**record, "promised": max(ballot, record["promised"]), **fields}
-
-            return update(node, key, keep_promise)
-
         try:
-            before = newest(quorum(lambda node: vote(node, {})))["value"]
-            state = {"version": ballot, "value": change(before)}
-            has_written = state["value"] != before
-            quorum(lambda node, state=state: vote(node, state))
+            before = newest(quorum(functools.partial(vote, key, ballot, {})))["value"]
+            has_written = change(before) != before
+            quorum(functools.partial(vote, key, ballot, {"version": ballot, "value": change(before)}))
             return before
         except OSError:
             if (has_written and not may_retry) or (attempt >= 3 and time.monotonic() > deadline):
@@ -122,12 +126,12 @@ def propose(key, change, may_retry):
             time.sleep(random.random() * 0.02 * attempt)
 
 
-def paxos_cas(key, old, new):
+def paxos_cas(key: str, old: Any, new: Any) -> Record:
     before = propose(key, lambda value: new if value == old else value, "retries-cas" in VARIANTS)
     return {"ok": True} if before == old else {"ok": False, "current": before}
 
 
-OPERATIONS = {
+OPERATIONS: dict[str, dict[str, Callable[..., Any]]] = {
     "abd": {"get": abd_get, "put": abd_put, "cas": abd_cas},
     "paxos": {
         "get": lambda key: propose(key, lambda value: value, True),

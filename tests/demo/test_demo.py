@@ -3,15 +3,19 @@
 import contextlib
 import re
 import subprocess
+import sys
 import urllib.error
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from one_process import PROGRAM, call, find_kv_port, find_lb, wait_for
+from one_process import PROGRAM, ROOT, call, find_kv_port, find_lb, wait_for
 
 DEMO = PROGRAM.parents[1] / "demo" / "debug" / "dronedispatch"
-INCLUDED = {"up", "kv", "ring", "steps", "key", "alerts", "city", "fleet", "new-cluster-id", "completions", "help"}
+INCLUDED = {
+    *("up", "kv", "ring", "steps", "check", "key", "alerts", "city", "fleet"),
+    *("new-cluster-id", "completions", "help"),
+}
 ORDER = {"origin": {"lat": 41.89, "lon": 12.49}, "destination": {"lat": 41.91, "lon": 12.46}, "weight": 1.5}
 UP = ["--port-base", "0", "--orders", "none"]
 
@@ -53,6 +57,11 @@ def test_it_delivers_and_the_full_build_takes_over_its_data(tmp_path: Path) -> N
         assert "unfit for benchmarks" in log.read_text()
     with running(PROGRAM, log) as lb:
         assert call(lb + order)["status"] == "delivered"
+
+
+def test_it_checks_a_coordinator() -> None:
+    done = run(DEMO, "check", "--stage", "1", "--", sys.executable, ROOT / "docs/examples/coordinator.py")
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_it_rejects_consul_listen(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 REQUIRED = {"shell", "fmt", "lint", "clippy", "build", "unit", "e2e", "simulate", "servers"}
-OPTIONAL = "secure terminal python examples consul outside compose recorded page channels packages api demo"
+OPTIONAL = "secure terminal python examples consul outside compose recorded page check channels packages api demo"
 TIMEOUT_SEC = 100
 STAND_INS = """
 for name in $(step_names); do eval "step_$name() { touch ran/$name; }"; done

@@ -14,6 +14,8 @@ mod report;
 mod runner;
 mod schedules;
 mod stages;
+#[cfg(test)]
+mod tests;
 mod trace;
 
 use std::ffi::OsString;

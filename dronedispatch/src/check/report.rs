@@ -154,7 +154,7 @@ fn events(trace: &Trace, shown: &[usize]) -> Vec<String> {
 }
 
 impl fmt::Display for Message {
-    /// `copy 1 → a  PUT /kv/key0007 3: stored`
+    /// `copy 1 → a  PUT /kv/key0007 3 → ok`
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let json = |body: &[u8]| serde_json::from_slice::<Value>(body).unwrap_or_default();
         let (raw, short) = (

@@ -189,11 +189,11 @@ impl Examiner {
         if trace.messages().any(|message| message.fate != Fate::Delivered) {
             return;
         }
-        for (index, node) in (0..trace.operations.len()).flat_map(|index| NODES.map(|node| (index, node))) {
-            let sent = trace
-                .messages()
-                .filter(|message| message.node == node && trace.may_have_sent(index, message));
-            self.depth = self.depth.max(sent.count()).min(MAX_DEPTH);
+        for index in 0..trace.operations.len() {
+            let sent = || trace.messages().filter(|message| trace.may_have_sent(index, message));
+            let [a, b, c] = NODES.map(|node| sent().filter(|message| message.node == node).count());
+            // The median, because the slowest node may still get requests of the operation before.
+            self.depth = self.depth.max(c.clamp(a.min(b), a.max(b))).min(MAX_DEPTH);
         }
         self.concurrency = if run.has_seen_key { CONCURRENT_SCHEDULES } else { 1 };
     }
