@@ -1,8 +1,9 @@
-"""Coordinators for the tests of `dronedispatch check`: python3 designs.py abd|paxos [VARIANT...].
+"""Coordinators for the tests of `dronedispatch check`: python3 designs.py abd|lease|paxos [VARIANT...].
 
-Without a variant, `abd` is correct up to stage 3, and `paxos` in all stages. Both use the starter's server.
+Without a variant, `abd` and `lease` are correct up to stage 3, and `paxos` in all. They use the starter's server.
 """
 
+import contextlib
 import functools
 import hashlib
 import itertools
@@ -24,6 +25,7 @@ DESIGN, *VARIANTS = sys.argv[1:]
 Record = dict[str, Any]
 EMPTY: Record = {"promised": [0, 0], "version": [0, 0], "value": None}
 COUNTER = itertools.count(1)
+SEEN_KEYS: set[str] = set()
 LOCAL_LOCK = threading.Lock()
 
 
@@ -75,6 +77,9 @@ def store(key: str, new: Record) -> None:
 def abd_get(key: str) -> Any:
     if "reads-one" in VARIANTS:
         return newest(quorum(lambda node: read(node, key), needed=1))["value"]
+    SEEN_KEYS.add(key)
+    if "one-key-at-a-time" in VARIANTS and key != max(SEEN_KEYS):
+        raise OSError("a later key is in use")
     record = newest(quorum(lambda node: read(node, key)))
     if "repairs-later" in VARIANTS:
         ThreadPoolExecutor(1).submit(store, key, record)
@@ -85,7 +90,8 @@ def abd_get(key: str) -> Any:
 
 def abd_put(key: str, value: Any) -> None:
     number = newest(quorum(lambda node: read(node, key)))["version"][0] + 1
-    store(key, {"version": [number, 0 if "equal-versions" in VARIANTS else random.getrandbits(48)], "value": value})
+    writer = 0 if "equal-versions" in VARIANTS else os.getpid() if "copy-in-version" in VARIANTS else None
+    store(key, {"version": [number, random.getrandbits(48) if writer is None else writer], "value": value})
 
 
 def abd_cas(key: str, old: Any, new: Any) -> Record:
@@ -96,6 +102,27 @@ def abd_cas(key: str, old: Any, new: Any) -> Record:
             return {"ok": False, "current": record["value"]}
         store(key, {"version": [record["version"][0] + 1, random.getrandbits(48)], "value": new})
         return {"ok": True}
+
+
+def with_lease(operation: Callable[..., Any]) -> Callable[..., Any]:
+    """Runs the operation under the nodes' locks. A lost release blocks the key until they expire."""
+    ttl_sec = 600 if "long-lease" in VARIANTS else 1
+
+    def locked(key: str, *values: Any) -> Any:
+        tokens = {}
+        for node in NODES:
+            with contextlib.suppress(OSError):
+                tokens[node] = call(node, "POST", f"/lock/acquire/{key}?ttl_sec={ttl_sec}").get("token")
+        try:
+            if sum(map(bool, tokens.values())) < 2:
+                raise OSError("locked")
+            return operation(key, *values)
+        finally:
+            for node in filter(tokens.get, NODES):
+                with contextlib.suppress(OSError):
+                    call(node, "POST", f"/lock/release/{key}?token={tokens[node]}")
+
+    return locked
 
 
 def vote(key: str, ballot: list[int], fields: Record, node: str) -> Record:
@@ -133,6 +160,7 @@ def paxos_cas(key: str, old: Any, new: Any) -> Record:
 
 OPERATIONS: dict[str, dict[str, Callable[..., Any]]] = {
     "abd": {"get": abd_get, "put": abd_put, "cas": abd_cas},
+    "lease": {"get": with_lease(abd_get), "put": with_lease(abd_put), "cas": with_lease(abd_cas)},
     "paxos": {
         "get": lambda key: propose(key, lambda value: value, True),
         "put": lambda key, value: propose(key, lambda _: value, "retries-put" in VARIANTS),

@@ -74,6 +74,7 @@ def test_a_correct_program_passes(command: list[str], stage: int, is_thorough: b
         ("abd no-write-back hashed-keys", 3, None, "write-back", "on only one node"),
         ("abd repairs-later", 3, "partial-get:all-1-1:1", "write-back", "on only one node"),
         ("abd equal-versions", 3, "two-puts:all-1-1", "last-write-wins", "the same version"),
+        ("abd copy-in-version", 3, "next-put:all-1-1", "last-write-wins", "the same version"),
         ("abd plain-put", 3, "late-put:2-all-all", "last-write-wins", "A delayed request"),
         ("abd", 4, "two-cas:1:1:0", "racing-cas", "between the comparison and the write"),
         ("paxos no-promise", 4, "two-cas:2:1:0", "racing-cas", "between the comparison and the write"),
@@ -95,6 +96,17 @@ def test_a_mistake_fails_with_its_lesson(
     if is_whole:
         assert report["passed"] == stage - 1
         assert len(failure["operations"]) <= 5
+
+
+def test_a_lock_that_a_lost_request_leaves_behind_is_missing_progress() -> None:
+    failure = check([*DESIGNS, "lease", "long-lease"], "--stage", "3")["failure"]
+    assert (failure["kind"], failure["schedule"]) == ("no_progress", "interrupted-put")
+
+
+def test_a_program_that_fails_too_often_to_be_wrong_gets_no_verdict() -> None:
+    report = check([*DESIGNS, "abd", "one-key-at-a-time"], "--stage", "3")
+    assert (report["verdict"], report["passed"]) == ("none", 2)
+    assert "kept failing although two nodes worked" in report["error"]
 
 
 def test_the_starter_fails_stage_2_and_the_printed_commands_work(tmp_path: Path) -> None:

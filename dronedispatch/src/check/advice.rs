@@ -42,8 +42,8 @@ impl Mistake {
             ),
             Self::NeedsAllNodes => (
                 "spare",
-                "Any two of the three nodes must be enough, even if one of them has missed earlier writes. Catch the error of each \
-                 request to a node, and go on with the other nodes.",
+                "Any two of the three nodes must be enough, even if one of them has missed earlier requests. Catch the error of each \
+                 request to a node, and go on with the other nodes. Nothing that a failed request leaves behind may block the key.",
             ),
             Self::NoTimeout => (
                 "spare",
@@ -63,7 +63,8 @@ impl Mistake {
             Self::StaleRead => (
                 "quorum",
                 "A write had succeeded before this operation began, yet it found an older value. Let two nodes confirm each write, \
-                 and let each read take the newest of two replies. For that, store a version with the value, higher than any on two nodes.",
+                 and let each read take the newest of two replies. For that, store a version with the value, higher than any on two \
+                 nodes. Without two replies, return an error, and not 404.",
             ),
             Self::NoWriteBack => (
                 "write-back",
@@ -72,23 +73,25 @@ impl Mistake {
             ),
             Self::Order => (
                 "last-write-wins",
-                "The nodes do not agree on the order of two writes. No two writes may have the same version, even after a failure or \
-                 a crash. Add something unique to each, such as a random number, and compare that if the versions are equal.",
+                "The nodes do not agree on the order of two writes. No two writes may have the same version, even if one copy sends \
+                 the second after the first has failed. So give each write a random number, and compare that if the versions are equal.",
             ),
             Self::Overwrite => (
                 "last-write-wins",
                 "A delayed request has replaced a newer value on a node. A node must keep the higher version, whichever arrives \
-                 last. So write with the node's CAS, and only over a lower version; a GET followed by a PUT is not atomic.",
+                 last. So write with the node's CAS, and only over a lower version; a GET followed by a PUT is not atomic. If you do \
+                 that already, look for two writes with the same version.",
             ),
             Self::Comparison => (
                 "racing-cas",
                 "A CAS must swap exactly if `old` equals the value that a get would return, and otherwise return that value as \
-                 `current`. Null stands for an absent key.",
+                 `current`. Null stands for an absent key. If you cannot tell, return an error, and not \"ok\": false.",
             ),
             Self::Race => (
                 "racing-cas",
                 "Another write came between the comparison and the write of a CAS. Two nodes must promise to reject older rivals \
-                 before you compare, and puts must respect those promises too. A lock in one copy does not stop the other.",
+                 before you compare, and puts must respect those promises too. Keep the promise in the key's data, and check and \
+                 change it with the node's CAS. A lock is not enough, because it does not stop a request that is on its way.",
             ),
             Self::HiddenSwap => (
                 "lost-response",

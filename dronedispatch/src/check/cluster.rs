@@ -56,7 +56,7 @@ impl Cluster {
     }
 
     pub(super) async fn start(&self) -> anyhow::Result<()> {
-        service::files::make_private_folder(&self.folder)
+        std::fs::create_dir(&self.folder)
             .with_context(|| format!("cannot create {}; TMPDIR chooses another place", self.folder.display()))?;
         for node in NODES {
             self.restart_node(node).await?;

@@ -83,7 +83,7 @@ impl Cut {
         self.rest == Fate::Lost && self.passes.iter().filter(|passes| **passes == ALL).count() >= 2
     }
 
-    /// Such as `requests to b and c are lost after the first 2`, unless it limits nothing.
+    /// Such as `requests to b and c are lost, except the first 2`, unless it limits nothing.
     pub(super) fn describe(&self) -> Option<String> {
         let rest = if self.rest == Fate::Lost { "lost" } else { "delayed" };
         let mut parts = Vec::new();
@@ -93,7 +93,8 @@ impl Cut {
             match count {
                 _ if count == ALL || self.passes[..index].contains(&count) => {}
                 0 => parts.push(format!("requests to {nodes} are {rest}")),
-                _ => parts.push(format!("requests to {nodes} are {rest} after the first {count}")),
+                1 => parts.push(format!("requests to {nodes} are {rest}, except the first")),
+                _ => parts.push(format!("requests to {nodes} are {rest}, except the first {count}")),
             }
         }
         (!parts.is_empty()).then(|| parts.join("; ").replace("a and b and c", "all nodes"))

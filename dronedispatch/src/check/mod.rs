@@ -53,7 +53,7 @@ pub(crate) struct Args {
     #[arg(long)]
     json: bool,
     /// The program and its arguments, after `--`
-    #[arg(required = true, trailing_var_arg = true, value_name = "COMMAND")]
+    #[arg(required = true, value_name = "COMMAND")]
     command: Vec<OsString>,
 }
 
@@ -145,7 +145,7 @@ async fn run(args: &Args, report: &mut Report) -> Result<(), Stop> {
         if let Some((stage, schedule)) = &args.schedule {
             let runs = examiner.repeat(*stage, schedule).await?;
             args.print(&format!(
-                "{} passed {runs} times; this is no verdict on its stage",
+                "{} passed in all {runs} runs; that is no verdict on its stage",
                 schedule.name
             ));
             return Ok(());

@@ -6,6 +6,7 @@ use std::time::Duration;
 use http_client::{Client, Error, Method, StatusCode};
 use linearizability::{Entry, NEVER, Op};
 use serde_json::{Value, json};
+use service::visible::visible_in_line;
 use text::shorten::to_chars;
 
 use super::faults::CopyId;
@@ -98,7 +99,11 @@ impl Call {
 
 /// The beginning of a text that the program or a node has sent.
 pub(super) fn one_line(text: &str) -> String {
-    to_chars(&text.split_whitespace().collect::<Vec<_>>().join(" "), QUOTED_CHARS)
+    visible_in_line(&to_chars(
+        &text.split_whitespace().collect::<Vec<_>>().join(" "),
+        QUOTED_CHARS,
+    ))
+    .into_owned()
 }
 
 impl Operation {

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use operator_tools::internal::Watchdog;
+use service::visible::visible;
 use text::shorten::to_chars;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -28,7 +29,7 @@ const OUTPUT_TIMEOUT: Duration = Duration::from_millis(300);
 const PORTS: Range<u16> = 10_000..32_000;
 /// The limits of the output that is kept and shown.
 const KEPT_BYTES: usize = 16 << 10;
-const SHOWN_LINES: usize = 20;
+const SHOWN_LINES: usize = 50;
 const SHOWN_CHARS: usize = 200;
 
 /// The end of a program's standard output and standard error.
@@ -96,7 +97,8 @@ impl Program {
             .process_group(0)
             .spawn()
             .with_context(|| {
-                format!("cannot run {name:?}; expected a program and its arguments, as in `-- python3 mine.py`")
+                format!("cannot run {name:?} (expected a command such as `python3 mine.py` or `./mine`; a script on its own needs `chmod +x`, a \
+                     valid `#!` line and Unix line ends)")
             })?;
         let watchdog = Watchdog::for_descendants(&leader, &mark).inspect_err(|_| drop(leader.kill()))?;
         let output = Arc::<Mutex<Output>>::default();
@@ -135,7 +137,7 @@ impl Program {
         let lines: Vec<&str> = text.lines().collect();
         let shown = lines[lines.len().saturating_sub(SHOWN_LINES)..].iter();
         let shown: String = shown
-            .map(|line| format!("\n  {}", to_chars(line, SHOWN_CHARS)))
+            .map(|line| format!("\n  {}", visible(&to_chars(line, SHOWN_CHARS))))
             .collect();
         match total_bytes {
             0 => format!("{subject} printed nothing."),

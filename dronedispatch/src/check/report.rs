@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
+use http::Method;
 use linearizability::{Entry, ViolationKind, check, shrink};
 use serde::Serialize;
 use serde_json::Value;
@@ -14,8 +15,8 @@ use super::runner::{Ending, Run};
 use super::schedules::Schedule;
 use super::trace::{Event, Message, Trace};
 
-/// Most messages that are shown for one operation. The rest are usually retries.
-const SHOWN_MESSAGES: usize = 15;
+/// Most messages that are shown for one operation: enough for two attempts of CASPaxos.
+const SHOWN_MESSAGES: usize = 30;
 const ADVICE_COLUMNS: usize = 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -46,7 +47,7 @@ pub(super) struct Failure {
 /// Judges the run of a schedule. `ended` is a copy that has ended by itself. `is_whole` shows all operations instead of a few.
 ///
 /// # Errors
-/// The checker cannot decide.
+/// The checker cannot decide, or the missing progress is not the program's fault.
 pub(super) fn judge(
     schedule: &Schedule,
     run: &Run,
@@ -84,6 +85,16 @@ pub(super) fn judge(
         );
         (kind, summary, mistake, marked, failed_copy) = (Kind::NoProgress, how, Mistake::Exit, None, Some(copy));
     } else if let Ending::NoProgress(cut) = run.ending {
+        let is_unserved = |message: &&Message| {
+            let has_failed = message
+                .reply
+                .as_ref()
+                .is_none_or(|(status, _)| status.is_server_error());
+            has_failed && message.fate == Fate::Delivered && trace.may_have_sent(last, message)
+        };
+        if let Some(message) = trace.messages().find(is_unserved) {
+            bail!("a node has failed by itself; check the space in TMPDIR, and `ulimit -n`: {message}");
+        }
         let fault = cut.describe().unwrap_or("no fault is active".to_owned());
         summary = format!("Operations keep failing while {fault}. This is the last one.");
         mistake = match cut.rest {
@@ -119,10 +130,15 @@ pub(super) fn judge(
     }))
 }
 
-/// The starts, messages and ends of these operations, and the crashes.
+/// The starts, messages and ends of these operations, with the crashes and the other writes in between.
 fn events(trace: &Trace, shown: &[usize]) -> Vec<String> {
     let (mut lines, mut messages) = (Vec::new(), vec![0; trace.operations.len()]);
-    for (at, event) in &trace.events {
+    let end = shown
+        .iter()
+        .map(|&index| trace.operations[index].ended)
+        .max()
+        .unwrap_or(0);
+    for (position, (at, event)) in trace.events.iter().enumerate() {
         let text = match event {
             Event::Began(index, cut) if shown.contains(index) => {
                 let Operation { copy, call, .. } = &trace.operations[*index];
@@ -133,12 +149,23 @@ fn events(trace: &Trace, shown: &[usize]) -> Vec<String> {
                 format!("{} ends {}", trace.operations[*index].copy, trace.operations[*index])
             }
             Event::Message(message) => {
-                let Some(&index) = shown.iter().rfind(|&&index| trace.may_have_sent(index, message)) else {
-                    continue;
+                let has_sent = |index: &usize| trace.may_have_sent(*index, message);
+                let is_write = message.method != Method::GET && message.reply.is_some();
+                let (index, remark) = match (
+                    shown.iter().copied().rfind(has_sent),
+                    (0..messages.len()).rfind(has_sent),
+                ) {
+                    (Some(index), _) => (index, String::new()),
+                    // Without it, a node's value would change for no visible reason.
+                    (None, Some(index)) if is_write && !lines.is_empty() && position < end => (
+                        index,
+                        format!("  (for another operation: {})", trace.operations[index].call),
+                    ),
+                    _ => continue,
                 };
                 messages[index] += 1;
                 match messages[index] {
-                    ..=SHOWN_MESSAGES => format!("  {message}"),
+                    ..=SHOWN_MESSAGES => format!("  {message}{remark}"),
                     count if count == SHOWN_MESSAGES + 1 => {
                         format!("  {} sends more requests, which are not shown", message.copy)
                     }
@@ -172,7 +199,14 @@ impl fmt::Display for Message {
                 short(&request["old"]),
                 short(new)
             ),
-            _ => f.write_str(format!("{} {} {}", self.method, one_line(&self.path), raw(&self.body)).trim_end()),
+            _ if self.body.is_empty() => write!(f, "{} {}", self.method, one_line(&self.path)),
+            _ => write!(
+                f,
+                "{} {} with the body {}",
+                self.method,
+                one_line(&self.path),
+                raw(&self.body)
+            ),
         }?;
         let fault = match self.fate {
             Fate::Lost => return f.write_str("  LOST"),
@@ -181,7 +215,7 @@ impl fmt::Display for Message {
             Fate::Held | Fate::Slowed(_) => "  DELAYED until now",
         };
         let Some((status, body)) = &self.reply else {
-            return f.write_str("  LOST: the node is down");
+            return f.write_str("  LOST: the node has not replied");
         };
         let reply = json(body);
         match (reply.get("value"), reply.get("current")) {

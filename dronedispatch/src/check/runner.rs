@@ -20,11 +20,9 @@ const QUIET: Duration = Duration::from_millis(40);
 /// Longest wait for that, because a program may poll the nodes.
 const QUIET_TIMEOUT: Duration = Duration::from_millis(500);
 const POLL: Duration = Duration::from_millis(5);
-/// A program may need some time to notice that a fault has begun or ended. So a series of operations is tried this often.
-const PROGRESS_ATTEMPTS: usize = 10;
-const PROGRESS_PAUSE: Duration = Duration::from_millis(500);
-/// No third or later attempt starts after this time.
-const PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
+/// A program may need some time to notice that a fault has ended, or for a lease to expire. So operations are tried this often.
+const MAX_ATTEMPTS: usize = 10;
+const ATTEMPT_PAUSE: Duration = Duration::from_millis(500);
 /// The size of a race.
 const RACERS: usize = 4;
 const OPERATIONS_PER_RACER: usize = 4;
@@ -33,8 +31,8 @@ const OPERATIONS_PER_RACER: usize = 4;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ending {
     Complete,
-    /// An operation has failed although two nodes worked for it, so the schedule may have missed a mistake. Correct programs do that
-    /// now and then, because other schedules have faults too.
+    /// An operation has kept failing although two nodes worked for it, so the schedule may have missed a mistake. That is not
+    /// missing progress, because other faults came before it, or ran beside it.
     Inconclusive,
     /// The last operation has failed under this single fault, as in all attempts before.
     NoProgress(Cut),
@@ -88,6 +86,10 @@ pub(super) async fn run(
     for copy in COPIES {
         clients.release(copy, &mut running[copy.0]).await;
     }
+    if let Ending::NoProgress(_) = ending {
+        // The report shows the requests that were held.
+        clients.wait(QUIET_TIMEOUT, |session| session.is_quiet_for(QUIET)).await;
+    }
     lock(routes).retain(|route| route.key != clients.key);
     let mut session = lock(&clients.session);
     let (trace, has_seen_key) = (std::mem::take(&mut session.trace), session.has_seen_key);
@@ -104,15 +106,15 @@ impl Clients {
         match *step {
             Step::Send(copy, request, cut) => {
                 lock(&self.session).links[copy.0].set_cut(cut);
-                let operation = self.clone().operate(copy, request, cut);
                 if cut.leaves_quorum() {
-                    return Ok(if operation.await {
+                    let has_succeeded = self.repeat_until_success(cut, &[(copy, request)], 1).await;
+                    return Ok(if has_succeeded {
                         Ending::Complete
                     } else {
                         Ending::Inconclusive
                     });
                 }
-                let operation = running[copy.0].spawn(operation);
+                let operation = running[copy.0].spawn(self.clone().operate(copy, request, cut));
                 self.wait(RESPONSE_TIMEOUT, |session| {
                     operation.is_finished() || session.links[copy.0].is_stopped()
                 })
@@ -164,7 +166,6 @@ impl Clients {
         while running.join_next().await.is_some() {}
     }
 
-    /// Requires an unbroken series, so that a program cannot pass by choosing its nodes at random.
     async fn require_progress(&self, cut: Cut, operations: &[(CopyId, Request)]) -> Ending {
         for copy in COPIES {
             let mut session = lock(&self.session);
@@ -172,21 +173,31 @@ impl Clients {
             session.release(copy);
             session.links[copy.0].set_cut(cut);
         }
+        // One timeout may be the fault of a busy machine.
+        if self.repeat_until_success(cut, operations, 2).await {
+            Ending::Complete
+        } else {
+            Ending::NoProgress(cut)
+        }
+    }
+
+    /// Requires an unbroken series, so that a program cannot succeed by choosing its nodes at random.
+    async fn repeat_until_success(&self, cut: Cut, operations: &[(CopyId, Request)], min_attempts: usize) -> bool {
         let began = Instant::now();
         'attempts: for attempt in 1.. {
             for &(copy, request) in operations {
                 if !self.clone().operate(copy, request, cut).await {
-                    let is_late = attempt > 1 && began.elapsed() > PROGRESS_TIMEOUT;
-                    if attempt == PROGRESS_ATTEMPTS || is_late || self.cluster.ended_copy().is_some() {
-                        return Ending::NoProgress(cut);
+                    let is_late = attempt >= min_attempts && began.elapsed() >= RESPONSE_TIMEOUT;
+                    if attempt == MAX_ATTEMPTS || is_late || self.cluster.ended_copy().is_some() {
+                        return false;
                     }
-                    sleep(PROGRESS_PAUSE).await;
+                    sleep(ATTEMPT_PAUSE).await;
                     continue 'attempts;
                 }
             }
             break;
         }
-        Ending::Complete
+        true
     }
 
     async fn start_race(&self, seed: u64, has_faults: bool, running: &mut [JoinSet<bool>; 2]) {

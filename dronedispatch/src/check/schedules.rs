@@ -119,21 +119,23 @@ pub(super) fn of_stage(stage: usize, depth: usize) -> Vec<Schedule> {
 }
 
 fn reads(depth: usize) -> Vec<Schedule> {
-    let mut all = vec![in_turn("missed-put", None, |node| {
-        let gets = Progress(without(node.next()), vec![(SECOND, Get), (FIRST, Get)]);
-        vec![Send(FIRST, Put, without(node)), gets]
-    })];
+    // A node misses a put, or its end. Then that node is needed.
+    let mut all = Vec::from([("missed-put", 0), ("interrupted-put", 1)].map(|(name, count)| {
+        in_turn(name, None, |node| {
+            let put = Send(FIRST, Put, Cut::new(apart(node, count, ALL), Fate::Lost));
+            vec![put, Progress(without(node.next()), vec![(SECOND, Get), (FIRST, Get)])]
+        })
+    }));
+    let partial_put = |passes| [SETUP, Send(FIRST, Put, Cut::new(passes, Fate::Lost))];
     for passes in cuts(depth) {
-        let put = Send(FIRST, Put, Cut::new(passes, Fate::Lost));
         all.push(Schedule::new(
             named("partial-put", passes),
             None,
-            &[&[SETUP, put], &gets()],
+            &[&partial_put(passes), &gets()],
         ));
     }
     for (node, count) in nodes_and_counts(depth) {
         let passes = apart(node, ALL, count);
-        let put = [SETUP, Send(FIRST, Put, Cut::new(passes, Fate::Lost))];
         // A get finds the new value, but cannot store it on a second node.
         for reads in if count > 1 { vec![1, count] } else { vec![1] } {
             let first = Send(SECOND, Get, Cut::new(apart(node.next(), 0, reads), Fate::Lost));
@@ -141,15 +143,20 @@ fn reads(depth: usize) -> Vec<Schedule> {
             all.push(Schedule::new(
                 name,
                 None,
-                &[&put, &[first, Send(SECOND, Get, without(node))]],
+                &[&partial_put(passes), &[first, Send(SECOND, Get, without(node))]],
             ));
         }
-        // The second put cannot see the first one, and may choose the same version.
-        let parts: [&[Step]; 3] = [&put, &[Send(SECOND, Put, without(node))], &gets()];
-        all.push(Schedule::new(named("two-puts", passes), Some(Mistake::Order), &parts));
-        // A put's or a write-back's request arrives after a newer put. A get then asks that node, and the one that missed the put.
-        let (passes, missed) = (apart(node, count, ALL), node.next());
-        for (kind, request) in [("late-put", Put), ("late-get", Get)] {
+        // The second put cannot see the first one, and may choose the same version. The name of its copy does not prevent that.
+        for (kind, copy) in [("two-puts", SECOND), ("next-put", FIRST)] {
+            let parts: [&[Step]; 3] = [&partial_put(passes), &[Send(copy, Put, without(node))], &gets()];
+            all.push(Schedule::new(named(kind, passes), Some(Mistake::Order), &parts));
+        }
+    }
+    // A put's or a write-back's request arrives after a newer put. A get then asks that node, and the one that missed the put.
+    // Equal versions fail here too, so these come after the schedules that name that mistake.
+    for (kind, request) in [("late-get", Get), ("late-put", Put)] {
+        for (node, count) in nodes_and_counts(depth) {
+            let (passes, missed) = (apart(node, count, ALL), node.next());
             let old = [
                 Send(SECOND, Put, without(node)),
                 Send(FIRST, request, Cut::new(passes, Fate::Held)),
@@ -201,7 +208,10 @@ fn races(depth: usize) -> Vec<Schedule> {
             &[&[SETUP, slow], &rival, &end],
         ));
     }
-    all.extend((1..=6).map(|seed| random("race", seed, false, &[])));
+    all.extend((1..=6).map(|seed| Schedule {
+        target,
+        ..random("race", seed, false, &[])
+    }));
     all
 }
 

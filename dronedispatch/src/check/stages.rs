@@ -18,6 +18,8 @@ use super::schedules::{self, MAX_DEPTH, MIN_DEPTH, STAGES, Schedule};
 
 /// Schedules that run side by side, each on its own key. They hide the time in which a program waits or backs off.
 const CONCURRENT_SCHEDULES: usize = 6;
+/// More inconclusive schedules in a stage mean no verdict, because a program that only returns errors is never wrong.
+const MAX_INCONCLUSIVE: usize = 5;
 /// Longest time for a stage.
 const STAGE_TIMEOUT: Duration = Duration::from_mins(5);
 /// The limits of `--schedule`. A program's threads and random choices may differ each time, so one run is not enough.
@@ -118,18 +120,6 @@ impl Examiner {
         timeout(STAGE_TIMEOUT, self.run_schedules(&mut passed))
             .await
             .map_err(too_slow)??;
-        let Passed {
-            schedules,
-            inconclusive,
-            ..
-        } = passed;
-        // A program that only returns errors is never wrong.
-        if inconclusive * 4 > schedules * 3 {
-            return Err(Stop::NoVerdict(anyhow!(
-                "in {inconclusive} of the {schedules} schedules of stage {stage}, an operation failed although two nodes worked for it. \
-                 Faults differ from key to key and change quickly, so try a node even if an earlier request to it has failed"
-            )));
-        }
         passed.duration_ms = began.elapsed().as_millis();
         Ok(passed)
     }
@@ -166,19 +156,23 @@ impl Examiner {
     }
 
     async fn run_side_by_side(&self, schedules: &[Schedule], passed: &mut Passed) -> Result<(), Stop> {
-        let mut waiting = schedules.iter();
-        while waiting.len() > 0 {
-            // After some inconclusive schedules in a row, the program may hang. That is tested before the others start.
-            let in_a_row = Cell::new(0);
-            let next = std::iter::from_fn(|| (in_a_row.get() < CONCURRENT_SCHEDULES).then(|| waiting.next())?);
-            let mut runs = stream::iter(next)
-                .map(|schedule| self.run(schedule))
-                .buffer_unordered(self.concurrency);
-            while let Some(run) = runs.next().await.transpose()? {
-                passed.count(&run);
-                in_a_row.update(|count| if run.ending == Ending::Complete { 0 } else { count + 1 });
-            }
-            self.run(&schedules::recovery()).await?;
+        let has_enough = Cell::new(false);
+        let waiting = stream::iter(schedules.iter().take_while(|_| !has_enough.get()));
+        let mut runs = waiting
+            .map(|schedule| self.run(schedule))
+            .buffer_unordered(self.concurrency);
+        while let Some(run) = runs.next().await.transpose()? {
+            passed.count(&run);
+            has_enough.set(passed.inconclusive > MAX_INCONCLUSIVE);
+        }
+        // A program that hangs by now fails here, instead of getting no verdict.
+        self.run(&schedules::recovery()).await?;
+        if has_enough.get() {
+            return Err(Stop::NoVerdict(anyhow!(
+                "in over {MAX_INCONCLUSIVE} schedules of stage {}, an operation kept failing although two nodes worked for it. Try a \
+                 node even if an earlier request to it has failed, and let no lock of a failed operation block its key for seconds",
+                self.stage
+            )));
         }
         Ok(())
     }

@@ -145,7 +145,7 @@ fn a_cut_counts_each_link_separately() {
             [Fate::Delivered; 3]
         ]
     );
-    let text = "requests to a are delayed after the first 2; requests to b are delayed";
+    let text = "requests to a are delayed, except the first 2; requests to b are delayed";
     assert_eq!(cut.describe().unwrap(), text);
     assert_eq!(
         Cut::new([0; 3], Fate::Lost).describe().unwrap(),
