@@ -125,11 +125,15 @@ def with_lease(operation: Callable[..., Any]) -> Callable[..., Any]:
     return locked
 
 
-def vote(key: str, ballot: list[int], fields: Record, node: str) -> Record:
+def new_ballot() -> list[int]:
+    return [time.time_ns() // 1000, os.getpid() << 20 | next(COUNTER)]
+
+
+def vote(key: str, ballot: list[int], fields: Record, node: str, barrier: str = "promised") -> Record:
     """A prepare, or with `fields` an accept."""
 
     def keep_promise(record: Record) -> Record:
-        if record["promised"] > ballot and not (fields and "no-promise" in VARIANTS):
+        if record[barrier] > ballot and not (fields and "no-promise" in VARIANTS):
             raise OSError("outbid")
         return {**record, "promised": max(ballot, record["promised"]), **fields}
 
@@ -140,7 +144,7 @@ def propose(key: str, change: Callable[[Any], Any], may_retry: bool) -> Any:
     """One CASPaxos change. Returns the value from before it."""
     deadline = time.monotonic() + (2 if "until-deadline" in VARIANTS else 0)
     for attempt in itertools.count(1):
-        ballot = [time.time_ns() // 1000, os.getpid() << 20 | next(COUNTER)]
+        ballot = new_ballot()
         has_written = False
         try:
             before = newest(quorum(functools.partial(vote, key, ballot, {})))["value"]
@@ -153,6 +157,18 @@ def propose(key: str, change: Callable[[Any], Any], may_retry: bool) -> Any:
             time.sleep(random.random() * 0.02 * attempt)
 
 
+def paxos_get(key: str) -> Any:
+    return propose(key, lambda value: value, True)
+
+
+def paxos_put(key: str, value: Any) -> None:
+    if "blind-put" in VARIANTS:
+        ballot = new_ballot()
+        quorum(functools.partial(vote, key, ballot, {"version": ballot, "value": value}, barrier="version"))
+    else:
+        propose(key, lambda _: value, "retries-put" in VARIANTS)
+
+
 def paxos_cas(key: str, old: Any, new: Any) -> Record:
     before = propose(key, lambda value: new if value == old else value, "retries-cas" in VARIANTS)
     return {"ok": True} if before == old else {"ok": False, "current": before}
@@ -161,11 +177,7 @@ def paxos_cas(key: str, old: Any, new: Any) -> Record:
 OPERATIONS: dict[str, dict[str, Callable[..., Any]]] = {
     "abd": {"get": abd_get, "put": abd_put, "cas": abd_cas},
     "lease": {"get": with_lease(abd_get), "put": with_lease(abd_put), "cas": with_lease(abd_cas)},
-    "paxos": {
-        "get": lambda key: propose(key, lambda value: value, True),
-        "put": lambda key, value: propose(key, lambda _: value, "retries-put" in VARIANTS),
-        "cas": paxos_cas,
-    },
+    "paxos": {"get": paxos_get, "put": paxos_put, "cas": paxos_cas},
 }
 Handler.route.__globals__.update(OPERATIONS[DESIGN])
 host, port = os.environ["LISTEN"].rsplit(":", 1)

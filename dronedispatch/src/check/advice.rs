@@ -120,7 +120,10 @@ impl Mistake {
             _ if history.iter().any(is_hidden_swap) && target != Some(Self::Comparison) => return Self::HiddenSwap,
             (None, Some(Self::Comparison)) => return Self::Comparison,
             (None, _) => return Self::Race,
-            (Some(found), _) if matches!(wrong.call, Call::Cas { old, .. } if old == found) => return Self::Comparison,
+            // Null is also what a program reports as `current` when it has turned an error into a mismatch.
+            (Some(found), _) if matches!(wrong.call, Call::Cas { old, .. } if found == old || found.is_none()) => {
+                return Self::Comparison;
+            }
             (Some(found), _) => found,
         };
         let writer =

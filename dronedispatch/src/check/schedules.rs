@@ -183,19 +183,29 @@ fn races(depth: usize) -> Vec<Schedule> {
             vec![Progress(without(node), mixed.clone())]
         }),
     ];
-    // Both stop at the same message, so both have compared before either writes.
-    for (count, first) in (1..depth).flat_map(|count| COPIES.map(|first| (count, first))) {
-        for (setup, old) in [(&[][..], None), (&[SETUP], Some(1))] {
-            let both = COPIES.map(|copy| Send(copy, Cas(old), Cut::new([count; 3], Fate::Held)));
-            let end = [
-                Release(first),
-                Release(FIRST),
-                Release(SECOND),
-                Send(SECOND, Get, Cut::NONE),
-            ];
-            let name = format!("two-cas:{count}:{}:{}", first.0 + 1, old.unwrap_or(0));
-            all.push(Schedule::new(name, target, &[setup, &both, &end]));
+    // Two writes stop at every pair of messages, and then finish one after the other.
+    let pairs = [
+        ("two-creates", &[][..], [Cas(None); 2]),
+        ("two-cas", &[SETUP], [Cas(Some(1)); 2]),
+        ("cas-and-put", &[SETUP], [Cas(Some(1)), Put]),
+        ("put-and-cas", &[SETUP], [Put, Cas(Some(1))]),
+    ];
+    for (kind, setup, writes) in pairs {
+        for counts in (1..depth).flat_map(|first| (1..depth).chain([ALL]).map(move |second| [first, second])) {
+            let both = COPIES.map(|copy| Send(copy, writes[copy.0], Cut::new([counts[copy.0]; 3], Fate::Held)));
+            let end = [Release(FIRST), Release(SECOND), Send(SECOND, Get, Cut::NONE)];
+            all.push(Schedule::new(named(kind, counts), target, &[setup, &both, &end]));
         }
+    }
+    for (node, count) in nodes_and_counts(depth) {
+        // The CAS fails halfway, but may have taken effect.
+        let passes = apart(node, ALL, count);
+        let cas = Send(FIRST, Cas(Some(1)), Cut::new(passes, Fate::Lost));
+        all.push(Schedule::new(
+            named("partial-cas", passes),
+            target,
+            &[&[SETUP, cas], &gets()],
+        ));
     }
     let [a, b, c] = NODES;
     for passes in cuts(depth).filter(|passes| is_in_step(*passes)) {
@@ -322,7 +332,7 @@ fn is_in_step(passes: [usize; 3]) -> bool {
     halfway.clone().min() == halfway.max()
 }
 
-fn named(kind: &str, passes: [usize; 3]) -> String {
+fn named<const N: usize>(kind: &str, passes: [usize; N]) -> String {
     let counts = passes.map(|count| {
         if count == ALL {
             "all".to_owned()

@@ -9,7 +9,7 @@ use super::faults::{ALL, Cut, FIRST, Fate, NODES};
 use super::operation::{Call, Outcome};
 use super::report::{Failure, judge};
 use super::runner::{Ending, Run};
-use super::schedules::{MAX_DEPTH, MIN_DEPTH, STAGES, of_stage};
+use super::schedules::{MAX_DEPTH, MIN_DEPTH, STAGES, Schedule, of_stage};
 use super::trace::Trace;
 
 const CAS: Call = Call::Cas { old: Some(1), new: 2 };
@@ -30,7 +30,8 @@ fn failure_of(operations: &[(Call, Outcome)]) -> Option<Failure> {
         ending: Ending::Complete,
         has_seen_key: true,
     };
-    judge(&of_stage(3, MIN_DEPTH)[1], &run, None, false).unwrap()
+    let (name, steps) = (String::new(), Vec::new());
+    judge(&Schedule { name, steps, target: None }, &run, None, false).unwrap()
 }
 
 #[test]
