@@ -15,7 +15,7 @@ use anyhow::Context as _;
 use operator_tools::internal::Watchdog;
 use service::visible::visible;
 use text::shorten::to_chars;
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 
 use super::network::lock;
@@ -74,10 +74,10 @@ impl Program {
 
     fn spawn(command: &[OsString], backends: &str) -> anyhow::Result<Self> {
         let (name, args) = command.split_first().context("the command is empty")?;
+        // Unlike a listener, this socket lacks `SO_REUSEADDR`, as the program's may.
+        let is_free = |addr| TcpSocket::new_v4().and_then(|socket| socket.bind(addr)).is_ok();
         let mut addrs = PORTS.map(|_| SocketAddr::from((Ipv4Addr::LOCALHOST, rand::random_range(PORTS))));
-        let addr = addrs
-            .find(|addr| std::net::TcpListener::bind(addr).is_ok())
-            .context("no port is free")?;
+        let addr = addrs.find(|addr| is_free(*addr)).context("no port is free")?;
         let mark = format!("{:032x}", rand::random::<u128>());
         let (mut pipe, writer) = io::pipe()?;
         let mut leader = Command::new(name)

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt as _;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::JoinSet;
@@ -78,7 +79,7 @@ pub(super) async fn run(
             Ending::Complete => continue,
             other => ending = other,
         }
-        // Stopping early keeps a program that hangs from costing a timeout for each step.
+        // Stopping early keeps a program that hangs from costing a timeout for each step. A test of progress must not be skipped.
         if ending != Ending::Inconclusive || !schedule.is_exclusive() {
             break;
         }
@@ -102,7 +103,7 @@ pub(super) async fn run(
 
 impl Clients {
     /// `running` has the unfinished operations of each copy.
-    async fn take_step(&self, step: &Step, running: &mut [JoinSet<bool>; 2]) -> anyhow::Result<Ending> {
+    async fn take_step(&self, step: &Step, running: &mut [JoinSet<()>; 2]) -> anyhow::Result<Ending> {
         match *step {
             Step::Send(copy, request, cut) => {
                 lock(&self.session).links[copy.0].set_cut(cut);
@@ -114,7 +115,7 @@ impl Clients {
                         Ending::Inconclusive
                     });
                 }
-                let operation = running[copy.0].spawn(self.clone().operate(copy, request, cut));
+                let operation = running[copy.0].spawn(self.clone().operate(copy, request, cut).map(drop));
                 self.wait(RESPONSE_TIMEOUT, |session| {
                     operation.is_finished() || session.links[copy.0].is_stopped()
                 })
@@ -161,7 +162,7 @@ impl Clients {
         trace.operations[index].is_known()
     }
 
-    async fn release(&self, copy: CopyId, running: &mut JoinSet<bool>) {
+    async fn release(&self, copy: CopyId, running: &mut JoinSet<()>) {
         lock(&self.session).release(copy);
         while running.join_next().await.is_some() {}
     }
@@ -200,18 +201,16 @@ impl Clients {
         true
     }
 
-    async fn start_race(&self, seed: u64, has_faults: bool, running: &mut [JoinSet<bool>; 2]) {
+    async fn start_race(&self, seed: u64, has_faults: bool, running: &mut [JoinSet<()>; 2]) {
         let mut random = StdRng::seed_from_u64(seed);
         for copy in COPIES.into_iter().cycle().take(RACERS) {
             let choices = [Request::Get, Request::Put, Request::CasOnLatest, Request::CasOnLatest];
             let requests = [(); OPERATIONS_PER_RACER].map(|()| choices[random.random_range(0..choices.len())]);
             let clients = self.clone();
             running[copy.0].spawn(async move {
-                let mut is_known = true;
                 for request in requests {
-                    is_known &= clients.clone().operate(copy, request, Cut::NONE).await;
+                    clients.clone().operate(copy, request, Cut::NONE).await;
                 }
-                is_known
             });
         }
         lock(&self.session).random = has_faults.then_some(random);

@@ -106,14 +106,8 @@ impl Examiner {
     }
 
     pub(super) async fn run_stage(&mut self, stage: usize) -> Result<Passed, Stop> {
-        let (began, mut passed) = (
-            Instant::now(),
-            Passed {
-                stage,
-                ..Passed::default()
-            },
-        );
-        self.stage = stage;
+        let (began, mut passed) = (Instant::now(), Passed::default());
+        (self.stage, passed.stage) = (stage, stage);
         let too_slow = |_| {
             anyhow!("stage {stage} has not ended within {STAGE_TIMEOUT:?}; shorten the program's timeouts and pauses")
         };
@@ -197,13 +191,8 @@ impl Examiner {
         self.keys.update(|keys| keys + 1);
         // All keys have the same length, so that none contains another.
         let key = format!("key{:04}", self.keys.get());
-        let run = runner::run(
-            &self.cluster,
-            schedule,
-            key,
-            schedule.is_exclusive() || self.concurrency == 1,
-        )
-        .await?;
+        let is_exclusive = schedule.is_exclusive() || self.concurrency == 1;
+        let run = runner::run(&self.cluster, schedule, key, is_exclusive).await?;
         let ended = self.cluster.ended_copy();
         let has_ended = ended.is_some();
         let Some(mut failure) = judge(schedule, &run, ended, self.is_repeating)? else {

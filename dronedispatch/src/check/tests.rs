@@ -31,7 +31,17 @@ fn failure_of(operations: &[(Call, Outcome)]) -> Option<Failure> {
         has_seen_key: true,
     };
     let (name, steps) = (String::new(), Vec::new());
-    judge(&Schedule { name, steps, target: None }, &run, None, false).unwrap()
+    judge(
+        &Schedule {
+            name,
+            steps,
+            target: None,
+        },
+        &run,
+        None,
+        false,
+    )
+    .unwrap()
 }
 
 #[test]
