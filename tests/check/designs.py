@@ -25,7 +25,7 @@ DESIGN, *VARIANTS = sys.argv[1:]
 Record = dict[str, Any]
 EMPTY: Record = {"promised": [0, 0], "version": [0, 0], "value": None}
 COUNTER = itertools.count(1)
-SEEN_KEYS: set[str] = set()
+KEY_NUMBERS: dict[str, int] = {}
 LOCAL_LOCK = threading.Lock()
 
 
@@ -77,9 +77,8 @@ def store(key: str, new: Record) -> None:
 def abd_get(key: str) -> Any:
     if "reads-one" in VARIANTS:
         return newest(quorum(lambda node: read(node, key), needed=1))["value"]
-    SEEN_KEYS.add(key)
-    if "one-key-at-a-time" in VARIANTS and key != max(SEEN_KEYS):
-        raise OSError("a later key is in use")
+    if "gives-up" in VARIANTS and 6 <= KEY_NUMBERS.setdefault(key, len(KEY_NUMBERS)) < 14:
+        raise OSError("not this key")
     record = newest(quorum(lambda node: read(node, key)))
     if "repairs-later" in VARIANTS:
         ThreadPoolExecutor(1).submit(store, key, record)
@@ -100,7 +99,8 @@ def abd_cas(key: str, old: Any, new: Any) -> Record:
         if record["value"] != old:
             store(key, record)
             return {"ok": False, "current": record["value"]}
-        store(key, {"version": [record["version"][0] + 1, random.getrandbits(48)], "value": new})
+        # The earlier of two rivals wins a tie, so that its late write shows in every run.
+        store(key, {"version": [record["version"][0] + 1, -(time.time_ns() // 1000)], "value": new})
         return {"ok": True}
 
 
@@ -133,7 +133,7 @@ def vote(key: str, ballot: list[int], fields: Record, node: str, barrier: str = 
     """A prepare, or with `fields` an accept."""
 
     def keep_promise(record: Record) -> Record:
-        if record[barrier] > ballot and not (fields and "no-promise" in VARIANTS):
+        if record["version" if fields and "no-promise" in VARIANTS else barrier] > ballot:
             raise OSError("outbid")
         return {**record, "promised": max(ballot, record["promised"]), **fields}
 

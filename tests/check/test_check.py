@@ -106,7 +106,7 @@ def test_a_lock_that_a_lost_request_leaves_behind_is_missing_progress() -> None:
 
 
 def test_a_program_that_fails_too_often_to_be_wrong_gets_no_verdict() -> None:
-    report = check([*DESIGNS, "abd", "one-key-at-a-time"], "--stage", "3")
+    report = check([*DESIGNS, "abd", "gives-up"], "--stage", "3")
     assert (report["verdict"], report["passed"]) == ("none", 2)
     assert "kept failing although two nodes worked" in report["error"]
 

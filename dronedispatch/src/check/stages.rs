@@ -24,7 +24,7 @@ const MAX_INCONCLUSIVE: usize = 5;
 const STAGE_TIMEOUT: Duration = Duration::from_mins(5);
 /// The limits of `--schedule`. A program's threads and random choices may differ each time, so one run is not enough.
 const MAX_REPEATS: usize = 20;
-const REPEAT_TIME: Duration = Duration::from_secs(5);
+const REPEAT_TIME: Duration = Duration::from_secs(15);
 
 /// Why a check ends early.
 #[derive(Debug)]
