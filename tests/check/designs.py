@@ -60,7 +60,7 @@ def update(node: str, key: str, change: Callable[[Record], Record | None]) -> Re
             call(node, "PUT", f"/kv/{name(key)}", {"value": new})
             break
         reply = call(node, "POST", "/kv/cas", {"key": name(key), "old": record, "new": new})
-        if reply["ok"]:
+        if reply["ok"] or "ignores-rejection" in VARIANTS:
             break
         record = reply["current"]
     return record or EMPTY

@@ -76,6 +76,7 @@ def test_a_correct_program_passes(command: list[str], stage: int, is_thorough: b
         ("abd equal-versions", 3, "two-puts:all-1-1", "last-write-wins", "the same version"),
         ("abd copy-in-version", 3, "next-put:all-1-1", "last-write-wins", "the same version"),
         ("abd plain-put", 3, "late-put:2-all-all", "last-write-wins", "A delayed request"),
+        ("abd ignores-rejection", 3, "crossed-puts:2-all-all", "quorum", "has changed nothing"),
         ("abd", 4, "two-cas:1-1", "racing-cas", "between the comparison and the write"),
         ("lease", 4, "slow-cas:2-2-all", "racing-cas", "between the comparison and the write"),
         ("paxos blind-put", 4, "put-and-cas:1-2", "racing-cas", "puts must respect those promises"),

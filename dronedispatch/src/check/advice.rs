@@ -15,6 +15,7 @@ pub(super) enum Mistake {
     NoWriteBack,
     Order,
     Overwrite,
+    IgnoredRejection,
     Comparison,
     Race,
     HiddenSwap,
@@ -79,8 +80,13 @@ impl Mistake {
             Self::Overwrite => (
                 "last-write-wins",
                 "A delayed request has replaced a newer value on a node. A node must keep the higher version, whichever arrives \
-                 last. So write with the node's CAS, and only over a lower version; a GET followed by a PUT is not atomic. If you do \
-                 that already, look for two writes with the same version.",
+                 last. So write with the node's CAS, and only over a lower version; a GET followed by a PUT is not atomic. Retry a \
+                 rejected CAS with its `current`. If you do all that, look for two writes with the same version.",
+            ),
+            Self::IgnoredRejection => (
+                "quorum",
+                "A write has succeeded although two nodes did not store it. A node's CAS that returns \"ok\": false has changed \
+                 nothing. Compare with its `current` and try again, until the node has your version or a higher one.",
             ),
             Self::Comparison => (
                 "racing-cas",

@@ -59,19 +59,27 @@ pub(super) struct Cut {
     pub(super) last: Fate,
     /// The fate of all later ones.
     pub(super) rest: Fate,
+    /// A node that loses all requests, while those to another one are held.
+    pub(super) down: Option<NodeId>,
 }
 
 impl Cut {
     pub(super) const NONE: Self = Self::new([ALL; 3], Fate::Lost);
 
     pub(super) const fn new(passes: [usize; 3], rest: Fate) -> Self {
-        let last = Fate::Delivered;
-        Self { passes, last, rest }
+        let (last, down) = (Fate::Delivered, None);
+        Self {
+            passes,
+            last,
+            rest,
+            down,
+        }
     }
 
     /// The fate of a request that has `earlier` ones before it on its link.
     pub(super) fn fate(&self, node: NodeId, earlier: usize) -> Fate {
         match self.passes[node.0].saturating_sub(earlier) {
+            _ if self.down == Some(node) => Fate::Lost,
             0 => self.rest,
             1 => self.last,
             _ => Fate::Delivered,
@@ -86,7 +94,7 @@ impl Cut {
     /// Such as `requests to b and c are lost, except the first 2`, unless it limits nothing.
     pub(super) fn describe(&self) -> Option<String> {
         let rest = if self.rest == Fate::Lost { "lost" } else { "delayed" };
-        let mut parts = Vec::new();
+        let mut parts = Vec::from_iter(self.down.map(|node| format!("requests to {node} are lost")));
         for (index, &count) in self.passes.iter().enumerate() {
             let nodes = NODES.iter().filter(|node| self.passes[node.0] == count);
             let nodes = nodes.map(NodeId::to_string).collect::<Vec<_>>().join(" and ");

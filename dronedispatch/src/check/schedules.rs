@@ -14,7 +14,7 @@ pub(super) const STAGES: [&str; 5] = [
     "progress while each node is down in turn",
     "no stale read, and no read that goes back",
     "racing CAS",
-    "delayed and lost messages, and crashes",
+    "a silent node, lost replies, random delays, and crashes",
 ];
 
 /// The depth is the number of requests that one operation sends to one node. Schedules stop an operation before each of them.
@@ -166,6 +166,29 @@ fn reads(depth: usize) -> Vec<Schedule> {
             all.push(Schedule::new(named(kind, passes), Some(Mistake::Overwrite), &parts));
         }
     }
+    // An old put reaches a node between a newer put's read and its CAS there. The newer one misses the node before that, so that
+    // this also works if a program asks its nodes one after the other.
+    for (node, count) in nodes_and_counts(depth).filter(|&(_, count)| count > 0) {
+        let (old, missed) = (Cut::new(apart(node, count, ALL), Fate::Held), node.next().next());
+        let puts = [
+            Send(FIRST, Put, old),
+            Send(
+                SECOND,
+                Put,
+                Cut {
+                    down: Some(missed),
+                    ..old
+                },
+            ),
+        ];
+        let gets = [node.next(), node].map(|node| Send(SECOND, Get, without(node)));
+        let parts: [&[Step]; 4] = [&[SETUP], &puts, &COPIES.map(Release), &gets];
+        all.push(Schedule::new(
+            named("crossed-puts", old.passes),
+            Some(Mistake::IgnoredRejection),
+            &parts,
+        ));
+    }
     all
 }
 
@@ -239,8 +262,15 @@ fn delays(depth: usize) -> Vec<Schedule> {
         for count in 1..=depth {
             let alone = NODES.map(|node| (apart(node, count, count - 1), node.next()));
             for (passes, missed) in alone.into_iter().chain([([count; 3], NODES[0])]) {
-                let (last, rest) = (Fate::ReplyLost, Fate::Held);
-                let write = Send(FIRST, write, Cut { passes, last, rest });
+                let cut = Cut::new(passes, Fate::Held);
+                let write = Send(
+                    FIRST,
+                    write,
+                    Cut {
+                        last: Fate::ReplyLost,
+                        ..cut
+                    },
+                );
                 let others = [Get, Put].map(|request| Send(SECOND, request, without(missed)));
                 let parts: [&[Step]; 3] = [
                     &[SETUP, write],

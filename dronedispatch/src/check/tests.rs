@@ -146,6 +146,7 @@ fn a_cut_counts_each_link_separately() {
         passes: [2, 0, ALL],
         last: Fate::ReplyLost,
         rest: Fate::Held,
+        down: None,
     };
     let fates = NODES.map(|node| [0, 1, 2].map(|earlier| cut.fate(node, earlier)));
     assert_eq!(
