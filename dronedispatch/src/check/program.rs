@@ -25,7 +25,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL: Duration = Duration::from_millis(10);
 /// Longest wait for the last output of a program that has ended. Its children may keep the pipe open.
 const OUTPUT_TIMEOUT: Duration = Duration::from_millis(300);
-/// The program opens its port itself. No operating system assigns these ports, so no other socket gets the chosen one meanwhile.
+/// The program opens its port itself. By default, Linux and macOS assign none of these, so no other socket gets it meanwhile.
 const PORTS: Range<u16> = 10_000..32_000;
 /// The limits of the output that is kept and shown.
 const KEPT_BYTES: usize = 16 << 10;
