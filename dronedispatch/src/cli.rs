@@ -2,15 +2,21 @@
 
 pub(crate) mod up;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, Parser, Subcommand};
 use service::settings::help::CommandGroup;
 
 pub use self::up::{Orders, UpArgs};
 use crate::{check, extras};
 
+const ORDERGEN_ABOUT: &str = "Send synthetic orders, like the program of that name";
+
 /// How the help groups long lists of commands.
 pub const COMMAND_GROUPS: &[CommandGroup] = &[
-    CommandGroup::new("dronedispatch", "Run", &["up", "receive", "simulate", "bench"]),
+    CommandGroup::new(
+        "dronedispatch",
+        "Run",
+        &["up", "ordergen", "receive", "simulate", "bench"],
+    ),
     CommandGroup::new(
         "dronedispatch",
         "Key-value store",
@@ -77,8 +83,8 @@ pub const COMMAND_GROUPS: &[CommandGroup] = &[
 /// list.
 #[derive(Debug, Parser)]
 #[command(name = "dronedispatch", version, args_conflicts_with_subcommands = true, after_help = extras::NOTICE)]
-// The released `Command` cannot gain a variant, so `main` looks for this subcommand itself.
-#[command(subcommands = [<check::Args as clap::CommandFactory>::command()])]
+// The released `Command` cannot gain a variant, so `main` looks for these subcommands itself.
+#[command(subcommands = [check::Args::command(), ordergen::Config::command().about(ORDERGEN_ABOUT)])]
 pub struct Cli {
     /// The command to run; `up` by default.
     #[command(subcommand)]

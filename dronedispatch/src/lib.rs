@@ -3,6 +3,7 @@
 //! - `dronedispatch`, or `dronedispatch up`, runs the whole system in one process: three kvstores, two kvfronts,
 //!   the gateways, lb, the dispatcher, the drones, the distributor, the workflow service and the order generator. They talk over HTTP on the
 //!   loopback interface like separate programs, and use the in-process bus or RabbitMQ.
+//! - `ordergen` is the program of that name. Cargo would compile its dependencies again to build it alone.
 //! - `bench kv` measures the KV beside etcd and Redis (crate `kv-bench`).
 //! - `simulate` compares dispatch policies under a virtual clock (crate `dispatch-bench`).
 //! - `backup`, `restore`, `key`, `audit`, `alerts`, `certs`, `city`, `doctor`, `fleet`, `kv`, `receive`, `ring`, `slo`, `slo-watch`,
@@ -38,6 +39,7 @@ use std::time::Duration;
 
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 use service::Shutdown;
+use service::program::Program as _;
 use service::settings::{CommonArgs, exit_with};
 
 use crate::cli::up::UpArgs;
@@ -48,6 +50,7 @@ enum Invocation {
     /// A command of [`Cli`]. The matches also hold the flags that have no field there.
     Cli(Box<Cli>, ArgMatches),
     Check(check::Args),
+    Ordergen(Box<ordergen::Config>),
 }
 
 impl Parser for Invocation {}
@@ -64,9 +67,10 @@ impl CommandFactory for Invocation {
 
 impl FromArgMatches for Invocation {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        match matches.subcommand_matches(check::NAME) {
-            Some(matches) => check::Args::from_arg_matches(matches).map(Self::Check),
-            None => Ok(Self::Cli(Box::new(Cli::from_arg_matches(matches)?), matches.clone())),
+        match matches.subcommand() {
+            Some((check::NAME, matches)) => check::Args::from_arg_matches(matches).map(Self::Check),
+            Some((ordergen::Config::NAME, matches)) => FromArgMatches::from_arg_matches(matches).map(Self::Ordergen),
+            _ => Ok(Self::Cli(Box::new(Cli::from_arg_matches(matches)?), matches.clone())),
         }
     }
 
@@ -80,6 +84,7 @@ pub fn main() -> ExitCode {
     let (Cli { command, up }, matches) = match service::settings::parse_with_groups(cli::COMMAND_GROUPS) {
         Invocation::Cli(cli, matches) => (*cli, matches),
         Invocation::Check(args) => return check::main(&args),
+        Invocation::Ordergen(config) => return service::program::start(*config, ordergen::run_and_report),
     };
     let result = match command.unwrap_or(Command::Up(up)) {
         Command::Up(args) => run_up(&args),

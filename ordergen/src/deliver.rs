@@ -12,6 +12,7 @@ use rand::RngExt;
 use serde::Deserialize;
 use service::Shutdown;
 use service::clock::backoff;
+use tokio::time::Instant;
 
 use crate::report::Errors;
 use crate::time_limit::{TimeLimit, until};
@@ -116,7 +117,8 @@ enum Attempt {
 
 impl OrderSender {
     /// Sends `order` until it is accepted, refused, out of attempts or time, or the run is stopped.
-    pub(crate) async fn deliver(&self, order: &NewOrder, key: &str) -> SubmitResult {
+    /// The last order of a wave announces the next one, so that the dashboard can explain the pause.
+    pub(crate) async fn deliver(&self, order: &NewOrder, key: &str, next_wave: Option<Instant>) -> SubmitResult {
         let mut result = SubmitResult {
             outcome: Outcome::Unfinished,
             retries: 0,
@@ -125,7 +127,7 @@ impl OrderSender {
             rejection: None,
         };
         tokio::select! {
-            () = self.attempts(order, key, &mut result) => {}
+            () = self.attempts(order, key, next_wave, &mut result) => {}
             () = until(self.limit.responses) => {
                 self.errors.note("given up", &format!("{key}: not accepted by the end of the run"));
                 result.outcome = Outcome::Failed;
@@ -134,10 +136,10 @@ impl OrderSender {
         result
     }
 
-    async fn attempts(&self, order: &NewOrder, key: &str, result: &mut SubmitResult) {
+    async fn attempts(&self, order: &NewOrder, key: &str, next_wave: Option<Instant>, result: &mut SubmitResult) {
         for attempt in 0..ATTEMPTS_MAX {
             result.retries = u64::from(attempt);
-            let asked = match self.attempt(order, key).await {
+            let asked = match self.attempt(order, key, next_wave).await {
                 Attempt::Done(outcome, id) => {
                     tracing::debug!(key, ?outcome, retries = result.retries, "order");
                     (result.outcome, result.id) = (outcome, id);
@@ -164,15 +166,12 @@ impl OrderSender {
         result.outcome = Outcome::Failed;
     }
 
-    async fn attempt(&self, order: &NewOrder, key: &str) -> Attempt {
-        let sent = self
-            .client
-            .post(&self.url)
-            .header("idempotency-key", key)
-            .json(order)
-            .send()
-            .await;
-        let answer = match sent {
+    async fn attempt(&self, order: &NewOrder, key: &str, next_wave: Option<Instant>) -> Attempt {
+        let mut request = self.client.post(&self.url).header("idempotency-key", key).json(order);
+        if let Some(Ok(seconds)) = next_wave.map(|at| u32::try_from(at.duration_since(Instant::now()).as_secs())) {
+            request = request.header("dronedispatch-pause", &seconds.to_string());
+        }
+        let answer = match request.send().await {
             Ok(answer) => answer,
             Err(error) => {
                 let class = match error {

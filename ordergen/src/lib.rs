@@ -359,9 +359,12 @@ impl Run {
         };
         self.lag = self.lag.max(due.elapsed());
         let sender = Arc::clone(&self.sender);
+        let is_last = self.summary.accepted + under_way + 1 == self.total;
+        let next_wave = self.plan.next_wave().filter(|_| !is_last);
+        let next_wave = next_wave.and_then(|at| self.start.checked_add(at));
         self.in_flight.spawn(async move {
             let sent = Instant::now();
-            let delivered = sender.deliver(&order, &key).await;
+            let delivered = sender.deliver(&order, &key, next_wave).await;
             FinishedOrder {
                 delivered,
                 content: content_of(&order),

@@ -129,6 +129,16 @@ impl Plan {
         Some(step)
     }
 
+    /// If the order that is due ends a wave: when the next wave begins.
+    pub(crate) fn next_wave(&self) -> Option<Duration> {
+        let Timing::Cycle(schedule) = &self.timing else {
+            return None;
+        };
+        schedule
+            .next_wave()
+            .filter(|at| self.until.is_none_or(|until| *at < until))
+    }
+
     /// Makes random orders follow `city`.
     pub(crate) fn follow(&mut self, city: KnownCity) {
         self.city = Some(city);

@@ -33,7 +33,7 @@ pub(crate) enum Step {
 }
 
 /// The endless sequence of steps.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Schedule {
     phases: [Phase; 4],
     /// The index of the next phase.
@@ -87,6 +87,19 @@ impl Schedule {
             phase,
         }
     }
+
+    /// When the next order is due, if a phase without orders comes first.
+    pub(crate) fn next_wave(&self) -> Option<Duration> {
+        let (mut ahead, mut pauses) = (self.clone(), false);
+        // With very low rates, the next order can be any number of cycles away.
+        for _ in 0..=2 * self.phases.len() {
+            match ahead.step() {
+                Step::Begin { phase, .. } => pauses |= phase.rate_per_sec <= 0.0 && phase.length_sec > 0.0,
+                Step::Order { at } => return pauses.then_some(at),
+            }
+        }
+        None
+    }
 }
 
 /// The lengths were checked at start to be finite and not negative. Very large ones are capped.
@@ -135,6 +148,22 @@ mod tests {
         near(7, 30.5);
         near(20, 37.0);
         near(23, 52.0);
+    }
+
+    #[test]
+    fn only_the_last_order_before_a_silence_knows_the_next_wave() {
+        let waves = |values| {
+            let mut schedule = Schedule::new(&config(values));
+            let steps = std::iter::repeat_with(|| (schedule.step(), schedule.next_wave()));
+            let announced = steps.take(12).filter_map(|(step, next)| match step {
+                Step::Order { at } => Some((at.as_secs(), next?.as_secs())),
+                Step::Begin { .. } => None,
+            });
+            announced.collect::<Vec<_>>()
+        };
+        assert_eq!(waves([1.0, 2.0, 2.0, 1.0, 2.0, 60.0]), [(4, 65)]);
+        assert_eq!(waves([0.0, 1.0, 5.0, 3.0, 5.0, 0.0]), [(7, 18), (20, 31)]);
+        assert_eq!(waves([1.0, 2.0, 2.0, 1.0, 2.0, 0.0]), []);
     }
 
     #[test]

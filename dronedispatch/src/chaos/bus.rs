@@ -23,11 +23,9 @@ impl SwitchedBus {
     pub fn new(inner: Arc<dyn Bus>, passage: watch::Receiver<Passage>) -> Arc<Self> {
         Arc::new(Self { inner, passage })
     }
-}
 
-#[async_trait]
-impl Bus for SwitchedBus {
-    async fn publish(&self, topic: &Topic, body: Bytes) -> Result<(), PublishError> {
+    /// Holds, delays or rejects a request to the broker.
+    async fn pass(&self) -> Result<(), PublishError> {
         let mut passage = self.passage.clone();
         let goes_on = async {
             // An error means that the switch was dropped, so the state is final.
@@ -43,7 +41,22 @@ impl Bus for SwitchedBus {
                 return Err(PublishError::Unavailable("stopped by fault injection".to_owned()));
             }
         }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Bus for SwitchedBus {
+    async fn publish(&self, topic: &Topic, body: Bytes) -> Result<(), PublishError> {
+        self.pass().await?;
         self.inner.publish(topic, body).await
+    }
+
+    async fn ping(&self) -> Result<(), PublishError> {
+        self.pass().await?;
+        self.inner.ping().await?;
+        // The response has the same way back.
+        self.pass().await
     }
 
     async fn subscribe(&self, topic: &Topic, prefetch: u16) -> Box<dyn Subscription> {
@@ -163,5 +176,21 @@ mod tests {
         let bus = SwitchedBus::new(InProcess::new(), passage);
         let refused = bus.publish(&Topic::work("orders"), Bytes::from_static(b"1")).await;
         assert!(matches!(refused, Err(PublishError::Unavailable(_))), "{refused:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_ping_shows_each_fault() {
+        let (switch, passage) = watch::channel(Passage::Open);
+        let bus = SwitchedBus::new(InProcess::new(), passage);
+        for (passage, expected) in [
+            (Passage::Open, (true, Duration::ZERO)),
+            (Passage::Slow, (true, 2 * SLOW_BY)),
+            (Passage::Held, (false, CONFIRM_TIMEOUT)),
+            (Passage::Cut, (false, Duration::ZERO)),
+        ] {
+            switch.send_replace(passage);
+            let begun = Instant::now();
+            assert_eq!((bus.ping().await.is_ok(), begun.elapsed()), expected, "{passage:?}");
+        }
     }
 }

@@ -90,10 +90,10 @@ fn settings_are_those_of_the_programs_and_of_compose() {
 #[test]
 fn commands_have_their_flags() {
     let cli = Cli::command();
-    // The flags of `up` are settings.
+    // The flags of these two are settings.
     let commands: Vec<_> = cli
         .get_subcommands()
-        .filter(|command| command.get_name() != "up")
+        .filter(|command| !["up", "ordergen"].contains(&command.get_name()))
         .collect();
     check("cli.md", reference::commands(&commands));
 }

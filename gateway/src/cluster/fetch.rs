@@ -25,6 +25,8 @@ pub(super) enum FetchError {
     TooLarge { host: String },
     #[error("KV_URL names no kvfront")]
     NoKvfront,
+    #[error("no kvfront responded in time")]
+    NoKvfrontInTime,
     #[error("kvfront's response is not JSON: {0}")]
     InvalidKvStatus(serde_json::Error),
     #[error("RabbitMQ's list of queues cannot be read: {0}")]

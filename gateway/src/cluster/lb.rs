@@ -23,6 +23,13 @@ pub(super) struct LbMetrics {
     upstream_count: f64,
     /// The total time until their headers arrived.
     upstream_seconds: f64,
+    /// Requests to `POST /deliveries` by status class; `other` if the client gave up.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    orders: BTreeMap<String, Sample>,
+    /// Their total time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Sample")]
+    order_seconds: Option<Sample>,
     /// Metrics such as `picks_total` and `healthy`, by the gateway's address and the metric's name.
     backends: BTreeMap<String, BTreeMap<String, Sample>>,
 }
@@ -47,12 +54,11 @@ pub(super) fn parse(text: &str) -> LbMetrics {
 
 impl LbMetrics {
     fn add_sample(&mut self, name: &str, labels: &str, value: f64) {
+        let by_class = || label(labels, "class").map(|class| (class.to_owned(), Sample(value)));
         match name {
-            "lb_requests_total" => {
-                if let Some(class) = label(labels, "class") {
-                    self.requests.insert(class.to_owned(), Sample(value));
-                }
-            }
+            "lb_requests_total" => self.requests.extend(by_class()),
+            "lb_orders_total" => self.orders.extend(by_class()),
+            "lb_order_seconds_total" => self.order_seconds = Some(Sample(value)),
             "lb_retries_total" => self.retries = Sample(value),
             "lb_ejections_total" => self.ejections = Sample(value),
             "lb_in_flight" => self.in_flight = Sample(value),
@@ -92,6 +98,7 @@ mod tests {
     #[test]
     fn known_metrics_are_parsed_and_other_lines_are_skipped() {
         let text = "# TYPE lb_requests counter\nlb_requests_total{class=\"2xx\"} 12\nlb_requests_total{class=\"5xx\"} 1\n\
+            lb_orders_total{class=\"5xx\"} 1\nlb_order_seconds_total 0.5\n\
             lb_retries_total 2\nlb_ejections_total 3\nlb_in_flight 4\nlb_upstream_seconds_sum 1.5\n\
             lb_upstream_seconds_count 13\nlb_upstream_seconds_bucket{le=\"0.1\"} 13\n\
             lb_backend_picks_total{backend=\"127.0.0.1:8000\"} 7\nlb_backend_picks_total{backend=\"127.0.0.1:8001\"} 6\n\
@@ -106,6 +113,8 @@ mod tests {
             (2.0, 3.0, 4.0)
         );
         assert_eq!((metrics.upstream_count, metrics.upstream_seconds), (13.0, 1.5));
+        assert_eq!(metrics.orders, BTreeMap::from([("5xx".into(), Sample(1.0))]));
+        assert_eq!(metrics.order_seconds, Some(Sample(0.5)));
         let picks = |n| BTreeMap::from([("picks_total".to_owned(), Sample(n))]);
         let both = [
             ("127.0.0.1:8000".to_owned(), picks(7.0)),

@@ -34,6 +34,7 @@ use service::auth::Right;
 use service::http::route::get;
 use service::http::{ApiError, Routes};
 use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
 use self::fetch::{FetchError, Fetched, Fetcher};
 use crate::clock::Clock;
@@ -45,6 +46,8 @@ pub(crate) use experiment_keys::CHAOS_BODY_MAX_BYTES;
 
 /// Least time between two reads of the cluster's state. Requests in between get the last result.
 const STATUS_INTERVAL: Duration = Duration::from_millis(400);
+/// For all kvfronts together. The dashboard waits 4 s, and needs lb's status most when they all hang.
+const KV_STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Most concurrent key lookups; further requests get 503.
 const KEY_LOOKUPS_MAX: usize = 8;
 
@@ -70,7 +73,7 @@ pub(crate) struct ClusterView {
     /// The client for RabbitMQ and the failure injection at `CHAOS_URL`, which have passwords of their own.
     external: Fetcher,
     kv_urls: Vec<String>,
-    /// Index of the kvfront that responded last.
+    /// Index of the kvfront to try first.
     kv_preferred: AtomicUsize,
     lb_url: Option<String>,
     rabbit_url: Option<String>,
@@ -149,7 +152,11 @@ impl ClusterView {
                     self.kv_preferred.store(index, Ordering::Relaxed);
                     return Ok(response);
                 }
-                Err(error) => last_error = error,
+                Err(error) => {
+                    // If the caller gives up now, the next one must not begin with the same kvfront.
+                    self.kv_preferred.store((index + 1) % count, Ordering::Relaxed);
+                    last_error = error;
+                }
             }
         }
         Err(last_error)
@@ -162,7 +169,8 @@ impl ClusterView {
     }
 
     async fn kv_status(&self) -> Result<Box<RawValue>, FetchError> {
-        let body = self.query_kvfront("/cluster").await?.success()?;
+        let response = timeout(KV_STATUS_TIMEOUT, self.query_kvfront("/cluster")).await;
+        let body = response.map_err(|_| FetchError::NoKvfrontInTime)??.success()?;
         serde_json::from_slice(&body).map_err(FetchError::InvalidKvStatus)
     }
 

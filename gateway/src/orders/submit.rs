@@ -39,7 +39,7 @@ use uuid::Uuid;
 use super::Orders;
 use super::body::canonical;
 use super::notifications::Message;
-use super::sender::{CHAIN_FIELD, Sender};
+use super::sender::{CHAIN_FIELD, PAUSE_FIELD, Sender};
 use super::traces::with_trace_context;
 use crate::hash::stable_hash;
 use crate::idempotency::{self, IdempotencyEntry};
@@ -220,6 +220,11 @@ fn new_record(orders: &Orders, sender: &Sender, id: String, order: &NewOrder, at
     }
     if let Some(chain) = &sender.chain {
         record.extra.insert(CHAIN_FIELD.to_owned(), chain.as_str().into());
+    }
+    if let Some(seconds) = sender.pause_sec {
+        record
+            .extra
+            .insert(PAUSE_FIELD.to_owned(), (at + f64::from(seconds)).into());
     }
     record
 }

@@ -113,18 +113,33 @@ async fn concurrent_viewers_see_all_sources_and_share_the_requests_to_them() {
 #[tokio::test]
 async fn each_kvfront_is_probed() {
     test_support::idle_clock::start();
-    let metrics = "kvfront_ops_total{kind=\"get\"} 5\nkvfront_ops_total{kind=\"put\"} 2\nkvfront_ops_running 9\n";
+    let metrics = "kvfront_ops_total{outcome=\"answered\"} 5\nkvfront_ops_total{outcome=\"unknown\"} 2\n";
     let healthy = serve(Router::new().route("/metrics", get(move || async move { metrics }))).await;
     let hung = serve(Router::new().route("/metrics", get(std::future::pending::<()>))).await;
     let gateway = gateway(&["--kv-url", &format!("{hung},{healthy}")]).await;
     let (status, body) = get_json(&format!("{gateway}/cluster/probes")).await;
     let [healthy, hung] = [&healthy, &hung].map(|url| url.trim_start_matches("http://"));
+    let round_trip = body["kvfronts"][1]["figures"]["round_trip_ms"].as_f64().unwrap();
+    let figures = json!({ "round_trip_ms": round_trip, "failed_operations": 2, "operation_seconds": 0.0 });
     let expected = json!([
         { "address": hung, "operations": null, "error": format!("{hung} did not respond in time") },
-        { "address": healthy, "operations": 7, "error": null },
+        { "address": healthy, "operations": 7, "error": null, "figures": figures },
     ]);
     assert_eq!((status, &body["kvfronts"]), (200, &expected));
     assert_eq!(body["bus_connected"], true);
+    assert!(body["bus_round_trip_ms"].is_number(), "{body}");
+}
+
+#[tokio::test]
+async fn hung_kvfronts_do_not_hide_the_one_behind_them() {
+    test_support::idle_clock::start();
+    let hung = serve(Router::new().fallback(std::future::pending::<()>)).await;
+    let healthy = serve(Router::new().route("/cluster", get(async || "{}"))).await;
+    let gateway = gateway(&["--kv-url", &format!("{hung},{hung}/,{healthy}")]).await;
+    let kv = async || get_json(&format!("{gateway}/cluster")).await.1["kv"].take();
+    assert_eq!(kv().await["error"], "no kvfront responded in time");
+    tokio::time::advance(std::time::Duration::from_secs(1)).await;
+    assert_eq!(kv().await["says"], json!({}));
 }
 
 #[tokio::test]

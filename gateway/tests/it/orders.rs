@@ -90,6 +90,15 @@ async fn a_numeric_reference_is_kept_as_it_was_written() {
 }
 
 #[tokio::test]
+async fn the_last_order_of_a_wave_says_when_the_next_begins() {
+    let world = World::start().await;
+    let (record, _) = order_with(&world, "", ("dronedispatch-pause", "65")).await;
+    assert_eq!(record["next_wave_at"], record["timestamp"].as_f64().unwrap() + 65.0);
+    let (error, _) = order_with(&world, "", ("dronedispatch-pause", "-1")).await;
+    assert_eq!(error["field"], "dronedispatch-pause");
+}
+
+#[tokio::test]
 async fn an_order_keeps_the_chain_of_the_workflow_that_placed_it() {
     let world = World::start().await;
     let (record, _) = order_with(&world, "", ("dronedispatch-chain", "3.a-b")).await;

@@ -36,7 +36,7 @@ pub(crate) struct Backend {
     pub(crate) addr: SocketAddr,
     pub(super) health: Health,
     load: Load,
-    counters: BackendCounters,
+    pub(crate) counters: BackendCounters,
 }
 
 /// A gateway chosen for a request.
@@ -302,6 +302,7 @@ impl Backends {
         backend.counters.record_response(took);
         let is_error = is_error(status);
         if is_error {
+            backend.counters.errors.inc();
             let errors = backend.health.record_error_response(now);
             self.eject_if_failing(backend, errors, now);
         } else {
@@ -331,6 +332,7 @@ impl Backends {
 
     /// Records that a request sent `took` ago got no response.
     pub(crate) fn record_failure(&self, backend: &Backend, took: Duration, now: Instant) {
+        backend.counters.errors.inc();
         if self.settings.policy.uses_load() {
             backend.load.record_failure(took, self.ms(now));
         }

@@ -88,7 +88,11 @@ pub(crate) async fn keep_checked<F, Fut>(
         let list = backends.list();
         streaks.retain(|addr, _| list.iter().any(|backend| backend.addr == *addr));
         let results = list.iter().map(|backend| {
-            let checked = check(backend.addr).inspect_ok(|()| backend.health.record_passed_check(Instant::now()));
+            let begun = Instant::now();
+            let checked = check(backend.addr).inspect_ok(move |()| {
+                backend.health.record_passed_check(Instant::now());
+                backend.counters.check_seconds.set(begun.elapsed().as_secs_f64());
+            });
             async {
                 tokio::time::timeout(checks.timeout, checked).await.unwrap_or_else(|_| {
                     let reason = format!("no response within {:?}", checks.timeout);
@@ -99,6 +103,7 @@ pub(crate) async fn keep_checked<F, Fut>(
         for (backend, result) in list.iter().zip(join_all(results).await) {
             let streak = streaks.entry(backend.addr).or_default();
             streak.record(result.is_ok());
+            backend.counters.failed_checks.set(streak.bad.into());
             match result {
                 // Tried in every round, because an earlier attempt has no effect if too few gateways remained.
                 Err(error) if streak.bad >= checks.fall => backends.mark_unhealthy(backend, &error),

@@ -358,9 +358,9 @@ impl Connection {
 
     fn write_log_entry(&mut self, error: Option<&ProxyError>) {
         let worker = Rc::clone(&self.worker);
-        match StatusCode::from_u16(self.entry.status) {
-            Ok(status) => worker.shared.metrics.record_response(status),
-            Err(_) => self.entry.status = CLIENT_CLOSED_REQUEST,
+        worker.shared.metrics.record_request(&self.entry);
+        if self.entry.status == 0 {
+            self.entry.status = CLIENT_CLOSED_REQUEST;
         }
         let log = &worker.shared.log;
         log.write(&self.entry, Instant::now(), &mut worker.scratch.borrow_mut());

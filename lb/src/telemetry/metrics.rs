@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use http::StatusCode;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -13,6 +12,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use service::metrics::Metrics;
 
 use crate::admission::rate_limit::Scope;
+use crate::telemetry::access_entry::Entry;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct ClassLabels {
@@ -49,6 +49,12 @@ pub(crate) struct BackendCounters {
     pub(crate) picks: Counter,
     /// 1 while it is in rotation.
     pub(crate) healthy: Gauge,
+    /// Requests that got an error status or no response.
+    pub(crate) errors: Counter,
+    /// Health checks that have failed in a row.
+    pub(crate) failed_checks: Gauge,
+    /// The time of its last passed health check.
+    pub(crate) check_seconds: Gauge<f64, AtomicU64>,
     responses: Counter,
     response_seconds: Seconds,
 }
@@ -64,7 +70,12 @@ impl BackendCounters {
 #[derive(Debug)]
 pub(crate) struct LbMetrics {
     classes: [Counter; CLASSES.len()],
+    orders: [Counter; CLASSES.len()],
+    order_seconds: Seconds,
     picks: Family<BackendLabels, Counter>,
+    errors: Family<BackendLabels, Counter>,
+    failed_checks: Family<BackendLabels, Gauge>,
+    check_seconds: Family<BackendLabels, Gauge<f64, AtomicU64>>,
     healthy: Family<BackendLabels, Gauge>,
     responses: Family<BackendLabels, Counter>,
     response_seconds: Family<BackendLabels, Seconds>,
@@ -87,13 +98,32 @@ pub(crate) struct LbMetrics {
 
 impl LbMetrics {
     pub(crate) fn new(metrics: &Metrics) -> Self {
-        let requests = metrics.register(
-            "requests",
-            "Responses by status class",
-            Family::<ClassLabels, Counter>::default(),
-        );
+        let by_class = |name, help| {
+            let family = metrics.register(name, help, Family::<ClassLabels, Counter>::default());
+            CLASSES.map(|class| family.get_or_create(&ClassLabels { class }).clone())
+        };
         Self {
-            classes: CLASSES.map(|class| requests.get_or_create(&ClassLabels { class }).clone()),
+            classes: by_class("requests", "Responses by status class"),
+            orders: by_class(
+                "orders",
+                "Requests to POST /deliveries by status class; `other` if the client gave up",
+            ),
+            order_seconds: metrics.register("order_seconds", "Total seconds of those requests", Counter::default()),
+            errors: metrics.register(
+                "backend_errors",
+                "Requests that got 500, 502 to 504, or no response, by gateway address",
+                Family::default(),
+            ),
+            failed_checks: metrics.register(
+                "backend_failed_checks",
+                "Health checks of the gateway address that have failed in a row",
+                Family::default(),
+            ),
+            check_seconds: metrics.register(
+                "backend_check_seconds",
+                "Duration of the last passed health check, by gateway address",
+                Family::default(),
+            ),
             picks: metrics.register(
                 "backend_picks",
                 "Requests sent to each gateway address",
@@ -151,9 +181,22 @@ impl LbMetrics {
         }
     }
 
-    pub(crate) fn record_response(&self, status: StatusCode) {
-        let class = usize::from(status.as_u16() / 100);
-        self.classes[if (1..=5).contains(&class) { class - 1 } else { 5 }].inc();
+    /// Counts a request that has ended. Its status is 0 if the client has left before a response.
+    pub(crate) fn record_request(&self, entry: &Entry) {
+        let class = usize::from(entry.status / 100);
+        let class = if (1..=5).contains(&class) { class - 1 } else { 5 };
+        if entry.status != 0 {
+            self.classes[class].inc();
+        }
+        // Gateways ignore surplus slashes.
+        let segments = entry
+            .path
+            .split(|byte| *byte == b'/')
+            .filter(|segment| !segment.is_empty());
+        if entry.method == b"POST" && segments.eq([b"deliveries"]) {
+            self.orders[class].inc();
+            self.order_seconds.inc_by(entry.started.elapsed().as_secs_f64());
+        }
     }
 
     pub(crate) fn limited(&self, scope: Scope) {
@@ -167,6 +210,9 @@ impl LbMetrics {
         BackendCounters {
             picks: self.picks.get_or_create(&labels).clone(),
             healthy: self.healthy.get_or_create(&labels).clone(),
+            errors: self.errors.get_or_create(&labels).clone(),
+            failed_checks: self.failed_checks.get_or_create(&labels).clone(),
+            check_seconds: self.check_seconds.get_or_create(&labels).clone(),
             responses: self.responses.get_or_create(&labels).clone(),
             response_seconds: self.response_seconds.get_or_create(&labels).clone(),
         }
@@ -177,6 +223,9 @@ impl LbMetrics {
         let labels = BackendLabels::of(backend);
         self.picks.remove(&labels);
         self.healthy.remove(&labels);
+        self.errors.remove(&labels);
+        self.failed_checks.remove(&labels);
+        self.check_seconds.remove(&labels);
         self.responses.remove(&labels);
         self.response_seconds.remove(&labels);
     }

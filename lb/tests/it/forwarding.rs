@@ -96,6 +96,29 @@ async fn lb_forwards_health_but_serves_ready_and_metrics_itself() {
 }
 
 #[tokio::test]
+async fn orders_and_errors_are_counted_apart_from_other_requests() {
+    let router = Router::new().fallback(async |body: String| StatusCode::from_bytes(body.as_bytes()).unwrap());
+    let gateway = Gateway::start(router).await;
+    let lb = Lb::start(&[gateway.addr], &["--lb-health-interval-sec", "0"]).await;
+    for (path, status) in [
+        ("/deliveries", "201"),
+        ("//deliveries/", "200"),
+        ("/deliveries", "422"),
+        ("/deliveries", "503"),
+        ("/deliveries/a/report", "200"),
+        ("/zones", "500"),
+    ] {
+        assert_eq!(lb.post(path, None, status).await.status().as_str(), status);
+    }
+    lb.lines(6).await;
+    for (class, count) in [("2xx", 2), ("4xx", 1), ("5xx", 1)] {
+        assert_eq!(lb.metric(&format!("lb_orders_total{{class=\"{class}\"}}")).await, count);
+    }
+    let errors = format!("lb_backend_errors_total{{backend=\"{}\"}}", gateway.addr);
+    assert_eq!(lb.metric(&errors).await, 2);
+}
+
+#[tokio::test]
 async fn only_end_to_end_headers_are_forwarded() {
     let gateway = gateway().await;
     let lb = Lb::start(&[gateway.addr], &[]).await;

@@ -169,6 +169,13 @@ pub trait Bus: Send + Sync + 'static {
 
     /// True while the broker is reachable.
     fn connected(&self) -> bool;
+
+    /// One round trip to the broker that sends no message. A hung broker stays connected, so the caller needs a timeout.
+    #[doc(hidden)]
+    async fn ping(&self) -> Result<(), PublishError> {
+        let absent = || PublishError::Unavailable("not connected".to_owned());
+        self.connected().then_some(()).ok_or_else(absent)
+    }
 }
 
 /// A stream of deliveries. Dropping it returns the messages that were not yet taken from it. Deliveries that were taken

@@ -98,7 +98,9 @@ where
     start(config, run)
 }
 
-fn start<C, F, Fut>(config: C, run: F) -> ExitCode
+/// [`work`] with settings that are already parsed.
+#[doc(hidden)]
+pub fn start<C, F, Fut>(config: C, run: F) -> ExitCode
 where
     C: Program,
     F: FnOnce(C, Shutdown) -> Fut,

@@ -467,6 +467,17 @@ class Identity(TypedDict):
     """The tenant whose data it creates and may see."""
 
 
+class KvfrontFigures(TypedDict):
+    """How well a kvfront works."""
+
+    failed_operations: int
+    """Those of its operations that have failed, or have an unknown outcome."""
+    operation_seconds: float
+    """The total time of its operations."""
+    round_trip_ms: float
+    """The time of this probe."""
+
+
 class LbCounters(TypedDict):
     """Counters since the load balancer's start. Clients compute rates from differences."""
 
@@ -474,6 +485,10 @@ class LbCounters(TypedDict):
     """Metrics such as `picks_total` and `healthy`, by the gateway's address and the metric's name."""
     ejections: float
     in_flight: float
+    order_seconds: NotRequired[float]
+    """Their total time."""
+    orders: NotRequired[dict[str, float]]
+    """Requests to `POST /deliveries` by status class; `other` if the client gave up."""
     requests: dict[str, float]
     """Requests by status class, such as `2xx`."""
     retries: float
@@ -604,6 +619,8 @@ class Kvfront(TypedDict):
     """Its host and port."""
     error: str | None
     """Why the probe failed."""
+    figures: NotRequired[KvfrontFigures]
+    """Absent if it did not respond."""
     operations: int | None
     """Operations on keys since its start. Null if it did not respond."""
 
@@ -613,6 +630,10 @@ class Probes(TypedDict):
 
     bus_connected: bool
     """Whether the gateway is connected to the message bus."""
+    bus_error: NotRequired[str]
+    """Why it failed."""
+    bus_round_trip_ms: NotRequired[float]
+    """The time of a round trip to the bus; absent if it failed."""
     compose: bool
     """Whether the gateway runs in a container of `compose.yml`."""
     kvfronts: list[Kvfront]

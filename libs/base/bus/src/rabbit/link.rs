@@ -11,7 +11,7 @@ use std::time::Duration;
 use async_compat::Compat;
 use futures_util::StreamExt;
 use http_client::internal::confirm;
-use lapin::options::{BasicPublishOptions, ConfirmSelectOptions};
+use lapin::options::{BasicPublishOptions, BasicQosOptions, ConfirmSelectOptions};
 use lapin::tcp::AsyncTcpStream;
 use lapin::types::FieldTable;
 use lapin::uri::{AMQPScheme, AMQPUri};
@@ -260,6 +260,19 @@ impl Link {
             .with_type(letter.kind.into());
         let sent = self.send(letter.exchange, letter.routing_key, true, properties, letter.body);
         sent.await.map_err(|unsent| self.failed(&letter.address(), unsent))
+    }
+
+    /// Sets a prefetch limit, which needs no permission and has no effect on a channel that only publishes.
+    pub(super) async fn ping(&self) -> Result<(), PublishError> {
+        const SUBJECT: &str = "a probe";
+        self.check_unblocked(SUBJECT)?;
+        let round_trip = async {
+            let channel = self.publisher().await?;
+            channel.basic_qos(0, BasicQosOptions::default()).await?;
+            lock(&self.publishers.idle).push(channel);
+            Ok(())
+        };
+        round_trip.await.map_err(|unsent| self.failed(SUBJECT, unsent))
     }
 
     /// A broker that has blocked publishers would not answer at all.

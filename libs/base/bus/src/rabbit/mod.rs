@@ -237,6 +237,11 @@ impl Bus for Rabbit {
     fn connected(&self) -> bool {
         self.shared.link.borrow().as_ref().is_ok_and(|link| link.is_up())
     }
+
+    async fn ping(&self) -> Result<(), PublishError> {
+        let link = self.shared.link.borrow().clone().map_err(PublishError::Unavailable)?;
+        link.ping().await
+    }
 }
 
 impl Shared {

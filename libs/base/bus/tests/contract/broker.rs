@@ -45,6 +45,7 @@ async fn publishing_fails_fast_while_the_broker_is_away_and_subscriptions_surviv
     let mut readers = bus.subscribe(&news, 10).await;
     bus.publish(&work, body(1)).await.unwrap();
     let unanswered = next(&mut workers).await;
+    bus.ping().await.unwrap();
     bus.publish(&unread, body(7)).await.unwrap();
 
     let broker = blocking(broker, Broker::kill).await;
@@ -57,6 +58,7 @@ async fn publishing_fails_fast_while_the_broker_is_away_and_subscriptions_surviv
             .unwrap_err();
         assert!(matches!(error, PublishError::Unavailable(_)), "{error}");
     }
+    assert!(bus.ping().now_or_never().expect("no wait").is_err());
     // Subscribing does not wait for an absent broker either.
     let mut late = bus.subscribe(&unread, 10).now_or_never().expect("no wait");
     // An answer to an absent broker neither fails nor hangs.
