@@ -9,6 +9,7 @@ import { Filters } from "/dashboard/filters.js";
 import { noteAlerts, noteStats } from "/dashboard/fleet-status.js";
 import { FleetSwitch } from "/dashboard/fleet-switch.js";
 import { age, count } from "/dashboard/format.js";
+import { GeneratorPause } from "/dashboard/generator-pause.js";
 import { History } from "/dashboard/history.js";
 import { onLanguage, t, translate } from "/dashboard/i18n.js";
 import { fillLegend } from "/dashboard/legend.js";
@@ -17,6 +18,7 @@ import { LiveMap } from "/dashboard/map.js";
 import { notice } from "/dashboard/notice.js";
 import { OrderForm } from "/dashboard/order-form.js";
 import { OrderSearch } from "/dashboard/order-search.js";
+import { noteLink, outage } from "/dashboard/outage.js";
 import { Playback } from "/dashboard/playback.js";
 import { Promises } from "/dashboard/promises.js";
 import { cached } from "/dashboard/request.js";
@@ -41,7 +43,8 @@ const state = { link: "connecting", brokenAt: null, heardAt: performance.now(), 
 
 const map = new LiveMap(store, { pick: toggle, mark: (place) => form.takePoint(place) });
 const history = new History();
-store.orderListeners.push((order) => history.note(order));
+const generatorPause = new GeneratorPause(byId("generator-pause"));
+store.orderListeners.push((order) => history.note(order), (order) => generatorPause.note(order));
 const promises = new Promises(byId("promises"), byId("plots"), history);
 const trouble = new Trouble(byId("trouble"), store.drones);
 const light = new Light(byId("trouble"));
@@ -84,6 +87,7 @@ function show(only = null) {
   if (only !== "fleet") showOrders(scene);
   if (only !== "orders") showFleet(scene);
   fleetSwitch.show(scene.isLive);
+  generatorPause.show(scene);
   showCounters(scene);
   showMapState(scene);
 }
@@ -174,7 +178,9 @@ function showLink() {
   if (link === "broken") link = brokenMs > OFFLINE_AFTER_MS ? "offline" : "late";
   const silentMs = performance.now() - state.heardAt;
   if (silentMs > SILENCE_MAX_MS) link = "offline";
-  trouble.set("gateway", link === "offline" ? () => t("trouble.gateway") : null);
+  const isOffline = link === "offline";
+  noteLink({ isOffline, isDoubtful: isOffline || link === "late" || silentMs > SILENCE_MAX_MS / 2 });
+  trouble.set("gateway", isOffline ? () => t(`outage.${outage()}`) : null);
   light.show(link);
   byId("link-age").textContent = link === "offline" ? t("link.old", { age: age(Math.max(brokenMs, silentMs) / 1000) }) : "";
 }

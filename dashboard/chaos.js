@@ -7,6 +7,8 @@ import { idempotencyKey, request } from "/dashboard/request.js";
 
 const MODE_AFTER = { start: "running", stop: "stopped", pause: "paused", isolate: "isolated", slow: "slow" };
 
+const isFaulty = ({ wanted }) => wanted !== "running";
+
 /// Whether an action changes anything in a mode.
 function changes(action, mode) {
   if (action === "join" || action === "leave") return true;
@@ -33,6 +35,17 @@ export class Chaos {
   async update(allowed) {
     this.services = allowed ? await services() : [];
     this.onChange();
+  }
+
+  get hasFaults() {
+    return this.services.some(isFaulty);
+  }
+
+  /// Starts every service that has a fault, whoever injected it. One failure does not keep the others stopped.
+  async endAll() {
+    const fail = (error) => notice(() => t("chaos.notEnded", { why: error.message }));
+    for (const { name } of (await services().catch(() => this.services)).filter(isFaulty)) await act(name, "start").catch(fail);
+    await this.update(true).catch(fail);
   }
 
   /// Shows the buttons of one part. A single drone belongs to the fleet.

@@ -6,6 +6,7 @@ addWords({
   diagram: ["System diagram", "Schema del sistema"],
   "diagram.requests": ["requests", "richieste"],
   "diagram.messages": ["messages", "messaggi"],
+  "diagram.failing": ["slow or failing", "lento o con errori"],
   "diagram.cut": ["interrupted", "interrotto"],
   "group.gateway": ["Gateways", "Gateway"],
   "group.kvfront": ["KV coordinators", "Coordinatori KV"],
@@ -14,12 +15,18 @@ addWords({
   "group.changing": ["KV nodes: {phase} {share}", "Nodi KV: {phase} {share}"],
 
   "rate.requests": ["{rate} req/s", "{rate} rich./s"],
+  "rate.orders": ["{rate} orders/s", "{rate} ordini/s"],
   "rate.messages": ["{rate} msg/s", "{rate} mess./s"],
   "rate.operations": ["{rate} ops/s", "{rate} op./s"],
   "rate.commits": ["{rate} commits/s", "{rate} commit/s"],
 
   "part.healthy": ["healthy", "integro"],
   "part.unhealthy": ["unhealthy", "guasto"],
+  "part.slow": ["slow", "lento"],
+  "part.slow.disk": ["slow disk", "disco lento"],
+  "part.ejected": ["out of rotation", "fuori rotazione"],
+  "part.silent": ["no response", "non risponde"],
+  "part.errors": ["{share} fail", "{share} errori"],
   "part.unknown": ["unknown", "ignoto"],
   "part.gone": ["no longer listed", "non più elencato"],
   "part.outsideRing": ["not in the ring", "fuori dall’anello"],
@@ -34,12 +41,12 @@ addWords({
   "part.faultsOff": ["Fault injection needs CHAOS=1.", "L’iniezione di guasti richiede CHAOS=1."],
 
   "about.none": [
-    "Each box shows the state that the other parts observe. Select one to see its details and to inject a fault. Rates are averages over 10 s.",
-    "Ogni riquadro mostra lo stato osservato dagli altri componenti. Selezionane uno per vederne i dettagli e iniettare un guasto. Le frequenze sono medie su 10 s.",
+    "A box is green if requests through it succeed, filled if it is at fault, and dashed if its requests fail because of another. Boxes show mean times, and edges round trips. Select a box for its details, or to inject a fault.",
+    "Un riquadro è verde se le richieste che lo attraversano riescono, pieno se è in avaria, tratteggiato se le sue richieste falliscono a causa di un altro. I riquadri mostrano i tempi medi, gli archi quelli di andata e ritorno. Seleziona un riquadro per i dettagli, o per iniettare un guasto.",
   ],
   "about.lb": [
-    "The load balancer spreads requests over the healthy gateways.",
-    "Il bilanciatore distribuisce le richieste tra i gateway integri.",
+    "The load balancer spreads requests over the healthy gateways. Its box counts only orders, including those that fail.",
+    "Il bilanciatore distribuisce le richieste tra i gateway integri. Il suo riquadro conta solo gli ordini, anche quelli falliti.",
   ],
   "about.gateway": [
     "A stateless server of the REST API and of this page. Its health is as lb sees it.",

@@ -10,6 +10,8 @@ const SHAPES = {
   filling: "M8 1a7 7 0 1 1 0 14A7 7 0 0 1 8 1Zm0 2v10A5 5 0 0 0 8 3Z",
   suspected: "M8 1 15.500 14.500H.5Zm-1 5v4h2V6Zm0 5v2h2v-2Z",
   down: "M2 2h12v12H2Zm3.100 4.500L6.600 8l-1.500 1.500 1.400 1.400L8 9.400l1.500 1.500 1.400-1.400L9.400 8l1.500-1.500-1.400-1.400L8 6.600 6.500 5.100Z",
+  slow: "M3 1h10v3L9.500 8 13 12v3H3v-3l3.500-4L3 4Z",
+  affected: "M8 1a7 7 0 1 1 0 14A7 7 0 0 1 8 1ZM4 7v2h8V7Z",
   unknown: "M8 1a7 7 0 1 1 0 14A7 7 0 0 1 8 1Zm0 2a5 5 0 1 0 0 10A5 5 0 0 0 8 3Z",
 };
 export const stateShape = (state) => SHAPES[state] ?? SHAPES.suspected;

@@ -7,36 +7,42 @@ import "/dashboard/cluster-change-words.js";
 import "/dashboard/cluster-diagram-words.js";
 import { isShown, onAddress, pause, remember } from "/dashboard/address.js";
 import { act, Chaos, services } from "/dashboard/chaos.js";
+import { diagnose, kvTrouble } from "/dashboard/cluster-blame.js";
 import { ChangePanel, copiedShare, phaseName } from "/dashboard/cluster-change.js";
 import { Details } from "/dashboard/cluster-details.js";
 import { Diagram } from "/dashboard/cluster-diagram.js";
 import { showDispatchers } from "/dashboard/cluster-dispatchers.js";
 import { NodeCards, shownState } from "/dashboard/cluster-nodes.js";
 import { partsOf } from "/dashboard/cluster-parts.js";
-import { Rates } from "/dashboard/cluster-rates.js";
+import { Delays, Rates } from "/dashboard/cluster-rates.js";
 import { RingDrawing } from "/dashboard/cluster-ring.js";
 import { Journey } from "/dashboard/cluster-journey.js";
 import { byId, fillTable, setAttribute, setText } from "/dashboard/dom.js";
 import { fleetStatus } from "/dashboard/fleet-status.js";
 import { amount, count, rate } from "/dashboard/format.js";
 import { onLanguage, statusName, t, translate } from "/dashboard/i18n.js";
+import { outage } from "/dashboard/outage.js";
 import { request } from "/dashboard/request.js";
 
 const PERIOD_MS = 450; // the gateway renews its data every 400 ms, so what is shown is less than a second old
 const SLOW_PERIOD_MS = 1000; // for the sources other than `/cluster`
-const BACKOFF_MAX_MS = 8000;
+const BACKOFF_MAX_MS = 2000;
 const LATE_FAILURES = 2;
+const RECOVERY_MS = 5000; // after an outage of the KV, until heartbeats and reports are current again
 
 const view = byId("cluster-view");
 
 const rates = { kv: new Rates(), node: new Rates(), lb: new Rates(), bus: new Rates(), kvfront: new Rates() };
-/// The last response of each source, or null while it fails. `nodes` are the last known ones.
-const sources = { status: null, probes: null, dispatchers: null, nodes: [] };
+const delays = { gateway: new Delays(), bus: new Delays(), kvfront: new Delays() };
+/// The last response of each source, or null while it fails. `nodes` and `gatewayAddresses` are the last known ones.
+const sources = { status: null, probes: null, dispatchers: null, nodes: [], gatewayAddresses: [] };
 /// These stay known during an outage.
 const installation = { engine: "kvstore", isCompose: false };
-const selection = { name: null, part: undefined };
+const selection = { name: null };
 let dispatchersError = null;
+let statusError = "";
 let failures = 0;
+let kvFailedMs = -Infinity;
 /// The panel, once it is loaded. Only a system with fault injection needs its files.
 let experiments = null;
 let experimentsLoading = null;
@@ -84,18 +90,35 @@ function nodesCaption() {
   return t("group.changing", { phase: phaseName(phase), share: amount(100 * copiedShare(change.change), " %") });
 }
 
-function showParts() {
+/// Null while a gateway responds, if only to this view.
+const currentOutage = () => (failures > 0 ? outage() : null);
+
+function showDiagnosis() {
   const colourOf = (name) => (ring.ring?.nodes.includes(name) ? ring.colourOf(name) : undefined);
-  const { stats, alerts } = fleetStatus();
-  const parts = partsOf({ ...sources, stats, alerts, rates, colourOf, services: chaos.services });
-  let part = parts.find(({ name }) => name === selection.name);
-  // Compose removes a stopped gateway from DNS, and lb forgets it. It stays while selected, with the command that starts it.
-  if (!part && selection.part?.kind === "gateway" && selection.part.container && selection.part.name === selection.name) {
-    part = { ...selection.part, state: "down", label: t("part.gone"), metric: "" };
-    parts.push(part);
-  }
-  selection.part = part;
+  const outage = currentOutage();
+  const current = outage ? { status: null, probes: null, dispatchers: null } : fleetStatus();
+  const known = { ...sources, ...current, outage, rates, delays, colourOf, services: chaos.services };
+  const observed = partsOf(known);
+  const trouble = kvTrouble(observed, known.status?.kv);
+  if (trouble?.label) kvFailedMs = performance.now();
+  const isRecovering = performance.now() - kvFailedMs < RECOVERY_MS;
+  const failedOrders = rates.lb.share("failed orders", "orders");
+  const { parts, orders, headline, explanation } = diagnose(observed, { outage, trouble, isKnown: Boolean(known.status), isRecovering, failedOrders });
+  setAttribute(byId("diagnosis"), "data-orders", orders);
+  setText(byId("diagnosis-headline"), headline);
+  setText(byId("diagnosis-explanation"), [explanation, outage ? "" : statusError].filter(Boolean).join(" "));
+  setAttribute(view, "data-stale", sources.nodes.length > 0 && !known.status?.kv.says);
+  setText(byId("cluster-orders"), rate(known.status && rates.lb.of("accepted orders")));
+  return parts;
+}
+
+function showParts() {
+  const parts = showDiagnosis();
+  const part = parts.find(({ name }) => name === selection.name);
+  const { stats } = fleetStatus();
   const canInject = chaos.services.length > 0;
+  byId("end-faults").hidden = !canInject;
+  setAttribute(byId("end-faults"), "aria-disabled", !chaos.hasFaults);
   const fleet = part?.kind === "drones" ? Object.entries(stats?.fleet ?? {}) : [];
   diagram.show(parts, selection.name, nodesCaption());
   details.show(part, { ...installation, canInject, counts: fleet.map(([status, drones]) => [statusName(status), count(drones)]) });
@@ -118,9 +141,7 @@ function showEngine({ engine, nodes, alarms = [] }) {
   setText(byId("cluster-alarms"), alarms.join(", ") || t("cluster.noAlarm"));
 }
 
-function showKv({ says, error }) {
-  setText(byId("cluster-error"), error ? t("cluster.silentKv", { why: error }) : "");
-  setAttribute(view, "data-kv", error ? "away" : says.status);
+function showKv({ says }) {
   if (!says) return;
   says.engine ??= "kvstore"; // an older kvfront
   const inRing = new Map(says.change?.nodes.map((node) => [node.name, node]));
@@ -146,17 +167,34 @@ function showKv({ says, error }) {
   setAttribute(byId("cluster-hints"), "data-count", says.hints_waiting);
 }
 
+/// Compose removes a stopped gateway from DNS, and lb forgets it. It stays here until another address takes its place.
+function noteGateways(listed) {
+  const known = sources.gatewayAddresses;
+  const gone = installation.isCompose ? known.filter((address) => !listed.includes(address)) : [];
+  sources.gatewayAddresses = [...listed, ...gone.slice(0, Math.max(0, known.length - listed.length))].sort();
+}
+
+/// An order that the API rejects for its contents, with 4xx, has not failed.
+function orderCounters({ orders, order_seconds: seconds }) {
+  if (!orders) return {};
+  const all = Object.values(orders).reduce((sum, count) => sum + count, 0);
+  return { orders: all, "order seconds": seconds, "accepted orders": orders["2xx"], "failed orders": orders["5xx"] + orders.other };
+}
+
 function showLb({ says, error }) {
   const backends = Object.entries(says?.backends ?? {});
   const counters = backends.flatMap(([address, metrics]) => Object.entries(metrics).map(([name, value]) => [`${name} ${address}`, value]));
-  rates.lb.add({ ...Object.fromEntries(counters), count: says?.upstream_count, seconds: says?.upstream_seconds });
-  const meanOf = (seconds, responses) => amount((1000 * rates.lb.of(seconds)) / rates.lb.of(responses), " ms");
+  rates.lb.add({ ...Object.fromEntries(counters), ...orderCounters(says ?? {}), count: says?.upstream_count, seconds: says?.upstream_seconds });
+  delays.gateway.add(Object.fromEntries(backends.map(([address, metrics]) => [address, 1000 * metrics.check_seconds])));
+  if (says) noteGateways(backends.map(([address]) => address));
+  const meanOf = (seconds, responses) => amount(rates.lb.meanMs(seconds, responses), " ms");
   const summary = () => t("lb.note", { rate: rate(rates.lb.of("count")), mean: meanOf("seconds", "count"), busy: count(says.in_flight), retries: count(says.retries) });
   setText(byId("lb-note"), says ? summary() : error ? "" : t("lb.unset"));
   fillTable(byId("lb-table"), backends.map(([address, metrics]) => [
     chaos.services.find((service) => service.address === address)?.name ?? address,
     rate(rates.lb.of(`picks_total ${address}`)),
     meanOf(`answer_seconds_total ${address}`, `answers_total ${address}`),
+    rate(rates.lb.of(`errors_total ${address}`)),
     count(metrics.picks_total),
   ]).sort());
 }
@@ -169,11 +207,23 @@ function showRabbit({ says, error }) {
   byId("rabbit-queues").hidden = rows.length === 0;
 }
 
+function noteProbes(probes) {
+  installation.isCompose = probes?.compose ?? installation.isCompose;
+  const kvfronts = probes?.kvfronts ?? [];
+  const counters = kvfronts.flatMap(({ operations, figures }, place) =>
+    [[`all ${place}`, operations], [`failed ${place}`, figures?.failed_operations], [`seconds ${place}`, figures?.operation_seconds]]);
+  rates.kvfront.add(Object.fromEntries(counters));
+  delays.kvfront.add({ ...kvfronts.map(({ figures }) => figures?.round_trip_ms) });
+  delays.bus.add({ bus: probes?.bus_round_trip_ms });
+}
+
 async function look() {
   const status = await request("/cluster");
   // The ring may be a moment older or newer than the status. Then it is fetched again with the next look.
   if (status.kv.says?.ring && status.kv.says.epoch !== ring.ring?.epoch) ring.setRing(await request("/cluster/ring"));
   sources.status = status;
+  failures = 0;
+  statusError = "";
   showKv(status.kv);
   showLb(status.lb);
   showRabbit(status.rabbit);
@@ -189,7 +239,6 @@ async function followStatus() {
     if (isShown("cluster")) {
       try {
         await look();
-        failures = 0;
         waitMs = PERIOD_MS;
       } catch (error) {
         failures += 1;
@@ -197,7 +246,7 @@ async function followStatus() {
         waitMs = failures < LATE_FAILURES ? PERIOD_MS / 4 : Math.min(waitMs * 2, BACKOFF_MAX_MS);
         if (failures >= LATE_FAILURES) {
           sources.status = null;
-          setText(byId("cluster-error"), t("cluster.silent", { why: error.message }));
+          statusError = `(${error.message})`;
         }
         // The switches work without a gateway.
         await chaos.update(true).catch(showParts);
@@ -208,10 +257,14 @@ async function followStatus() {
 }
 
 /// Polls one source by itself, so that a hung service delays no other. A single failure, as when a gateway stops, is ignored.
+/// It rests during an outage: a browser opens only six connections, and the fault buttons need one.
 async function follow(name, path, onResult) {
   let failuresInRow = 0;
   for (;;) {
-    if (isShown("cluster")) {
+    if (isShown("cluster") && currentOutage()) {
+      sources[name] = null;
+      showParts();
+    } else if (isShown("cluster")) {
       const { response = null, error = null } = await request(path).then((response) => ({ response }), (error) => ({ error }));
       failuresInRow = error ? failuresInRow + 1 : 0;
       if (!error || failuresInRow >= LATE_FAILURES) {
@@ -240,12 +293,13 @@ onAddress("cluster", (address) => {
 details.root.addEventListener("keydown", (event) => {
   if (event.key === "Escape") diagram.focus(selection.name);
 });
+byId("end-faults").addEventListener("click", () => {
+  experiments?.cancel();
+  chaos.endAll();
+});
 followStatus();
 follow("dispatchers", "/cluster/dispatchers", (list, error) => {
   dispatchersError = error;
   showDispatchers(list, error);
 });
-follow("probes", "/cluster/probes", (probes) => {
-  installation.isCompose = probes?.compose ?? installation.isCompose;
-  rates.kvfront.add({ ...probes?.kvfronts.map(({ operations }) => operations) });
-});
+follow("probes", "/cluster/probes", noteProbes);

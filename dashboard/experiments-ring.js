@@ -2,7 +2,7 @@
 // viewer may stop or pause a node meanwhile.
 
 import { journeyOf } from "/dashboard/cluster-journey.js";
-import { copyOf, Failed, insist, unharmed } from "/dashboard/experiments.js";
+import { atOnce, copyOf, Failed, insist, unharmed } from "/dashboard/experiments.js";
 import { request } from "/dashboard/request.js";
 
 export const NODE = "kvstore_d";
@@ -101,9 +101,9 @@ export const RING_EXPERIMENTS = [
     steps: [
       withoutNode,
       startNode,
-      orderWhileCopying,
-      (run) => changeEnds(run, "member"),
-      keyHasMoved,
+      atOnce(orderWhileCopying),
+      atOnce((run) => changeEnds(run, "member")),
+      atOnce(keyHasMoved),
       (run) => ringBecomes(run, ({ tidying }) => !tidying),
       unharmed,
     ],

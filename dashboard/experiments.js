@@ -5,6 +5,7 @@
 import { currentCity } from "/dashboard/city-feed.js";
 import { journeyOf } from "/dashboard/cluster-journey.js";
 import { el, setAttribute, setText } from "/dashboard/dom.js";
+import { Cancelled } from "/dashboard/experiments-pace.js";
 import { t } from "/dashboard/i18n.js";
 
 const LOOK_EVERY_MS = 250;
@@ -38,9 +39,8 @@ export function insist(holds, key, values) {
 
 /// One run of one experiment.
 class Run {
-  constructor(tools, tell) {
+  constructor(tools) {
     Object.assign(this, tools);
-    this.tell = tell;
     this.orders = [];
   }
 
@@ -49,6 +49,7 @@ class Run {
     const end = performance.now() + limitMs;
     let trouble = "";
     while (performance.now() < end) {
+      this.pace?.check();
       try {
         const result = await holds();
         if (result) return result;
@@ -61,6 +62,7 @@ class Run {
   }
 
   async do(service, action) {
+    this.pace?.check();
     await this.act(service, action);
     const wanted = { stop: "stopped", start: "running", pause: "paused", slow: "slow" }[action];
     if (!wanted) return;
@@ -124,6 +126,11 @@ class Run {
 export const wholeAgain = (run, node) => run.until(() => isWhole(node));
 export const shownAway = (run, node) => run.until(() => ["suspected", "down"].includes(card(node).state));
 
+const shownDown = (run, name) => run.until(() => document.querySelector(`[data-part=${name}]`)?.dataset.state === "down");
+
+/// A step that must not wait for the viewer, because what it checks passes by itself.
+export const atOnce = (step) => Object.assign((run) => step(run), { isAtOnce: true });
+
 /// The last step of each experiment, with the same text everywhere.
 export const unharmed = (run) => run.unharmed();
 
@@ -186,7 +193,7 @@ export const EXPERIMENTS = [
     id: "bus",
     mend: [["bus", "start"]],
     steps: [
-      (run) => run.do("bus", "stop"),
+      async (run) => (await run.do("bus", "stop"), shownDown(run, "bus")),
       (run) => run.order(),
       (run) => run.unharmed(),
       () => insist(members().every(isWhole), "exp.notAll"),
@@ -199,7 +206,7 @@ export const EXPERIMENTS = [
     id: "gateway",
     mend: [["gateway_1", "start"]],
     steps: [
-      (run) => run.do("gateway_1", "stop"),
+      async (run) => (await run.do("gateway_1", "stop"), shownDown(run, "gateway_1")),
       async () => {
         for (let asked = 0; asked < READS; asked += 1) {
           const answer = await fetch("/zones", { cache: "no-store", signal: AbortSignal.timeout(ORDER_TIMEOUT_MS) });
@@ -229,7 +236,7 @@ export const EXPERIMENTS = [
   },
 ];
 
-export const MARKS = { waiting: "○", running: "◌", ok: "✓", failed: "✕" };
+export const MARKS = { waiting: "○", next: "▸", running: "◌", ok: "✓", failed: "✕" };
 
 export class Experiment {
   constructor(script, tools) {
@@ -237,7 +244,6 @@ export class Experiment {
     const key = `exp.${script.id}`;
     this.key = key;
     this.verdict = el("span", { class: "verdict", role: "status" });
-    this.button = el("button", { type: "button", class: "primary", "data-i18n": "exp.run" }, t("exp.run"));
     this.steps = script.steps.map((step, number) => {
       const mark = el("span", { class: "step-mark", "aria-hidden": "true" }, MARKS.waiting);
       const note = el("div", { class: "step-note" });
@@ -245,7 +251,7 @@ export class Experiment {
       return { mark, note, root: el("li", { "data-step": "waiting" }, mark, el("span", { "data-i18n": words }, t(words)), note) };
     });
     this.root = el("article", { class: "experiment", "data-testid": "experiment", "data-experiment": script.id, "data-result": "waiting" },
-      el("header", {}, el("h3", { "data-i18n": key }, t(key)), this.verdict, this.button),
+      el("header", {}, el("h3", { "data-i18n": key }, t(key)), this.verdict),
       el("p", { class: "muted", "data-i18n": `${key}.about` }, t(`${key}.about`)),
       el("ol", {}, ...this.steps.map((step) => step.root)),
       script.source && el("p", { class: "source" }, el("span", { "data-i18n": "exp.source" }, t("exp.source")), " ", el("code", { class: "code", lang: "zxx" }, script.source)));
@@ -258,7 +264,7 @@ export class Experiment {
     setText(step.mark, MARKS[state]);
     step.said = note;
     this.say(step);
-    if (state !== "waiting") this.reveal(step.root);
+    if (state !== "waiting" && state !== "next") this.reveal(step.root);
   }
 
   /// Scrolls only the panel. `scrollIntoView` would also move the page, away from what the viewer reads.
@@ -281,8 +287,9 @@ export class Experiment {
   /// Updates the texts after a change of language.
   words() {
     const { result } = this.root.dataset;
-    setAttribute(this.button, "aria-label", t("exp.runThis", { title: t(this.key) }));
-    setText(this.verdict, result === "waiting" ? "" : t(`exp.${result}`));
+    const done = this.steps.findIndex(({ root }) => root.dataset.step === "next");
+    if (done > 0) setText(this.verdict, t("exp.paused", { done, all: this.steps.length }));
+    else setText(this.verdict, result === "waiting" ? "" : t(`exp.${result}`));
     for (const step of this.steps) this.say(step);
   }
 
@@ -292,29 +299,36 @@ export class Experiment {
     this.setResult("waiting");
   }
 
-  /// Resolves to whether all steps have passed.
-  async run() {
+  /// Resolves to whether all steps have passed. A cancelled run leaves no result.
+  async run(pace) {
     this.wait();
     this.setResult("running");
     this.root.closest(".experiment-body").scrollTop = 0;
-    const run = new Run({ ...this.tools, mend: [...(this.script.mend ?? [])] });
+    const run = new Run({ ...this.tools, pace, mend: [...(this.script.mend ?? [])] });
     let good = true;
     for (const [number, make] of this.script.steps.entries()) {
       const step = this.steps[number];
-      this.set(step, "running");
       try {
+        if (number > 0 && !make.isAtOnce) {
+          this.set(step, "next");
+          await pace.nextStep();
+        }
+        this.set(step, "running");
+        this.words();
         const { node } = this.script;
         if (node && number === 0) insist(members().includes(node), "exp.absent", { node });
         const note = await make(run);
         this.set(step, "ok", Array.isArray(note) || note instanceof Element ? note : null);
       } catch (error) {
-        this.set(step, "failed", error instanceof Failed ? [error.key, error.values] : error.message);
+        if (!(error instanceof Cancelled)) this.set(step, "failed", error instanceof Failed ? [error.key, error.values] : error.message);
         good = false;
         break;
       }
     }
-    for (const [service, action] of run.mend) await run.do(service, action).catch(() => {});
-    this.setResult(good ? "ok" : "failed");
-    return good;
+    const repair = new Run(this.tools);
+    for (const [service, action] of run.mend) await repair.do(service, action).catch(() => {});
+    if (pace.isCancelled) this.wait();
+    else this.setResult(good ? "ok" : "failed");
+    return good && !pace.isCancelled;
   }
 }

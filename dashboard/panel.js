@@ -4,6 +4,7 @@ import { CardBody, orderFacts, orderSteps } from "/dashboard/card.js";
 import { chargerCard, noFlyCard } from "/dashboard/city-cards.js";
 import { button, el, setAttribute, setBadge, setText } from "/dashboard/dom.js";
 import { DroneActions } from "/dashboard/drone-actions.js";
+import { requestFacts } from "/dashboard/drone-request.js";
 import { troubleOf } from "/dashboard/drone-trouble.js";
 import { amount, point, shortId, zone } from "/dashboard/format.js";
 import { t, typeName } from "/dashboard/i18n.js";
@@ -75,7 +76,7 @@ export class Panel {
       this.fill(title, null, [{ note: t(order === undefined ? "map.loading" : scene.isLive ? "detail.unknown" : "detail.notYet") }]);
       return;
     }
-    const facts = [...orderFacts(order, scene.now()), [t("route"), `${zone(order.origin_zone)} → ${zone(order.destination_zone)}`]];
+    const facts = [...requestFacts(order), ...orderFacts(order, scene.now()), [t("route"), `${zone(order.origin_zone)} → ${zone(order.destination_zone)}`]];
     const links = order.drone_id ? [{ drone: order.drone_id, text: order.drone_id }] : [];
     const warning = warningOf(id);
     this.fill(title, order.status, [...(warning ? [{ warning }] : []), { facts }, { links }, { title: t("detail.history") }, { steps: orderSteps(order) }]);

@@ -9,7 +9,9 @@ import { setTabTitle } from "/dashboard/tab-title.js";
 addWords({
   "severity.critical": ["Critical", "Critico"],
   "severity.warning": ["Warning", "Avviso"],
-  "trouble.gateway": ["No gateway responds. This data is stale.", "Nessun gateway risponde. Ciò che vedi qui è vecchio."],
+  "outage.lb": ["lb does not respond, or this device is offline. This data is stale.", "lb non risponde, o questo dispositivo è offline. Ciò che vedi qui è vecchio."],
+  "outage.unknown": ["No response. This data is stale.", "Nessuna risposta. Ciò che vedi qui è vecchio."],
+  "outage.gateways": ["No gateway responds. This data is stale.", "Nessun gateway risponde. Ciò che vedi qui è vecchio."],
   "trouble.kv": ["Orders are rejected: the KV does not respond.", "Gli ordini sono rifiutati: il KV non risponde."],
   "trouble.quorum": ["Orders are rejected: only {up} of {all} KV nodes respond.", "Gli ordini sono rifiutati: rispondono solo {up} nodi KV su {all}."],
   "trouble.disk": ["Orders may be rejected: the disk is full on {nodes}.", "Gli ordini possono essere rifiutati: il disco è pieno su {nodes}."],

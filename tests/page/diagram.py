@@ -16,9 +16,8 @@ def inject(page: Page, action: str, service: str) -> None:
     page.get_by_role("button", name=f"{action} {service}", exact=True).click()
 
 
-def start_experiment(page: Page, name: str) -> Locator:
+def start_experiment(page: Page, name: str, button: str = "Run to the end") -> Locator:
     """Returns the experiment's card."""
     page.get_by_role("combobox", name="Experiment").select_option(name)
-    card = page.locator(f"[data-experiment={name}]")
-    card.get_by_role("button").click()
-    return card
+    page.get_by_role("button", name=button).click()
+    return page.locator(f"[data-experiment={name}]")

@@ -8,7 +8,7 @@ import pytest
 from diagram import LAPTOP, PHONE, inject, part, start_experiment
 from one_process import LOGS, ROOT, wait_for
 from people import serious_faults
-from playwright.sync_api import Page, expect
+from playwright.sync_api import Page, ViewportSize, expect
 from scripted_ring import Ring, Script, serving
 from small_system import WAIT_SEC, System
 
@@ -17,6 +17,18 @@ NODES = ["kvstore_a", "kvstore_b", "kvstore_c"]
 GATEWAYS = ["gateway_1", "gateway_2", "gateway_3"]
 PARTS = ["lb", *GATEWAYS, "bus", "dispatcher", "drones", "kvfront", "kvfront_2", *NODES]
 POSITIVE = re.compile(r"^[1-9]")
+IS_UNCOVERED = """(box) => {
+  const { x, width, top, bottom } = box.getBoundingClientRect();
+  return [top + 2, bottom - 2].every((y) => box.contains(document.elementFromPoint(x + width / 2, y)));
+}"""
+
+
+@pytest.fixture(autouse=True)
+def repaired(system: System) -> Iterator[None]:
+    """A failed test leaves no fault to the next."""
+    yield
+    for service in system.call("GET", "/chaos")["services"]:
+        system.call("POST", f"/chaos/{service['name']}/start")
 
 
 def visit(page: Page, url: str) -> None:
@@ -50,7 +62,7 @@ def compose(page: Page) -> Iterator[Script]:
 def test_hints_rise_and_drain_without_scrolling(page: Page, system: System) -> None:
     visit(page, f"{system.lb}/dashboard#cluster")
     expect_healthy(page)
-    for name, unit in {"lb": "req/s", "gateway_1": "req/s", "kvfront": "ops/s", "kvstore_a": "commits/s"}.items():
+    for name, unit in {"lb": "orders/s", "gateway_1": "req/s", "kvfront": "ops/s", "kvstore_a": "commits/s"}.items():
         expect(part(page, name)).to_contain_text(unit)
     expect(part(page, "bus")).not_to_contain_text("/s")
 
@@ -72,17 +84,40 @@ def test_hints_rise_and_drain_without_scrolling(page: Page, system: System) -> N
     expect_one_screen(page)
 
 
-def test_each_kind_of_part_is_observed_to_fail(page: Page, system: System) -> None:
-    visit(page, f"{system.lb}/dashboard#cluster")
-    faults = {"gateway_2": "stop", "kvfront_2": "pause", "bus": "isolate", "dispatcher": "stop"}
-    for name, action in faults.items():
-        inject(page, action, name)
-    for name in faults:
-        expect(part(page, name)).to_contain_text("unhealthy")
-    page.screenshot(path=LOGS / "diagram-faults.png")
-    for name in faults:
-        inject(page, "start", name)
+@pytest.mark.parametrize("size", [LAPTOP, PHONE], ids=["laptop", "phone"])
+def test_an_experiment_waits_after_each_step(page: Page, system: System, size: ViewportSize) -> None:
+    page.set_viewport_size(size)
+    page.goto(f"{system.lb}/dashboard#cluster")
     expect_healthy(page)
+    card = start_experiment(page, "bus", "First step")
+    for done in range(1, card.locator("li").count()):
+        expect(card.get_by_role("status")).to_contain_text(f"step {done} of")
+        expect(part(page, "bus")).to_have_attribute("data-state", "down" if done < 5 else "up")
+        expect(card.locator("li[data-step=ok]").last).to_be_in_viewport(ratio=0.9)
+        page.screenshot(path=LOGS / f"diagram-step-{done}-{size['width']}.png")
+        for box in page.get_by_test_id("part").all():
+            assert box.evaluate(IS_UNCOVERED), box.inner_text()
+        page.get_by_role("button", name="Next step").click()
+    expect(card).to_have_attribute("data-result", "ok")
+    assert not serious_faults(page)
+
+
+@pytest.mark.parametrize("way", ["cancel", "end", "reload", "another"])
+def test_an_abandoned_experiment_leaves_no_fault(page: Page, system: System, way: str) -> None:
+    visit(page, f"{system.lb}/dashboard#cluster")
+    expect_healthy(page)
+    card = start_experiment(page, "lww", "First step")
+    expect(card.get_by_role("status")).to_contain_text("step 1 of")
+    expect(page.locator(".part[data-mode=stopped]")).to_have_count(2)
+    if way == "reload":
+        page.reload()
+    if way == "another":
+        expect(start_experiment(page, "cas")).to_have_attribute("data-result", "ok")
+    else:
+        page.get_by_role("button", name="Cancel" if way == "cancel" else "End all faults").click()
+    expect(card).to_have_attribute("data-result", "waiting")
+    expect_healthy(page)
+    expect(page.get_by_role("button", name="End all faults")).to_be_disabled()
 
 
 def test_an_experiment_runs_beside_the_diagram(page: Page, system: System) -> None:
@@ -167,6 +202,10 @@ def test_compose_gets_commands_to_paste(page: Page, compose: Script) -> None:
     del compose.lb["says"]["backends"]["172.18.0.6:8000"]
     expect(gateway).to_contain_text("no longer listed")
     expect_command("start", "gateways start")
+    part(page, "drones").click()
+    expect(page.get_by_test_id("diagnosis")).to_contain_text("172.18.0.6:8000 (no longer listed)")
+    compose.lb["says"]["backends"]["172.18.0.9:8000"] = {"picks_total": 1, "healthy": 1}
+    expect(gateway).to_have_count(0)
 
     compose.probes["compose"] = False
     expect(page.get_by_test_id("part-details")).to_contain_text("needs CHAOS=1")
