@@ -3,6 +3,7 @@
 #   docker compose up -d --build      then open http://127.0.0.1:8080/dashboard
 #   docker compose down               keeps the data; `down -v` forgets it
 #
+# compose.quick.yml has a shorter build, for people who edit the code.
 # Works with today's `docker compose` and with docker-compose 1.29.2.
 # Every ${NAME:-default} can be set in the environment or in a file `.env` next to this one. Program settings that are
 # listed without a value are handed on when set, else the program's own default holds (`--help` lists them).
@@ -473,7 +474,7 @@ services:
       lb: { condition: service_healthy }
 
   # etcd as the KV's engine, when asked for (docs/kv/etcd.md):
-  #   KV_BACKENDS=etcd://etcd_a,etcd_b,etcd_c docker compose --profile etcd up -d --build
+  #   KV_BACKENDS=etcd://etcd_a,etcd_b,etcd_c docker compose --profile etcd up -d
   etcd_a: &etcd
     <<: *hardened
     build: { context: deploy/etcd, network: host }

@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from harness import BUILD_SEC, ROOT, Failed
+from harness import BUILD_SEC, ROOT, Failed, compose_commands
 from one_process import Checks
 
 PACKAGE = '[package]\nname = "{}"\nversion = "0.1.0"\nedition = "2024"\n[dependencies]\n'
@@ -95,8 +95,26 @@ def check_rebuilds(checks: Checks, scratch: Path) -> None:
         checks.check(f"{edited or 'the first build'} compiles exactly {crates}", found == (crates, says), found)
 
 
+def check_quick_image(checks: Checks) -> None:
+    def runtime(name: str, stage: str) -> list[str]:
+        """The stage's instructions, without those that only one file needs."""
+        text = (ROOT / "deploy" / name).read_text().split(f" AS {stage}\n")[1].split("\nFROM ")[0]
+        return [line for line in text.splitlines() if line and not line.startswith(("#", "LABEL", "COPY"))]
+
+    same = runtime("quick.Dockerfile", "runtime") == runtime("Dockerfile", "runtime-base")
+    checks.check("the quick image runs its programs like the default one", same)
+    texts = [(ROOT / "deploy" / name).read_text() for name in ("Dockerfile", "quick.Dockerfile")]
+    default, quick = (re.findall(r"ARG \w+_IMAGE=.*", text) for text in texts)
+    checks.check("and has the same base images", default == quick != [], quick)
+    for compose in compose_commands():
+        merged = run(ROOT, *compose, "-f", "compose.yml", "-f", "compose.quick.yml", "--profile", "chaos", "config")
+        selected = merged.count("dockerfile: deploy/quick.Dockerfile") == 2 and "deploy/Dockerfile" not in merged
+        checks.check(f"`{' '.join(compose)}` builds it with compose.quick.yml", selected)
+
+
 def check_layers(checks: Checks, programs: Path) -> None:
     """`programs` is the folder in which cargo has built this checkout."""
     with tempfile.TemporaryDirectory() as scratch:
         check_our_sources(checks, Path(scratch), programs)
         check_rebuilds(checks, Path(scratch))
+    check_quick_image(checks)

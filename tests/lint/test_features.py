@@ -1,5 +1,6 @@
-"""After `cargo run --release`, a build of all programs compiles no crate again."""
+"""After `cargo run --release`, no build in the manual compiles a crate again."""
 
+import re
 import subprocess
 from collections import defaultdict
 from pathlib import Path
@@ -23,3 +24,10 @@ def test_dronedispatch_and_the_workspace_enable_the_same_features() -> None:
     assert alone == {crate: together[crate] for crate in alone}, (
         "enable the missing features in dronedispatch/Cargo.toml"
     )
+
+
+def test_the_manual_builds_no_package_alone() -> None:
+    """Alone, a package enables fewer features of its dependencies, so Cargo would compile most crates again."""
+    pages = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]
+    alone = re.compile(r"cargo (?:run|build) --release (?:-p|--package) .*")
+    assert not [(page.name, command) for page in pages for command in alone.findall(page.read_text())]
