@@ -1,5 +1,6 @@
 // Separates the parts that have failed from those that only suffer from it, and says whether orders work, and why.
 
+import { isDataLost } from "/dashboard/cluster-nodes.js";
 import { addWords, t, wordOr } from "/dashboard/i18n.js";
 
 addWords({
@@ -34,17 +35,26 @@ addWords({
     "Each read and write needs a quorum of nodes, and too few can vote.",
     "Ogni lettura e scrittura richiede un quorum di nodi, e troppo pochi possono votare.",
   ],
+  "why.dataLost": [
+    "Too many nodes have lost their data for a refill. Restore a backup, or start over with an empty data folder.",
+    "Troppi nodi hanno perso i dati per essere riempiti. Ripristina un backup, o ricomincia con una cartella dati vuota.",
+  ],
   "why.someQuorum": [
     "Some keys have too few voting nodes for a quorum.",
     "Alcune chiavi hanno troppo pochi nodi votanti per un quorum.",
   ],
   "why.storage": ["The KV’s storage rejects requests.", "L’archivio del KV rifiuta delle richieste."],
-  "why.errors": ["Requests have failed in the last seconds.", "Negli ultimi secondi alcune richieste sono fallite."],
+  "why.errors": ["Requests have failed in the last 4 s.", "Negli ultimi 4 s alcune richieste sono fallite."],
+  "why.earlierErrors": ["Dashed parts had errors in the last 4 s.", "I componenti tratteggiati hanno avuto errori negli ultimi 4 s."],
   "why.inRotation": [
     "lb still sends requests there. It retries an order elsewhere only if that has an Idempotency-Key.",
     "lb vi manda ancora richieste. Ripete un ordine altrove solo se questo ha una Idempotency-Key.",
   ],
-  "why.gateway": ["lb passes requests to the other gateways.", "lb passa le richieste agli altri gateway."],
+  "why.gateway": ["lb passes new requests to the other gateways.", "lb passa le nuove richieste agli altri gateway."],
+  "why.stranded": [
+    "Those that lb had already sent there have failed or timed out.",
+    "Quelli che lb vi aveva già mandato sono falliti o scaduti.",
+  ],
   "why.kvfront": ["The services use another coordinator.", "I servizi usano un altro coordinatore."],
   "why.kvstore": ["The other nodes form a quorum.", "Gli altri nodi formano un quorum."],
   "why.bus": [
@@ -75,6 +85,9 @@ const FAULTY = ["down", "suspected", "filling", "slow"];
 /** A smaller share is a single lost race among many operations. */
 const ERRORS_MIN = 0.01;
 
+/** Figures to hide while the KV fails. A node then commits only promises, and most requests that a gateway serves are this page's. */
+const MISLEADING = { kvstore: { metric: "", latencyMs: undefined }, gateway: { errors: undefined } };
+
 const hasErrors = (part) => part.errors >= ERRORS_MIN;
 const ofKind = (parts, kind) => parts.filter((part) => part.kind === kind);
 const areAllDown = (parts, kind) => ofKind(parts, kind).every(({ state }) => state === "down");
@@ -88,8 +101,10 @@ function quorumShare({ quorum_share: share, up, quorum }) {
 export function kvTrouble(parts, kv) {
   if (!kv?.says) return kv?.error ? { orders: "fail", reasons: ["noKvfront"], label: "kv" } : null;
   const share = quorumShare(kv.says);
-  if (share === 0) return { orders: "fail", reasons: ["noQuorum"], label: "quorum" };
-  if (share < 1) return { orders: "partly", reasons: ["someQuorum"], label: "quorum" };
+  if (share < 1) {
+    const [orders, reason] = share === 0 ? ["fail", "noQuorum"] : ["partly", "someQuorum"];
+    return { orders, reasons: [isDataLost(kv.says) ? "dataLost" : reason], label: "quorum" };
+  }
   if (kv.says.alarms?.length) return { orders: "fail", reasons: ["storage"], label: "kv" };
   const isRejecting = ofKind(parts, "kvstore").some((node) => node.isRejecting);
   return isRejecting ? { orders: "partly", reasons: ["storage"] } : null;
@@ -114,10 +129,8 @@ function blamed(part, context) {
   if (hasFault && part.mode === "slow") return { ...part, state: "slow", label: t("part.slow"), isCause: true };
   if (hasFault) return { ...part, state: "suspected", label: t("part.undetected"), isCause: true, isUndetected: true };
   if (obstacle && (part.state !== "unknown" || part.needsKv)) {
-    // Without a quorum, a node commits only promises, which are no writes.
-    const isIdle = part.kind === "kvstore";
-    const figures = isIdle ? { metric: "", latencyMs: undefined } : {};
-    return { ...part, ...figures, state: "affected", label: t(`blocked.${obstacle}`) };
+    const hidden = obstacle === "errors" ? undefined : MISLEADING[part.kind];
+    return { ...part, ...hidden, state: "affected", label: t(`blocked.${obstacle}`) };
   }
   return part.state === "up" || !isExcused ? part : { ...part, state: "unknown", label: t("part.unknown") };
 }
@@ -140,13 +153,13 @@ function verdictOf(parts, { outage, trouble, isKnown, failedOrders }) {
   const reasons = [...new Set(causes.filter(({ kind }) => kind !== "lb").map(reasonOf))];
   const stalled = reasons.filter((reason) => reason === "dispatcher" || reason === "drones");
   if (causes.some((part) => part.isInRotation)) return { orders: "partly", reasons: ["inRotation"] };
-  if (failedOrders > 0) return { orders: "partly", reasons: ["errors"] };
+  if (failedOrders > 0) return { orders: "partly", reasons: [reasons.includes("gateway") ? "stranded" : "errors"] };
   if (stalled.length) return { orders: "wait", reasons: stalled };
   if (causes.some((part) => part.isUndetected && part.kind !== "drones")) {
     return { orders: "unknown", reasons: ["undetected"] };
   }
   if (reasons.length) return { orders: "work", reasons };
-  if (parts.some(({ state }) => state === "affected")) return { orders: "work", reasons: ["errors"] };
+  if (parts.some(({ state }) => state === "affected")) return { orders: "work", reasons: ["earlierErrors"] };
   return { orders: "work", reasons: parts.every(({ state }) => state === "up") ? ["fine"] : [] };
 }
 

@@ -24,6 +24,7 @@ addWords({
   "part.unhealthy": ["unhealthy", "guasto"],
   "part.slow": ["slow", "lento"],
   "part.slow.disk": ["slow disk", "disco lento"],
+  "part.dataLost": ["data lost", "dati persi"],
   "part.ejected": ["out of rotation", "fuori rotazione"],
   "part.silent": ["no response", "non risponde"],
   "part.errors": ["{share} fail", "{share} errori"],

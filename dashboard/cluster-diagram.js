@@ -59,7 +59,7 @@ function conditionOf(senders, receivers, isBus) {
   const reached = receivers.filter((part) => !isCut(part));
   if (!isBus && reached.some(({ state }) => state === "affected")) return "failing";
   const isSlow = ({ state }) => state === "slow";
-  return senders.every(isSlow) || reached.some(isSlow) ? "slow" : "open";
+  return senders.every(isSlow) || (isBus ? reached.every(isSlow) : reached.some(isSlow)) ? "slow" : "open";
 }
 
 /** The share of errors of the worst of these parts, or else its round trip. */
@@ -110,7 +110,7 @@ export class Diagram {
   }
 
   showPart(view, part) {
-    const { name, state, label, metric, latencyMs, errors, isCause = false, mode = "running", hints = 0, colour } = part;
+    const { name, state, label, metric, errors, isCause = false, mode = "running", hints = 0, colour } = part;
     setAttribute(view.root, "aria-pressed", name === this.selected);
     setAttribute(view.root, "data-state", state);
     setAttribute(view.root, "data-cause", isCause);
@@ -120,6 +120,8 @@ export class Diagram {
     view.colour.hidden = colour === undefined;
     setAttribute(view.colour, "data-colour", colour ?? 0);
     setText(view.label, label);
+    // A part does not notice that the link to it is slow.
+    const latencyMs = state === "slow" && part.roundTripMs > (part.latencyMs || 0) ? part.roundTripMs : part.latencyMs;
     const latency = Number.isFinite(latencyMs) && milliseconds(latencyMs).replace(" ", "\u00a0");
     setText(view.metric, [metric, latency].filter(Boolean).join(" · "));
     setText(view.errors, state === "affected" && errors > 0 ? t("part.errors", { share: percent(errors) }) : "");

@@ -23,6 +23,9 @@ export const stateName = (state) => wordOr("node", state);
 /// The state shown for a node: `filling` while it is up but does not vote yet.
 export const shownState = (node) => (node.state === "up" && node.standing !== "voting" ? "filling" : node.state);
 
+/// Whether as many nodes have lost their disks as a key has copies. Then no refill can finish.
+export const isDataLost = ({ nodes, rf }) => nodes.filter((node) => node.standing === "filling").length >= rf;
+
 const sign = (ms) => (Number.isFinite(ms) ? `${ms > 0 ? "+" : ""}${count(ms)} ms` : "–");
 const ago = (ms) => (Number.isFinite(ms) ? t("node.ago", { time: ms < 1000 ? `${count(ms)} ms` : `${count(ms / 1000)} s` }) : t("node.never"));
 

@@ -1,7 +1,7 @@
 // The parts of the running system, derived from the servers' responses. A part's state is what the other parts observe. cluster-blame.js
 // adds what follows from the other parts' states and from an injected fault.
 
-import { nodeCondition, stateName } from "/dashboard/cluster-nodes.js";
+import { isDataLost, nodeCondition, stateName } from "/dashboard/cluster-nodes.js";
 import { amount, count } from "/dashboard/format.js";
 import { t } from "/dashboard/i18n.js";
 
@@ -155,6 +155,9 @@ function kvstores(sources) {
   const isCurrent = Boolean(status?.kv.says);
   const observed = (node) => {
     const { name, state } = nodeCondition(node);
+    if (state === "filling" && isDataLost(status.kv.says)) return { state: "down", label: t("part.dataLost") };
+    // kvfront counts a new node as down until its first response.
+    if (node.inRing?.role === "joining" && node.last_answer_ms_ago === null) return UNKNOWN();
     const isSlow = node.slow && node.state !== "down" && (state === "up" || node.state === "suspected");
     const condition = isSlow ? { state: "slow", label: t(node.slow === "disk" ? "part.slow.disk" : "part.slow") } : { state, label: stateName(name) };
     const isResponding = node.state === "up";

@@ -136,6 +136,7 @@ addWords({
   "exp.run": ["Run to the end", "Fino alla fine"],
   "exp.cancel": ["Cancel", "Annulla"],
   "exp.close": ["Close", "Chiudi"],
+  "exp.foreign": ["Waiting. This experiment does not expect: {parts}", "In attesa. Questo esperimento non prevede: {parts}"],
   "exp.paused": ["step {done} of {all} done", "passo {done} di {all} fatto"],
   "exp.running": ["running", "in corso"],
   "exp.ok": ["passed", "riuscito"],

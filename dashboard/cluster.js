@@ -122,7 +122,7 @@ function showParts() {
   const fleet = part?.kind === "drones" ? Object.entries(stats?.fleet ?? {}) : [];
   diagram.show(parts, selection.name, nodesCaption());
   details.show(part, { ...installation, canInject, counts: fleet.map(([status, drones]) => [statusName(status), count(drones)]) });
-  chaos.show(part);
+  chaos.show(currentOutage() === "lb" ? undefined : part);
   cards.select(sources.status?.kv.says ? part?.name : undefined);
   if (canInject) experimentsLoading ??= loadExperiments();
   byId("experiment-choice").hidden = !canInject || !experiments;

@@ -34,7 +34,11 @@ export class ExperimentPanel {
     });
     this.controls.end.addEventListener("click", () => this.end());
     this.runAll.addEventListener("click", () => this.begin(this.offered().filter(({ group }) => group === "chaos"), false));
-    this.choice.addEventListener("change", () => this.choose(this.choice.value));
+    this.choice.addEventListener("change", () => {
+      // It would wait unseen, with its faults.
+      if (this.pace?.isStepwise) this.pace.cancel();
+      this.choose(this.choice.value);
+    });
     this.fillChoice();
     onAddress("cluster", (address) => {
       this.chosen = address.get("experiment") ?? this.chosen;

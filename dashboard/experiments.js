@@ -6,10 +6,11 @@ import { currentCity } from "/dashboard/city-feed.js";
 import { journeyOf } from "/dashboard/cluster-journey.js";
 import { el, setAttribute, setText } from "/dashboard/dom.js";
 import { Cancelled } from "/dashboard/experiments-pace.js";
-import { t } from "/dashboard/i18n.js";
+import { t, wordOr } from "/dashboard/i18n.js";
 
 const LOOK_EVERY_MS = 250;
 const SHOWN_WITHIN_MS = 45_000; // until the page shows the expected state
+const EXPLAIN_AFTER_MS = 3000; // of waiting, until a step names the faults that are not its own
 const FLIES_WITHIN_MS = 90_000; // until an order has a drone
 const ORDER_TIMEOUT_MS = 5000;
 const ORDERS_MAX = 24; // orders tried until one is stored on the wanted node; each of four nodes stores half of them
@@ -42,11 +43,13 @@ class Run {
   constructor(tools) {
     Object.assign(this, tools);
     this.orders = [];
+    this.modes = new Map();
   }
 
   /// Repeats a check until it holds. The error for the time limit needs no details, because the step's text is beside it.
   async until(holds, limitMs = SHOWN_WITHIN_MS) {
     const end = performance.now() + limitMs;
+    const explainAt = performance.now() + EXPLAIN_AFTER_MS;
     let trouble = "";
     while (performance.now() < end) {
       this.pace?.check();
@@ -56,9 +59,17 @@ class Run {
       } catch (error) {
         trouble = error.message;
       }
+      if (performance.now() > explainAt) this.onWait?.(this.foreignModes());
       await pause(LOOK_EVERY_MS);
     }
     throw new Failed("exp.late", { sec: limitMs / 1000, why: trouble });
+  }
+
+  /// The services that somebody else has broken or repaired, in words.
+  foreignModes() {
+    const rows = [...document.querySelectorAll("[data-testid=chaos-row]")].map(({ dataset }) => dataset);
+    const foreign = rows.filter(({ service, mode }) => mode !== (this.modes.get(service) ?? "running"));
+    return foreign.map(({ service, mode }) => `${service} (${wordOr("mode", mode)})`).join(", ");
   }
 
   async do(service, action) {
@@ -66,6 +77,7 @@ class Run {
     await this.act(service, action);
     const wanted = { stop: "stopped", start: "running", pause: "paused", slow: "slow" }[action];
     if (!wanted) return;
+    this.modes.set(service, wanted);
     await this.until(async () => {
       await this.refresh();
       return document.querySelector(`[data-testid=chaos-row][data-service="${service}"]`)?.dataset.mode === wanted;
@@ -270,7 +282,9 @@ export class Experiment {
   /// Scrolls only the panel. `scrollIntoView` would also move the page, away from what the viewer reads.
   reveal(element) {
     const panel = this.root.closest(".experiment-body");
-    const below = element.getBoundingClientRect().bottom - panel.getBoundingClientRect().bottom;
+    const { top, bottom } = element.getBoundingClientRect();
+    // Of a step that is higher than the panel, the beginning is shown.
+    const below = Math.min(bottom - panel.getBoundingClientRect().bottom, top - this.root.firstChild.getBoundingClientRect().bottom);
     if (below > 0) panel.scrollTop += below;
   }
 
@@ -315,6 +329,10 @@ export class Experiment {
         }
         this.set(step, "running");
         this.words();
+        run.onWait = (parts) => {
+          step.said = parts ? ["exp.foreign", { parts }] : null;
+          this.say(step);
+        };
         const { node } = this.script;
         if (node && number === 0) insist(members().includes(node), "exp.absent", { node });
         const note = await make(run);

@@ -14,6 +14,7 @@ addWords({
   "outage.gateways": ["No gateway responds. This data is stale.", "Nessun gateway risponde. Ciò che vedi qui è vecchio."],
   "trouble.kv": ["Orders are rejected: the KV does not respond.", "Gli ordini sono rifiutati: il KV non risponde."],
   "trouble.quorum": ["Orders are rejected: only {up} of {all} KV nodes respond.", "Gli ordini sono rifiutati: rispondono solo {up} nodi KV su {all}."],
+  "trouble.voters": ["Orders are rejected: only {up} of {all} KV nodes can vote.", "Gli ordini sono rifiutati: possono votare solo {up} nodi KV su {all}."],
   "trouble.disk": ["Orders may be rejected: the disk is full on {nodes}.", "Gli ordini possono essere rifiutati: il disco è pieno su {nodes}."],
   "trouble.memory": ["Orders may be rejected: the memory is full on {nodes}.", "Gli ordini possono essere rifiutati: la memoria è piena su {nodes}."],
   "trouble.reads": ["Reads can fail too, until {nodes} is back.", "Anche le letture possono fallire, finché {nodes} non torna."],
@@ -51,7 +52,11 @@ export class Trouble {
     const refused = () => (nodes.length ? t("trouble.quorum", { up: nodes.filter((node) => node.up).length, all: nodes.length }) : t("trouble.kv"));
     const alarm = cluster?.alarms?.join(", ");
     const full = lackOfRoom(nodes);
+    // `has_quorum` counts the nodes that respond, including those that have lost their data.
+    const lacksVoters = hasQuorum !== false && cluster?.quorum_share === 0 && nodes.some((node) => node.up && node.standing !== "voting");
+    const voters = nodes.filter((node) => node.up && node.standing === "voting").length;
     if (alarm) this.set("kv", () => t("trouble.alarm", { alarm }));
+    else if (lacksVoters) this.set("kv", () => t("trouble.voters", { up: voters, all: nodes.length }));
     else if (full && hasQuorum !== false) this.set("kv", full);
     else this.set("kv", hasQuorum === false ? refused : null);
     const damaged = nodes.filter((node) => node.damage?.unrestorable).map((node) => node.name).join(", ");

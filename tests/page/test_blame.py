@@ -121,11 +121,27 @@ def test_two_nodes_are_blamed_for_every_failure(view: Page, system: System, acti
     assert not serious_faults(view)
 
 
+def wipe(system: System, node: str) -> None:
+    """Waits until the node has stopped."""
+    url = f"{system.lb}/chaos/{node}/wipe"
+    assert wait_for(lambda: request("POST", url, None, {"X-Chaos": "1"}).status == 200, WAIT_SEC)
+
+
+def test_two_wiped_nodes_are_no_recovery(page: Page, tmp_path: Path) -> None:
+    with running(tmp_path, "blame-wiped", **SETTINGS) as system:
+        page.goto(f"{system.lb}/dashboard#cluster")
+        inject(system, "stop", "kvstore_a", "kvstore_c")
+        wipe(system, "kvstore_a")
+        wipe(system, "kvstore_c")
+        inject(system, "start", "kvstore_a", "kvstore_c")
+        expect(page.get_by_test_id("diagnosis")).to_contain_text("Restore a backup")
+        expect_shown(page, Shown("fail", {"kvstore_a": "down", "kvstore_c": "down"}, {"bus"}))
+        expect(page.get_by_test_id("trouble")).to_contain_text("only 1 of 3 KV nodes can vote")
+
+
 def test_a_wiped_node_is_blamed_while_it_cannot_vote(view: Page, system: System) -> None:
     inject(system, "stop", "kvstore_a", "kvstore_b")
-    assert wait_for(
-        lambda: request("POST", f"{system.lb}/chaos/kvstore_a/wipe", None, {"X-Chaos": "1"}).status == 200, WAIT_SEC
-    )
+    wipe(system, "kvstore_a")
     inject(system, "start", "kvstore_a")
     expect_shown(view, Shown("fail", {"kvstore_a": "filling", "kvstore_b": "down"}, {"bus"}))
     assert order_status(system) == 503

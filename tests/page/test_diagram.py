@@ -112,12 +112,22 @@ def test_an_abandoned_experiment_leaves_no_fault(page: Page, system: System, way
     if way == "reload":
         page.reload()
     if way == "another":
-        expect(start_experiment(page, "cas")).to_have_attribute("data-result", "ok")
+        page.get_by_role("combobox", name="Experiment").select_option("cas")
     else:
         page.get_by_role("button", name="Cancel" if way == "cancel" else "End all faults").click()
     expect(card).to_have_attribute("data-result", "waiting")
     expect_healthy(page)
     expect(page.get_by_role("button", name="End all faults")).to_be_disabled()
+
+
+def test_a_waiting_step_names_a_foreign_fault(page: Page, system: System) -> None:
+    system.call("POST", "/chaos/kvstore_a/stop")
+    visit(page, f"{system.lb}/dashboard#cluster")
+    expect(part(page, "kvstore_a")).to_have_attribute("data-state", "down")
+    card = start_experiment(page, "cas")
+    expect(card).to_contain_text("does not expect: kvstore_a (stopped)")
+    inject(page, "start", "kvstore_a")
+    expect(card).to_have_attribute("data-result", "ok")
 
 
 def test_an_experiment_runs_beside_the_diagram(page: Page, system: System) -> None:
