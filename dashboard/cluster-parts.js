@@ -125,7 +125,7 @@ function kvfronts(sources) {
   const { rates, delays } = sources;
   const services = servicesOf(sources, "kvfront");
   const probes = sources.probes?.kvfronts ?? [];
-  return Array.from({ length: Math.max(1, services.length, probes.length) }, (_, place) => {
+  return Array.from({ length: Math.max(services.length, sources.kvfrontCount) }, (_, place) => {
     const probe = probes[place];
     return {
       kind: "kvfront",

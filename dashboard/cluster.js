@@ -28,14 +28,14 @@ const PERIOD_MS = 450; // the gateway renews its data every 400 ms, so what is s
 const SLOW_PERIOD_MS = 1000; // for the sources other than `/cluster`
 const BACKOFF_MAX_MS = 2000;
 const LATE_FAILURES = 2;
-const RECOVERY_MS = 5000; // after an outage of the KV, until heartbeats and reports are current again
+const RECOVERY_MS = 5000; // after an outage of the KV or the loss of a kvfront, until heartbeats and reports are current again
 
 const view = byId("cluster-view");
 
 const rates = { kv: new Rates(), node: new Rates(), lb: new Rates(), bus: new Rates(), kvfront: new Rates() };
 const delays = { gateway: new Delays(), bus: new Delays(), kvfront: new Delays() };
-/// The last response of each source, or null while it fails. `nodes` and `gatewayAddresses` are the last known ones.
-const sources = { status: null, probes: null, dispatchers: null, nodes: [], gatewayAddresses: [] };
+/// The last response of each source, or null while it fails. The other fields are the last known ones.
+const sources = { status: null, probes: null, dispatchers: null, nodes: [], gatewayAddresses: [], kvfrontCount: 1 };
 /// These stay known during an outage.
 const installation = { engine: "kvstore", isCompose: false };
 const selection = { name: null };
@@ -43,6 +43,7 @@ let dispatchersError = null;
 let statusError = "";
 let failures = 0;
 let kvFailedMs = -Infinity;
+let silentKvfronts = 0;
 /// The panel, once it is loaded. Only a system with fault injection needs its files.
 let experiments = null;
 let experimentsLoading = null;
@@ -210,6 +211,10 @@ function showRabbit({ says, error }) {
 function noteProbes(probes) {
   installation.isCompose = probes?.compose ?? installation.isCompose;
   const kvfronts = probes?.kvfronts ?? [];
+  sources.kvfrontCount = kvfronts.length || sources.kvfrontCount;
+  const silent = kvfronts.filter(({ error }) => error).length;
+  if (silent > silentKvfronts) kvFailedMs = performance.now();
+  silentKvfronts = silent;
   const counters = kvfronts.flatMap(({ operations, figures }, place) =>
     [[`all ${place}`, operations], [`failed ${place}`, figures?.failed_operations], [`seconds ${place}`, figures?.operation_seconds]]);
   rates.kvfront.add(Object.fromEntries(counters));

@@ -47,7 +47,10 @@ def test_it_delivers_and_the_full_build_takes_over_its_data(tmp_path: Path) -> N
         kv = f"http://127.0.0.1:{find_kv_port(log)}"
         assert run(DEMO, "kv", "--url", kv, "put", "a", "1").returncode == 0
         assert "kvstore_c" in run(DEMO, "ring", "--url", kv, "status").stdout
-        assert "each of 2 accepted" in run(DEMO, "ordergen", "--lb-url", lb, "--total", "2", "--rate", "9", "--verify").stdout
+        assert (
+            "each of 2 accepted"
+            in run(DEMO, "ordergen", "--lb-url", lb, "--total", "2", "--rate", "9", "--verify").stdout
+        )
         for path in ("destinations", "workflows"):
             with pytest.raises(urllib.error.HTTPError) as rejected:
                 call(f"{lb}/api/v1/{path}")
