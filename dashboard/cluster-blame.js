@@ -111,13 +111,13 @@ export function kvTrouble(parts, kv) {
 }
 
 /** Why requests through a part fail although it runs; undefined if they succeed. */
-function obstacleOf(part, { outage, trouble }) {
+function obstacleOf(part, { outage, trouble, usesFailedGateway }) {
   if (outage === "gateways") return part.kind === "lb" ? "gateways" : undefined;
   if (trouble && part.kind !== "bus") {
     const label = ["kvfront", "kvstore"].includes(part.kind) ? trouble.label : trouble.label && "kv";
     if (label) return label;
   }
-  return hasErrors(part) ? "errors" : undefined;
+  return hasErrors(part) || (part.kind === "lb" && usesFailedGateway) ? "errors" : undefined;
 }
 
 function blamed(part, context) {
@@ -144,7 +144,7 @@ function reasonOf({ kind, state, isUndetected, isResponding, mode = "running" })
 }
 
 /** @returns {Verdict} */
-function verdictOf(parts, { outage, trouble, isKnown, failedOrders }) {
+function verdictOf(parts, { outage, trouble, isKnown, failedOrders, usesFailedGateway }) {
   if (outage === "lb") return { orders: "fail", reasons: ["noLb"] };
   if (outage === "gateways" || areAllDown(parts, "gateway")) return { orders: "fail", reasons: ["noGateway"] };
   if (!isKnown) return { orders: "unknown", reasons: ["unknown"] };
@@ -152,7 +152,7 @@ function verdictOf(parts, { outage, trouble, isKnown, failedOrders }) {
   const causes = parts.filter((part) => part.isCause);
   const reasons = [...new Set(causes.filter(({ kind }) => kind !== "lb").map(reasonOf))];
   const stalled = reasons.filter((reason) => reason === "dispatcher" || reason === "drones");
-  if (causes.some((part) => part.isInRotation)) return { orders: "partly", reasons: ["inRotation"] };
+  if (usesFailedGateway) return { orders: "partly", reasons: ["inRotation"] };
   if (failedOrders > 0) return { orders: "partly", reasons: [reasons.includes("gateway") ? "stranded" : "errors"] };
   if (stalled.length) return { orders: "wait", reasons: stalled };
   if (causes.some((part) => part.isUndetected && part.kind !== "drones")) {
@@ -183,8 +183,9 @@ function causesText(parts) {
  * @param {number} context.failedOrders their share in the last seconds
  */
 export function diagnose(observed, context) {
-  const parts = observed.map((part) => blamed(part, context));
-  const { orders, reasons } = verdictOf(parts, context);
+  const known = { ...context, usesFailedGateway: observed.some((part) => part.isInRotation) };
+  const parts = observed.map((part) => blamed(part, known));
+  const { orders, reasons } = verdictOf(parts, known);
   const explanation = [causesText(parts), ...reasons.map((reason) => t(`why.${reason}`))].filter(Boolean).join(" ");
   return { parts, orders, headline: t(`verdict.${orders}`), explanation };
 }

@@ -12,9 +12,9 @@ import { ChangePanel, copiedShare, phaseName } from "/dashboard/cluster-change.j
 import { Details } from "/dashboard/cluster-details.js";
 import { Diagram } from "/dashboard/cluster-diagram.js";
 import { showDispatchers } from "/dashboard/cluster-dispatchers.js";
+import { Measures } from "/dashboard/cluster-measures.js";
 import { NodeCards, shownState } from "/dashboard/cluster-nodes.js";
 import { partsOf } from "/dashboard/cluster-parts.js";
-import { Delays, Rates } from "/dashboard/cluster-rates.js";
 import { RingDrawing } from "/dashboard/cluster-ring.js";
 import { Journey } from "/dashboard/cluster-journey.js";
 import { byId, fillTable, setAttribute, setText } from "/dashboard/dom.js";
@@ -28,22 +28,19 @@ const PERIOD_MS = 450; // the gateway renews its data every 400 ms, so what is s
 const SLOW_PERIOD_MS = 1000; // for the sources other than `/cluster`
 const BACKOFF_MAX_MS = 2000;
 const LATE_FAILURES = 2;
-const RECOVERY_MS = 5000; // after an outage of the KV or the loss of a kvfront, until heartbeats and reports are current again
 
 const view = byId("cluster-view");
 
-const rates = { kv: new Rates(), node: new Rates(), lb: new Rates(), bus: new Rates(), kvfront: new Rates() };
-const delays = { gateway: new Delays(), bus: new Delays(), kvfront: new Delays() };
-/// The last response of each source, or null while it fails. The other fields are the last known ones.
-const sources = { status: null, probes: null, dispatchers: null, nodes: [], gatewayAddresses: [], kvfrontCount: 1 };
+const measures = new Measures();
+const { rates } = measures;
+/// The last response of each source, or null while it fails. `nodes` are the last known ones.
+const sources = { status: null, probes: null, dispatchers: null, nodes: [] };
 /// These stay known during an outage.
 const installation = { engine: "kvstore", isCompose: false };
 const selection = { name: null };
 let dispatchersError = null;
 let statusError = "";
 let failures = 0;
-let kvFailedMs = -Infinity;
-let silentKvfronts = 0;
 /// The panel, once it is loaded. Only a system with fault injection needs its files.
 let experiments = null;
 let experimentsLoading = null;
@@ -98,11 +95,11 @@ function showDiagnosis() {
   const colourOf = (name) => (ring.ring?.nodes.includes(name) ? ring.colourOf(name) : undefined);
   const outage = currentOutage();
   const current = outage ? { status: null, probes: null, dispatchers: null } : fleetStatus();
-  const known = { ...sources, ...current, outage, rates, delays, colourOf, services: chaos.services };
+  const known = { ...sources, ...current, ...measures, outage, colourOf, services: chaos.services };
   const observed = partsOf(known);
   const trouble = kvTrouble(observed, known.status?.kv);
-  if (trouble?.label) kvFailedMs = performance.now();
-  const isRecovering = performance.now() - kvFailedMs < RECOVERY_MS;
+  if (trouble?.label) measures.noteKvFailure();
+  const { isRecovering } = measures;
   const failedOrders = rates.lb.share("failed orders", "orders");
   const { parts, orders, headline, explanation } = diagnose(observed, { outage, trouble, isKnown: Boolean(known.status), isRecovering, failedOrders });
   setAttribute(byId("diagnosis"), "data-orders", orders);
@@ -168,26 +165,9 @@ function showKv({ says }) {
   setAttribute(byId("cluster-hints"), "data-count", says.hints_waiting);
 }
 
-/// Compose removes a stopped gateway from DNS, and lb forgets it. It stays here until another address takes its place.
-function noteGateways(listed) {
-  const known = sources.gatewayAddresses;
-  const gone = installation.isCompose ? known.filter((address) => !listed.includes(address)) : [];
-  sources.gatewayAddresses = [...listed, ...gone.slice(0, Math.max(0, known.length - listed.length))].sort();
-}
-
-/// An order that the API rejects for its contents, with 4xx, has not failed.
-function orderCounters({ orders, order_seconds: seconds }) {
-  if (!orders) return {};
-  const all = Object.values(orders).reduce((sum, count) => sum + count, 0);
-  return { orders: all, "order seconds": seconds, "accepted orders": orders["2xx"], "failed orders": orders["5xx"] + orders.other };
-}
-
 function showLb({ says, error }) {
   const backends = Object.entries(says?.backends ?? {});
-  const counters = backends.flatMap(([address, metrics]) => Object.entries(metrics).map(([name, value]) => [`${name} ${address}`, value]));
-  rates.lb.add({ ...Object.fromEntries(counters), ...orderCounters(says ?? {}), count: says?.upstream_count, seconds: says?.upstream_seconds });
-  delays.gateway.add(Object.fromEntries(backends.map(([address, metrics]) => [address, 1000 * metrics.check_seconds])));
-  if (says) noteGateways(backends.map(([address]) => address));
+  measures.noteLb(says, installation.isCompose);
   const meanOf = (seconds, responses) => amount(rates.lb.meanMs(seconds, responses), " ms");
   const summary = () => t("lb.note", { rate: rate(rates.lb.of("count")), mean: meanOf("seconds", "count"), busy: count(says.in_flight), retries: count(says.retries) });
   setText(byId("lb-note"), says ? summary() : error ? "" : t("lb.unset"));
@@ -206,20 +186,6 @@ function showRabbit({ says, error }) {
   const rows = (says ?? []).map((queue) => [queue.name, count(queue.ready), count(queue.unacked), count(queue.redelivered), count(queue.consumers)]);
   fillTable(byId("rabbit-table"), rows);
   byId("rabbit-queues").hidden = rows.length === 0;
-}
-
-function noteProbes(probes) {
-  installation.isCompose = probes?.compose ?? installation.isCompose;
-  const kvfronts = probes?.kvfronts ?? [];
-  sources.kvfrontCount = kvfronts.length || sources.kvfrontCount;
-  const silent = kvfronts.filter(({ error }) => error).length;
-  if (silent > silentKvfronts) kvFailedMs = performance.now();
-  silentKvfronts = silent;
-  const counters = kvfronts.flatMap(({ operations, figures }, place) =>
-    [[`all ${place}`, operations], [`failed ${place}`, figures?.failed_operations], [`seconds ${place}`, figures?.operation_seconds]]);
-  rates.kvfront.add(Object.fromEntries(counters));
-  delays.kvfront.add({ ...kvfronts.map(({ figures }) => figures?.round_trip_ms) });
-  delays.bus.add({ bus: probes?.bus_round_trip_ms });
 }
 
 async function look() {
@@ -307,4 +273,7 @@ follow("dispatchers", "/cluster/dispatchers", (list, error) => {
   dispatchersError = error;
   showDispatchers(list, error);
 });
-follow("probes", "/cluster/probes", noteProbes);
+follow("probes", "/cluster/probes", (probes) => {
+  installation.isCompose = probes?.compose ?? installation.isCompose;
+  measures.noteProbes(probes);
+});

@@ -26,7 +26,7 @@ def test_the_cluster_view_says_how_to_get_the_experiments(page: Page, system: Sy
     page.goto(f"{system.lb}/dashboard#cluster")
     pointer = page.get_by_test_id("experiments-off")
     expect(pointer).to_be_in_viewport()
-    for command in ("CHAOS=1 cargo run --release", "docker compose --profile chaos up -d chaos"):
+    for command in ("cargo quick --chaos", "docker compose --profile chaos up -d chaos"):
         expect(pointer.get_by_text(command)).to_be_visible()
     page.screenshot(path=LOGS / "cluster-experiments-off.png")
 
