@@ -2,24 +2,8 @@
 
 import { byId, fillTable, setAttribute, setText } from "/dashboard/dom.js";
 import { age, clock } from "/dashboard/format.js";
-import { addWords, t } from "/dashboard/i18n.js";
+import { t } from "/dashboard/i18n.js";
 import { causeOf } from "/dashboard/request.js";
-
-addWords({
-  "dispatchers.none": ["None running: orders wait", "Nessuno attivo: gli ordini attendono"],
-  "dispatchers.one": ["1 running", "1 attivo"],
-  "dispatchers.many": ["{count} running", "{count} attivi"],
-  "dispatchers.unlisted": ["At least one runs; it is older, or its clock differs", "Almeno uno attivo; è più vecchio, o il suo orologio differisce"],
-  "dispatchers.unknown": ["Unknown: {why}", "Non noto: {why}"],
-  "dispatchers.host": ["Host", "Macchina"],
-  "dispatchers.address": ["Address", "Indirizzo"],
-  "dispatchers.seen": ["Last heartbeat", "Ultimo segnale"],
-  "dispatchers.started": ["Started", "Avviato"],
-  "dispatchers.ago": ["{age} ago", "{age} fa"],
-  "dispatchers.running": ["running", "attivo"],
-  "dispatchers.silent": ["unresponsive", "non risponde"],
-  "dispatchers.stopped": ["stopped", "fermo"],
-});
 
 const SHARED_KEY_MAX_SEC = 6; // `dispatcher_alive` may outlive the last record by this time
 

@@ -2,9 +2,6 @@
 //
 // It polls the gateway only while it is visible, and less often while there is no response.
 
-import "/dashboard/cluster-words.js";
-import "/dashboard/cluster-change-words.js";
-import "/dashboard/cluster-diagram-words.js";
 import { isShown, onAddress, pause, remember } from "/dashboard/address.js";
 import { act, Chaos, services } from "/dashboard/chaos.js";
 import { diagnose, kvTrouble } from "/dashboard/cluster-blame.js";
@@ -248,7 +245,6 @@ async function follow(name, path, onResult) {
   }
 }
 
-translate(document);
 onLanguage(() => {
   journey.words();
   experiments?.show();

@@ -261,8 +261,16 @@ mod tests {
     /// Largest sum of the files that browsers get at the start, bytes.
     const ZIPPED_MAX: usize = 170 * 1024;
     /// The files whose names begin so are loaded when their view is first shown. These views share those with `view-`. The experiments
-    /// need fault injection too, and `track.` is the customer's page.
-    const LAZY_PREFIXES: [&str; 6] = ["steps/", "webhooks/", "workflows/", "view-", "experiments", "track."];
+    /// need fault injection too, and `track.` is the customer's page. The code of `cluster` follows the start.
+    const LAZY_PREFIXES: [&str; 7] = [
+        "cluster",
+        "steps/",
+        "webhooks/",
+        "workflows/",
+        "view-",
+        "experiments",
+        "track.",
+    ];
     /// Largest sum of the files with one of those prefixes, bytes.
     const LAZY_ZIPPED_MAX: usize = 40 * 1024;
 
@@ -290,7 +298,13 @@ mod tests {
 
     #[test]
     fn the_compressed_files_stay_within_their_size_limits() {
-        let prefix_of = |name: &str| LAZY_PREFIXES.into_iter().find(|prefix| name.starts_with(prefix));
+        // The cluster view's markup is in the page, so its texts and styles come at the start.
+        let is_early = |name: &str| name.starts_with("cluster") && (name.contains("-words.") || name.contains(".css"));
+        let prefix_of = |name: &str| {
+            LAZY_PREFIXES
+                .into_iter()
+                .find(|prefix| name.starts_with(prefix) && !is_early(name))
+        };
         let lazy = LAZY_PREFIXES.map(|prefix| (Some(prefix), LAZY_ZIPPED_MAX));
         for (prefix, limit) in lazy.into_iter().chain([(None, ZIPPED_MAX)]) {
             let files = ASSETS.files.iter().filter(|(name, _)| prefix_of(name) == prefix);
