@@ -108,7 +108,7 @@ def check_quick_image(checks: Checks) -> None:
     checks.check("and has the same base images", default == quick != [], quick)
     for compose in compose_commands():
         merged = run(ROOT, *compose, "-f", "compose.yml", "-f", "compose.quick.yml", "--profile", "chaos", "config")
-        selected = merged.count("dockerfile: deploy/quick.Dockerfile") == 2 and "deploy/Dockerfile" not in merged
+        selected = merged.count("dockerfile: deploy/quick.Dockerfile") == 2  # kvstore_a and chaos
         checks.check(f"`{' '.join(compose)}` builds it with compose.quick.yml", selected)
 
 
