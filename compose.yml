@@ -53,7 +53,7 @@ x-traces: &traces
 #     gateway: { secrets: [rabbit_pass], environment: { RABBIT_PASS: "", RABBIT_PASS_FILE: /run/secrets/rabbit_pass } }
 # and for the broker, once: docker compose exec -T rabbitmq rabbitmqctl change_password drone < rabbit_pass
 
-# Who is let in. Public names and pages of other sites: docs/operations/operations.md. Keys: compose.secure.yml and docs/operations/security.md.
+# Who is let in. Public names and pages of other sites: docs/operations/installation.md. Keys: compose.secure.yml and docs/operations/security.md.
 x-door: &door
   HOSTS:
   SECURE:
@@ -569,7 +569,7 @@ services:
       <<: *healthcheck
       test: ["CMD", "/usr/local/bin/lb", "--check-health"]
 
-  # Not a server: `docker compose build compiled` keeps the compiler's results for BUILD_FROM (docs/operations/operations.md).
+  # Not a server: `docker compose build compiled` keeps the compiler's results for BUILD_FROM (docs/operations/installation.md).
   compiled:
     <<: *hardened
     image: dronedispatch:compiled

@@ -155,7 +155,7 @@ export class Promises {
     }
   }
 
-  /** How far the mean time to deliver is above its lower bound, see docs/fleet/dispatch.md. */
+  /** How far the mean time to deliver is above its lower bound, see docs/fleet/dispatch-simulation.md. */
   showGap() {
     const { node, value, more, figures } = this.gap;
     const { gap = null, count = 0, mean_sec: mean, lower_bound_sec: bound } = this.latency?.bound ?? {};

@@ -10,7 +10,7 @@
 ARG BASE_IMAGE=debian:bookworm-slim
 ARG RUST_IMAGE=rust:1.100-bookworm
 # What the compiler starts from. With an earlier image of the target `builder`, only the crates that differ from it
-# and their dependents are compiled: docs/operations/operations.md, "Rebuild after an edit".
+# and their dependents are compiled: docs/operations/installation.md, "Rebuild after an edit".
 ARG BUILD_FROM=dependencies
 
 # What runs: an unprivileged user that owns /data, and no service manager.

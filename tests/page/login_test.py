@@ -37,9 +37,9 @@ def places_order(page: Page) -> int:
 
 
 def proxy(stack: contextlib.ExitStack, program: str, lb: str) -> str:
-    """Starts a proxy with the lines of docs/operations/operations.md. Returns its public address."""
+    """Starts a proxy with the lines of docs/operations/installation.md. Returns its public address."""
     folder, port = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())), reserve_port(stack)
-    manual = (ROOT / "docs/operations/operations.md").read_text(encoding="utf-8").replace("127.0.0.1:8080", lb.removeprefix("http://"))
+    manual = (ROOT / "docs/operations/installation.md").read_text(encoding="utf-8").replace("127.0.0.1:8080", lb.removeprefix("http://"))
     if program == "nginx":
         location = re.search(r"(?s)```nginx(.*?)```", manual)[1]
         temporary = "".join(f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
