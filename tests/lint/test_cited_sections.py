@@ -42,14 +42,14 @@ def headings(page: str) -> list[str]:
 @pytest.mark.parametrize(
     ("source", "titles"),
     [
-        ('(docs/a.md, "One")', ["One"]),
-        ('"see \\"One\\" and \\"Two\\" in \\\n    docs/a.md"', ["One", "Two"]),
-        ('# the section "One" of\n# docs/a.md', ["One"]),
-        ('["docs/a.md", "README.md"]', []),
+        ('(docs/design.md, "One")', ["One"]),
+        ('"see \\"One\\" and \\"Two\\" in \\\n    docs/design.md"', ["One", "Two"]),
+        ('# the section "One" of\n# docs/design.md', ["One"]),
+        ('["docs/design.md", "README.md"]', []),
     ],
 )
 def test_citations_are_recognised(source: str, titles: list[str]) -> None:
-    assert citations(source) == [("docs/a.md", title) for title in titles]
+    assert citations(source) == [("docs/design.md", title) for title in titles]
 
 
 def test_each_cited_title_is_a_heading_of_its_page() -> None:
