@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clock::Timestamp;
+use domain::internal::ORDERS_READ;
 use domain::keys::REMOVED_DELIVERIES;
-use domain::keys::internal::ORDERS_READ;
 use domain::removed::Removed;
 use error::{Error, Result};
 use kv_client::Kv;

@@ -24,6 +24,7 @@ pub mod http;
 pub mod internal;
 mod node;
 mod serve;
+mod simulated_disk;
 pub mod storage;
 #[cfg(test)]
 mod test_documents;

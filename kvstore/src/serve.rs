@@ -15,8 +15,8 @@ use tokio::net::TcpListener;
 use crate::clock::NodeClock;
 use crate::config::Config;
 use crate::http;
-use crate::internal::run_blocking;
 use crate::node::Node;
+use crate::simulated_disk::run_blocking;
 use crate::storage::{SALVAGED, Trouble};
 
 /// How often the health checks are updated, disk space is checked, and a failing disk is tried again.

@@ -39,8 +39,8 @@ use std::time::Duration;
 
 use access::{Access, KeySource};
 use anyhow::Context;
+use service::internal::hard_limit_bytes;
 use service::memory::Budget;
-use service::memory::internal::hard_limit_bytes;
 use service::metrics::Metrics;
 use service::origin_check::OriginCheck;
 use service::program::Program;

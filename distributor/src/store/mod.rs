@@ -70,6 +70,6 @@ mod tests {
             db::Migrations(&MIGRATIONS.0[..16]),
             outbound::tls::client_config(None).unwrap(),
         );
-        db::testing::publication::check_under_publication("distributor", of_0_1_2, MIGRATIONS, tls).await;
+        db::internal::check_under_publication("distributor", of_0_1_2, MIGRATIONS, tls).await;
     }
 }

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use db::internal::Link;
 use jobs::testing::Server;
-use jobs::testing::internal::Link;
 use reqwest::Method;
 use serde_json::{Value, json};
 use test_support::{eventually, until};

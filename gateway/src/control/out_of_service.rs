@@ -9,10 +9,10 @@ use std::time::Duration;
 use axum::extract::{Request, State};
 use domain::condition::clear_on_resume;
 use domain::control::OutOfService;
-use domain::control::internal::{Permission, Stop, Stops, held_on_ground};
 use domain::control::requests::{FleetService, Note};
 use domain::drone::Drone;
-use domain::keys::internal::STOP_PREFIX;
+use domain::internal::STOP_PREFIX;
+use domain::internal::{Permission, Stop, Stops, held_on_ground};
 use domain::keys::{self, FLEET_OUT_OF_SERVICE};
 use futures_util::{TryStreamExt, stream};
 use http::StatusCode;
@@ -90,7 +90,7 @@ async fn stop_drone(
         .own_mark(found.as_ref().map_or(&Fields::new(), |found| &found.value));
     let mark = OutOfService::renewed(earlier.as_ref(), reason, false, control.now());
     // A KV that is short of memory rejects new keys. The mark alone then stops the drone.
-    let key = keys::internal::stop(id);
+    let key = domain::internal::stop_key(id);
     let stored = records::retried(|| control.kv.put(&key, &mark)).await;
     let marked = match mark_record(control, id, &mark).await {
         Ok(Some(marked)) => return Ok((StatusCode::OK, control.drones.with_zone(marked))),

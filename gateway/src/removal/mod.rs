@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use domain::keys::internal::ORDERS_READ;
+use domain::internal::ORDERS_READ;
 use domain::keys::{self, REMOVED_DELIVERIES};
 use domain::removed::Removed;
 use kv_api::MAX_BATCH_OPS;

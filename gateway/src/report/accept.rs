@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use domain::chargers;
-use domain::control::internal::depends_on_stops;
 use domain::delivery::Delivery;
 use domain::drone::{Drone, DroneStatus};
+use domain::internal::depends_on_stops;
 use domain::jump::{Jump, JumpFilter};
 use domain::keys;
 use domain::mission::{Decision, Goal, Rule};

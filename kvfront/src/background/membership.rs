@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use register::internal::rollback::{Amendment, Plan, counted_refill, plan};
 use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, hide_empty_nodes};
-use register::rollback::internal::{Amendment, Plan, counted_refill, plan};
 use register::{Ballot, HlcTime};
 use service::Heartbeat;
 use tokio::sync::watch;

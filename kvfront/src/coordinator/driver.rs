@@ -13,7 +13,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use register::paxos::proposer::internal::set_time_left;
+use register::internal::set_time_left;
 use register::paxos::proposer::{Action, Event, Limits, Members, Operation, Outcome};
 use register::timing::Comparison;
 use register::{Reply, Request};

@@ -9,11 +9,11 @@ use bytes::Bytes;
 use http::HeaderMap;
 use kv_api::internal::{HINTS_HEADER, NodeReport};
 use register::damage::LIST_DAMAGED;
+use register::internal::rollback::Amendment;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{
     HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest, RingReply,
 };
-use register::rollback::internal::Amendment;
 use register::timing::{Access, Window};
 use register::{Epoch, HlcTime, Key};
 use tokio::sync::{Semaphore, SemaphorePermit};

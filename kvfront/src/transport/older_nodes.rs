@@ -17,8 +17,8 @@ use kv_api::AllClear;
 use kv_api::internal::{Capacity, NodeReport};
 use kv_http::internal::WALL_CLOCK_HEADER;
 use register::identity::{IDENTITY_HEADER, PROCESS_HEADER};
-use register::repair::refill::internal::messages::Step;
-use register::rollback::internal::START_COMMIT_HEADER;
+use register::internal::refill::messages::Step;
+use register::internal::rollback::START_COMMIT_HEADER;
 use std::str::FromStr;
 
 use super::Transport;

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use http::HeaderMap;
 use kv_api::internal::NodeReport;
 use register::HlcTime;
+use register::internal::rollback::Files;
 use register::message::{NodeEnvelopeReply, RingReply};
 use register::rollback::KnownCommits;
-use register::rollback::internal::Files;
 use serde::de::DeserializeOwned;
 
 use super::node::Node;

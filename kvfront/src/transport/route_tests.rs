@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use kv_http::internal::SetAside;
 use register::HlcTime;
+use register::internal::refill::messages::Step;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{ChangesReply, List, RingReply};
-use register::repair::refill::internal::messages::Step;
 use register::scan::{Partitions, ScanRange};
 use service::clock::system_clock;
 use tokio::io::AsyncWriteExt;

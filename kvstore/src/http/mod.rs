@@ -2,7 +2,7 @@
 
 mod batch;
 mod errors;
-mod internal;
+mod node_api;
 mod ops;
 mod routes;
 mod status;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::Method;
 use kv_http::internal::SET_ASIDE_PATH;
-use register::repair::refill::internal::messages as refill;
+use register::internal::refill::messages as refill;
 use service::Tasks;
 use service::auth::Right;
 use service::http::{FastPath, FastPaths, Routes, Server, health};
@@ -24,7 +24,7 @@ use crate::node::Node;
 
 #[doc(hidden)]
 pub use crate::compat::MAX_QUESTION_BYTES;
-pub use internal::limits::{
+pub use node_api::limits::{
     MAX_CHANGES, MAX_CHANGES_WAIT, MAX_ENVELOPE_BYTES, MAX_ENVELOPE_REQUESTS, MAX_PAGE_RECORDS, MAX_PEER_NAME_BYTES,
     MAX_QUERY_BYTES, MAX_REPLY_BYTES,
 };
@@ -43,27 +43,27 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> FastPaths 
     // The same handlers as in the router below, without the router's overhead: coordinators call little else.
     let exchange = (Method::POST, EXCHANGE_ROUTE);
     let fast_paths = vec![
-        FastPath::exact(&node, MAX_ENVELOPE_BYTES, exchange, internal::exchange),
-        FastPath::exact(&node, MAX_QUERY_BYTES, (Method::POST, CHANGES_ROUTE), internal::changes),
+        FastPath::exact(&node, MAX_ENVELOPE_BYTES, exchange, node_api::exchange),
+        FastPath::exact(&node, MAX_QUERY_BYTES, (Method::POST, CHANGES_ROUTE), node_api::changes),
     ];
     // A CAS carries two values.
     let body_limit_bytes = 2 * node.max_value_bytes() + BODY_SLACK_BYTES;
     let exchange = Routes::new()
-        .post(EXCHANGE_ROUTE, Right::Replicate, internal::exchange)
-        .post("/internal/damage", Right::Replicate, internal::damage)
-        .post(refill::PATH, Right::Replicate, internal::refill)
+        .post(EXCHANGE_ROUTE, Right::Replicate, node_api::exchange)
+        .post("/internal/damage", Right::Replicate, node_api::damage)
+        .post(refill::PATH, Right::Replicate, node_api::refill)
         .layered(|router| router.layer(DefaultBodyLimit::max(MAX_ENVELOPE_BYTES)));
     let queries = Routes::new()
-        .post("/internal/page", Right::Replicate, internal::page)
-        .post("/internal/scan", Right::Replicate, internal::scan)
-        .post("/internal/node", Right::Replicate, internal::node)
-        .post("/internal/ring", Right::Replicate, internal::ring)
-        .post("/internal/identity", Right::Replicate, internal::assign)
-        .post(SET_ASIDE_PATH, Right::Replicate, internal::set_aside)
-        .post("/internal/disk", Right::Replicate, internal::disk)
-        .post("/internal/hashes", Right::Replicate, internal::hashes)
-        .post(CHANGES_ROUTE, Right::Replicate, internal::changes)
-        .post("/internal/expired", Right::Replicate, internal::expired)
+        .post("/internal/page", Right::Replicate, node_api::page)
+        .post("/internal/scan", Right::Replicate, node_api::scan)
+        .post("/internal/node", Right::Replicate, node_api::node)
+        .post("/internal/ring", Right::Replicate, node_api::ring)
+        .post("/internal/identity", Right::Replicate, node_api::assign)
+        .post(SET_ASIDE_PATH, Right::Replicate, node_api::set_aside)
+        .post("/internal/disk", Right::Replicate, node_api::disk)
+        .post("/internal/hashes", Right::Replicate, node_api::hashes)
+        .post(CHANGES_ROUTE, Right::Replicate, node_api::changes)
+        .post("/internal/expired", Right::Replicate, node_api::expired)
         .layered(|router| router.layer(DefaultBodyLimit::max(MAX_QUERY_BYTES)));
     let batch = key_routes("/kv/batch")
         .post("/kv/batch", Right::Admin, batch::batch)

@@ -27,7 +27,7 @@
 //! | `space` | serving on a full disk |
 //! | `damage` | detecting and repairing corruption |
 //!
-//! A put arrives as a Paxos accept in `http/internal/exchange.rs`. It passes `store.rs`, `write/thread.rs`, `write/writer.rs`,
+//! A put arrives as a Paxos accept in `http/node_api/exchange.rs`. It passes `store.rs`, `write/thread.rs`, `write/writer.rs`,
 //! `write/batch.rs` and `write/commit.rs`, is synced in `commit_log/`, and later moves to `heap/segment.rs`.
 
 mod cluster;

@@ -10,10 +10,10 @@ use kv_api::internal::MemoryStatus;
 use kv_http::internal::SetAside;
 use register::command::{Answer, Command};
 use register::identity::{Assignment, Identity};
+use register::internal::rollback::{Amendment, counts_in_quorums};
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Reply, Request};
 use register::reconfiguration::Adoption;
-use register::rollback::internal::{Amendment, counts_in_quorums};
 use register::{Epoch, Key, RequestId};
 use service::clock::WallClock;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -41,7 +41,7 @@ use super::write::shared::{Shared, SharedIdentity};
 use super::write::thread::WriterThread;
 use super::write::writer::Writer;
 use crate::clock::NodeClock;
-use crate::internal::simulate_write_time;
+use crate::simulated_disk::simulate_write_time;
 
 /// Jobs that may wait for the writer. Further jobs wait at their senders.
 const QUEUE_JOBS: usize = 1_024;

@@ -73,7 +73,7 @@ pub struct LimitArgs {
     #[arg(
         long,
         env = "LB_REPLAY_MEMORY_BYTES",
-        default_value_t = service::memory::internal::scaled(64 << 20),
+        default_value_t = service::internal::scaled(64 << 20),
         value_name = "BYTES",
         help_heading = "Retries"
     )]

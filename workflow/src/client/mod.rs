@@ -1,6 +1,6 @@
 //! The HTTP client for the services that workflows call.
 
-mod internal;
+mod own_services;
 mod requests;
 pub(crate) mod responses;
 

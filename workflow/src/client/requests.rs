@@ -16,7 +16,7 @@ use url::Url;
 use workflow_api::ServiceName;
 use workflow_api::services::Endpoint;
 
-use super::internal::{self, InternalClient};
+use super::own_services::{self, InternalClient};
 use super::responses::BODY_MAX_BYTES;
 use crate::model::attempt::AttemptResult;
 use crate::model::history::query_pairs;
@@ -69,7 +69,7 @@ impl ServiceClient {
 
     /// Whether it is one of the platform's own services, and not a tenant's under the same name.
     pub(crate) fn is_internal(&self, name: &str, service: &Endpoint) -> bool {
-        internal::NAMES.contains(&name) && self.configured.get(name) == Some(service)
+        own_services::NAMES.contains(&name) && self.configured.get(name) == Some(service)
     }
 
     pub(crate) fn db(&self) -> &Database {

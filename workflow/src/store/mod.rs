@@ -54,6 +54,6 @@ mod tests {
             db::Migrations(&MIGRATIONS.0[..11]),
             outbound::tls::client_config(None).unwrap(),
         );
-        db::testing::publication::check_under_publication("workflow", of_0_1_2, MIGRATIONS, tls).await;
+        db::internal::check_under_publication("workflow", of_0_1_2, MIGRATIONS, tls).await;
     }
 }

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use dispatcher::policy::Policy;
 use dispatcher::silence::Silence;
 use domain::control::OutOfService;
-use domain::control::internal::{Permission, Stop, Stops, depends_on_stops, held_on_ground};
 use domain::control::requests::Ending;
 use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::{Drone, DroneStatus};
 use domain::geo::Point;
+use domain::internal::{Permission, Stop, Stops, depends_on_stops, held_on_ground};
 use domain::keys;
 use domain::mission::{Goal, GoalAction};
 use domain::zones::ZonesConfig;
@@ -380,7 +380,7 @@ impl Runner {
             Some(drone) => kv.set_drone(drone.clone()),
             None => kv.delete(&keys::drone(ID)),
         }
-        let names = [keys::internal::stop(ID), keys::FLEET_OUT_OF_SERVICE.to_owned()];
+        let names = [domain::internal::stop_key(ID), keys::FLEET_OUT_OF_SERVICE.to_owned()];
         for (name, key) in names.iter().zip([own_key, fleet_key]) {
             match key {
                 Some(stop) => kv.set_at_version(name, &stop.mark, CURRENT),

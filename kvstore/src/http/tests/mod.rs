@@ -1,8 +1,8 @@
 //! A node over real HTTP.
 
 mod cluster;
-mod internal;
 mod kv;
+mod node_api;
 mod report;
 mod ring;
 mod set_aside;

@@ -21,7 +21,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use rusqlite::Connection;
 
 use super::open::{self, OpenError};
-use crate::internal::is_simulated;
+use crate::simulated_disk::is_simulated;
 use crate::storage::error::is_sqlite_out_of_space;
 use crate::storage::health::Health;
 use crate::storage::space::Space;

@@ -21,7 +21,7 @@ use tokio::sync::Semaphore;
 
 use super::pages::{self, Page, RecordSnapshot, ScanPage, Walk};
 use super::view::View;
-use crate::internal::{run_blocking, simulate_read_time};
+use crate::simulated_disk::{run_blocking, simulate_read_time};
 use crate::storage::database::rows::Stored;
 use crate::storage::error::StoreError;
 use crate::storage::heap::{HeapError, ReadBuffer, RecordLocation};

@@ -4,12 +4,12 @@
 //! not fit. New keys stop first, which leaves room for the records that deletes, locks and reads need. Opening the files has no budget.
 
 use kv_api::internal::{MemoryStatus, consul};
-use register::repair::refill::internal::claims_room;
+use register::internal::refill::claims_room;
 use register::{Key, Record, Request, Standing};
-use service::memory::internal::{hard_limit_bytes, scaled_to};
+use service::internal::{hard_limit_bytes, scaled_to};
 
 use super::budget::{NoRoom, Priority, value_bytes};
-use crate::internal::SIMULATED_DISK;
+use crate::simulated_disk::SIMULATED_DISK;
 use crate::storage::heap::Index;
 use crate::storage::read::feed::MAX_FEED_BYTES;
 
@@ -192,8 +192,8 @@ impl RecordBudget {
 
 #[cfg(test)]
 mod tests {
+    use register::internal::refill::claim_room;
     use register::paxos::acceptor::{Change, decide};
-    use register::repair::refill::internal::claim_room;
     use register::{Ballot, HlcTime, Lineage, State};
 
     use super::*;

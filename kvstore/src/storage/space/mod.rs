@@ -26,7 +26,7 @@ use kv_api::{DiskState, DiskStatus};
 use rustix::process::{Resource, getrlimit};
 use tokio::sync::watch;
 
-use crate::internal::SIMULATED_DISK;
+use crate::simulated_disk::SIMULATED_DISK;
 use crate::storage::heap::folder_of;
 use crate::storage::metrics::StoreMetrics;
 pub(crate) use budget::Budget;

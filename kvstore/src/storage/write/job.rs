@@ -6,10 +6,10 @@ use kv_http::internal::SetAside;
 use register::command::{Answer, Command};
 use register::damage::Abstain;
 use register::identity::Assignment;
+use register::internal::rollback::Amendment;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Reply, Request};
 use register::reconfiguration::Adoption;
-use register::rollback::internal::Amendment;
 use register::{Ballot, Epoch, Key, RequestId};
 use tokio::sync::oneshot;
 

@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 use super::job::Job;
 use super::recovery::Files;
 use super::writer::Writer;
-use crate::internal::{is_simulated, simulate_write_time};
+use crate::simulated_disk::{is_simulated, simulate_write_time};
 
 /// A batch takes no further job once it has this many requests. Measured on SQLite: groups of 64 are five to thirty times faster than
 /// single rows, and larger groups gain little. The limit leaves room for slow disks. A single job may exceed it.

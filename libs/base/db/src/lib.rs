@@ -34,6 +34,8 @@ mod error;
 #[cfg(feature = "testing")]
 pub mod faults;
 mod hold;
+#[doc(hidden)]
+pub mod internal;
 mod json;
 mod migrations;
 mod postgres;
@@ -46,12 +48,6 @@ mod transaction;
 mod under_way;
 mod value;
 mod watch;
-
-/// Shared with the restore. Not a stable API.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::replica_identity::provide_replica_identities;
-}
 
 pub use crate::database::Database;
 pub use crate::decode::from_variant;

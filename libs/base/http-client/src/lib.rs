@@ -22,6 +22,7 @@ mod lookup;
 mod policy;
 mod request;
 mod response;
+mod same_cluster;
 mod watched;
 
 use std::sync::Arc;

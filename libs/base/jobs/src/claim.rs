@@ -9,10 +9,10 @@ use std::collections::{HashMap, HashSet};
 use db::{DbError, Transaction, Value, columns, params, sql};
 use serde::Deserialize;
 
-use crate::internal::was_missed;
 use crate::job::{Job, Time};
 use crate::lanes::Room;
 use crate::limits::{Slots, millis_after};
+use crate::renewal::was_missed;
 
 /// Keeps a `LIMIT` within `BIGINT`, whatever the caller allows.
 const CLAIM_MAX: usize = usize::MAX / 2;

@@ -25,6 +25,7 @@ pub mod lanes;
 pub mod limits;
 mod pauses;
 pub mod queue;
+mod renewal;
 mod run;
 mod settle;
 mod takeover;

@@ -88,7 +88,7 @@ fn values_of(job: &NewJob<'_>) -> [Value; 7] {
 /// # Errors
 /// Those of the database.
 pub fn replay(tx: &mut dyn Transaction, id: &str, now: impl Time, expires_at: impl Time) -> Result<bool, DbError> {
-    Ok(!crate::internal::replay_all(tx, &[id], now.millis(), expires_at.millis())?.is_empty())
+    Ok(!crate::renewal::replay_all(tx, &[id], now.millis(), expires_at.millis())?.is_empty())
 }
 
 /// Deletes a job that waits. False if it is running or dead, or unknown, or if a run of it was cut off.

@@ -14,6 +14,7 @@ compile_error!("DroneDispatch does not run natively on Windows. Use WSL 2 or Doc
 #[doc(hidden)]
 pub mod internal;
 mod queue;
+mod stderr;
 pub mod visible;
 
 use std::fmt;

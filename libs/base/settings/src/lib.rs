@@ -11,6 +11,7 @@
 pub mod help;
 #[doc(hidden)]
 pub mod internal;
+mod parsers;
 pub mod secrets;
 pub mod wrap;
 

@@ -1,18 +1,4 @@
-//! The expiry of the certificates in use, for our own servers. Not a stable API.
+//! Re-exports for this workspace's own crates. They are not a stable API, and may change in any release.
 
-use crate::entrance::Entrance;
-use crate::mutual::Tls;
-use crate::reloading::Reloadable as _;
+pub use crate::expiry::{expiry, public_expiry};
 pub use crate::validity::{Expiry, overdue_at};
-
-/// The expiry of a program's own certificate.
-#[must_use]
-pub fn expiry(tls: &Tls) -> Option<Expiry> {
-    tls.member.as_ref()?.current().validity()?.expiry()
-}
-
-/// The expiry of the public certificate.
-#[must_use]
-pub fn public_expiry(entrance: &Entrance) -> Option<Expiry> {
-    entrance.public.as_ref()?.current().validity()?.expiry()
-}

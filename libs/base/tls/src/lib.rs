@@ -8,6 +8,7 @@
 
 mod configs;
 mod entrance;
+mod expiry;
 #[doc(hidden)]
 pub mod internal;
 mod mutual;

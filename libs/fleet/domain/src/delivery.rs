@@ -10,14 +10,13 @@
 //!    └─ drone_lost, take_back (before pick-up) ───────┘     cancel (before pick-up) ─▶ cancelled     fail ─▶ failed
 //! ```
 
-#[doc(hidden)]
-pub mod internal;
+pub(crate) mod assignment;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use self::internal::AssignmentRequest;
+use self::assignment::AssignmentRequest;
 use crate::drone::DroneType;
 use crate::geo::Point;
 use crate::order::{NewOrder, due_at};

@@ -3,6 +3,8 @@
 //! Events are only notifications: the KV is the source of truth, and losing, repeating or delaying one must be harmless. Unknown fields are
 //! ignored when reading, so that senders may add some.
 
+pub(crate) mod delivery_end;
+
 use std::fmt;
 
 use schemars::JsonSchema;
@@ -160,28 +162,6 @@ pub struct DeliveryStatusChanged {
     pub delivery_id: String,
     /// The drone it has, or had until this event.
     pub drone_id: Option<String>,
-}
-
-#[doc(hidden)]
-pub mod internal {
-    use super::{DeliveryEvent, DeliveryStatusChanged};
-    use crate::delivery::{Delivery, DeliveryStatus};
-
-    /// The message that announces the end of `delivery`. `None` while it is open.
-    #[must_use]
-    pub fn end_of(delivery: &Delivery) -> Option<DeliveryStatusChanged> {
-        let kind = match delivery.status {
-            DeliveryStatus::Pending | DeliveryStatus::Assigned | DeliveryStatus::InFlight => return None,
-            DeliveryStatus::Delivered => DeliveryEvent::DeliveryCompleted,
-            DeliveryStatus::Cancelled => DeliveryEvent::DeliveryCancelled,
-            DeliveryStatus::Failed => DeliveryEvent::DeliveryFailed,
-        };
-        Some(DeliveryStatusChanged {
-            kind,
-            delivery_id: delivery.id.clone(),
-            drone_id: delivery.drone_id.clone(),
-        })
-    }
 }
 
 #[cfg(test)]

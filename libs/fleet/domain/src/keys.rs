@@ -1,5 +1,8 @@
 //! The names of the keys, locks and queues that the fleet's programs share.
 
+pub(crate) mod bookmark;
+pub(crate) mod stops;
+
 use crate::geo::Point;
 
 /// Key of the zone configuration ([`crate::zones::ZonesConfig`]).
@@ -60,22 +63,6 @@ pub const DUE_PREFIX: &str = "index:due:";
 
 /// Key of how far the gateways have checked the index keys. It sorts before them, so a backup has all keys that it counts as checked.
 pub const ORDER_INDEX_PROGRESS: &str = "gateway:index_progress";
-
-/// Shared by our own programs. Not a stable API.
-#[doc(hidden)]
-pub mod internal {
-    /// Up to when the distributor has read the orders, in Unix seconds. Gateways keep the later ones.
-    pub const ORDERS_READ: &str = "distributor:orders_read";
-
-    /// Prefix of the stops of single drones. It is outside [`super::DRONE_PREFIX`], so no drone may write there.
-    pub const STOP_PREFIX: &str = "out_of_service:";
-
-    /// Key that exists while the drone `id` is out of service by itself.
-    #[must_use]
-    pub fn stop(id: &str) -> String {
-        format!("{STOP_PREFIX}{id}")
-    }
-}
 
 /// Prefix of all stored alerts ([`crate::alert::Alert`]).
 pub const ALERT_PREFIX: &str = "alert:";

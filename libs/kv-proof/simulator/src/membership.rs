@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
+use register::internal::rollback::{Amendment, Files, decide, plan};
 use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, hide_empty_nodes};
 use register::reconfiguration::Stage;
 use register::rollback::KnownCommits;
-use register::rollback::internal::{Amendment, Files, decide, plan};
 use register::{Ballot, HlcTime, Standing};
 
 use crate::coordinator::state::Filling;

@@ -230,3 +230,9 @@ impl Watch<'_> {
         Ok(response)
     }
 }
+
+/// The id of the cluster that calls go to, once it is known.
+#[must_use]
+pub fn cluster_id(cluster: &Cluster) -> Option<u64> {
+    cluster.identity.ours()
+}

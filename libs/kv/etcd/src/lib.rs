@@ -11,6 +11,8 @@ mod connection;
 mod endpoint;
 mod error;
 mod identity;
+#[doc(hidden)]
+pub mod internal;
 mod member;
 pub mod messages;
 mod pages;
@@ -25,13 +27,3 @@ pub use cluster::{Cluster, Watch};
 pub use connection::{Connection, Security};
 pub use error::Error;
 pub use member::Health;
-
-/// Shared with kvfront. Not a stable API.
-#[doc(hidden)]
-pub mod internal {
-    /// The id of the cluster that calls go to, once it is known.
-    #[must_use]
-    pub fn cluster_id(cluster: &crate::Cluster) -> Option<u64> {
-        cluster.identity.ours()
-    }
-}

@@ -6,11 +6,14 @@ mod all_clear;
 mod answers;
 mod batch_op;
 mod bodies;
+mod capacity;
+mod check_codes;
 mod consul;
 mod counter;
 mod damage;
 mod disk;
 mod export;
+mod feed_run;
 mod holders;
 #[doc(hidden)]
 pub mod internal;

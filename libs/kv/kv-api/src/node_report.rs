@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::disk::DiskStatus;
 
+/// The header of a page of hints with the number of all hints on the node. Older nodes do not send it.
+pub const HINTS_HEADER: &str = "kv-hints";
+
 /// See the [module](self).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -9,6 +9,7 @@ mod checks;
 pub mod internal;
 mod limits;
 mod preconditions;
+mod set_back;
 mod wrappers;
 
 pub use body::{LockOptions, NoBody, QueryOrBody};

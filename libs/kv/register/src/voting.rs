@@ -12,7 +12,7 @@ use crate::paxos::ballot::Ballot;
 use crate::reconfiguration::zones::Zones;
 use crate::reconfiguration::{Document, Layout};
 use crate::rollback::KnownCommits;
-use crate::rollback::internal::{Amendment, counts_in_quorums};
+use crate::rollback::old_files::{Amendment, counts_in_quorums};
 
 /// What becomes of a node that responds.
 #[derive(Debug, Clone, Copy)]

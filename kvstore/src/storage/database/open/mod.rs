@@ -25,7 +25,7 @@ use super::files::finish_replacement;
 use super::node_row::{self, BARRED_VERSION, NodeRow};
 use super::rows;
 use super::schema::{self, APPLICATION_ID, OLDEST_VERSION, SCHEMA_VERSION};
-use crate::internal::is_simulated;
+use crate::simulated_disk::is_simulated;
 use crate::storage::cluster::placement::Placement;
 use crate::storage::commit_log::replay;
 use crate::storage::error::damaged;

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use kv_api::internal::FeedRun;
 use register::Key;
 use register::message::AcceptedChange;
-use service::memory::internal::scaled;
+use service::internal::scaled;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 
 use self::block::Block;

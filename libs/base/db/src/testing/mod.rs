@@ -2,10 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "a panic here is a test's report")]
 
-#[doc(hidden)]
-pub mod internal;
-#[doc(hidden)]
-pub mod publication;
+pub(crate) mod link;
+pub(crate) mod publication;
 
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};

@@ -6,6 +6,7 @@
 //! A nearly empty pool admits anything. So the largest valid request still passes, and a process that is full of other data keeps serving.
 
 mod process;
+pub(crate) mod scale;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -34,38 +35,6 @@ const NEARLY_EMPTY: usize = 8;
 #[must_use]
 pub fn limit_bytes() -> usize {
     process::limit_bytes()
-}
-
-/// Shared by our own servers, and no part of the public API.
-#[doc(hidden)]
-pub mod internal {
-    /// The memory in which the full sizes of a server's caches and buffers fit.
-    const FULL_SIZES_AT_MIB: usize = 256;
-
-    /// Whether this process has less memory than that.
-    #[must_use]
-    pub fn is_small() -> bool {
-        hard_limit_bytes() >> 20 < FULL_SIZES_AT_MIB
-    }
-
-    /// The size of a cache or buffer in this process: `full_bytes`, or proportionally less below 256 MiB of memory.
-    #[must_use]
-    pub fn scaled(full_bytes: usize) -> usize {
-        static LIMIT_BYTES: std::sync::LazyLock<usize> = std::sync::LazyLock::new(hard_limit_bytes);
-        scaled_to(*LIMIT_BYTES, full_bytes)
-    }
-
-    /// Like [`scaled`], for a given limit.
-    #[must_use]
-    pub fn scaled_to(limit_bytes: usize, full_bytes: usize) -> usize {
-        full_bytes / FULL_SIZES_AT_MIB * FULL_SIZES_AT_MIB.min(limit_bytes >> 20)
-    }
-
-    /// The memory beyond which this process would be killed: `SERVICE_MEMORY`, or else that of its cgroup, or else of the machine.
-    #[must_use]
-    pub fn hard_limit_bytes() -> usize {
-        super::process::hard_limit_bytes()
-    }
 }
 
 /// Whether this process is above its high-water mark.

@@ -9,14 +9,6 @@ mod note;
 pub mod requests;
 pub(crate) mod stops;
 
-/// Shared by our own programs. Not a stable API.
-#[doc(hidden)]
-pub mod internal {
-    pub use super::stops::{Permission, Stop, Stops, drones_have_same_marks, have_same_marks};
-    pub use crate::mission::ground::depends_on_stops;
-    pub use crate::mission::rule::stop::held_on_ground;
-}
-
 pub use self::marks::{OutOfService, Recall};
 use self::requests::{Ending, Note};
 use self::stops::{Permission, Stops};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::trouble::{Action, Reason, Trouble};
-use crate::condition::internal::replace_trouble;
+use crate::condition::unreadable_hold::replace_trouble;
 use crate::drone::{Drone, DroneStatus};
 use crate::geo::{Plane, Point};
 use crate::no_fly::CLEARANCE_KM;

@@ -21,8 +21,6 @@ mod begin;
 mod empty_reply;
 mod evidence;
 mod fast_path;
-#[doc(hidden)]
-pub mod internal;
 mod invariants;
 pub mod key_queue;
 mod learn;
@@ -41,6 +39,7 @@ mod round;
 mod send;
 #[cfg(test)]
 mod tests;
+pub(crate) mod time_left;
 
 use std::sync::Arc;
 

@@ -1,6 +1,7 @@
 //! `dronedispatch slo`: checks service level objectives.
 
 mod files;
+pub(crate) mod many_files;
 #[cfg(test)]
 mod tests;
 
@@ -98,25 +99,6 @@ pub enum WindowEnd {
 /// The command.
 pub fn main(args: &Args) -> ExitCode {
     ended(run(|shutdown| watch(args, &[], shutdown)), COULD_NOT_RUN)
-}
-
-#[doc(hidden)]
-pub mod internal {
-    use super::{ArgMatches, Args, COULD_NOT_RUN, ExitCode, ended, run, watch_all};
-
-    /// The command, with the additional files that only its `matches` have.
-    pub fn main(args: &Args, matches: &ArgMatches) -> ExitCode {
-        ended(run(|shutdown| watch_all(args, matches, shutdown)), COULD_NOT_RUN)
-    }
-}
-
-async fn watch_all(args: &Args, matches: &ArgMatches, shutdown: Shutdown) -> anyhow::Result<u8> {
-    let mut older = files::oldest_first(args.file.as_ref(), matches);
-    let newest = Args {
-        file: older.pop(),
-        ..args.clone()
-    };
-    watch(&newest, &older, shutdown).await
 }
 
 /// Reads the `older` files and then that of `args`, counts and reports. Returns the exit code of the last report.

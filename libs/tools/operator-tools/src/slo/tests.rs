@@ -6,7 +6,8 @@ use axum::{Json, Router};
 use clap::{CommandFactory as _, Parser};
 use serde_json::{Value, json};
 
-use super::{Args, Watcher, files, watch, watch_all, window};
+use super::many_files::watch_all;
+use super::{Args, Watcher, files, watch, window};
 use crate::gateway::Gateway;
 use service::Shutdown;
 

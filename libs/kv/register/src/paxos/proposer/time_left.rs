@@ -1,4 +1,4 @@
-//! For kvfront only. Not part of the stable API.
+//! A deadline for one operation, such as one that has already waited in a queue.
 
 use super::Operation;
 

@@ -1,4 +1,4 @@
-//! A proxy that counts logins and round trips. Not part of the stable API.
+//! A proxy that counts logins and round trips.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};

@@ -1,12 +1,10 @@
-//! How old files are recognised, and what a node does with them. This is shared by kvfront, kvstore and the simulator, and is not a stable
-//! API.
+//! How old files are recognised, and what a node does with them.
 
 #[cfg(test)]
 mod tests;
 
 use super::KnownCommits;
 use crate::membership::{self, DropRecords, Epoch, NodeDecision, NodeRequest, NodeStatus, Standing};
-pub use crate::voting::{Plan, counted_refill, plan_for_ring as plan};
 
 /// For kvfronts of 0.1.2: the response header with [`Files::start_commit`], in decimal.
 pub const START_COMMIT_HEADER: &str = "kv-start-commit";

@@ -32,6 +32,7 @@ use kv_api::AllClear;
 use kv_api::internal::{FeedRun, HINTS_HEADER};
 use register::HlcTime;
 use register::damage::LIST_DAMAGED;
+use register::internal::rollback::Amendment;
 use register::membership::NodeRequest;
 use register::message::{
     ChangesReply, ChangesRequest, HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest,
@@ -39,7 +40,6 @@ use register::message::{
 use register::partition::PARTITIONS;
 use register::repair::merkle::LEAVES;
 use register::revalidation::{Condition, VALIDATE, VALIDATION_TAG};
-use register::rollback::internal::Amendment;
 use register::scan::{ScanHead, ScanRequest};
 use service::http::{ApiError, Warnings};
 

@@ -1,5 +1,4 @@
-//! The rules by which a refill copies a key *at rest*, instead of committing it again. They are shared by kvfront, kvstore and the
-//! simulator, and are not a stable API.
+//! The rules by which a refill copies a key *at rest*, instead of committing it again.
 //!
 //! 1. The other nodes set a *bar* at the refill's floor. It ends every proposal for which the lost disk may have voted.
 //! 2. A coordinator reads the key on its other spares, and then on its other homes.
@@ -7,15 +6,13 @@
 //!
 //! The node serves a copy only once it votes. Any key that these rules reject goes through [`Refill`](super::Refill).
 
-pub mod messages;
 #[cfg(test)]
 mod tests;
 
 use crate::membership::{NodeStatus, Standing, is_copy};
 use crate::mutants::ScriptedMutant;
 use crate::paxos::acceptor::Change;
-use crate::paxos::ballot::{Ballot, HlcTime};
-use crate::paxos::message::Request;
+use crate::paxos::ballot::Ballot;
 use crate::paxos::quorum::majority;
 use crate::reconfiguration::{Document, RingRules, Stage};
 use crate::state::{Record, State};
@@ -72,22 +69,6 @@ pub fn was_never_chosen(others: impl Iterator<Item = (Role, Holding)> + Clone) -
     let holders = others.clone().filter(|(_, holding)| *holding != Holding::Nothing);
     let lost_disk = usize::from(!ScriptedMutant::LostVoteNotCounted.is_active());
     holders.count() + lost_disk < majority(others.count() + 1)
-}
-
-/// A prepare that only claims a record for the key, which a full node grants from room that no client can use up. The commit that follows
-/// needs that record for its promise. No coordinator has this incarnation.
-#[must_use]
-pub const fn claim_room(time: HlcTime) -> Request {
-    let incarnation = u64::MAX;
-    Request::Prepare {
-        ballot: Ballot { time, incarnation },
-    }
-}
-
-/// Whether it is such a [claim](claim_room).
-#[must_use]
-pub fn claims_room(request: &Request) -> bool {
-    *request == claim_room(request.newest())
 }
 
 /// Whether a key is at rest, given what each other node of its list holds.

@@ -6,8 +6,8 @@ use kv_api::AllClear;
 use kv_api::internal::{Capacity, NodeReport};
 use kv_http::internal::WALL_CLOCK_HEADER;
 use register::identity::{IDENTITY_HEADER, PROCESS_HEADER};
+use register::internal::rollback::START_COMMIT_HEADER;
 use register::message::NodeEnvelopeReply;
-use register::rollback::internal::START_COMMIT_HEADER;
 use service::http::{ApiError, Json};
 
 use super::wire::{encode_before, identity_header};

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Holding;
+use super::at_rest::Holding;
 use crate::membership::Epoch;
 use crate::paxos::ballot::{Ballot, HlcTime};
 use crate::scan::Partitions;
