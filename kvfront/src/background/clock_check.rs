@@ -122,6 +122,9 @@ impl ClockCheck {
         let Ok(time) = self.coordinator.transport.read_clock(node).await else {
             return;
         };
+        // Rule: a node with ballots from the future is made to set its files aside only if its wall clock is right, and its hybrid clock
+        // leads by more than both 2 s and five times `MAX_CLOCK_SKEW_MS`. Otherwise a node would be emptied because its wall clock is slow,
+        // or because a refill's floor has moved its hybrid clock ahead.
         if !matches!(time.fault, Some(ClockFault::SetBack(set_back)) if set_back.is_lasting()) {
             return;
         }
@@ -143,6 +146,8 @@ impl ClockCheck {
             ring,
             ..
         } = &*self.coordinator;
+        // Rule: a node is made to set its files aside only while the ring is settled, and all other nodes vote, are a quorum of every list,
+        // and have neither damaged keys nor old files. Otherwise the refill that follows could not finish, or would lose keys.
         if ring.stage() != Stage::Settled {
             return Err(Obstacle::RingChange);
         }
@@ -155,6 +160,8 @@ impl ClockCheck {
         if !is_member || own.check_url(backend, report).await.is_err() {
             return Err(Obstacle::Foreign);
         }
+        // Rule: a request to set files aside names the node's incarnation, and expires after about 3 s. Otherwise a late copy of the
+        // request could empty the node after another node has failed.
         let request = SetAside {
             incarnation: report.status.incarnation,
             expires_at_ms: clocks.now_unix_ms() + clocks.max_skew_ms() + SET_ASIDE_WITHIN_MS,
@@ -170,7 +177,10 @@ impl ClockCheck {
     }
 
     /// Fails unless a refill can rely on this node. A response proves that it has seen no ballot from the future, because the transport
-    /// rejects such a clock. If no other node has, none of those ballots was chosen.
+    /// rejects such a clock.
+    ///
+    /// Rule: a node with ballots from the future is made to set its files aside only if no other node's hybrid clock is ahead. Otherwise
+    /// one of those ballots may have been chosen, and emptying the node would discard a vote for it.
     async fn check_source(&self, node: usize, peers: &[Peer]) -> Result<(), Obstacle> {
         let transport = &self.coordinator.transport;
         let name = Arc::clone(&self.coordinator.ring.backends()[node].name);

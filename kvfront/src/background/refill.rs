@@ -220,7 +220,8 @@ async fn vote(
     let peer = peer_of(&coordinator.ring.backends()[node], status);
     let remember = NodeRequest::Remember { peers: vec![peer] };
     let record = || async {
-        // Its former files may have returned during the pass, and this record would turn them into an old copy.
+        // Rule: at the end of a refill, the other nodes record the refilled node's new incarnation only if that node still has it.
+        // Otherwise the node's former files, if they have returned during the refill, would become an old copy.
         let reply = coordinator.transport.call_node(node, NodeRequest::Status).await;
         if reply.map_err(NodeError::from)?.status.incarnation != status.incarnation {
             return Ok(Err(RefillError::Restarted));

@@ -236,6 +236,10 @@ impl<'a> Driver<'a> {
     }
 
     /// Moves an operation to the newest ring document, unless it is there already.
+    ///
+    /// Rule: when the ring document changes, a running operation abandons its round and continues with the lists of the new document, so
+    /// that each round lies wholly under one document. Otherwise the key's old list would keep deciding beside the new one, and their
+    /// quorums need not overlap.
     fn follow_ring(&mut self, number: u32, now: Instant) {
         let Some(Some(running)) = self.running.get_mut(number as usize) else {
             return;

@@ -26,7 +26,10 @@ const QUICK_PAGE: Duration = Duration::from_millis(250);
 /// A key and each node's accepted ballot: zero if the node has no record or was not queried.
 pub(super) type Row = (Key, Vec<Ballot>);
 
-/// The placeholder for a damaged record in a [`Row`]. Like the node's hash of it, it equals no other copy. It is never absent or older.
+/// The placeholder for a damaged record in a [`Row`].
+///
+/// Rule: when a ring change compares the copies of a key, a damaged record matches no other copy, and never counts as absent or older.
+/// Otherwise it would match a new home that has nothing, and the next ring would go without the key.
 pub(super) const fn unreadable(node: usize) -> Ballot {
     Ballot {
         time: HlcTime::MAX,

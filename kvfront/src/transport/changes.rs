@@ -39,6 +39,10 @@ pub(crate) struct FeedRange {
 
 impl FeedRange {
     /// Whether the node was opened with files that lack the commit after which this range begins.
+    ///
+    /// Rule: a watch's position names the *run* of each node's feed, a random number that the node draws at each start. If the position has
+    /// a commit of another run, and the node lacked that commit at its start, the watch reports a gap. Otherwise the watch would skip the
+    /// changes of a node that was restored from older files, because that node uses the same commit numbers again.
     fn is_undone(&self, reply: &ChangesReply, run: Option<FeedRun>) -> bool {
         self.incarnation == reply.incarnation
             && match self.run.zip(run) {

@@ -350,8 +350,11 @@ impl Merger {
         keys
     }
 
-    /// Whether the key's next resolution has to commit a tombstone. The nodes hold nothing of the key, so they cannot show whether its
-    /// newest proven version is older than a delete that was delivered before the resume.
+    /// Whether the key's next resolution has to commit a tombstone.
+    ///
+    /// Rule: if the nodes have collected a delete that may be from before a watch resumed, the watch commits a new tombstone and delivers
+    /// that instead. Otherwise an older delete could follow a newer one that the client received before it resumed, whose version no node
+    /// knows any more.
     pub(super) fn needs_tombstone(&self, key: &Key) -> bool {
         let is_absent = |open_key: &&OpenKey| open_key.agreed == Some(Ballot::ZERO);
         let newest = self.open.get(key).filter(is_absent).and_then(OpenKey::newest_proven);

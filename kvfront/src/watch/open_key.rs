@@ -124,6 +124,9 @@ impl OpenKey {
     /// The version and ballot of the newest reported delete that the nodes have collected, given their records after a read. A quorum then
     /// holds nothing, and has floors that reject everything up to the delete. So the key is absent, and only a newer version can follow. A
     /// later delete may have been collected too.
+    ///
+    /// Rule: a watch delivers a delete that a node has reported if a quorum has no record of the key, and has floors at or above the
+    /// delete's version. Otherwise a delete whose tombstone was already collected would look as if it had never been chosen.
     pub(super) fn collected_delete(&self, responses: &[(usize, Held)]) -> Option<(Ballot, Ballot)> {
         let has_dropped = |node: usize, version: Ballot| {
             responses

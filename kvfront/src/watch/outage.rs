@@ -1,6 +1,7 @@
 //! Tracks for how long this kvfront has had no quorum, on either engine.
 //!
-//! Without one it learns of no changes, while other kvfronts may still make them. Its heartbeats would keep clients from failing over.
+//! Rule: after 1 s without a quorum for most keys, a kvfront rejects new watches, and after 4 s it ends the open ones. Otherwise its
+//! heartbeats would keep clients from failing over, while they miss the changes that other kvfronts still make.
 
 use std::sync::Mutex;
 use std::time::Duration;

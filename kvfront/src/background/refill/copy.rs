@@ -116,7 +116,7 @@ impl Pass<'_> {
         Ok(stored)
     }
 
-    /// Sets the bar on the others. All participants record those commits before the first copy, so that no rollback removes a bar unnoticed.
+    /// Raises the bar of the other nodes to the refill's floor.
     async fn set_bars(&self) -> Result<(), RefillError> {
         let backends = self.coordinator.ring.backends();
         let set = |other: usize| async move {
@@ -124,6 +124,9 @@ impl Pass<'_> {
             Ok::<_, RefillError>(peer_of(&backends[other], &status))
         };
         let barred = &try_join_all(self.others.iter().copied().map(set)).await?;
+        // Rule: before a refill copies its first key, all nodes that take part record the commit with which each of the others has raised
+        // its bar. Otherwise a node could lose its bar in a rollback without being noticed, and a late accept could form a quorum with a
+        // vote of the lost disk.
         let record = |node: usize| async move {
             let mut peers = barred.clone();
             peers.retain(|peer| peer.name != backends[node].name);

@@ -117,6 +117,8 @@ impl Pass<'_> {
                 .into_iter()
                 .filter(|record| !record.held.accepted.is_zero());
             let held = held.map(|record| (record.key, maintenance::size_of(&record.held)));
+            // Rule: a refill also visits the keys that another node's pages name as damaged. Otherwise the refilled node would go without a
+            // key whose only remaining record is the damaged one.
             let keys = held
                 .chain(page.damaged.into_iter().map(|key| (key, UNKNOWN_BYTES)))
                 .collect();
@@ -159,6 +161,8 @@ impl Pass<'_> {
         if unrestorable.is_empty() {
             return Ok(());
         }
+        // Rule: a refill ends without the keys that damaged records have left without a quorum, and the refilled node abstains for them: it
+        // fails every request for such a key. Otherwise the node would report these keys as absent.
         let abstain = Abstain {
             incarnation: self.incarnation,
             keys: unrestorable,

@@ -14,7 +14,10 @@ impl Coordinator {
     pub(crate) async fn expire(&self, keys: Vec<Key>) -> usize {
         let mut driver = self.driver();
         for (number, key) in (0..).zip(keys) {
-            // Its prepare would preempt a client that is taking over the key. The node reports the key again if it is still expired.
+            // Rule: the background expiry skips a key that the same kvfront is changing for a client. Otherwise its prepare would preempt
+            // the client that is taking over an expired lock.
+            //
+            // The node reports the key again if it is still expired.
             let Some(turn) = self.key_queues.begin(&key, false) else {
                 continue;
             };

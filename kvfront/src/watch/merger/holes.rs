@@ -102,6 +102,11 @@ impl Merger {
         times.filter(is_reported).fold(self.complete_up_to, HlcTime::max)
     }
 
+    /// Marks the holes as filled whose listings are complete.
+    ///
+    /// Rule: a listing of a node's records fills a hole in that node's feed only once the watch has read the feeds past the tombstones that
+    /// the node may have collected. Otherwise two holes that are filled one after the other could hide a delete, because neither listing
+    /// has it.
     fn fill_holes(&mut self, now_ms: u64) {
         // Unless some feed continues at the position, that may be from another history: from before a restore, or of another cluster.
         if self.feeds.iter().all(|feed| feed.read_up_to == HlcTime::ZERO) {
