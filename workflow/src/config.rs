@@ -10,7 +10,7 @@ use service::program::Program;
 use service::settings::{CommonArgs, SettingError, positive, switch};
 use workflow_api::services::Endpoint;
 
-use crate::database::{Choice, ServerArgs};
+use crate::database::{DatabaseChoice, ServerArgs};
 use crate::model::services::{ConfiguredServices, check_service};
 
 /// Port of the workflow service unless `LISTEN` says otherwise.
@@ -94,7 +94,7 @@ pub struct Config {
 }
 
 impl Config {
-    pub(crate) fn database(&self) -> Result<Choice, SettingError> {
+    pub(crate) fn database(&self) -> Result<DatabaseChoice, SettingError> {
         self.db_server.choose(self.database_url.as_deref(), &self.db_file)
     }
 

@@ -47,7 +47,7 @@ pub struct ServerArgs {
 
 /// The database to use, and a warning about settings that it leaves without effect.
 #[derive(Debug)]
-pub(crate) struct Choice {
+pub(crate) struct DatabaseChoice {
     pub(crate) location: Location,
     pub(crate) warning: Option<String>,
 }
@@ -55,7 +55,7 @@ pub(crate) struct Choice {
 impl ServerArgs {
     /// # Errors
     /// `DB_HOST` is to be used, and one of its parts is missing or invalid.
-    pub(crate) fn choose(&self, url: Option<&str>, file: &Path) -> Result<Choice, SettingError> {
+    pub(crate) fn choose(&self, url: Option<&str>, file: &Path) -> Result<DatabaseChoice, SettingError> {
         let (location, reason) = match (url, &self.db_host) {
             (Some(url), _) => (Location::Url(url.to_owned()), "DATABASE_URL is set".to_owned()),
             (None, None) => (Location::File(file.to_owned()), "DB_HOST is not set".to_owned()),
@@ -68,7 +68,7 @@ impl ServerArgs {
                 (Location::File(file.to_owned()), reason)
             }
             (None, Some(host)) => {
-                return Ok(Choice {
+                return Ok(DatabaseChoice {
                     location: Location::Parts(self.url(host)?),
                     warning: None,
                 });
@@ -76,7 +76,7 @@ impl ServerArgs {
         };
         let ignored = self.given().join(", ");
         let warning = (!ignored.is_empty()).then(|| format!("{ignored}: ignored, because {reason}"));
-        Ok(Choice { location, warning })
+        Ok(DatabaseChoice { location, warning })
     }
 
     /// The names of the variables that are set.
@@ -139,7 +139,7 @@ mod tests {
     use super::*;
     use crate::Config;
 
-    fn chosen(file: &Path, flags: &str) -> Result<Choice, SettingError> {
+    fn chosen(file: &Path, flags: &str) -> Result<DatabaseChoice, SettingError> {
         let args = ["workflow", "--db-file", file.to_str().unwrap()];
         let config: Config = try_parse_from(args.into_iter().chain(flags.split_whitespace())).unwrap();
         config.database()

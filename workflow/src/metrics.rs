@@ -53,7 +53,7 @@ impl WorkflowMetrics {
         }
     }
 
-    /// Counts what became of an event or a tick, once `tx` has committed.
+    /// Counts the outcome of an event or a tick, once `tx` has committed.
     pub(crate) fn count_trigger(&self, tx: &mut dyn Transaction, outcome: TriggerOutcome) {
         let counter = self.triggers.get_or_create(&[("outcome", outcome.name())]).clone();
         tx.on_commit(move || _ = counter.inc());

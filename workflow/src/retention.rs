@@ -84,12 +84,12 @@ fn delete_events(
     let mut has_deleted = false;
     for kept in retention::kept_events(tx)? {
         let needed_since = kept.needed_since.map_or(now, |since| since - CLOCK_SKEW_MAX);
-        let spared = if keeps_needed {
+        let keep_since = if keeps_needed {
             needed_since.max(now - EVENT_LIFETIME_MAX)
         } else {
             now
         };
-        let (before, ends_before) = (spared.min(now - EVENT_LIFETIME), spared.min(ends_before));
+        let (before, ends_before) = (keep_since.min(now - EVENT_LIFETIME), keep_since.min(ends_before));
         if kept.oldest_at >= before.max(ends_before) {
             continue;
         }

@@ -29,7 +29,7 @@ use crate::worker::Worker;
 /// Largest body: a document with its input, and room for the rest.
 const BODY_MAX_BYTES: usize = DOCUMENT_MAX + INPUT_MAX + 64 * 1024;
 /// Concurrent calls to one service. The limits are high because the operator has chosen the services.
-const PLACES: Places = Places { first: 16, most: 64 };
+const CONCURRENCY: Places = Places { first: 16, most: 64 };
 
 /// Serves until `shutdown`.
 ///
@@ -76,7 +76,7 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
         tokens: tokens.clone(),
         clock: runtime.clock.clone(),
     };
-    runtime.spawn_worker("calls", SealedJobs(worker), PLACES);
+    runtime.spawn_worker("calls", SealedJobs(worker), CONCURRENCY);
     let keep = Duration::from_hours(24) * config.keep_days;
     runtime.spawn_retention(WorkflowRetention {
         keep,

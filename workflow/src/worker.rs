@@ -23,9 +23,9 @@ use crate::client::{ServiceClient, ServiceRequest};
 use crate::engine::transition::LockedWorkflow;
 use crate::engine::{Engine, last_polls, late_calls, schedules, start, timeline};
 use crate::model::attempt::{AttemptResult, History, KEY_LIFETIME, NextAttempt, decide};
+use crate::model::attempt_record::{AttemptRecord, shown_request, shown_response};
 use crate::model::children::messages::ChildEvent;
 use crate::model::event::{Event, Purpose};
-use crate::model::history::{AttemptRecord, shown_request, shown_response};
 use crate::model::services::{DISTRIBUTOR, WORKFLOW};
 use crate::store;
 use crate::store::queue::{CallTask, NotifyTask, Task};
@@ -273,15 +273,15 @@ impl Worker {
         let is_internal = |service| self.client.is_internal(&request.service, &service);
         let may_hide_effect = Meaning::of(&method, reply.status).may_hide_effect;
         let is_rejected = matches!(result, AttemptResult::Rejected(_));
-        let is_doubtful = (may_hide_effect || is_rejected)
+        let may_have_unreported_effect = (may_hide_effect || is_rejected)
             && !self
                 .client
                 .find(&call.owner, &request.service)
                 .await
                 .is_ok_and(|found| found.is_some_and(is_internal));
         Ok(Attempt {
-            server_error: (is_doubtful && may_hide_effect).then_some(reply.status.as_u16()),
-            is_foreign_rejection: is_doubtful && is_rejected,
+            server_error: (may_have_unreported_effect && may_hide_effect).then_some(reply.status.as_u16()),
+            is_foreign_rejection: may_have_unreported_effect && is_rejected,
             reply: Some(reply),
             ..result.into()
         })
@@ -363,13 +363,13 @@ impl Worker {
                 Next::default(),
             ));
         };
-        let woken = Next {
+        let due_jobs = Next {
             id: None,
             has_others: workflow.had_due_jobs,
         };
         // An overdue timer may have cancelled a poll. Failing to settle it would roll that back.
         if workflow.had_due_jobs && done.is_none() && store::timeline::find(tx, job)?.is_none() {
-            return Ok((Settled::Done, woken));
+            return Ok((Settled::Done, due_jobs));
         }
         let (key, state, result) = (call.plan.job, &workflow.row.state, &attempt.result);
         let history = History {
@@ -380,7 +380,7 @@ impl Worker {
         if *result == AttemptResult::Expired
             && let Some(again) = last_polls::extend(tx, job, &call.plan, now)?
         {
-            return Ok((settle(tx, job, &again, now)?, woken));
+            return Ok((settle(tx, job, &again, now)?, due_jobs));
         }
         let decide = |result| decide(&workflow.definition, state, &call.plan, history, result, now);
         let mut decision = decide(result);
@@ -405,12 +405,12 @@ impl Worker {
         // A poll gets the same warnings each time, and must not rewrite the workflow for them.
         let (mut events, step) = (decision.events, &state.steps[key.step]);
         let warnings = |reply| responses::warnings(reply, &call.plan.request.service, key.purpose);
-        let unseen = attempt
+        let new_warnings = attempt
             .reply
             .iter()
             .flat_map(warnings)
             .filter(|text| step.run == key.run && step.takes_warning(text));
-        events.extend(unseen.map(|text| Event::StepWarned(key.step, text)));
+        events.extend(new_warnings.map(|text| Event::StepWarned(key.step, text)));
         let has_undo =
             key.purpose == Purpose::Call && workflow.definition.steps[key.step].kind.compensation().is_some();
         if let Some(status) = attempt.server_error.filter(|_| has_undo && step.server_error.is_none()) {
@@ -419,9 +419,9 @@ impl Worker {
         if has_undo && attempt.is_foreign_rejection && step.unclear_since.or(job.interrupted_at()).is_some() {
             events.insert(0, Event::RetryRejected(key));
         }
-        last_polls::fail_in_turn(&self.engine, tx, &job.id, &call.plan, state, &mut events, now)?;
+        last_polls::defer_late_failure(&self.engine, tx, &job.id, &call.plan, state, &mut events, now)?;
         if events.is_empty() {
-            return Ok((settled, woken));
+            return Ok((settled, due_jobs));
         }
         if let AttemptResult::Done(result) = result
             && let Some(error) = responses::json_error(result)

@@ -9,7 +9,7 @@ use workflow_api::approvals::{APPROVALS_MAX, Approval, ApprovalList, ApprovalQue
 use workflow_document::size::memory_bytes;
 
 use super::app::{AppState, JsonResult};
-use super::changes::right_to_decide;
+use super::manual_actions::right_to_decide;
 use super::paging::{Cursor, page_size};
 use super::workflows::load;
 use crate::engine::{self, Engine};

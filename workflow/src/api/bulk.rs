@@ -14,9 +14,9 @@ use workflow_api::bulk::{
 };
 
 use super::app::{AppState, JsonResult, Owner};
-use super::changes::{cancel_one, checked_reason};
 use super::deletion::delete_descendants;
 use super::document_body::reject_restrictions;
+use super::manual_actions::{cancel_one, checked_reason};
 use super::workflows::{idempotency_key, load, progress, start_one};
 use crate::model::start_request::StartRequest;
 use crate::store::deletion::Cause;

@@ -145,9 +145,11 @@ impl Erasure {
 
     /// Erases the trees of a batch of workflows: a parent holds the input and result of its child. Returns where to go on.
     fn erase_batch(&self, tx: &mut dyn Transaction, after: &str) -> error::Result<(Roots, Option<WorkflowId>)> {
-        let mentions = privacy::mentions(tx, &self.person, after, BATCH)?;
-        let last = mentions.get(BATCH - 1).map(|last| last.id.clone());
-        let ids = mentions.into_iter().map(|found| found.root_id.unwrap_or(found.id));
+        let person_workflows = privacy::person_workflows(tx, &self.person, after, BATCH)?;
+        let last = person_workflows.get(BATCH - 1).map(|last| last.id.clone());
+        let ids = person_workflows
+            .into_iter()
+            .map(|found| found.root_id.unwrap_or(found.id));
         let (mut roots, mut ended) = (Roots::default(), Vec::new());
         for id in ids.cold_collect::<BTreeSet<_>>() {
             match deletion::lock(tx, &self.person.owner, &id)? {

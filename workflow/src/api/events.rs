@@ -9,7 +9,7 @@ use workflow_api::events::{EventReceipt, NewEvent, ReceiptStatus};
 
 use super::app::{AppState, Owner};
 use crate::engine::events;
-use crate::model::external::ExternalEvent;
+use crate::model::external_event::ExternalEvent;
 use crate::model::keys::optional_key;
 use crate::store;
 

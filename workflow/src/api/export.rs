@@ -23,13 +23,13 @@ const EVENTS_MAX: usize = 64;
 
 /// Where a page starts.
 #[derive(Debug)]
-enum After {
+enum ExportCursor {
     Workflow(String),
     /// The name and id of an event. As text, they are a JSON array.
     Event(String, String),
 }
 
-impl After {
+impl ExportCursor {
     fn read(text: String) -> Result<Self> {
         if text.is_empty() || Uuid::try_parse(&text).is_ok() {
             return Ok(Self::Workflow(text));
@@ -45,14 +45,14 @@ pub(super) async fn export(app: AppState, Owner(owner): Owner, Json(body): Json<
     let data_subject = key("data_subject", &body.data_subject)?;
     let (person, after) = (
         Person { owner, data_subject },
-        After::read(body.after.unwrap_or_default())?,
+        ExportCursor::read(body.after.unwrap_or_default())?,
     );
     app.read(move |engine, tx| page(engine, tx, &person, &after))
         .await
         .map(Json)
 }
 
-fn page(engine: &Engine, tx: &mut dyn Transaction, person: &Person, after: &After) -> Result<Export> {
+fn page(engine: &Engine, tx: &mut dyn Transaction, person: &Person, after: &ExportCursor) -> Result<Export> {
     let mut export = Export {
         data_subject: person.data_subject.clone(),
         workflows: Vec::new(),
@@ -60,18 +60,18 @@ fn page(engine: &Engine, tx: &mut dyn Transaction, person: &Person, after: &Afte
         events: Vec::new(),
         next: None,
     };
-    let (mentions, after_event) = match after {
-        After::Workflow(id) => (privacy::mentions(tx, person, id, WORKFLOWS_MAX + 1)?, ("", "")),
-        After::Event(name, id) => (Vec::new(), (name.as_str(), id.as_str())),
+    let (person_workflows, after_event) = match after {
+        ExportCursor::Workflow(id) => (privacy::person_workflows(tx, person, id, WORKFLOWS_MAX + 1)?, ("", "")),
+        ExportCursor::Event(name, id) => (Vec::new(), (name.as_str(), id.as_str())),
     };
     let mut bytes = 0;
-    for (number, mention) in mentions.iter().enumerate() {
+    for (number, found) in person_workflows.iter().enumerate() {
         if number == WORKFLOWS_MAX || bytes > PAGE_BYTES {
-            export.next = Some(mentions[number - 1].id.to_string());
+            export.next = Some(person_workflows[number - 1].id.to_string());
             return Ok(export);
         }
-        let workflow = read_details(engine, tx, &person.owner, &mention.id)?;
-        let attempts = attempts(engine, tx, person, &mention.id)?;
+        let workflow = read_details(engine, tx, &person.owner, &found.id)?;
+        let attempts = attempts(engine, tx, person, &found.id)?;
         bytes += serde_json::to_vec(&(&workflow, &attempts))
             .map_err(Error::internal)?
             .len();

@@ -8,7 +8,7 @@ use workflow_api::{StatusFilter, StepId, WorkflowId};
 use workflow_document::definition::Kind;
 
 use super::app::{AppState, JsonResult, Owner};
-use super::changes::step_index;
+use super::manual_actions::step_index;
 use super::paging::page_size;
 use super::workflows::load;
 use crate::store::children::{ItemFilter, Siblings};

@@ -12,8 +12,8 @@ use workflow_api::workflows::{Cancellation, IdempotencyKey, StartBody, Started};
 
 use super::app::App;
 use super::{
-    approvals, bulk, callbacks, changes, checks, definitions, deletion, events, export, items, services, statistics,
-    steps, webhooks, workflows,
+    approvals, bulk, callbacks, definitions, deletion, events, export, items, manual_actions, services, statistics,
+    steps, validation, webhooks, workflows,
 };
 
 const OPENAPI: &str = include_str!("../../../docs/workflow-openapi.json");
@@ -63,7 +63,7 @@ fn workflow_routes() -> Table {
             .response::<Started>(201, "Started")
             .returns(200, "It was started before under this key, or this is a dry run")
             .errors(&[404, 422]),
-        post("/workflows/validate", View, checks::validate)
+        post("/workflows/validate", View, validation::validate)
             .effect(Effect::Read)
             .doc("validateWorkflow", "Find all mistakes in a document and its input")
             .description(TAKES_YAML)
@@ -81,23 +81,35 @@ fn workflow_routes() -> Table {
             .errors(&[409]),
         of_workflow(get("/workflows/{id}/status", View, workflows::status))
             .doc("getStatus", "Get a workflow's progress"),
-        of_workflow(post("/workflows/{id}/cancel", Operate, changes::cancel))
+        of_workflow(post("/workflows/{id}/cancel", Operate, manual_actions::cancel))
             .doc("cancelWorkflow", "Cancel a workflow and undo what it did")
             .request::<Cancellation>()
             .optional_body()
             .errors(&[409, 413]),
-        of_workflow(post("/workflows/{id}/retry", Operate, changes::retry))
+        of_workflow(post("/workflows/{id}/retry", Operate, manual_actions::retry))
             .doc("retryWorkflow", "Run failed and undone steps again")
             .errors(&[409]),
         of_workflow(get("/workflows/{id}/steps/{step}", View, steps::details))
             .doc("getStep", "Get a step with its request, responses and attempts")
             .example("step", "order"),
-        of_step(post("/workflows/{id}/steps/{step}/retry", Operate, changes::retry_step))
-            .doc("retryStep", "Retry a step that needs a decision"),
-        of_step(post("/workflows/{id}/steps/{step}/skip", Operate, changes::skip_step))
-            .doc("skipStep", "Skip a step that needs a decision"),
-        of_step(post("/workflows/{id}/steps/{step}/decide", ChangeOwn, changes::decide))
-            .doc("decide", "Decide a human task"),
+        of_step(post(
+            "/workflows/{id}/steps/{step}/retry",
+            Operate,
+            manual_actions::retry_step,
+        ))
+        .doc("retryStep", "Retry a step that needs a decision"),
+        of_step(post(
+            "/workflows/{id}/steps/{step}/skip",
+            Operate,
+            manual_actions::skip_step,
+        ))
+        .doc("skipStep", "Skip a step that needs a decision"),
+        of_step(post(
+            "/workflows/{id}/steps/{step}/decide",
+            ChangeOwn,
+            manual_actions::decide,
+        ))
+        .doc("decide", "Decide a human task"),
         get("/workflows/approvals", View, approvals::list)
             .doc("listApprovals", "List the human tasks that wait, oldest first"),
         post("/workflows/export", Admin, export::export)

@@ -124,7 +124,7 @@ pub(super) async fn list(
     let limit = page_size(query.limit, LIMIT_DEFAULT, LIMIT_MAX)?;
     let status = query.status.as_deref().map(status_filter).transpose()?;
     let now = app.clock.timestamp();
-    // One more than asked for shows whether there is a next page.
+    // One more than the limit shows whether there is a next page.
     let found = app.read(move |_, tx| Ok(store::lists::workflows(tx, &owner, &query, status, limit + 1, now)?));
     let mut items = found.await?;
     let next = (items.len() > limit).then(|| items[limit - 1].summary.workflow_id.clone());
@@ -133,7 +133,7 @@ pub(super) async fn list(
     Ok(Json(WorkflowList { count, items, next }))
 }
 
-/// An empty key must not list all workflows: it comes from a variable that is not set.
+/// Rejects invalid filters. An empty value probably comes from an unset variable in a script, so it must not list all workflows.
 fn check_filters(query: &ListQuery) -> Result<()> {
     for (field, value) in [
         ("business_key", query.business_key.as_deref()),
@@ -244,7 +244,7 @@ pub(super) fn progress(
         started_at: state.started_at,
         completed_at: state.ended_at,
         estimated_completion: usual_ms.map(|ms| Timestamp::from_millis(state.started_at.as_millis() + ms)),
-        reason: state.possible_effects.before(state.reason.as_deref()),
+        reason: state.possible_effects.prepend_to(state.reason.as_deref()),
         retries: Calls {
             engine,
             row,
@@ -277,11 +277,11 @@ pub(super) fn steps(
             },
             retry: retries.get(&defined.id).cloned(),
             needs_decision: step.needs,
-            child: step.children.as_ref().and_then(|roster| roster.child.clone()),
+            child: step.children.as_ref().and_then(|tracker| tracker.child.clone()),
             items: step
                 .children
                 .filter(|_| matches!(defined.kind, Kind::ForEach(_)))
-                .map(|roster| roster.counts()),
+                .map(|tracker| tracker.counts()),
             warnings: step.warnings,
         });
     definition

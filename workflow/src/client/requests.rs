@@ -19,7 +19,7 @@ use workflow_api::services::Endpoint;
 use super::own_services::{self, InternalClient};
 use super::responses::BODY_MAX_BYTES;
 use crate::model::attempt::AttemptResult;
-use crate::model::history::query_pairs;
+use crate::model::attempt_record::query_pairs;
 use crate::model::services::ConfiguredServices;
 use crate::store::services;
 
@@ -85,21 +85,21 @@ impl ServiceClient {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) async fn send(&self, sent: ServiceRequest<'_>) -> Result<(Reply, BodyEnd), AttemptResult> {
-        let service = self.find(sent.owner, sent.service).await?;
+    pub(crate) async fn send(&self, outgoing: ServiceRequest<'_>) -> Result<(Reply, BodyEnd), AttemptResult> {
+        let service = self.find(outgoing.owner, outgoing.service).await?;
         let service = service
-            .ok_or_else(|| AttemptResult::unavailable(format!("no service {:?} is registered", sent.service)))?;
-        let has_body = sent.method != Method::GET;
-        let url = url(&service, sent.path, sent.parameters.filter(|_| !has_body))?;
-        let parameters = sent.parameters.filter(|_| has_body);
-        let is_internal = self.is_internal(sent.service, &service);
-        let mut headers = sent.headers;
+            .ok_or_else(|| AttemptResult::unavailable(format!("no service {:?} is registered", outgoing.service)))?;
+        let has_body = outgoing.method != Method::GET;
+        let url = url(&service, outgoing.path, outgoing.parameters.filter(|_| !has_body))?;
+        let parameters = outgoing.parameters.filter(|_| has_body);
+        let is_internal = self.is_internal(outgoing.service, &service);
+        let mut headers = outgoing.headers;
         if is_internal && self.internal.is_some() {
-            reject_credentials(&headers, &["authorization", "x-api-key"], sent.service)?;
+            reject_credentials(&headers, &["authorization", "x-api-key"], outgoing.service)?;
         } else if service.token_env.is_some() {
-            reject_credentials(&headers, &["authorization"], sent.service)?;
+            reject_credentials(&headers, &["authorization"], outgoing.service)?;
         }
-        add_headers(&mut headers, &service, sent.key)?;
+        add_headers(&mut headers, &service, outgoing.key)?;
         // Some servers reject an empty body that is announced as JSON.
         if parameters.is_some() {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
@@ -111,20 +111,23 @@ impl ServiceClient {
                 http::HeaderValue::from_static("gateway,distributor,workflow"),
             );
         }
-        sent.chain.insert_into(&mut headers);
+        outgoing.chain.insert_into(&mut headers);
         let request = outbound::Request {
-            method: sent.method,
+            method: outgoing.method,
             url: url.as_str(),
             headers,
             body: parameters.map(Json::to_string).unwrap_or_default().into(),
-            timeout: sent.timeout,
+            timeout: outgoing.timeout,
             reply_max_bytes: BODY_MAX_BYTES + 1,
         };
         // Our own services are known to honour the key, so a retry recovers an interrupted body.
         let complete = |reply| (reply, BodyEnd::Complete);
         let reply = match &self.internal {
             _ if !is_internal => self.http.send_for_body(request).await,
-            Some(internal) => internal.send(sent.service, sent.owner, request).await.map(complete),
+            Some(internal) => internal
+                .send(outgoing.service, outgoing.owner, request)
+                .await
+                .map(complete),
             None => self.http.send(request).await.map(complete),
         };
         reply.map_err(|error| match error {
@@ -162,8 +165,8 @@ fn url(service: &Endpoint, path: &str, parameters: Option<&Json>) -> Result<Url,
         .strip_prefix(base)
         .is_some_and(|rest| rest.starts_with('/'));
     let base_url = Url::parse(base).map_err(rejected)?;
-    let climbs = path.split(['/', '?']).any(|part| matches!(part, "." | ".."));
-    if climbs || !(is_inside || url.path().starts_with(base_url.path())) {
+    let has_dot_segment = path.split(['/', '?']).any(|part| matches!(part, "." | ".."));
+    if has_dot_segment || !(is_inside || url.path().starts_with(base_url.path())) {
         return Err(AttemptResult::Rejected(format!(
             "the path {path:?} leads outside the service's URL"
         )));

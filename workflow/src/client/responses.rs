@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_says_why() {
+    fn an_unreadable_body_says_why() {
         let (json, packed) = (("content-type", "application/json"), gzip(ORDER.as_bytes()));
         for (header, body, why) in [
             (

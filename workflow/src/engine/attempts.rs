@@ -11,8 +11,8 @@ use workflow_api::{StepId, StepStatus};
 use workflow_document::definition::{Call, Definition, Kind};
 
 use super::context::Engine;
+use crate::model::attempt_record::shown_request;
 use crate::model::event::{JobKey, Purpose};
-use crate::model::history::shown_request;
 use crate::store::workflows::WorkflowRow;
 use crate::store::{attempts, queue, services};
 

@@ -63,10 +63,10 @@ pub(super) struct Link<'a> {
 impl Link<'_> {
     /// Counts the workflow, and returns its own chain or the limit that forbids it.
     pub(super) fn admit(&self, tx: &mut dyn Transaction, now: Timestamp) -> Result<Result<Chain, ChainLimit>, DbError> {
-        if self.takes_over(tx, now)? {
+        if self.is_recurrence(tx, now)? {
             return Ok(Ok(self.cause.replacing_last(self.workflow)));
         }
-        self.lengthen(tx, now)
+        self.extend_chain(tx, now)
     }
 
     /// Like [`Self::admit`], for a child below `root`. It never takes its parent's place, because the parent waits for it.
@@ -77,12 +77,12 @@ impl Link<'_> {
         now: Timestamp,
     ) -> Result<Result<Chain, ChainLimit>, DbError> {
         match grow_tree(tx, self.owner, root, 1, now)? {
-            Ok(()) => self.lengthen(tx, now),
+            Ok(()) => self.extend_chain(tx, now),
             Err(limit) => Ok(Err(limit)),
         }
     }
 
-    fn lengthen(&self, tx: &mut dyn Transaction, now: Timestamp) -> Result<Result<Chain, ChainLimit>, DbError> {
+    fn extend_chain(&self, tx: &mut dyn Transaction, now: Timestamp) -> Result<Result<Chain, ChainLimit>, DbError> {
         let chain = match self.cause.through_workflow(self.workflow, self.definition) {
             Ok(chain) => chain,
             Err(error) => return Ok(Err(error.into())),
@@ -106,11 +106,11 @@ impl Link<'_> {
     }
 
     /// Whether the workflow is the one successor of a recurring job. If so, that job can have no other.
-    fn takes_over(&self, tx: &mut dyn Transaction, now: Timestamp) -> Result<bool, DbError> {
+    fn is_recurrence(&self, tx: &mut dyn Transaction, now: Timestamp) -> Result<bool, DbError> {
         let Some(predecessor) = self.cause.last_of(self.definition) else {
             return Ok(false);
         };
-        chains::claim_succession(tx, self.owner, predecessor, RECURRING_MIN, now)
+        chains::claim_successor(tx, self.owner, predecessor, RECURRING_MIN, now)
     }
 
     /// Like [`Self::admit`], for a request: a limit is an error.

@@ -10,7 +10,7 @@ use workflow_document::inputs::Prepared;
 
 use super::chains::{self, Link};
 use super::context::{Engine, item_document_key};
-use super::unstarted::new_state;
+use super::initial_state::new_state;
 use super::{definitions, trees};
 use crate::model::children::messages::{
     Action, ChildCommand, ChildEvent, ChildState, Order, ParentLink, Report, StartedChild,
@@ -26,7 +26,7 @@ use crate::store::timeline;
 use crate::store::workflows::{self, WorkflowRow};
 
 /// A locked workflow while one of its commands is executed.
-pub(super) struct Family<'a> {
+pub(super) struct ChildCommandExecutor<'a> {
     pub(super) engine: &'a Engine,
     pub(super) row: &'a WorkflowRow,
     pub(super) definition: &'a Definition,
@@ -36,12 +36,12 @@ pub(super) struct Family<'a> {
 /// What a command has led to.
 #[derive(Default)]
 pub(super) struct Executed {
-    pub(super) answer: Option<ChildEvent>,
+    pub(super) reply: Option<ChildEvent>,
     /// The id of the job that was stored.
     pub(super) job: Option<String>,
 }
 
-impl Family<'_> {
+impl ChildCommandExecutor<'_> {
     pub(super) fn execute(&self, tx: &mut dyn Transaction, command: ChildCommand) -> Result<Executed> {
         let run = |turn| Order {
             turn,
@@ -50,7 +50,7 @@ impl Family<'_> {
         let mut executed = Executed::default();
         match command {
             ChildCommand::StoreScope { step, scope } => {
-                executed.answer = Some(self.store_scope(tx, step, &scope)?);
+                executed.reply = Some(self.store_scope(tx, step, &scope)?);
             }
             ChildCommand::StartItem { step, index, turn } => {
                 let child = match self.find(tx, step, index)? {
@@ -60,17 +60,17 @@ impl Family<'_> {
                 executed.job = Some(self.send_order(tx, child, run(turn))?);
             }
             ChildCommand::StartWorkflow { step, input, turn } => {
-                let answer = match self.find(tx, step, 0)? {
+                let reply = match self.find(tx, step, 0)? {
                     Some(id) => {
                         let warnings = Vec::new();
                         ChildEvent::WorkflowStarted(step, Ok(StartedChild { id, warnings }))
                     }
                     None => self.create_workflow(tx, step, input)?,
                 };
-                if let ChildEvent::WorkflowStarted(_, Ok(child)) = &answer {
+                if let ChildEvent::WorkflowStarted(_, Ok(child)) = &reply {
                     executed.job = Some(self.send_order(tx, child.id.clone(), run(turn))?);
                 }
-                executed.answer = Some(answer);
+                executed.reply = Some(reply);
             }
             ChildCommand::Order { step, index, order } => {
                 // A child workflow that was refused earlier in this transaction does not exist.
@@ -83,7 +83,7 @@ impl Family<'_> {
                     step: &self.definition.steps[step].id,
                     run: self.row.state.steps[step].run,
                 };
-                executed.answer = Some(ChildEvent::Collected(step, siblings.results(tx, &self.engine.vault)?));
+                executed.reply = Some(ChildEvent::Collected(step, siblings.results(tx, &self.engine.vault)?));
             }
             ChildCommand::Report { report, result } => executed.job = Some(self.send_report(tx, report, &result)?),
         }
@@ -113,7 +113,7 @@ impl Family<'_> {
     }
 
     /// The answer to a step that has reached a limit. With a document of an earlier release it is `failure`, which fails only the step.
-    fn refuse(
+    fn reject_step(
         &self,
         tx: &mut dyn Transaction,
         step: usize,
@@ -124,7 +124,7 @@ impl Family<'_> {
         Ok(if predates_tree_limits(tx, self.root())? {
             failure(reason)
         } else {
-            ChildEvent::Refused(step, reason)
+            ChildEvent::Rejected(step, reason)
         })
     }
 
@@ -132,7 +132,7 @@ impl Family<'_> {
     fn store_scope(&self, tx: &mut dyn Transaction, step: usize, scope: &Scope) -> Result<ChildEvent> {
         let (state, total) = (&self.row.state, scope.list.len());
         if let Err(limit) = chains::grow_tree(tx, &self.row.owner, self.root(), total, self.now)? {
-            return self.refuse(tx, step, limit.to_string(), |error| {
+            return self.reject_step(tx, step, limit.to_string(), |error| {
                 ChildEvent::ScopeStored(step, Err(error))
             });
         }
@@ -186,7 +186,7 @@ impl Family<'_> {
         };
         state.chain = match link.admit_child(tx, self.root(), self.now)? {
             Ok(chain) => chain,
-            Err(limit) => return self.refuse(tx, step, limit.reason(&plan.cause), failure),
+            Err(limit) => return self.reject_step(tx, step, limit.reason(&plan.cause), failure),
         };
         let link = ParentLink {
             timeout_ms: timeout.and_then(|timeout| timeout.as_millis().try_into().ok()),
@@ -251,7 +251,7 @@ impl Family<'_> {
         let parent = state.parent.as_ref();
         let parent = parent.ok_or_else(|| Error::internal("a workflow has a report for its parent, but no parent"))?;
         if !matches!(report.standing, ChildState::Open { .. }) {
-            let reason = state.possible_effects.before(state.reason.as_deref());
+            let reason = state.possible_effects.prepend_to(state.reason.as_deref());
             children::put_outcome(tx, vault, &state.id, result, &reason)?;
         }
         let (id, workflow) = (format!("{}.report", state.id), parent.workflow.clone());

@@ -14,8 +14,8 @@ use workflow_document::Level;
 use workflow_document::definition::{Definition, Kind};
 use workflow_document::item::item_document;
 
-use super::cache::StateCache;
 use super::scope_cache::ScopeCache;
+use super::state_cache::StateCache;
 use crate::metrics::WorkflowMetrics;
 use crate::model::services::ConfiguredServices;
 use crate::store;

@@ -13,7 +13,7 @@ use db::{DbError, Json, Transaction};
 use db_service::vault::Vault;
 use workflow_api::EventId;
 
-use crate::model::external::ExternalEvent;
+use crate::model::external_event::ExternalEvent;
 use crate::model::keys::Keys;
 use crate::model::start_request::StartPlan;
 use crate::model::state::State;
@@ -49,12 +49,12 @@ pub(super) fn begin_wait(
         workflow_id: wait.workflow_id.clone(),
         job: Json(wait.job.0),
     };
-    hand_over(tx, vault, row, wait.owner, wait.name, event.id, event.created_at)?;
+    enqueue_arrival(tx, vault, row, wait.owner, wait.name, event.id, event.created_at)?;
     Ok(None)
 }
 
 /// Replaces the job of a step's timeout with the arrival of an event that its workflow has consumed.
-fn hand_over(
+fn enqueue_arrival(
     tx: &mut dyn Transaction,
     vault: &Vault,
     wait: WaitRow,
@@ -99,7 +99,7 @@ pub(crate) fn publish(
         // Two steps of one workflow do not get the same event.
         if events::consume(tx, &wait.workflow_id, &event.name, &event.id)? {
             events::delete_wait(tx, &wait.job_id)?;
-            hand_over(tx, vault, wait, owner, &event.name, event.id.clone(), now)?;
+            enqueue_arrival(tx, vault, wait, owner, &event.name, event.id.clone(), now)?;
         }
     }
     Ok(true)

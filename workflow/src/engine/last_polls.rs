@@ -48,7 +48,7 @@ pub(crate) fn is_extended(job: &Job, plan: &CallPlan) -> bool {
 }
 
 /// Takes a late failure of a poll out of `events`, and leaves it to a timer. Its `within` then takes its turn among the others.
-pub(crate) fn fail_in_turn(
+pub(crate) fn defer_late_failure(
     engine: &Engine,
     tx: &mut dyn Transaction,
     job_id: &str,

@@ -3,22 +3,22 @@
 //! - `transition`: applies events to a workflow, and executes the commands that follow; `notify`: reports what has changed
 //! - `timeline`: applies overdue timers in their order; `last_polls`, `late_calls`: what calls do when a time limit has passed
 //! - `start`: how workflows start; `chains`: the limits of workflows that start workflows; `definitions`: what may be started
-//! - `versions`: stores definitions; `dry_run`: how a workflow would begin; `unstarted`: its state until then
+//! - `versions`: stores definitions; `dry_run`: how a workflow would begin; `initial_state`: its state until then
 //! - `children`: what parents and children ask of each other; `scopes`, `scope_cache`: what items read of their parent
 //! - `trees`: the limit of the data that a workflow holds with its items and children
 //! - `schedules`: starts at recurring times; `trigger_log`: what became of events and ticks; `progress`: publishes starts and steps
 //! - `events`: external events, and the steps that wait for them; `approvals`: the steps that wait for people
-//! - `cache`: large states between their transitions; `attempts`: how the calls of a workflow fare
+//! - `state_cache`: large states between their transitions; `attempts`: how the calls of a workflow fare
 
 pub(crate) mod approvals;
 pub(crate) mod attempts;
-mod cache;
 pub(crate) mod chains;
 mod children;
 mod context;
 pub(crate) mod definitions;
 pub(crate) mod dry_run;
 pub(crate) mod events;
+mod initial_state;
 pub(crate) mod last_polls;
 pub(crate) mod late_calls;
 mod notify;
@@ -27,11 +27,11 @@ pub(crate) mod schedules;
 mod scope_cache;
 mod scopes;
 pub(crate) mod start;
+mod state_cache;
 pub(crate) mod timeline;
 pub(crate) mod transition;
 mod trees;
 pub(crate) mod trigger_log;
-mod unstarted;
 pub(crate) mod versions;
 
 pub(crate) use context::Engine;

@@ -11,7 +11,7 @@ use workflow_document::definition::{Definition, Kind};
 
 use super::events;
 use crate::model::approval::human_task;
-use crate::model::external::{ExternalEvent, end_event_name};
+use crate::model::external_event::{ExternalEvent, end_event_name};
 use crate::model::state::State;
 use crate::model::steps::Changes;
 use crate::store::queue::{NotifyTask, Task};
@@ -83,7 +83,7 @@ pub(super) fn notify(
             workflow: workflow.definition_id.clone(),
             status: state.status,
             step: step.map(|step| definition.steps[step].id.clone()),
-            reason: state.possible_effects.before(reason.as_deref()),
+            reason: state.possible_effects.prepend_to(reason.as_deref()),
             business_key: state.keys.business_key.clone(),
             task: step.and_then(|step| human_task(definition, state, step)),
         };

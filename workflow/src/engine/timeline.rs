@@ -35,7 +35,7 @@ const OWN_PASS_MAX: usize = 2 * STEPS_MAX;
 
 /// Why a pass has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stop {
+enum StopReason {
     UpToDate,
     /// The next job is a poll whose `within` has passed, or a timeout that waits for polls. Their last attempts come first.
     Waiting,
@@ -74,7 +74,7 @@ pub(crate) fn lock_after_root<'a>(
     let mut workflow = work.take_workflow(tx, id)?;
     if let Some(workflow) = &mut workflow {
         workflow.had_due_jobs = work.has_found_any;
-        workflow.row.state.is_behind = stop != Stop::UpToDate && is_behind(tx, workflow, now, now)?;
+        workflow.row.state.is_behind = stop != StopReason::UpToDate && is_behind(tx, workflow, now, now)?;
     }
     Ok(workflow)
 }
@@ -94,13 +94,13 @@ pub(crate) fn record(
     };
     let task = own.task(&engine.vault)?;
     let may_apply = match (stop, &task) {
-        (Stop::UpToDate, _) => true,
+        (StopReason::UpToDate, _) => true,
         // A timeout decides by itself how long it waits for polls, but it does not pass an ancestor's.
-        (Stop::Waiting, Task::Deadline(_)) => {
+        (StopReason::Waiting, Task::Deadline(_)) => {
             deadlines::overdue_since(tx, id, now)?.is_none_or(|at| own.fires_at <= at)
         }
         // One poll must not hold up the calls of a whole tree.
-        (Stop::Waiting, Task::Order(_) | Task::Report(_)) => {
+        (StopReason::Waiting, Task::Order(_) | Task::Report(_)) => {
             work.workflow = work.take_workflow(tx, id)?;
             let behind = work
                 .workflow
@@ -113,7 +113,11 @@ pub(crate) fn record(
     if may_apply && work.apply(tx, &own, task)? {
         return Ok((Settled::Done, work.next));
     }
-    let again_at = if stop == Stop::Limit { now } else { now + CHECK_EVERY };
+    let again_at = if stop == StopReason::Limit {
+        now
+    } else {
+        now + CHECK_EVERY
+    };
     Ok((settle(tx, job, &Outcome::Later(again_at.as_millis()), now)?, work.next))
 }
 
@@ -136,7 +140,7 @@ impl<'a> CatchUp<'a> {
         id: &WorkflowId,
         tree_max: usize,
         now: Timestamp,
-    ) -> Result<(Self, Stop)> {
+    ) -> Result<(Self, StopReason)> {
         let workflow = LockedWorkflow::lock(engine, tx, id)?;
         let timed = workflow.as_ref().filter(|workflow| workflow.may_have_due_timer(now));
         let root = timed.map(|workflow| workflow.row.state.root().clone());
@@ -148,7 +152,7 @@ impl<'a> CatchUp<'a> {
             next: Next::default(),
             has_found_any: false,
         };
-        let mut stop = Stop::UpToDate;
+        let mut stop = StopReason::UpToDate;
         if let Some(root) = root
             && let Some(first) = timeline::first_timer(tx, &root, None, now)?
         {
@@ -168,27 +172,29 @@ impl<'a> CatchUp<'a> {
         tx: &mut dyn Transaction,
         root: &WorkflowId,
         only: Option<&WorkflowId>,
-        most: usize,
-    ) -> Result<Stop> {
-        for applied in 0..most + LATE_MESSAGES_MAX {
+        max_jobs: usize,
+    ) -> Result<StopReason> {
+        for applied in 0..max_jobs + LATE_MESSAGES_MAX {
             let mut first = timeline::first_timer(tx, root, only, self.now)?;
             if only.is_none() {
                 let by = first.as_ref().map_or(self.now, |timer| timer.fires_at);
                 first = timeline::first_message(tx, root, by)?.or(first);
             }
-            let Some(entry) = first else { return Ok(Stop::UpToDate) };
+            let Some(entry) = first else {
+                return Ok(StopReason::UpToDate);
+            };
             let task = entry.task(&self.engine.vault)?;
             // Only a due timer starts a pass, so an event could overtake late messages that are left over.
             let is_message = matches!(task, Task::Order(_) | Task::Report(_));
-            if applied >= most && !(is_message && timeline::if_late(entry.fires_at, self.now).is_some()) {
+            if applied >= max_jobs && !(is_message && timeline::if_late(entry.fires_at, self.now).is_some()) {
                 break;
             }
             // Only a poll and a postponed timeout have an expiry. They are resolved when their own jobs run.
             if entry.expires_at != NEVER || !self.apply(tx, &entry, task)? {
-                return Ok(Stop::Waiting);
+                return Ok(StopReason::Waiting);
             }
         }
-        Ok(Stop::Limit)
+        Ok(StopReason::Limit)
     }
 
     fn take_workflow(&mut self, tx: &mut dyn Transaction, id: &WorkflowId) -> Result<Option<LockedWorkflow<'a>>> {

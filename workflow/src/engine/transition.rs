@@ -14,7 +14,7 @@ use workflow_api::workflows::LogEvent;
 use workflow_api::{WorkflowId, WorkflowStatus};
 use workflow_document::definition::Definition;
 
-use super::children::Family;
+use super::children::ChildCommandExecutor;
 use super::context::Engine;
 use super::notify::{Snapshot, notify};
 use super::progress;
@@ -110,7 +110,10 @@ impl<'a> LockedWorkflow<'a> {
             let excess = trees::count_data(self.engine, tx, &mut self.row, &self.definition, now)?;
             // The parent of a child that had completed relies on that.
             if let Some(reason) = excess.filter(|_| !had_completed) {
-                events = trees::refuse(&mut commands, reason).into_iter().chain(events).collect();
+                events = trees::reject_commands(&mut commands, reason)
+                    .into_iter()
+                    .chain(events)
+                    .collect();
             }
             for command in commands {
                 approvals::track(tx, &self.row, &self.definition, &command, now)?;
@@ -205,17 +208,17 @@ impl<'a> LockedWorkflow<'a> {
                 self.add_due_job(job_id);
             }
             Command::Children(command) => {
-                let family = Family {
+                let executor = ChildCommandExecutor {
                     engine: self.engine,
                     row: &self.row,
                     definition: &self.definition,
                     now,
                 };
-                let executed = family.execute(tx, *command)?;
+                let executed = executor.execute(tx, *command)?;
                 if let Some(job_id) = executed.job {
                     self.add_due_job(job_id);
                 }
-                return Ok(executed.answer.map(Event::Children));
+                return Ok(executed.reply.map(Event::Children));
             }
             Command::Repeat(job) => {
                 queue::replay(tx, &id_of(job), now, now + KEY_LIFETIME)?;

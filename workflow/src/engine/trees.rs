@@ -41,7 +41,7 @@ pub(super) fn count_data(
 }
 
 /// Removes the commands that would store more data, and returns the events that fail the workflow instead.
-pub(super) fn refuse(commands: &mut Vec<Command>, reason: String) -> Vec<Event> {
+pub(super) fn reject_commands(commands: &mut Vec<Command>, reason: String) -> Vec<Event> {
     let mut events = Vec::new();
     commands.retain(|command| {
         let step = match command {
@@ -54,10 +54,10 @@ pub(super) fn refuse(commands: &mut Vec<Command>, reason: String) -> Vec<Event> 
             },
             _ => return true,
         };
-        events.push(ChildEvent::Refused(step, reason.clone()));
+        events.push(ChildEvent::Rejected(step, reason.clone()));
         false
     });
-    events.push(ChildEvent::Overfilled(reason));
+    events.push(ChildEvent::DataLimitExceeded(reason));
     events.into_iter().map(Event::Children).collect()
 }
 

@@ -6,7 +6,7 @@ use expr::Json;
 use workflow_api::{StepStatus, WorkflowStatus};
 use workflow_document::definition::{CallStep, Definition, Kind, Step};
 
-use super::attempt::unmet;
+use super::attempt::until_timeout_error;
 use super::event::{CallResult, Command, Event, JobKey, Purpose};
 use super::machine::Machine;
 use super::state::State;
@@ -17,7 +17,7 @@ use super::state::State;
 /// The present state does not allow it. Then nothing has changed.
 pub(crate) fn apply(definition: &Definition, state: &mut State, event: Event, now: Timestamp) -> Result<Vec<Command>> {
     let mut machine = Machine::new(definition, state, now);
-    let known = machine.known_standing(&event);
+    let known = machine.state_known_to_parent(&event);
     machine.handle(event)?;
     machine.advance();
     machine.report(known.as_ref());
@@ -224,7 +224,7 @@ impl Machine<'_> {
                 self.fail(job.step, "nobody decided in time");
             }
             Kind::Call(_) if job.purpose == Purpose::Poll => {
-                let error = unmet(self.state.steps[job.step].error.as_deref());
+                let error = until_timeout_error(self.state.steps[job.step].error.as_deref());
                 self.fail(job.step, &error);
             }
             Kind::Call(_) | Kind::ForEach(_) | Kind::Workflow(_) => {}

@@ -12,7 +12,12 @@ use super::state::State;
 
 impl Machine<'_> {
     /// Fills in the question of a human task. A long input must not fail the step, so a long question is shortened.
-    pub(super) fn ask(&mut self, step: usize, question: Option<&Template>, values: &Values) -> Result<(), StepError> {
+    pub(super) fn render_question(
+        &mut self,
+        step: usize,
+        question: Option<&Template>,
+        values: &Values,
+    ) -> Result<(), StepError> {
         let Some(question) = question else { return Ok(()) };
         let mut text = self.evaluate(step, "question", || question.render_text(values, str::to_owned))?;
         if text.chars().nth(QUESTION_MAX).is_some() {

@@ -13,7 +13,7 @@ use workflow_document::definition::{DELAY_DEFAULT, Definition, Kind, MAX_DELAY_D
 
 use super::evaluate::warning_text;
 use super::event::{CallPlan, CallResult, Event, Purpose};
-use super::readers::{empty_undo_value, is_result_needed, is_result_read};
+use super::result_usage::{empty_undo_value, is_result_needed, is_result_read};
 use super::state::State;
 
 /// Services remember idempotency keys for a day. After that, a repetition could take effect once more.
@@ -305,7 +305,9 @@ fn decide_poll(
             (NextAttempt::At(now + until.every), None)
         }
         AttemptResult::Unusable(error) => return Decision::end(plan, CallResult::Unusable(error.clone())),
-        AttemptResult::Expired => return Decision::end(plan, CallResult::Failed(unmet(step.error.as_deref()))),
+        AttemptResult::Expired => {
+            return Decision::end(plan, CallResult::Failed(until_timeout_error(step.error.as_deref())));
+        }
         AttemptResult::Unavailable { error, retry_after, .. } => {
             let next = NextAttempt::WhenAvailable {
                 error: error.clone(),
@@ -332,7 +334,7 @@ fn decide_poll(
 }
 
 /// The error of a poll whose `within` has passed.
-pub(super) fn unmet(last_error: Option<&str>) -> String {
+pub(super) fn until_timeout_error(last_error: Option<&str>) -> String {
     let last = last_error.map(|error| format!("; the last poll failed: {error}"));
     format!("the condition `until` was not met in time{}", last.unwrap_or_default())
 }

@@ -162,7 +162,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_follows_any_changes(
+        fn incremental_updates_match_the_definitions(
             shape in vec((any::<u8>(), any::<bool>()), STEPS),
             rounds in vec(vec((0..STEPS, select(vec![Pending, Running, Completed, Failed])), 0..5), 1..20),
         ) {

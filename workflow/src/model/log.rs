@@ -3,7 +3,7 @@
 use text::shorten;
 use workflow_api::workflows::LogEvent;
 
-use super::attempt::unmet;
+use super::attempt::until_timeout_error;
 use super::children::messages::{Action, ChildEvent, ChildState};
 use super::event::{CallResult, Event, Purpose};
 
@@ -58,7 +58,7 @@ impl Line {
             Event::AttemptsExhausted(job, error) => Self::new(LogEvent::AttemptsUsedUp, Some(job.step), Some(error)),
             Event::Withdrawn(job) => Self::new(LogEvent::Withdrawn, Some(job.step), None),
             Event::TimerFired(job) if job.purpose == Purpose::Poll => {
-                Self::new(LogEvent::NotDone, Some(job.step), Some(&unmet(None)))
+                Self::new(LogEvent::NotDone, Some(job.step), Some(&until_timeout_error(None)))
             }
             Event::TimerFired(job) => Self::new(LogEvent::TimeCame, Some(job.step), None),
             Event::Arrived(job, _) | Event::ArrivalErased(job) => {
@@ -103,8 +103,8 @@ impl Line {
             }
             ChildEvent::ScopeStored(step, Err(error))
             | ChildEvent::WorkflowStarted(step, Err(error))
-            | ChildEvent::Refused(step, error) => Self::new(LogEvent::NotDone, Some(*step), Some(error)),
-            ChildEvent::Overfilled(reason) => Self::new(LogEvent::Warning, None, Some(reason)),
+            | ChildEvent::Rejected(step, error) => Self::new(LogEvent::NotDone, Some(*step), Some(error)),
+            ChildEvent::DataLimitExceeded(reason) => Self::new(LogEvent::Warning, None, Some(reason)),
             ChildEvent::Collected(step, _) => Self::new(LogEvent::Done, Some(*step), None),
         })
     }

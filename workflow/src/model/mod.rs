@@ -7,32 +7,32 @@
 //! - `state`, `step_state`: the state of a workflow and of a step; `event`: events and commands; `log`: how events are recorded
 //! - `steps`: records which steps change; `summary`, `graph`, `step_set`: what holds for all steps, kept up to date from that
 //! - `apply`: the transition function; `machine`: its basic changes; `start`: how steps start; `undo`: compensation
-//! - `race`: the branches that lose a `join: any`; `retry`: what runs again when a person retries
+//! - `join_any`: the branches that lose a `join: any`; `retry`: what runs again when a person retries
 //! - `children`: `for_each` and child workflows; `key_prefix`: idempotency keys that outlast a restore
-//! - `evaluate`: the errors and warnings of expressions; `readers`: which of them read a step's result
-//! - `attempt`: when a call is retried; `history`: what is kept of each attempt
+//! - `evaluate`: the errors and warnings of expressions; `result_usage`: which of them read a step's result
+//! - `attempt`: when a call is retried; `attempt_record`: what is kept of each attempt
 //! - `schedule`: which ticks start a workflow; `progress`: which starts and steps are published
-//! - `start_request`, `external`, `services`: what requests may contain; `statistics`: figures about past runs
+//! - `start_request`, `external_event`, `services`: what requests may contain; `statistics`: figures about past runs
 
 pub(crate) mod apply;
 pub(crate) mod approval;
 pub(crate) mod attempt;
+pub(crate) mod attempt_record;
 pub(crate) mod children;
 mod evaluate;
 pub(crate) mod event;
-pub(crate) mod external;
+pub(crate) mod external_event;
 mod graph;
-pub(crate) mod history;
+mod join_any;
 pub(crate) mod key_prefix;
 pub(crate) mod keys;
 pub(crate) mod log;
 mod machine;
 mod possible_effects;
 pub(crate) mod progress;
-mod race;
 #[cfg(test)]
 mod random_tests;
-mod readers;
+mod result_usage;
 mod retry;
 #[cfg(test)]
 mod scenario_tests;

@@ -29,7 +29,7 @@ impl PossibleEffects {
     }
 
     /// A reason as it is shown. The warning comes first, because tables cut off long reasons.
-    pub(crate) fn before(&self, reason: Option<&str>) -> Option<String> {
+    pub(crate) fn prepend_to(&self, reason: Option<&str>) -> Option<String> {
         let parts = self.warning().into_iter().chain(reason.map(str::to_owned));
         parts.reduce(|warning, reason| format!("{warning}; {reason}"))
     }

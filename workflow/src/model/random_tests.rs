@@ -68,7 +68,7 @@ struct Shop {
 }
 
 impl Shop {
-    fn try_it(&mut self, job: JobKey, tape: &mut Tape<'_>) -> AttemptResult {
+    fn call(&mut self, job: JobKey, tape: &mut Tape<'_>) -> AttemptResult {
         let text = |text: &str| text.to_owned();
         if self.done.contains(&job) {
             return AttemptResult::Done(json!({ "good": true }).into());
@@ -102,7 +102,7 @@ impl Shop {
 }
 
 /// A job as the queue has it.
-struct Waiting {
+struct QueuedJob {
     plan: CallPlan,
     history: History,
     is_dead: bool,
@@ -141,12 +141,12 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
-    fn what_was_done_stays_or_is_taken_back(choices in vec(any::<u8>(), 0..300)) {
+    fn every_effect_is_kept_or_undone(choices in vec(any::<u8>(), 0..300)) {
         let mut tape = Tape(choices.iter());
         let definition = Definition::new(&document(&mut tape)).unwrap();
         let mut state = State::new("w".into(), &definition, Json::Null);
-        let (mut shop, mut jobs) = (Shop::default(), BTreeMap::<JobKey, Waiting>::new());
-        let (mut asked, mut skipped) = (BTreeSet::new(), BTreeSet::new());
+        let (mut shop, mut jobs) = (Shop::default(), BTreeMap::<JobKey, QueuedJob>::new());
+        let (mut called, mut skipped) = (BTreeSet::new(), BTreeSet::new());
         // The waits for events, and the runs of steps that built on an effect that was undone.
         let (mut waits, mut outdated) = (BTreeSet::<JobKey>::new(), BTreeSet::new());
         let mut events = vec![Event::Started];
@@ -184,11 +184,11 @@ proptest! {
                         13 => AttemptResult::Expired,
                         14 => {
                             // The program dies, and the service may or may not have got the request.
-                            drop(shop.try_it(job, &mut tape));
+                            drop(shop.call(job, &mut tape));
                             known.history.interrupted_at.get_or_insert(now);
                             continue;
                         }
-                        _ => shop.try_it(job, &mut tape),
+                        _ => shop.call(job, &mut tape),
                     };
                     let decision = decide(&definition, &state, &known.plan, known.history, &attempt, now);
                     known.history.interrupted_at = None;
@@ -251,7 +251,7 @@ proptest! {
                 };
                 let JobKey { step, run, purpose } = plan.job;
                 if purpose == Purpose::Call {
-                    prop_assert!(asked.insert((step, run)), "{} ran twice", step);
+                    prop_assert!(called.insert((step, run)), "{} ran twice", step);
                 } else {
                     // Effects are undone in reverse order.
                     let mut others = state.steps.iter();
@@ -260,7 +260,7 @@ proptest! {
                         "{} was undone too early: {:?}", step, state
                     );
                 }
-                let job = Waiting { plan, history: History::default(), is_dead: false };
+                let job = QueuedJob { plan, history: History::default(), is_dead: false };
                 prop_assert!(jobs.insert(job.plan.job, job).is_none());
             }
         }

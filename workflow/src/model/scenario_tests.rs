@@ -264,7 +264,7 @@ fn a_wait_that_another_step_needs_goes_on() {
 
 #[test]
 fn a_call_that_lost_neither_undoes_the_winner_nor_waits_for_its_service() {
-    let away = AttemptResult::unavailable("503");
+    let unavailable = AttemptResult::unavailable("503");
     let steps = [
         undoable("winner", &[]),
         call("loser", &[]),
@@ -273,14 +273,14 @@ fn a_call_that_lost_neither_undoes_the_winner_nor_waits_for_its_service() {
     ];
     let mut run = Run::new(json!(steps));
     assert!(matches!(
-        run.attempt("loser", 5, &away),
+        run.attempt("loser", 5, &unavailable),
         NextAttempt::WhenAvailable { .. }
     ));
     run.done("winner", json!({}));
     run.done("join", json!({}));
     run.apply(Event::TimedOut);
     assert_eq!(run.running(), ["loser"]);
-    assert_eq!(run.attempt("loser", 6, &away), NextAttempt::None);
+    assert_eq!(run.attempt("loser", 6, &unavailable), NextAttempt::None);
     assert_eq!(
         (run.state.status, run.step("loser").status, run.step("behind").status),
         (WorkflowStatus::Completed, StepStatus::Failed, StepStatus::Cancelled)
@@ -468,7 +468,7 @@ fn after_a_dead_job_a_person_decides_before_anything_is_undone() {
 }
 
 #[test]
-fn a_retry_of_a_tolerated_failure_says_why_it_is_refused() {
+fn a_retry_of_a_tolerated_failure_says_why_it_is_rejected() {
     let mut run = Run::new(json!([{ "id": "a", "service": "shop", "action": "a", "on_failure": "continue" }]));
     run.rejected("a");
     let error = apply(&run.definition, &mut run.state, Event::Retried(Some(0)), run.now).unwrap_err();

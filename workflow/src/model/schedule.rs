@@ -26,7 +26,7 @@ pub(crate) struct Cursor {
 
 /// The ticks that one move of a cursor has handled.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Handled {
+pub(crate) struct HandledTicks {
     /// From the first to the last tick that came too late.
     pub(crate) missed: Option<RangeInclusive<Timestamp>>,
     pub(crate) tick: Option<Tick>,
@@ -46,9 +46,9 @@ impl Cursor {
     }
 
     /// Passes the missed ticks and at most one other. `is_open`: the workflow of the previous start has not ended.
-    pub(crate) fn advance(&mut self, schedule: &Schedule, is_open: bool, now: Timestamp) -> Handled {
+    pub(crate) fn advance(&mut self, schedule: &Schedule, is_open: bool, now: Timestamp) -> HandledTicks {
         let Some(due) = self.due(now) else {
-            return Handled::default();
+            return HandledTicks::default();
         };
         let first = first_to_start(schedule, due, now);
         let missed = (first != Some(due)).then(|| {
@@ -63,7 +63,7 @@ impl Cursor {
         self.last_at = tick.or(missed.as_ref().map(|missed| *missed.end()));
         self.next_at = tick.map_or(first, |tick| schedule.times.next(tick));
         let overlaps = is_open && schedule.overlap == Overlap::Skip;
-        Handled {
+        HandledTicks {
             missed,
             tick: tick.map(if overlaps { Tick::Skip } else { Tick::Start }),
         }

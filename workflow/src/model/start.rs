@@ -19,7 +19,7 @@ use super::event::{CallPlan, Command, JobKey, Purpose, Request};
 use super::machine::Machine;
 
 /// Marks an empty inserted value, until it is known whether it is in the path or the query.
-const NOTHING: char = '\0';
+const EMPTY_MARKER: char = '\0';
 /// Longest parameters of a call, in bytes.
 const PARAMETERS_MAX: usize = 2 * 1024 * 1024;
 /// Most memory for the requests of the steps that start together, in bytes. They are stored in one transaction.
@@ -108,7 +108,7 @@ impl Machine<'_> {
                 until
             }
             Kind::HumanTask { question, timeout, .. } => {
-                self.ask(number, question.as_ref(), &values)?;
+                self.render_question(number, question.as_ref(), &values)?;
                 due_at + *timeout
             }
         };
@@ -230,23 +230,23 @@ impl Machine<'_> {
 
     /// Fills in the path of a call. Inserted values are percent-encoded, so that each stays within its path segment.
     fn path(&mut self, step: usize, field: &str, template: &Template, values: &Values) -> Result<String, StepError> {
-        let has_nothing = Cell::new(false);
+        let has_empty_value = Cell::new(false);
         let marked = |value: &str| {
             if value.is_empty() {
-                has_nothing.set(true);
-                return NOTHING.to_string();
+                has_empty_value.set(true);
+                return EMPTY_MARKER.to_string();
             }
             value.to_owned()
         };
         let path = self.evaluate(step, field, || template.render_url(values, marked))?;
-        if !has_nothing.get() {
+        if !has_empty_value.get() {
             return Ok(path);
         }
         // `DELETE orders/${result.id}` with an empty id would address all orders.
-        if path.split('?').next().is_some_and(|path| path.contains(NOTHING)) {
-            let shown: String = path.replace(NOTHING, "${…}").chars().take(QUOTED_MAX).collect();
+        if path.split('?').next().is_some_and(|path| path.contains(EMPTY_MARKER)) {
+            let shown: String = path.replace(EMPTY_MARKER, "${…}").chars().take(QUOTED_MAX).collect();
             return Err(StepError::new(field, format!("{shown:?} has an empty value")));
         }
-        Ok(path.replace(NOTHING, ""))
+        Ok(path.replace(EMPTY_MARKER, ""))
     }
 }

@@ -12,7 +12,7 @@ use workflow_api::{StepStatus, WorkflowId, WorkflowStatus};
 use workflow_document::definition::{Definition, Kind};
 
 use super::children::messages::ParentLink;
-use super::children::scope::{Outer, workflow_values};
+use super::children::scope::{OuterScope, workflow_values};
 use super::key_prefix::KeyPrefix;
 use super::keys::Keys;
 use super::possible_effects::PossibleEffects;
@@ -65,7 +65,7 @@ pub(crate) struct State {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) parent: Option<Box<ParentLink>>,
     #[serde(skip)]
-    pub(crate) outer: Outer,
+    pub(crate) outer: OuterScope,
     /// Its result, while it is completed.
     #[serde(default, skip_serializing_if = "Json::is_null")]
     pub(crate) output: Json,
@@ -141,7 +141,7 @@ impl State {
                 values: OnceCell::new(),
             },
             parent: None,
-            outer: Outer::default(),
+            outer: OuterScope::default(),
             output: Json::Null,
             triggered_at: None,
             scheduled_at: None,
@@ -195,7 +195,7 @@ impl State {
     /// The values that expressions can read.
     pub(crate) fn values(&self, definition: &Definition) -> Values {
         let steps = self.steps.values(definition);
-        self.outer.around(&steps).unwrap_or_else(|| {
+        self.outer.with_steps(&steps).unwrap_or_else(|| {
             Values::object([
                 ("input", self.input.values()),
                 ("steps", steps),
@@ -220,12 +220,12 @@ impl State {
 
     /// The time of the oldest event that a step may still ask for.
     pub(crate) fn needs_events_since(&self, definition: &Definition) -> Option<Timestamp> {
-        let will_ask = |&number: &usize| match &definition.steps[number].kind {
+        let will_read = |&number: &usize| match &definition.steps[number].kind {
             // A step that waits already is handed its event on arrival.
             Kind::Event { .. } => self.steps[number].status == StepStatus::Pending,
             kind => reads_events(kind) && !self.steps[number].status.has_ended(),
         };
-        let steps = (0..self.steps.len()).filter(will_ask);
+        let steps = (0..self.steps.len()).filter(will_read);
         steps
             .map(|step| self.events_since(definition, step))
             .min()

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use workflow_api::StepStatus;
 use workflow_document::definition::Step;
 
-use super::children::roster::Roster;
+use super::children::tracker::ChildTracker;
 
 /// Most warnings that are kept for one run of a step.
 pub(crate) const WARNINGS_MAX: usize = 5;
@@ -77,7 +77,7 @@ pub(crate) struct StepState {
     pub(crate) warnings: Vec<String>,
     /// Its items or its child workflow.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) children: Option<Box<Roster>>,
+    pub(crate) children: Option<Box<ChildTracker>>,
     /// The size of its request, or of what its children were given. Only trees count it.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) held_bytes: usize,

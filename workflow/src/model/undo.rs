@@ -9,7 +9,7 @@ use workflow_document::definition::{Call, Compensation};
 use super::evaluate::StepError;
 use super::event::{CallPlan, CallResult, Command, JobKey, Purpose};
 use super::machine::Machine;
-use super::readers::{is_own_result, templates_of};
+use super::result_usage::{is_own_result, templates_of};
 
 /// Attempts of an undo before a person has to decide.
 const ATTEMPTS: u32 = 10;

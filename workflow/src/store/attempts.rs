@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use workflow_api::WorkflowId;
 use workflow_api::attempts::ATTEMPTS_KEPT;
 
-use crate::model::history::AttemptRecord;
+use crate::model::attempt_record::AttemptRecord;
 
 /// Adds an attempt, and deletes the oldest one if the step has too many. The workflow must be locked. `is_first` saves two
 /// statements if the step certainly has no other attempt.

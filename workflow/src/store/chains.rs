@@ -74,7 +74,7 @@ pub(crate) fn reset(tx: &mut dyn Transaction, owner: &TenantId, origin: &str) ->
 }
 
 /// Notes that a workflow has a successor. False if it has one already, or has run for less than `min_age`.
-pub(crate) fn claim_succession(
+pub(crate) fn claim_successor(
     tx: &mut dyn Transaction,
     owner: &TenantId,
     predecessor: &str,

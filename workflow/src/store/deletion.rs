@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use workflow_api::{WorkflowId, WorkflowStatus};
 
 use super::planner::prefer_indexes;
-use crate::model::external::end_event_name;
+use crate::model::external_event::end_event_name;
 
 /// Workflows deleted in one transaction, so that others do not wait long.
 pub(crate) const BATCH: usize = 500;

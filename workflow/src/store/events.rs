@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use workflow_api::{EventId, WorkflowId};
 
 use crate::model::event::JobKey;
-use crate::model::external::{END_PREFIX, ExternalEvent};
+use crate::model::external_event::{END_PREFIX, ExternalEvent};
 
 /// The number of locks for each name of an event with which workflows end.
 const END_LOCKS: u8 = 16;

@@ -20,18 +20,18 @@ pub(crate) struct Person {
 
 /// A workflow, item or child workflow about a person.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Mention {
+pub(crate) struct PersonWorkflow {
     pub(crate) id: WorkflowId,
     pub(crate) root_id: Option<WorkflowId>,
 }
 
 /// The workflows about a person whose ids follow `after`, oldest first.
-pub(crate) fn mentions(
+pub(crate) fn person_workflows(
     tx: &mut dyn Transaction,
     person: &Person,
     after: &str,
     limit: usize,
-) -> Result<Vec<Mention>, DbError> {
+) -> Result<Vec<PersonWorkflow>, DbError> {
     let table = workflows_by(tx, "workflows_subject");
     let sql = format!(
         "SELECT id, root_id FROM {table} WHERE owner = $1 AND data_subject = $2 AND id > $3 ORDER BY id LIMIT $4"

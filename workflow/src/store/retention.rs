@@ -10,7 +10,7 @@ use workflow_api::WorkflowStatus;
 use super::deletion::{BATCH, Candidate, Cause, delete_roots};
 use super::planner::{prefer_indexes, workflows_by};
 use super::queue::ARRIVAL_KIND;
-use crate::model::external::end_event_name;
+use crate::model::external_event::end_event_name;
 
 /// Events of one owner that a transaction deletes.
 const EVENTS_BATCH: usize = 1_000;

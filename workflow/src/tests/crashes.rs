@@ -23,7 +23,7 @@ use crate::client::ServiceClient;
 use crate::engine::{Engine, events, start, versions};
 use crate::model::attempt::AttemptResult;
 use crate::model::event::Purpose;
-use crate::model::external::ExternalEvent;
+use crate::model::external_event::ExternalEvent;
 use crate::model::start_request::StartRequest;
 use crate::store::queue::{CallTask, Task};
 use crate::store::testing;
@@ -31,7 +31,7 @@ use crate::worker::{Attempt, Worker};
 
 /// Mistakes that this test has to find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mistake {
+enum Mutant {
     None,
     /// Services are called before the call is committed.
     CallsTooEarly,
@@ -43,7 +43,7 @@ enum Mistake {
 
 /// What a workflow does before its last step is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Story {
+enum Scenario {
     Calls,
     Items,
     Child,
@@ -92,8 +92,8 @@ struct Program<'a> {
     transactions: Transactions<'a>,
     worker: Arc<Worker>,
     services: &'a mut Shop,
-    story: Story,
-    mistake: Mistake,
+    scenario: Scenario,
+    mutant: Mutant,
     /// The time continues across crashes.
     now: &'a mut Timestamp,
 }
@@ -102,9 +102,9 @@ impl Program<'_> {
     /// Starts the workflow, unless that was done, and carries it out.
     async fn run(&mut self) -> Result<(), Died> {
         self.transactions.write(testing::requeue_running).await?.unwrap();
-        let (engine, story) = (Arc::clone(&self.worker.engine), self.story);
-        let start = move |tx: &mut dyn Transaction| start(&engine, tx, story);
-        if self.mistake == Mistake::CallsTooEarly {
+        let (engine, scenario) = (Arc::clone(&self.worker.engine), self.scenario);
+        let start = move |tx: &mut dyn Transaction| start(&engine, tx, scenario);
+        if self.mutant == Mutant::CallsTooEarly {
             self.call_before(start.clone()).await;
         }
         self.transactions.write(start).await?.unwrap();
@@ -125,7 +125,7 @@ impl Program<'_> {
                 let result = match &task {
                     Task::Call(call) => Some(
                         match self.services.call(&call.idempotency_key(&job.id, job.run), call) {
-                            AttemptResult::Unclear(error) if self.mistake == Mistake::UndoesTooEarly => {
+                            AttemptResult::Unclear(error) if self.mutant == Mutant::UndoesTooEarly => {
                                 AttemptResult::Rejected(error)
                             }
                             result => result,
@@ -134,11 +134,11 @@ impl Program<'_> {
                     _ => None,
                 };
                 let (worker, run) = (Arc::clone(&self.worker), Arc::new((task, result.map(Attempt::from))));
-                let mistake = self.mistake;
+                let mutant = self.mutant;
                 let record = move |tx: &mut dyn Transaction| {
                     worker.record(tx, &job, &run.0, Some(&run.1), now)?;
-                    match mistake {
-                        Mistake::SendsLater(kind) => Ok(testing::withhold(tx, kind)?),
+                    match mutant {
+                        Mutant::SendsLater(kind) => Ok(testing::withhold(tx, kind)?),
                         _ => Ok(Vec::new()),
                     }
                 };
@@ -175,19 +175,19 @@ impl Program<'_> {
 }
 
 /// Starts the workflow under one key. True if it is new.
-fn start(engine: &Engine, tx: &mut dyn Transaction, story: Story) -> Result<bool> {
+fn start(engine: &Engine, tx: &mut dyn Transaction, scenario: Scenario) -> Result<bool> {
     let step = |id: &str, before: &[&str]| {
         json!({ "id": id, "service": "shop", "action": id, "depends_on": before, "retry": { "max_attempts": 1 },
             "compensate": { "action": format!("undo-{id}") } })
     };
-    let steps = match story {
-        Story::Calls => json!([step("reserve", &[]), step("pay", &["reserve"]), step("ship", &["pay"])]),
-        Story::Items => {
+    let steps = match scenario {
+        Scenario::Calls => json!([step("reserve", &[]), step("pay", &["reserve"]), step("ship", &["pay"])]),
+        Scenario::Items => {
             let each = json!({ "id": "each", "for_each": ["a", "b", "c"], "max_parallel": 2, "service": "shop",
                 "action": "${item}", "compensate": { "action": "undo-${item}" } });
             json!([each, step("ship", &["each"])])
         }
-        Story::Triggers => {
+        Scenario::Triggers => {
             let (schedule, trigger) = (json!({ "cron": "0 5 0 1 1 * 1970" }), |event| json!({ "event": event }));
             define(
                 engine,
@@ -206,7 +206,7 @@ fn start(engine: &Engine, tx: &mut dyn Transaction, story: Story) -> Result<bool
             )?;
             return send_event(engine, tx, Json::Null);
         }
-        Story::Child => {
+        Scenario::Child => {
             define(
                 engine,
                 tx,
@@ -263,7 +263,7 @@ pub(crate) async fn worker(db: &Database, engine: Engine) -> Arc<Worker> {
 
 /// Injects `fault` into transaction `at`, then lets a second program finish. Returns the outcome, and whether the first
 /// program ended before it reached the fault.
-async fn outcome_after(story: Story, fault: Option<Fault>, at: usize, mistake: Mistake) -> (Outcome, bool) {
+async fn outcome_after(scenario: Scenario, fault: Option<Fault>, at: usize, mutant: Mutant) -> (Outcome, bool) {
     let dir = tempfile::tempdir().unwrap();
     let db = testing::database(Some(dir.path())).await;
     let mut services = Shop::default();
@@ -278,8 +278,8 @@ async fn outcome_after(story: Story, fault: Option<Fault>, at: usize, mistake: M
             },
             worker: Arc::clone(&worker),
             services: &mut services,
-            story,
-            mistake,
+            scenario,
+            mutant,
             now: &mut now,
         };
         let ended = program.run().await.is_ok();
@@ -291,7 +291,7 @@ async fn outcome_after(story: Story, fault: Option<Fault>, at: usize, mistake: M
 }
 
 /// Checks that each of `steps` is done and undone once, and each of the `children` ends cancelled, wherever the program dies.
-async fn survives_each_crash(story: Story, steps: &[&str], children: usize) {
+async fn survives_each_crash(scenario: Scenario, steps: &[&str], children: usize) {
     let ledger = steps
         .iter()
         .flat_map(|&step| [false, true].map(|is_undo| ((step.to_owned(), is_undo), 1)));
@@ -299,7 +299,7 @@ async fn survives_each_crash(story: Story, steps: &[&str], children: usize) {
     let expected: Outcome = (ledger.collect(), statuses.concat());
     for fault in [Fault::DiesBefore, Fault::DiesAfter, Fault::AnswerLost] {
         for at in 0.. {
-            let (outcome, reached_the_end) = outcome_after(story, Some(fault), at, Mistake::None).await;
+            let (outcome, reached_the_end) = outcome_after(scenario, Some(fault), at, Mutant::None).await;
             assert_eq!(outcome, expected, "{fault:?} {at}");
             if reached_the_end {
                 assert!(at > 10, "{at}");
@@ -311,26 +311,26 @@ async fn survives_each_crash(story: Story, steps: &[&str], children: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn services_have_done_the_same_wherever_the_program_dies() {
-    survives_each_crash(Story::Calls, &["reserve", "pay"], 0).await;
+    survives_each_crash(Scenario::Calls, &["reserve", "pay"], 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn items_have_done_the_same_wherever_the_program_dies() {
-    survives_each_crash(Story::Items, &["a", "b", "c"], 3).await;
+    survives_each_crash(Scenario::Items, &["a", "b", "c"], 3).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_child_has_done_the_same_wherever_the_program_dies() {
-    survives_each_crash(Story::Child, &["a", "b"], 1).await;
+    survives_each_crash(Scenario::Child, &["a", "b"], 1).await;
 }
 
 /// Takes a snapshot after each job, lets the program finish, and restores the snapshot. The services remember all of that.
 async fn survives_each_restore(is_postgres: bool) {
-    for (story, effects) in [
-        (Story::Calls, 4),
-        (Story::Items, 6),
-        (Story::Child, 4),
-        (Story::Triggers, 4),
+    for (scenario, effects) in [
+        (Scenario::Calls, 4),
+        (Scenario::Items, 6),
+        (Scenario::Child, 4),
+        (Scenario::Triggers, 4),
     ] {
         let dir = tempfile::tempdir().unwrap();
         let db = testing::database((!is_postgres).then(|| dir.path())).await;
@@ -344,18 +344,18 @@ async fn survives_each_restore(is_postgres: bool) {
                 transactions: Transactions { db: &db, left, fault },
                 worker: Arc::clone(&worker),
                 services: &mut services,
-                story,
-                mistake: Mistake::None,
+                scenario,
+                mutant: Mutant::None,
                 now: &mut now,
             };
             if program.run().await.is_ok() {
-                assert!(snapshot > 4, "{story:?} {snapshot}");
+                assert!(snapshot > 4, "{scenario:?} {snapshot}");
                 break;
             }
             saved_at = *program.now;
             db.write(|tx| testing::copy_tables(tx, "", "saved_")).await.unwrap();
             program.run().await.unwrap();
-            assert_eq!(services.done.len(), effects, "{story:?} {snapshot}: {services:?}");
+            assert_eq!(services.done.len(), effects, "{scenario:?} {snapshot}: {services:?}");
             db.write(|tx| testing::copy_tables(tx, "saved_", "")).await.unwrap();
         }
     }
@@ -373,14 +373,14 @@ async fn each_effect_has_one_key_whichever_snapshot_is_restored_on_postgres() {
 }
 
 /// Whether a crash in one of the first transactions shows a mistake.
-async fn finds(story: Story, mistake: Mistake) -> bool {
-    let (expected, _) = outcome_after(story, None, 0, Mistake::None).await;
-    if matches!(mistake, Mistake::SendsLater(_)) {
-        let (outcome, _) = outcome_after(story, None, 0, mistake).await;
+async fn finds(scenario: Scenario, mutant: Mutant) -> bool {
+    let (expected, _) = outcome_after(scenario, None, 0, Mutant::None).await;
+    if matches!(mutant, Mutant::SendsLater(_)) {
+        let (outcome, _) = outcome_after(scenario, None, 0, mutant).await;
         assert_eq!(outcome, expected, "only a crash shows it");
     }
     for at in 0..40 {
-        if outcome_after(story, Some(Fault::DiesBefore), at, mistake).await.0 != expected {
+        if outcome_after(scenario, Some(Fault::DiesBefore), at, mutant).await.0 != expected {
             return true;
         }
     }
@@ -389,12 +389,12 @@ async fn finds(story: Story, mistake: Mistake) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn this_test_finds_engines_that_call_or_undo_too_early_or_send_too_late() {
-    for (story, mistake) in [
-        (Story::Calls, Mistake::CallsTooEarly),
-        (Story::Calls, Mistake::UndoesTooEarly),
-        (Story::Items, Mistake::SendsLater("report")),
-        (Story::Child, Mistake::SendsLater("order")),
+    for (scenario, mutant) in [
+        (Scenario::Calls, Mutant::CallsTooEarly),
+        (Scenario::Calls, Mutant::UndoesTooEarly),
+        (Scenario::Items, Mutant::SendsLater("report")),
+        (Scenario::Child, Mutant::SendsLater("order")),
     ] {
-        assert!(finds(story, mistake).await, "{story:?} {mistake:?}");
+        assert!(finds(scenario, mutant).await, "{scenario:?} {mutant:?}");
     }
 }

@@ -26,7 +26,7 @@ use crate::engine::transition::LockedWorkflow;
 use crate::engine::{Engine, events, start, timeline, versions};
 use crate::model::attempt::AttemptResult;
 use crate::model::event::Event;
-use crate::model::external::ExternalEvent;
+use crate::model::external_event::ExternalEvent;
 use crate::model::start_request::StartRequest;
 use crate::store::queue::Task;
 use crate::store::testing;
@@ -304,11 +304,11 @@ async fn the_same_timers_win(db: Database, cases: usize) {
         *statuses.entry(expected.status.to_string()).or_insert(0) += 1;
     }
     assert!(statuses.keys().eq(["completed", "failed"]), "{statuses:?}");
-    calls_follow_the_manual(&mut world).await;
+    check_documented_races(&mut world).await;
 }
 
 /// A step races with a wait of 90 s, and the winner ships. The service is down from second 10 to second 200.
-async fn calls_follow_the_manual(world: &mut World) {
+async fn check_documented_races(world: &mut World) {
     use WorkflowStatus::{Completed, Failed};
     let event = |timeout: u64| json!({ "type": "event_wait", "event": "paid", "timeout": timeout });
     let poll =

@@ -23,7 +23,7 @@ const NEW_VERSION_AT: u32 = 2;
 
 /// Mistakes that this test has to find. Without a crash, they do no harm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mistake {
+enum Mutant {
     None,
     /// The cursor moves in one transaction, and the workflow starts in the next.
     StartsAfterCommit,
@@ -38,7 +38,7 @@ fn at(minute: u32) -> Timestamp {
 struct Program<'a> {
     transactions: Transactions<'a>,
     engine: Arc<Engine>,
-    mistake: Mistake,
+    mutant: Mutant,
     /// The time continues across crashes.
     minute: &'a mut u32,
 }
@@ -58,7 +58,7 @@ impl Program<'_> {
     }
 
     async fn run(&mut self) -> Result<(), Died> {
-        if self.mistake == Mistake::ForgetsCursor {
+        if self.mutant == Mutant::ForgetsCursor {
             self.write(forget_cursor).await?;
         }
         while *self.minute <= MINUTES {
@@ -84,7 +84,7 @@ impl Program<'_> {
     }
 
     async fn tick(&mut self, claimed: Arc<(Job, TickTask)>) -> Result<(), Died> {
-        if self.mistake != Mistake::StartsAfterCommit {
+        if self.mutant != Mutant::StartsAfterCommit {
             let ticked =
                 self.write(move |engine, tx, now| schedules::tick(engine, tx, &claimed.0, &claimed.1, None, now));
             return ticked.await.map(drop);
@@ -120,7 +120,7 @@ fn forget_cursor(engine: &Engine, tx: &mut dyn Transaction, now: Timestamp) -> R
 
 /// Injects `fault` into transaction `number`, then lets a second program finish. Returns whether each tick has started one workflow,
 /// or `None` if the first program ended before it reached the fault.
-async fn is_exact_after(fault: Option<Fault>, number: usize, mistake: Mistake) -> Option<bool> {
+async fn is_exact_after(fault: Option<Fault>, number: usize, mutant: Mutant) -> Option<bool> {
     let dir = tempfile::tempdir().unwrap();
     let db = Database::sqlite(&dir.path().join("a.db"), MIGRATIONS).await.unwrap();
     let mut minute = 0;
@@ -132,7 +132,7 @@ async fn is_exact_after(fault: Option<Fault>, number: usize, mistake: Mistake) -
                 fault,
             },
             engine: Arc::new(Engine::for_tests()),
-            mistake,
+            mutant,
             minute: &mut minute,
         };
         if program.run().await.is_ok() && program.transactions.fault.is_some() {
@@ -149,9 +149,9 @@ async fn is_exact_after(fault: Option<Fault>, number: usize, mistake: Mistake) -
 }
 
 /// The transactions at which `fault` makes a tick start no workflow or several.
-async fn failures(fault: Fault, mistake: Mistake) -> Vec<usize> {
+async fn failures(fault: Fault, mutant: Mutant) -> Vec<usize> {
     let (mut failures, mut number) = (Vec::new(), 0);
-    while let Some(is_exact) = is_exact_after(Some(fault), number, mistake).await {
+    while let Some(is_exact) = is_exact_after(Some(fault), number, mutant).await {
         failures.extend((!is_exact).then_some(number));
         number += 1;
     }
@@ -162,14 +162,14 @@ async fn failures(fault: Fault, mistake: Mistake) -> Vec<usize> {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_tick_starts_one_workflow_wherever_the_program_dies() {
     for fault in [Fault::DiesBefore, Fault::DiesAfter, Fault::AnswerLost] {
-        assert_eq!(failures(fault, Mistake::None).await, [0; 0], "{fault:?}");
+        assert_eq!(failures(fault, Mutant::None).await, [0; 0], "{fault:?}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn this_test_finds_engines_that_lose_a_tick_in_a_crash() {
-    for mistake in [Mistake::StartsAfterCommit, Mistake::ForgetsCursor] {
-        assert_eq!(is_exact_after(None, 0, mistake).await, Some(true), "{mistake:?}");
-        assert!(!failures(Fault::DiesBefore, mistake).await.is_empty(), "{mistake:?}");
+    for mutant in [Mutant::StartsAfterCommit, Mutant::ForgetsCursor] {
+        assert_eq!(is_exact_after(None, 0, mutant).await, Some(true), "{mutant:?}");
+        assert!(!failures(Fault::DiesBefore, mutant).await.is_empty(), "{mutant:?}");
     }
 }

@@ -58,8 +58,8 @@ async fn a_task_is_listed_exactly_while_it_waits() {
         .await;
     workflows.post(&format!("/workflows/{}/cancel", ids[1])).await;
     assert_eq!(questions(&workflows, 100).await.0, ["Fly 8 kg?"]);
-    let asked = workflows.details(&ids[0]).await.steps.remove("ask").unwrap().question;
-    assert_eq!(asked.unwrap(), "Fly 6 kg?");
+    let question = workflows.details(&ids[0]).await.steps.remove("ask").unwrap().question;
+    assert_eq!(question.unwrap(), "Fly 6 kg?");
     workflows.post(&format!("/workflows/{}/retry", ids[0])).await;
     assert_eq!(workflows.get::<ApprovalList>("/workflows/approvals").await.total, 2);
     for query in ["limit=0", "limit=101", "after=x", "after=1.%00.a"] {

@@ -6,7 +6,7 @@ use test_support::eventually;
 use workflow_api::WorkflowStatus::{Completed, Failed};
 
 use super::program::Workflows;
-use super::shop::{Answer, Shop};
+use super::shop::{Reply, Shop};
 
 /// Waits until a step shows that it will be tried again after an error that contains `why`.
 async fn retry_of(workflows: &Workflows, id: &str, step: &str, why: &str) -> Value {
@@ -23,8 +23,8 @@ async fn retry_of(workflows: &Workflows, id: &str, step: &str, why: &str) -> Val
 async fn a_step_shows_its_requests_and_responses() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    shop.answer("pay", [Answer::Status(500), Answer::Done(json!({ "id": "a/7" }))]);
-    shop.answer("ship", [Answer::Status(400)]);
+    shop.reply("pay", [Reply::Status(500), Reply::Done(json!({ "id": "a/7" }))]);
+    shop.reply("ship", [Reply::Status(400)]);
     let steps = json!([
         { "id": "pay", "service": "shop", "action": "pay", "parameters": { "sum": 5 }, "retry": { "delays": ["1ms"] },
           "headers": { "X-Order": "${input.order}", "X-Api-Key": "${input.key}", "X-None": "${input.absent}" },
@@ -76,7 +76,7 @@ async fn calls_polls_and_undos_show_why_they_hang() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     for (path, status) in [("call", 500), ("poll", 404), ("undo", 501), ("fail", 400)] {
-        shop.answer(path, [Answer::Status(status)]);
+        shop.reply(path, [Reply::Status(status)]);
     }
     let retry = json!({ "delays": ["1h"] });
     let steps = json!([
@@ -134,7 +134,7 @@ async fn a_step_shows_that_it_waits_for_its_service() {
 async fn only_the_latest_attempts_are_kept_and_a_token_cannot_be_replaced() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    shop.answer("a", vec![Answer::Status(500); 24]);
+    shop.reply("a", vec![Reply::Status(500); 24]);
     let steps =
         json!([{ "id": "a", "service": "shop", "action": "a", "retry": { "delays": ["1ms"], "max_attempts": 25 } }]);
     let id = workflows.begin(steps, Value::Null).await;

@@ -35,7 +35,7 @@ async fn start(workflows: &Workflows, definition: &str) -> WorkflowId {
 }
 
 /// Waits until no job is left that could start anything. Returns the number of workflows, and those that a limit stopped.
-async fn at_rest(workflows: &Workflows) -> (usize, Vec<Progress>) {
+async fn wait_until_idle(workflows: &Workflows) -> (usize, Vec<Progress>) {
     eventually("no job is left", async || (!workflows.has_open_jobs()).then_some(())).await;
     let items = workflows.list("limit=1000").await.items;
     let ids: Vec<_> = items.iter().map(|item| &item.workflow_id).collect();
@@ -55,7 +55,7 @@ async fn a_trigger_that_starts_a_failing_child_ends() {
     ])
     .await;
     let first = start(&workflows, "child").await;
-    let (count, stopped) = at_rest(&workflows).await;
+    let (count, stopped) = wait_until_idle(&workflows).await;
     assert_eq!((count, stopped.len()), (WORKFLOWS_MAX, 1), "{stopped:?}");
     assert!(stopped[0].reason.as_ref().unwrap().contains(&*first), "{stopped:?}");
 }
@@ -65,14 +65,14 @@ async fn a_workflow_that_posts_its_own_trigger_ends_and_a_person_can_go_on() {
     let step = call("a", "events", &json!({ "event": "tick" }));
     let workflows = with(&[json!({ "id": "tick", "trigger": { "event": "tick" }, "steps": [step] })]).await;
     start(&workflows, "tick").await;
-    let (count, stopped) = at_rest(&workflows).await;
+    let (count, stopped) = wait_until_idle(&workflows).await;
     assert_eq!((count, stopped.len()), (WORKFLOWS_MAX + 1, 1));
     assert_eq!((stopped[0].status, stopped[0].progress), (Failed, 0.0));
 
     let id = &stopped[0].workflow_id;
     assert_eq!(workflows.post(&format!("/workflows/{id}/retry")).await.0, 200);
     workflows.wait(id, Completed).await;
-    assert_eq!(at_rest(&workflows).await.0, 2 * WORKFLOWS_MAX + 1);
+    assert_eq!(wait_until_idle(&workflows).await.0, 2 * WORKFLOWS_MAX + 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -84,7 +84,7 @@ async fn a_workflow_that_retries_whatever_fails_ends() {
     ])
     .await;
     start(&workflows, "child").await;
-    let (count, stopped) = at_rest(&workflows).await;
+    let (count, stopped) = wait_until_idle(&workflows).await;
     assert_eq!((count, stopped.len()), (1 + WORKFLOWS_MAX / 2, 1), "{stopped:?}");
 }
 
@@ -94,7 +94,7 @@ async fn a_loop_in_which_each_starts_two_ends_early() {
     let step = call("a", "workflows/bulk/start", &json!({ "workflows": [itself, itself] }));
     let workflows = with(&[json!({ "id": "twins", "steps": [step] })]).await;
     start(&workflows, "twins").await;
-    assert_eq!(at_rest(&workflows).await.0, 201);
+    assert_eq!(wait_until_idle(&workflows).await.0, 201);
     let newest = workflows.list("limit=1").await;
     let status = workflows.wait(&newest.items[0].workflow_id, Completed).await;
     let rejection = &status.steps["a"].result["results"][0];

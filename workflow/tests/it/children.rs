@@ -8,7 +8,7 @@ use workflow_api::children::{ItemList, ItemSummary};
 use workflow_api::{StepStatus, WorkflowId};
 
 use super::program::Workflows;
-use super::shop::{Answer, Shop};
+use super::shop::{Reply, Shop};
 
 async fn items(workflows: &Workflows, id: &str, step: &str, query: &str) -> ItemList {
     workflows
@@ -27,10 +27,10 @@ async fn wait_for_step(workflows: &Workflows, id: &str, step: &str) {
 async fn decide(workflows: &Workflows, id: &str, step: &str, decision: &str) {
     wait_for_step(workflows, id, step).await;
     let path = format!("/workflows/{id}/steps/{step}/decide");
-    let (status, answer) = workflows
+    let (status, response) = workflows
         .call(Method::POST, &path, json!({ "decision": decision }))
         .await;
-    assert_eq!(status, 200, "{answer}");
+    assert_eq!(status, 200, "{response}");
 }
 
 fn bodies(shop: &Shop, path: &str) -> Vec<Value> {
@@ -45,11 +45,11 @@ async fn a_rejected_parcel_of_the_example_leaves_the_others_flying() {
     workflows
         .call_with_text(Method::POST, "/workflow-definitions", &example)
         .await;
-    shop.answer("deliveries", [Answer::Done(json!({ "id": "book" }))]);
+    shop.reply("deliveries", [Reply::Done(json!({ "id": "book" }))]);
     // The gateway refuses to cancel a parcel that was picked up.
-    shop.answer(
+    shop.reply(
         "deliveries/book",
-        [Answer::Held(json!({ "status": "delivered" })), Answer::Status(409)],
+        [Reply::Held(json!({ "status": "delivered" })), Reply::Status(409)],
     );
     let parcels = [9, 1].map(|weight| json!({ "name": "book", "weight": weight, "to": {} }));
     let input = json!({ "order": "A", "from": {}, "parcels": parcels });
@@ -75,11 +75,11 @@ async fn a_rejected_parcel_of_the_example_leaves_the_others_flying() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn items_read_their_surroundings_keep_their_order_and_are_stored_encrypted() {
+async fn items_read_their_scope_keep_their_order_and_are_stored_encrypted() {
     let (shop, keys) = (Shop::start().await, tempfile::tempdir().unwrap());
     let key = format!("--secrets-key-file={}", keys.path().join("key").display());
     let mut workflows = Workflows::start_with(&shop, &["--encrypt-payloads", &key]).await;
-    shop.answer("quote", [Answer::Done(json!({ "price": 7 }))]);
+    shop.reply("quote", [Reply::Done(json!({ "price": 7 }))]);
     let steps = json!([
         { "id": "quote", "service": "shop", "action": "quote" },
         { "id": "parcels", "depends_on": ["quote"], "for_each": "${input.parcels}", "max_parallel": 2, "condition": "item.kg > 0",
@@ -138,15 +138,15 @@ async fn items_read_their_surroundings_keep_their_order_and_are_stored_encrypted
 async fn a_failed_item_undoes_the_others_and_a_retry_repeats_only_what_was_undone() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    shop.answer("book/c", [Answer::Status(422)]);
-    shop.answer("release", [Answer::Status(403)]);
+    shop.reply("book/c", [Reply::Status(422)]);
+    shop.reply("release", [Reply::Status(403)]);
     let steps = json!([{ "id": "all", "for_each": ["a", "b", "c", "d"], "max_parallel": 1, "steps": [
         { "id": "mail", "service": "shop", "action": "mail", "parameters": "${item}" },
         { "id": "book", "depends_on": ["mail"], "service": "shop", "action": "book/${item}",
           "compensate": { "action": "release", "parameters": "${item}" } }] }]);
     let id = workflows.begin(steps, json!({})).await;
 
-    workflows.wait_for_need(&id).await;
+    workflows.wait_until_decision_needed(&id).await;
     let needs = workflows.details(&id).await.steps["all"]
         .needs_decision
         .clone()
@@ -172,8 +172,11 @@ async fn a_failed_item_undoes_the_others_and_a_retry_repeats_only_what_was_undon
         workflow_id, reason, ..
     } = &ended[2];
     assert!(reason.as_ref().unwrap().contains("422"), "{reason:?}");
-    let (status, answer) = workflows.post(&format!("/workflows/{workflow_id}/retry")).await;
-    assert!(status == 409 && answer.to_string().contains(id.as_str()), "{answer}");
+    let (status, response) = workflows.post(&format!("/workflows/{workflow_id}/retry")).await;
+    assert!(
+        status == 409 && response.to_string().contains(id.as_str()),
+        "{response}"
+    );
 
     assert_eq!(workflows.post(&format!("/workflows/{id}/retry")).await.0, 200);
     workflows.wait(&id, Completed).await;
@@ -188,8 +191,8 @@ async fn a_failed_item_undoes_the_others_and_a_retry_repeats_only_what_was_undon
 async fn with_continue_the_other_items_go_on() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    shop.answer("book/1", [Answer::Status(422)]);
-    shop.answer("book/2", [Answer::Done(json!("two"))]);
+    shop.reply("book/1", [Reply::Status(422)]);
+    shop.reply("book/2", [Reply::Done(json!("two"))]);
     let steps = json!([
         { "id": "book", "for_each": "${[1, 2]}", "max_parallel": 1, "on_failure": "continue", "service": "shop", "action": "book/${item}" },
         { "id": "tell", "depends_on": ["book"], "service": "shop", "action": "tell", "parameters": "${steps.book.result}" }]);
@@ -206,7 +209,7 @@ async fn with_continue_the_other_items_go_on() {
 async fn with_continue_all_items_run_although_their_results_are_too_large() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    shop.answer("book", [Answer::Status(422)]);
+    shop.reply("book", [Reply::Status(422)]);
     let steps = json!([
         { "id": "book", "for_each": "${range(9)}", "max_parallel": 1, "on_failure": "continue", "output": "${input.text}",
           "service": "shop", "action": "book", "compensate": { "action": "release" } },
@@ -230,18 +233,19 @@ async fn a_callback_finds_an_item_that_was_started_again() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     workflows.register_itself().await;
-    shop.answer("pay", [Answer::Status(202), Answer::Status(202)]);
+    shop.reply("pay", [Reply::Status(202), Reply::Status(202)]);
     let pay = json!({ "id": "pay", "for_each": [1], "service": "shop", "action": "pay", "callback": true });
     workflows
         .define(json!({ "id": "pay", "trigger": { "event": "due" }, "steps": [pay] }))
         .await;
-    let tell = json!({ "id": "tell", "service": "workflow", "action": "events", "parameters": { "event": "due" } });
-    let teller = workflows.begin(json!([tell]), json!({})).await;
+    let send_event =
+        json!({ "id": "tell", "service": "workflow", "action": "events", "parameters": { "event": "due" } });
+    let sender = workflows.begin(json!([send_event]), json!({})).await;
     let first = eventually("the item calls", async || shop.requests("pay").pop()).await;
-    let event = workflows.wait(&teller, Completed).await.steps["tell"].result.to_value()["id"].take();
+    let event = workflows.wait(&sender, Completed).await.steps["tell"].result.to_value()["id"].take();
     assert_eq!(
         event,
-        format!("{teller}.tell.1"),
+        format!("{sender}.tell.1"),
         "a step's event has the same id whenever it is sent"
     );
 
@@ -249,7 +253,7 @@ async fn a_callback_finds_an_item_that_was_started_again() {
     for table in ["workflows", "jobs", "events"] {
         workflows.execute(&format!("DELETE FROM {table}"));
     }
-    let mut again = tell;
+    let mut again = send_event;
     again["parameters"]["id"] = event;
     workflows.begin(json!([again]), json!({})).await;
     let second = eventually("it calls again", async || shop.requests("pay").into_iter().nth(1)).await;

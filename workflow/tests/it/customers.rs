@@ -36,14 +36,14 @@ async fn a_customer_decides_its_own_tasks_and_learns_nothing_else() {
     let id = started["workflow_id"].as_str().unwrap();
     let decide = async |key, step: &str| {
         let path = format!("/workflows/{id}/steps/{step}/decide");
-        let (status, answer) = call(key, Method::POST, &path, json!({ "decision": "approve" })).await;
-        (status, answer["detail"].clone())
+        let (status, response) = call(key, Method::POST, &path, json!({ "decision": "approve" })).await;
+        (status, response["detail"].clone())
     };
 
-    let for_a_stranger = decide((CUSTOMER, "other"), "sign").await;
-    assert_eq!(for_a_stranger.0, 404);
+    let for_another_tenant = decide((CUSTOMER, "other"), "sign").await;
+    assert_eq!(for_another_tenant.0, 404);
     for step in ["staff", "pause", "no_such_step"] {
-        assert_eq!(decide(customer, step).await, for_a_stranger, "{step}");
+        assert_eq!(decide(customer, step).await, for_another_tenant, "{step}");
     }
     for (method, path) in [
         (Method::GET, "/workflows"),

@@ -8,14 +8,14 @@ use workflow_api::approvals::ApprovalList;
 use workflow_api::privacy::Export;
 
 use super::program::Workflows;
-use super::shop::{Answer, Shop};
+use super::shop::{Reply, Shop};
 
 const MARKER: &str = "MARKER-address";
 
 async fn send(workflows: &Workflows, path: &str, body: Value) -> Value {
-    let (status, answer) = workflows.call(Method::POST, path, body).await;
-    assert!(status < 300, "{answer}");
-    answer
+    let (status, response) = workflows.call(Method::POST, path, body).await;
+    assert!(status < 300, "{response}");
+    response
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -91,7 +91,7 @@ async fn a_person_is_exported_and_erased() {
         let event = json!({ "event": "seen", "id": format!("e{number}"), "data_subject": 7, "data": MARKER });
         send(&workflows, "/events", event).await;
     }
-    shop.answer("look", [Answer::Done(json!(MARKER))]);
+    shop.reply("look", [Reply::Done(json!(MARKER))]);
     let steps = json!([
         { "id": "look", "service": "shop", "action": "look", "parameters": { "fixed": MARKER } },
         { "id": "paid", "type": "event_wait", "event": "paid", "key": "A-1" },
@@ -126,13 +126,13 @@ async fn a_person_is_exported_and_erased() {
     let misspelt = json!({ "data_subject": 7, "dryrun": true });
     assert_eq!(workflows.call(Method::POST, "/workflows/erase", misspelt).await.0, 400);
     let erase = async |dry_run| {
-        let answer = send(
+        let response = send(
             &workflows,
             "/workflows/erase",
             json!({ "data_subject": 7, "dry_run": dry_run }),
         )
         .await;
-        json!(["matched", "erased", "running_ids"].map(|field| &answer[field]))
+        json!(["matched", "erased", "running_ids"].map(|field| &response[field]))
     };
     assert_eq!(erase(true).await, json!([2, 0, [waiting]]));
     assert_eq!(erase(false).await, json!([2, 1, [waiting]]));

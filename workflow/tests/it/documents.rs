@@ -10,7 +10,7 @@ use workflow_api::WorkflowStatus::{Completed, Failed};
 use workflow_api::workflows::LogEvent;
 
 use super::program::Workflows;
-use super::shop::{Answer, Shop};
+use super::shop::{Reply, Shop};
 
 async fn send_event(workflows: &Workflows, event: Value) {
     assert_eq!(workflows.call(Method::POST, "/events", event).await.0, 202);
@@ -82,9 +82,9 @@ async fn the_winner_of_a_join_ends_the_workflow() {
 async fn a_retry_ships_with_the_id_of_the_new_charge() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    let second = Answer::Slowly(Duration::from_millis(200), json!({ "id": 2 }));
-    shop.answer("charge", [Answer::Done(json!({ "id": 1 })), second]);
-    shop.answer("ship", [Answer::Status(422)]);
+    let second = Reply::Delayed(Duration::from_millis(200), json!({ "id": 2 }));
+    shop.reply("charge", [Reply::Done(json!({ "id": 1 })), second]);
+    shop.reply("ship", [Reply::Status(422)]);
     let step = |id: &str, before: &str| json!({ "id": id, "service": "shop", "action": id, "depends_on": [before], "parameters": "${steps.charge.result.id}" });
     let charge = json!({ "id": "charge", "service": "shop", "action": "charge", "compensate": { "action": "refund" } });
     let steps = json!([charge, step("invoice", "charge"), step("ship", "invoice")]);
@@ -102,12 +102,12 @@ async fn a_retry_ships_with_the_id_of_the_new_charge() {
 async fn a_poll_outlasts_404_and_its_warnings_reach_the_log() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    let answers = [
-        Answer::Status(404),
-        Answer::Done(json!({ "n": "many" })),
-        Answer::Done(json!({ "n": "5.00" })),
+    let replies = [
+        Reply::Status(404),
+        Reply::Done(json!({ "n": "many" })),
+        Reply::Done(json!({ "n": "5.00" })),
     ];
-    shop.answer("stock", answers);
+    shop.reply("stock", replies);
     let steps = json!([{ "id": "a", "service": "shop", "action": "get stock", "every": "100ms",
         "until": "result.n < 100", "expect": "result.missing is none" }]);
     let id = workflows.begin(steps, Value::Null).await;

@@ -6,7 +6,7 @@ use test_support::until;
 use workflow_api::WorkflowStatus::Completed;
 
 use super::program::Workflows;
-use super::shop::{Answer, Shop};
+use super::shop::{Reply, Shop};
 
 fn poll(action: &str, within: &str) -> Value {
     json!({ "id": "poll", "service": "shop", "action": action, "until": "result.done == true", "every": "1h", "within": within })
@@ -37,7 +37,7 @@ async fn a_get_poll_gets_a_last_attempt_and_nothing_else_does() {
         ("h", each(json!([poll("GET h", "1d"), pay])), "2d", true, timeout),
         ("i", wait_between, "2d", true, None),
     ] {
-        shop.answer(path, [false, is_done].map(|done| Answer::Done(json!({ "done": done }))));
+        shop.reply(path, [false, is_done].map(|done| Reply::Done(json!({ "done": done }))));
         let body = json!({ "name": path, "steps": steps, "timeout": limit, "input": { "list": [1] } });
         cases.push((workflows.start_workflow(body).await.workflow_id, failure));
     }
@@ -92,7 +92,7 @@ async fn a_request_for_approval_is_sent_late_under_its_id() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(not(debug_assertions), ignore = "needs TEST_CLOCK_OFFSET_FILE")]
-async fn an_event_is_kept_while_a_step_may_ask_for_it() {
+async fn an_event_is_kept_while_a_step_may_need_it() {
     let shop = Shop::start().await;
     let mut workflows = Workflows::start(&shop).await;
     let steps = json!([
@@ -135,13 +135,13 @@ async fn no_call_approval_or_event_overtakes_a_timeout() {
     let pay = json!({ "id": "pay", "service": "shop", "action": "pay", "retry": { "delay": "1h", "max_delay": "1h" } });
     let ask = json!({ "id": "ask", "type": "human_task", "timeout": "20d" });
     let paid = json!({ "id": "paid", "type": "event_wait", "event": "paid", "timeout": "20d" });
-    shop.answer("pay", [Answer::Status(500), Answer::Status(500)]);
+    shop.reply("pay", [Reply::Status(500), Reply::Status(500)]);
     for path in ["a", "b"] {
-        shop.answer(
+        shop.reply(
             path,
             [
-                Answer::Done(json!({ "done": false })),
-                Answer::Held(json!({ "done": true })),
+                Reply::Done(json!({ "done": false })),
+                Reply::Held(json!({ "done": true })),
             ],
         );
     }
@@ -208,7 +208,7 @@ async fn a_step_named_like_a_kind_of_job_is_retried() {
     let shop = Shop::start().await;
     let mut workflows = Workflows::start(&shop).await;
     let steps = ["order", "report", "deadline", "tell"].map(|name| {
-        shop.answer(name, [Answer::Status(500)]);
+        shop.reply(name, [Reply::Status(500)]);
         json!({ "id": name, "service": "shop", "action": name, "retry": { "delay": "1h", "max_delay": "1h" } })
     });
     let body = json!({ "name": "names", "steps": steps, "timeout": "2d" });

@@ -7,7 +7,7 @@ use workflow_api::WorkflowId;
 use workflow_api::WorkflowStatus::Completed;
 
 use super::program::Workflows;
-use super::shop::{Answer, Shop};
+use super::shop::{Reply, Shop};
 
 /// Starts a workflow that calls the shop, waits for the event `paid`, and passes all of it on.
 async fn begin(workflows: &Workflows, marker: &str) -> WorkflowId {
@@ -41,7 +41,7 @@ async fn no_copy_of_an_input_result_or_event_is_stored_in_plain_text() {
 
     // While the shop is down, the job holds the request, and its error quotes the response.
     shop.open(false);
-    shop.answer("ask", [Answer::Done(json!({ "address": MARKER }))]);
+    shop.reply("ask", [Reply::Done(json!({ "address": MARKER }))]);
     let id = begin(&workflows, MARKER).await;
     eventually("an attempt has failed", async || {
         let error = workflows.execute("SELECT error FROM jobs WHERE error IS NOT NULL");
@@ -62,8 +62,8 @@ async fn no_copy_of_an_input_result_or_event_is_stored_in_plain_text() {
     let waiting = json!([{ "id": "wait", "type": "event_wait", "event": "never" }]);
     let id = workflows.begin(waiting, json!({})).await;
     let cancel = format!("/workflows/{id}/cancel");
-    let (status, answer) = workflows.call(Method::POST, &cancel, json!({ "reason": MARKER })).await;
-    assert_eq!(status, 200, "{answer}");
+    let (status, response) = workflows.call(Method::POST, &cancel, json!({ "reason": MARKER })).await;
+    assert_eq!(status, 200, "{response}");
     let log = workflows.details(&id).await.log;
     assert!(
         log.iter()
@@ -81,7 +81,7 @@ async fn workflows_outlive_both_changes_of_the_setting_but_need_their_key() {
     let plain = begin(&workflows, "MARKER-plain").await;
     assert!(workflows.stores("MARKER-plain"));
     workflows.kill().await;
-    let error = workflows.refused_with(&["--encrypt-payloads"]).await;
+    let error = workflows.startup_error(&["--encrypt-payloads"]).await;
     assert!(error.contains("SECRETS_KEY_FILE"), "{error}");
 
     workflows.start_again_with(&["--encrypt-payloads", &key("key")]).await;
@@ -93,7 +93,7 @@ async fn workflows_outlive_both_changes_of_the_setting_but_need_their_key() {
         (&[&*key("lost")], "is missing"),
         (&[&*key("other")], "another key"),
     ] {
-        let error = workflows.refused_with(flags).await;
+        let error = workflows.startup_error(flags).await;
         assert!(error.contains("SECRETS_KEY_FILE") && error.contains(why), "{error}");
     }
     assert!(!keys.path().join("lost").exists());

@@ -11,7 +11,7 @@ use super::program::Workflows;
 use super::shop::Shop;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_event_is_taken_once_whenever_it_comes() {
+async fn an_event_is_consumed_once_whenever_it_arrives() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     let event = |id: &str, n: i64| {
@@ -73,7 +73,7 @@ async fn an_event_starts_each_workflow_that_it_triggers_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_end_can_start_another_workflow_but_no_endless_row() {
+async fn an_end_can_start_another_workflow_but_no_endless_chain() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     let document = json!({ "id": "after", "trigger": { "event": "workflow_completed" },
@@ -136,8 +136,8 @@ async fn a_person_decides_once() {
         assert_eq!(decide("perhaps").await.0, 400);
         assert_eq!(decide(decision).await.0, 200);
         assert_eq!(decide(decision).await.0, 409);
-        let answer = workflows.wait(&id, status).await;
-        assert_eq!(answer.steps["ask"].result["decision"], decision, "{answer:?}");
+        let response = workflows.wait(&id, status).await;
+        assert_eq!(response.steps["ask"].result["decision"], decision, "{response:?}");
     }
     assert_eq!(shop.requests("a").len(), 1);
 }

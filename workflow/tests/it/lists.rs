@@ -21,8 +21,8 @@ async fn keys_come_from_the_request_or_the_document() {
         { "workflow_definition_id": "order", "business_key": "two\nlines" },
         { "workflow_definition_id": "order", "data_subjct": "c-7" },
     ] });
-    let (_, answer) = workflows.call(Method::POST, "/workflows/bulk/start", starts).await;
-    let results = &answer["results"];
+    let (_, response) = workflows.call(Method::POST, "/workflows/bulk/start", starts).await;
+    let results = &response["results"];
     let warning = results[3]["warnings"][0].as_str().unwrap();
     assert!(
         warning.contains("business_key") && warning.contains("[1042]"),

@@ -6,8 +6,9 @@
 
 mod approvals;
 mod attempts;
+mod basics;
+mod bulk;
 mod chains;
-mod checks;
 mod children;
 mod combinations;
 mod customers;
@@ -17,7 +18,6 @@ mod downtime;
 mod encryption;
 mod events;
 mod lists;
-mod many;
 mod program;
 mod requests;
 mod responses;
@@ -25,6 +25,6 @@ mod round_trips;
 mod server_errors;
 mod settings;
 mod shop;
-mod stories;
 mod triggers;
 mod undo;
+mod validation;

@@ -77,7 +77,7 @@ impl Workflows {
     }
 
     /// What it says, in one line, when it does not start with these flags.
-    pub(crate) async fn refused_with(&self, more_flags: &[&str]) -> String {
+    pub(crate) async fn startup_error(&self, more_flags: &[&str]) -> String {
         let ended = self.command(more_flags).kill_on_drop(true).output().await.unwrap();
         assert!(!ended.status.success());
         let error = String::from_utf8(ended.stderr).unwrap();
@@ -107,15 +107,15 @@ impl Workflows {
 
     /// Stores a definition.
     pub(crate) async fn define(&self, document: Value) {
-        let (status, answer) = self.call(Method::POST, "/workflow-definitions", document).await;
-        assert_eq!(status, 201, "{answer}");
+        let (status, response) = self.call(Method::POST, "/workflow-definitions", document).await;
+        assert_eq!(status, 201, "{response}");
     }
 
     /// Sends and returns text, which keeps the digits of numbers.
     pub(crate) async fn call_with_text(&self, method: Method, path: &str, body: &str) -> String {
         let request = self.client.request(method, self.url() + path).body(body.to_owned());
-        let answer = request.send().await.unwrap();
-        let (status, text) = (answer.status(), answer.text().await.unwrap());
+        let response = request.send().await.unwrap();
+        let (status, text) = (response.status(), response.text().await.unwrap());
         assert!(status.is_success(), "{status}: {text}");
         text
     }
@@ -162,15 +162,15 @@ impl Workflows {
         let request = key
             .into_iter()
             .fold(request, |request, key| request.header("idempotency-key", key));
-        let answer = request.send().await.unwrap();
-        let status = answer.status().as_u16();
-        (status, answer.json().await.unwrap())
+        let response = request.send().await.unwrap();
+        let status = response.status().as_u16();
+        (status, response.json().await.unwrap())
     }
 
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> T {
-        let (status, answer) = self.call(Method::GET, path, Value::Null).await;
-        assert_eq!(status, 200, "{answer}");
-        serde_json::from_value(answer).unwrap()
+        let (status, response) = self.call(Method::GET, path, Value::Null).await;
+        assert_eq!(status, 200, "{response}");
+        serde_json::from_value(response).unwrap()
     }
 
     pub(crate) async fn list(&self, query: &str) -> WorkflowList {
@@ -187,9 +187,9 @@ impl Workflows {
 
     /// Sends a request that must start a workflow.
     pub(crate) async fn start_workflow(&self, body: Value) -> Started {
-        let (status, answer) = self.call(Method::POST, "/workflows", body).await;
-        assert_eq!(status, 201, "{answer}");
-        serde_json::from_value(answer).unwrap()
+        let (status, response) = self.call(Method::POST, "/workflows", body).await;
+        assert_eq!(status, 201, "{response}");
+        serde_json::from_value(response).unwrap()
     }
 
     /// Starts a workflow with these steps.
@@ -214,7 +214,7 @@ impl Workflows {
     }
 
     /// Waits until a workflow needs a decision.
-    pub(crate) async fn wait_for_need(&self, id: &WorkflowId) {
+    pub(crate) async fn wait_until_decision_needed(&self, id: &WorkflowId) {
         eventually("a decision is needed", async || {
             let mut items = self.list("status=needs_decision").await.items.into_iter();
             items.find(|item| item.workflow_id == *id)

@@ -11,7 +11,7 @@ use super::program::Workflows;
 use super::shop::Shop;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_has_no_effect_is_named() {
+async fn ignored_fields_get_warnings() {
     let workflows = Workflows::start(&Shop::start().await).await;
     let steps = json!([{ "id": "ask", "type": "human_task" }, { "id": "more", "type": "human_task" }]);
     workflows.define(json!({ "id": "ask", "steps": steps })).await;
@@ -63,18 +63,18 @@ async fn what_has_no_effect_is_named() {
         ),
     ] {
         let (method, path) = request.split_once(' ').unwrap();
-        let (status, answer) = workflows.call(method.parse().unwrap(), path, body).await;
-        let first = answer["warnings"][0].as_str().unwrap_or_default();
-        assert!(status < 300 && first.contains(warning), "{request}: {answer}");
+        let (status, response) = workflows.call(method.parse().unwrap(), path, body).await;
+        let first = response["warnings"][0].as_str().unwrap_or_default();
+        assert!(status < 300 && first.contains(warning), "{request}: {response}");
     }
     let many = json!({ "workflows": [{ "workflow_definition_id": "ask" }, named] });
-    let (_, answer) = workflows.call(Method::POST, "/workflows/bulk/start", many).await;
-    let counts = [0, 1].map(|item| answer["results"][item]["warnings"].as_array().unwrap().len());
-    assert_eq!(counts, [0, 1], "{answer}");
+    let (_, response) = workflows.call(Method::POST, "/workflows/bulk/start", many).await;
+    let counts = [0, 1].map(|item| response["results"][item]["warnings"].as_array().unwrap().len());
+    assert_eq!(counts, [0, 1], "{response}");
 
     let webhook = json!({ "type": "delivery_failed", "timestamp": "2026-12-01T09:30:00Z", "data": { "id": "A" } });
-    let (_, answer) = workflows.call(Method::POST, "/events", webhook).await;
-    assert_eq!(answer.get("warnings"), None, "{answer}");
+    let (_, response) = workflows.call(Method::POST, "/events", webhook).await;
+    assert_eq!(response.get("warnings"), None, "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -122,11 +122,11 @@ async fn a_limit_that_would_be_ignored_is_rejected() {
             "inputs",
         ),
     ] {
-        let (status, answer) = workflows.call(Method::POST, path, body).await;
+        let (status, response) = workflows.call(Method::POST, path, body).await;
         assert_eq!(
-            (status, &answer["details"]["field"]),
+            (status, &response["details"]["field"]),
             (400, &json!(field)),
-            "{path}: {answer}"
+            "{path}: {response}"
         );
     }
     assert_eq!(workflows.list("").await.count, 2);
@@ -144,12 +144,12 @@ async fn a_reused_event_id_is_named_if_the_event_differs() {
         ("refunded", "B", 2, false),
     ] {
         let event = json!({ "id": "7", "event": name, "key": key, "data": { "amount": amount } });
-        let (status, answer) = workflows.call(Method::POST, "/events", event).await;
-        let warning = answer["warnings"][0].as_str().unwrap_or_default();
+        let (status, response) = workflows.call(Method::POST, "/events", event).await;
+        let warning = response["warnings"][0].as_str().unwrap_or_default();
         assert_eq!(
             (status, warning.contains("duplicate")),
             (202, is_named),
-            "{name} {key} {amount}: {answer}"
+            "{name} {key} {amount}: {response}"
         );
     }
 }
@@ -184,16 +184,16 @@ async fn a_step_shows_the_first_warnings_of_its_service() {
 async fn a_start_names_inputs_times_and_statuses_that_cannot_be_meant() {
     let workflows = Workflows::start(&Shop::start().await).await;
     let check = async |path: &str, body: Value, expected: Option<&str>| {
-        let (status, answer) = workflows.call(Method::POST, path, body).await;
-        let warnings = answer["warnings"].as_array().unwrap();
+        let (status, response) = workflows.call(Method::POST, path, body).await;
+        let warnings = response["warnings"].as_array().unwrap();
         assert_eq!(
             (status, warnings.len()),
             (201, usize::from(expected.is_some())),
-            "{answer}"
+            "{response}"
         );
         assert!(
             expected.is_none_or(|text| warnings[0].as_str().unwrap().contains(text)),
-            "{answer}"
+            "{response}"
         );
     };
     let ask = json!({ "id": "a", "type": "human_task" });

@@ -7,7 +7,7 @@ use workflow_api::WorkflowStatus::{Completed, Failed};
 use workflow_api::workflows::Started;
 
 use super::program::Workflows;
-use super::shop::{Answer, Shop};
+use super::shop::{Reply, Shop};
 
 const EXACT: &str = r#"{"id":12345678901234567890123,"name":"Müller","price":1.10}"#;
 
@@ -20,8 +20,8 @@ async fn values_keep_their_digits_on_every_way_in() {
         .encode_utf16()
         .flat_map(u16::to_le_bytes)
         .collect();
-    shop.answer("read", [Answer::Bytes("application/json", utf16)]);
-    shop.answer("print", [Answer::Status(202)]);
+    shop.reply("read", [Reply::Bytes("application/json", utf16)]);
+    shop.reply("print", [Reply::Status(202)]);
     let steps = json!([
         { "id": "read", "service": "shop", "action": "read" },
         { "id": "print", "service": "shop", "action": "print", "callback": true },
@@ -58,7 +58,7 @@ async fn values_keep_their_digits_on_every_way_in() {
 async fn broken_json_is_named_at_its_step() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    shop.answer("read", [Answer::Bytes("application/json", br#"{"score":NaN}"#.into())]);
+    shop.reply("read", [Reply::Bytes("application/json", br#"{"score":NaN}"#.into())]);
     let id = workflows
         .begin(json!([{ "id": "a", "service": "shop", "action": "read" }]), Value::Null)
         .await;
@@ -70,7 +70,7 @@ async fn broken_json_is_named_at_its_step() {
 async fn failing_calls_do_not_hold_up_their_service() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    shop.answer("broken", vec![Answer::Status(500); 10_000]);
+    shop.reply("broken", vec![Reply::Status(500); 10_000]);
     let retry = json!({ "max_attempts": 100, "backoff": "fixed" });
     let broken = json!([{ "id": "a", "service": "shop", "action": "broken", "retry": retry }]);
     for _ in 0..8 {
@@ -96,7 +96,7 @@ async fn a_result_that_cannot_be_recorded_fails_its_step() {
         "CREATE INDEX poison ON workflows (abs(CASE WHEN state LIKE '%poisonous%' THEN -9223372036854775807 - 1 END))",
     );
     workflows.start_again().await;
-    shop.answer("bad", [Answer::Done(json!("poisonous"))]);
+    shop.reply("bad", [Reply::Done(json!("poisonous"))]);
     let id = workflows
         .begin(json!([{ "id": "a", "service": "shop", "action": "bad" }]), Value::Null)
         .await;

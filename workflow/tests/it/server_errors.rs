@@ -5,7 +5,7 @@ use test_support::eventually;
 use workflow_api::WorkflowStatus::{Cancelled, Completed, Failed};
 
 use super::program::Workflows;
-use super::shop::{Answer, Shop};
+use super::shop::{Reply, Shop};
 
 const WARNING: &str = r#"the effect of step "charge" may remain"#;
 
@@ -31,7 +31,7 @@ async fn a_run_warns_only_if_a_5xx_may_hide_an_effect_that_has_an_undo() {
         (charge(), [408, 408], Failed, false),
         (plain, [500, 500], Failed, false),
     ] {
-        shop.answer("charge", responses.map(Answer::Status));
+        shop.reply("charge", responses.map(Reply::Status));
         let id = workflows.begin(json!([step]), Value::Null).await;
         let (run, list) = (
             workflows.wait(&id, end).await,
@@ -55,7 +55,7 @@ async fn the_warning_outlasts_a_crash_a_cancellation_and_a_retry() {
     workflows
         .define(json!({ "id": "alert", "trigger": { "event": "workflow_cancelled" }, "steps": [alert] }))
         .await;
-    shop.answer("charge", [Answer::Status(500)]);
+    shop.reply("charge", [Reply::Status(500)]);
     let mut step = charge();
     step["retry"] = json!({ "delays": ["1h"] });
     let id = workflows.begin(json!([step]), Value::Null).await;
@@ -83,7 +83,7 @@ async fn the_warning_outlasts_a_crash_a_cancellation_and_a_retry() {
 async fn a_parent_warns_of_its_items_even_if_it_completes() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    shop.answer("charge", [500, 422].map(Answer::Status));
+    shop.reply("charge", [500, 422].map(Reply::Status));
     let mut step = charge();
     (step["for_each"], step["on_failure"]) = (json!("${input}"), json!("continue"));
     let id = workflows.begin(json!([step]), json!([1])).await;
@@ -96,7 +96,7 @@ async fn a_parent_warns_of_its_items_even_if_it_completes() {
 async fn the_platforms_own_services_cause_no_warning() {
     let shop = Shop::start().await;
     let workflows = Workflows::start_with(&shop, &[&format!("--services=gateway={}", shop.url())]).await;
-    shop.answer("charge", [500, 422].map(Answer::Status));
+    shop.reply("charge", [500, 422].map(Reply::Status));
     let mut step = charge();
     step["service"] = json!("gateway");
     let id = workflows.begin(json!([step]), Value::Null).await;

@@ -29,7 +29,7 @@ pub(crate) struct Request {
 
 /// What it does with the next request to a path.
 #[derive(Debug, Clone)]
-pub(crate) enum Answer {
+pub(crate) enum Reply {
     /// Does nothing, and says so.
     Status(u16),
     /// Does it, and answers this.
@@ -37,22 +37,22 @@ pub(crate) enum Answer {
     /// Answers 200 with this content type and body.
     Bytes(&'static str, Vec<u8>),
     /// Does it, and answers this after a while.
-    Slowly(Duration, Value),
+    Delayed(Duration, Value),
     /// Does it, and answers this after [`Shop::release`].
     Held(Value),
 }
 
 #[derive(Debug, Default)]
-struct Books {
+struct ShopState {
     requests: Vec<Request>,
-    answers: HashMap<String, VecDeque<Answer>>,
+    replies: HashMap<String, VecDeque<Reply>>,
     /// What was done, by idempotency key. None: it is being done.
     done: BTreeMap<String, Option<Value>>,
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct Shop {
-    books: Arc<Mutex<Books>>,
+    state: Arc<Mutex<ShopState>>,
     address: SocketAddr,
     is_open: watch::Sender<bool>,
     is_released: watch::Sender<bool>,
@@ -62,7 +62,7 @@ impl Shop {
     pub(crate) async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let shop = Self {
-            books: Arc::default(),
+            state: Arc::default(),
             address: listener.local_addr().unwrap(),
             is_open: watch::Sender::new(true),
             is_released: watch::Sender::new(false),
@@ -77,9 +77,9 @@ impl Shop {
     }
 
     /// Chooses the next answers to a path. Without any, everything is done and answered with `{}`.
-    pub(crate) fn answer(&self, path: &str, answers: impl IntoIterator<Item = Answer>) {
-        let mut books = self.books.lock().unwrap();
-        books.answers.entry(format!("/api/{path}")).or_default().extend(answers);
+    pub(crate) fn reply(&self, path: &str, replies: impl IntoIterator<Item = Reply>) {
+        let mut state = self.state.lock().unwrap();
+        state.replies.entry(format!("/api/{path}")).or_default().extend(replies);
     }
 
     /// Answers everybody with 503, or stops doing that.
@@ -87,28 +87,28 @@ impl Shop {
         self.is_open.send_replace(is_open);
     }
 
-    /// Lets every [`Answer::Held`] finish.
+    /// Lets every [`Reply::Held`] finish.
     pub(crate) fn release(&self) {
         self.is_released.send_replace(true);
     }
 
     pub(crate) fn requests(&self, path: &str) -> Vec<Request> {
         let target = format!("/api/{path}");
-        let books = self.books.lock().unwrap();
-        let asked = books
+        let state = self.state.lock().unwrap();
+        let matching = state
             .requests
             .iter()
             .filter(|request| request.target.split('?').next() == Some(&target));
-        asked.cloned().collect()
+        matching.cloned().collect()
     }
 
     /// The keys under which something was done.
     pub(crate) fn done(&self) -> Vec<String> {
-        let books = self.books.lock().unwrap();
-        books
+        let state = self.state.lock().unwrap();
+        state
             .done
             .iter()
-            .filter(|(_, answer)| answer.is_some())
+            .filter(|(_, reply)| reply.is_some())
             .map(|(key, _)| key.clone())
             .collect()
     }
@@ -117,9 +117,9 @@ impl Shop {
 async fn serve(State(shop): State<Shop>, method: Method, uri: Uri, headers: HeaderMap, text: String) -> Response {
     let key = headers["idempotency-key"].to_str().unwrap().to_owned();
     let path = uri.path().to_owned();
-    let (answer, known) = {
-        let mut books = shop.books.lock().unwrap();
-        books.requests.push(Request {
+    let (reply, known) = {
+        let mut state = shop.state.lock().unwrap();
+        state.requests.push(Request {
             method: method.to_string(),
             target: uri.to_string(),
             key: key.clone(),
@@ -133,39 +133,39 @@ async fn serve(State(shop): State<Shop>, method: Method, uri: Uri, headers: Head
         if !*shop.is_open.borrow() {
             return (StatusCode::SERVICE_UNAVAILABLE, "no backend is registered").into_response();
         }
-        let known = books.done.get(&key).cloned();
-        let mut next = || books.answers.get_mut(&path).and_then(VecDeque::pop_front);
-        let answer = if known.is_some() { None } else { next() };
-        (answer.unwrap_or_else(|| Answer::Done(json!({}))), known)
+        let known = state.done.get(&key).cloned();
+        let mut next = || state.replies.get_mut(&path).and_then(VecDeque::pop_front);
+        let reply = if known.is_some() { None } else { next() };
+        (reply.unwrap_or_else(|| Reply::Done(json!({}))), known)
     };
     match known {
-        Some(Some(answer)) => return axum::Json(answer).into_response(),
+        Some(Some(reply)) => return axum::Json(reply).into_response(),
         Some(None) => return StatusCode::CONFLICT.into_response(),
         None => {}
     }
-    let write = |answer: Option<Value>| drop(shop.books.lock().unwrap().done.insert(key.clone(), answer));
-    match answer {
-        Answer::Status(status) => StatusCode::from_u16(status).unwrap().into_response(),
-        Answer::Bytes(kind, body) => ([("content-type", kind)], body).into_response(),
-        Answer::Done(result) => {
+    let write = |reply: Option<Value>| drop(shop.state.lock().unwrap().done.insert(key.clone(), reply));
+    match reply {
+        Reply::Status(status) => StatusCode::from_u16(status).unwrap().into_response(),
+        Reply::Bytes(kind, body) => ([("content-type", kind)], body).into_response(),
+        Reply::Done(result) => {
             write(Some(result.clone()));
             axum::Json(result).into_response()
         }
-        Answer::Slowly(_, ref result) | Answer::Held(ref result) => {
+        Reply::Delayed(_, ref result) | Reply::Held(ref result) => {
             let result = result.clone();
             let mut is_released = shop.is_released.subscribe();
             write(None);
             // It goes on although the client may hang up.
-            let (books, kept) = (Arc::clone(&shop.books), result.clone());
-            let doing = tokio::spawn(async move {
-                if let Answer::Slowly(after, _) = answer {
+            let (state, kept) = (Arc::clone(&shop.state), result.clone());
+            let in_progress = tokio::spawn(async move {
+                if let Reply::Delayed(after, _) = reply {
                     tokio::time::sleep(after).await;
                 } else {
                     is_released.wait_for(|is_released| *is_released).await.unwrap();
                 }
-                books.lock().unwrap().done.insert(key, Some(kept));
+                state.lock().unwrap().done.insert(key, Some(kept));
             });
-            doing.await.unwrap();
+            in_progress.await.unwrap();
             axum::Json(result).into_response()
         }
     }

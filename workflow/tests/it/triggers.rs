@@ -12,7 +12,7 @@ use workflow_api::definitions::DefinitionList;
 use workflow_api::triggers::{TriggerEntry, TriggerList, TriggerOutcome};
 
 use super::program::Workflows;
-use super::shop::{Answer, Shop};
+use super::shop::{Reply, Shop};
 
 const EACH_SECOND: &str = "* * * * * *";
 
@@ -170,11 +170,11 @@ async fn a_new_version_switches_the_schedule_off_and_on() {
         (Method::PUT, status("active"), false),
         (Method::DELETE, Value::Null, true),
     ] {
-        let (_, answer) = workflows.call(method, path, body).await;
+        let (_, response) = workflows.call(method, path, body).await;
         assert_eq!(
-            answer["warnings"].to_string().contains("its schedule runs"),
+            response["warnings"].to_string().contains("its schedule runs"),
             resumes,
-            "{answer}"
+            "{response}"
         );
     }
 }
@@ -310,7 +310,7 @@ async fn starts_and_steps_reach_the_distributor_after_an_outage_and_a_crash() {
     distributor.open(false);
     let service = format!("--services=distributor={}", distributor.url());
     let mut workflows = Workflows::start_with(&shop, &[&service]).await;
-    shop.answer("ship", [Answer::Status(400)]);
+    shop.reply("ship", [Reply::Status(400)]);
     let steps = json!([
         { "id": "pay", "service": "shop", "action": "pay", "compensate": { "action": "refund" } },
         { "id": "ask", "type": "human_task", "depends_on": ["pay"], "condition": "false" },
@@ -366,8 +366,8 @@ async fn the_retry_of_a_trigger_that_failed_respects_the_declared_inputs() {
             (items.len() == count).then(|| items.remove(0).workflow_id)
         })
         .await;
-        let (status, answer) = workflows.post(&format!("/workflows/{newest}/retry")).await;
-        assert_eq!(status, expected, "{answer}");
+        let (status, response) = workflows.post(&format!("/workflows/{newest}/retry")).await;
+        assert_eq!(status, expected, "{response}");
         workflows
             .wait(&newest, if status == 200 { Completed } else { Failed })
             .await;

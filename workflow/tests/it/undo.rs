@@ -7,7 +7,7 @@ use workflow_api::WorkflowStatus::Failed;
 use workflow_api::workflows::LogEvent;
 
 use super::program::Workflows;
-use super::shop::{Answer, Shop};
+use super::shop::{Reply, Shop};
 
 fn step(name: &str, before: &[&str]) -> Value {
     json!({ "id": name, "service": "shop", "action": name, "depends_on": before,
@@ -18,10 +18,10 @@ fn step(name: &str, before: &[&str]) -> Value {
 async fn the_last_thing_is_undone_first_and_each_once() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    for (name, answer) in [("a", json!({ "id": "1/2" })), ("b", json!({ "id": 7 }))] {
-        shop.answer(name, [Answer::Done(answer)]);
+    for (name, response) in [("a", json!({ "id": "1/2" })), ("b", json!({ "id": 7 }))] {
+        shop.reply(name, [Reply::Done(response)]);
     }
-    shop.answer("c", [Answer::Status(422)]);
+    shop.reply("c", [Reply::Status(422)]);
     let id = workflows
         .begin(json!([step("a", &[]), step("b", &["a"]), step("c", &["b"])]), json!({}))
         .await;
@@ -48,7 +48,7 @@ async fn the_last_thing_is_undone_first_and_each_once() {
 async fn an_effect_that_comes_after_the_timeout_is_undone_too() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    shop.answer("charge", [Answer::Held(json!({ "id": 7 }))]);
+    shop.reply("charge", [Reply::Held(json!({ "id": 7 }))]);
     let mut charge = step("charge", &[]);
     charge["timeout"] = json!("300ms");
     charge["retry"] = json!({ "max_attempts": 1 });
@@ -69,18 +69,18 @@ async fn an_effect_that_comes_after_the_timeout_is_undone_too() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_undo_that_is_refused_needs_a_decision() {
+async fn a_rejected_undo_needs_a_decision() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     for (name, id) in [("a", 1), ("b", 2)] {
-        shop.answer(name, [Answer::Done(json!({ "id": id }))]);
+        shop.reply(name, [Reply::Done(json!({ "id": id }))]);
     }
-    shop.answer("b/2", [Answer::Status(403), Answer::Status(403)]);
-    shop.answer("c", [Answer::Status(400)]);
+    shop.reply("b/2", [Reply::Status(403), Reply::Status(403)]);
+    shop.reply("c", [Reply::Status(400)]);
     let id = workflows
         .begin(json!([step("a", &[]), step("b", &["a"]), step("c", &["b"])]), json!({}))
         .await;
-    workflows.wait_for_need(&id).await;
+    workflows.wait_until_decision_needed(&id).await;
     assert!(shop.requests("a/1").is_empty(), "the steps before it wait");
     let path = |what: &str| format!("/workflows/{id}/steps/b/{what}");
     assert_eq!(workflows.post(&path("retry")).await.0, 200);
@@ -88,7 +88,7 @@ async fn an_undo_that_is_refused_needs_a_decision() {
         (shop.requests("b/2").len() == 2).then_some(())
     })
     .await;
-    workflows.wait_for_need(&id).await;
+    workflows.wait_until_decision_needed(&id).await;
     assert_eq!(workflows.post(&path("skip")).await.0, 200);
     let status = workflows.wait(&id, Failed).await;
     assert_eq!(

@@ -32,7 +32,7 @@ impl Machine<'_> {
         true
     }
 
-    pub(super) fn obey(&mut self, order: Order) {
+    pub(super) fn handle_order(&mut self, order: Order) {
         use WorkflowStatus::{Cancelled, Completed, Failed, Pending, Running};
         // A person may cancel a child before its first order arrives. That order is no retry.
         let is_first = self.state.parent.as_ref().is_some_and(|parent| parent.turn == 0);
@@ -140,9 +140,9 @@ impl Machine<'_> {
     }
 
     /// What the parent believes of this workflow before an event. `None` if it waits for a report, or there is no parent.
-    pub(in crate::model) fn known_standing(&self, event: &Event) -> Option<ChildState> {
+    pub(in crate::model) fn state_known_to_parent(&self, event: &Event) -> Option<ChildState> {
         let Event::Children(ChildEvent::Ordered(order) | ChildEvent::OrderAbandoned(order, _)) = event else {
-            return self.standing();
+            return self.child_state();
         };
         matches!(order.action, Action::Run | Action::Undo).then_some(ChildState::Open {
             failure: None,
@@ -151,7 +151,7 @@ impl Machine<'_> {
     }
 
     /// `None` if there is no parent.
-    fn standing(&self) -> Option<ChildState> {
+    fn child_state(&self) -> Option<ChildState> {
         self.state.parent.as_ref()?;
         let reason = self.state.reason.clone();
         Some(match self.state.status {
@@ -181,7 +181,7 @@ impl Machine<'_> {
 
     /// Tells the parent what it does not know yet.
     pub(in crate::model) fn report(&mut self, known: Option<&ChildState>) {
-        let (Some(parent), Some(standing)) = (&self.state.parent, self.standing()) else {
+        let (Some(parent), Some(standing)) = (&self.state.parent, self.child_state()) else {
             return;
         };
         // A child may wait for days, so a warning does not wait for its end.

@@ -5,7 +5,7 @@ use expr::Json;
 use workflow_api::{StepStatus, WorkflowStatus};
 use workflow_document::definition::{Definition, Kind};
 
-use super::roster::Phase;
+use super::tracker::Phase;
 use crate::model::machine::Machine;
 use crate::model::state::State;
 
@@ -41,11 +41,11 @@ impl Machine<'_> {
     }
 
     /// The request, list or child workflow of a step was not stored.
-    pub(super) fn refused(&mut self, step: usize, error: &str) {
+    pub(super) fn step_rejected(&mut self, step: usize, error: &str) {
         let state = &mut self.state.steps[step];
         state.held_bytes = 0;
-        if let Some(roster) = &mut state.children {
-            roster.phases.0.fill(Phase::Failed);
+        if let Some(tracker) = &mut state.children {
+            tracker.phases.0.fill(Phase::Failed);
             self.fail_children(step, error.to_owned());
             self.advance_children(step);
         } else if state.status == StepStatus::Running {
@@ -55,7 +55,7 @@ impl Machine<'_> {
     }
 
     /// The last event has taken the tree's data over its limit. Results of calls stay, because their compensations read them.
-    pub(super) fn overfilled(&mut self, reason: &str) {
+    pub(super) fn data_limit_exceeded(&mut self, reason: &str) {
         if self.state.status == WorkflowStatus::Completed {
             (self.state.status, self.state.ended_at, self.state.output) = (WorkflowStatus::Running, None, Json::Null);
         }

@@ -115,9 +115,9 @@ pub(crate) enum ChildEvent {
     /// The answer to [`ChildCommand::Collect`]: a result for each child in order, null for one that failed.
     Collected(usize, Vec<Json>),
     /// In place of an answer or a call: a limit of the tree keeps this step from starting.
-    Refused(usize, String),
+    Rejected(usize, String),
     /// The previous event has taken the data of the tree over its limit.
-    Overfilled(String),
+    DataLimitExceeded(String),
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -9,7 +9,7 @@
 //!     └ one fails, or the step is cancelled → cancel → undo → failed | cancelled
 //! ```
 //!
-//! - `messages`: what the two exchange; `roster`: what a step knows of its children; `scope`: what items know of their parent
+//! - `messages`: what the two exchange; `tracker`: what a step knows of its children; `scope`: what items know of their parent
 //! - `parent`, `child`: the rules of each side; `limits`: what they may hold together
 
 mod child;
@@ -18,5 +18,5 @@ pub(crate) mod messages;
 mod parent;
 #[cfg(test)]
 mod random_tests;
-pub(crate) mod roster;
 pub(crate) mod scope;
+pub(crate) mod tracker;

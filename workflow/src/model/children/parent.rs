@@ -9,8 +9,8 @@ use workflow_document::size::{INPUT_MAX, check_size, memory_bytes};
 
 use super::limits::STEP_BYTES;
 use super::messages::{Action, ChildCommand, ChildEvent, ChildState, Order, Report};
-use super::roster::{Phase, Roster, Stage};
 use super::scope::Scope;
+use super::tracker::{ChildTracker, Phase, Stage};
 use crate::model::evaluate::StepError;
 use crate::model::event::Command;
 use crate::model::machine::{Machine, RESULTS_MAX};
@@ -23,28 +23,28 @@ const QUOTED_MAX: usize = 400;
 impl Machine<'_> {
     pub(in crate::model) fn handle_child_event(&mut self, event: ChildEvent) {
         match event {
-            ChildEvent::Ordered(order) => self.obey(order),
+            ChildEvent::Ordered(order) => self.handle_order(order),
             ChildEvent::OrderAbandoned(order, reason) => self.order_abandoned(order, &reason),
             ChildEvent::Reported(report) => self.reported(report),
             ChildEvent::ScopeStored(step, _) if self.state.steps[step].status != StepStatus::Running => {}
             ChildEvent::ScopeStored(step, Ok(total)) => self.start_items(step, total),
             ChildEvent::ScopeStored(step, Err(error)) => self.fail(step, &error),
             ChildEvent::WorkflowStarted(step, Ok(child)) => {
-                self.roster(step).child = Some(child.id);
+                self.tracker(step).child = Some(child.id);
                 child.warnings.into_iter().for_each(|text| self.warn(step, text));
             }
             ChildEvent::WorkflowStarted(step, Err(error)) => {
-                self.roster(step).phases.0[0] = Phase::Failed;
+                self.tracker(step).phases.0[0] = Phase::Failed;
                 self.child_failed(step, format!("its workflow did not start: {error}"));
                 self.advance_children(step);
             }
             ChildEvent::Collected(step, results) => self.collected(step, Some(results)),
-            ChildEvent::Refused(step, error) => self.refused(step, &error),
-            ChildEvent::Overfilled(reason) => self.overfilled(&reason),
+            ChildEvent::Rejected(step, error) => self.step_rejected(step, &error),
+            ChildEvent::DataLimitExceeded(reason) => self.data_limit_exceeded(&reason),
         }
     }
 
-    fn roster(&mut self, step: usize) -> &mut Roster {
+    fn tracker(&mut self, step: usize) -> &mut ChildTracker {
         self.state.steps[step].children.get_or_insert_default()
     }
 
@@ -53,7 +53,7 @@ impl Machine<'_> {
     }
 
     fn order(&mut self, step: usize, index: usize, action: Action) {
-        let turn = self.roster(step).turn;
+        let turn = self.tracker(step).turn;
         let order = Order { turn, action };
         self.command(ChildCommand::Order { step, index, order });
     }
@@ -65,7 +65,7 @@ impl Machine<'_> {
         each: &ForEach,
         values: &Values,
     ) -> Result<(), StepError> {
-        if let Some(total) = self.state.steps[step].children.as_ref().map(|roster| roster.total) {
+        if let Some(total) = self.state.steps[step].children.as_ref().map(|tracker| tracker.total) {
             self.start_items(step, total);
             return Ok(());
         }
@@ -119,9 +119,9 @@ impl Machine<'_> {
         check_size("input", &input, INPUT_MAX)?;
         self.reserve("input", memory_bytes(&input))?;
         self.hold(step, || input.to_string().len());
-        let roster = self.begin_run(step, 1);
-        roster.phases.0.push(Phase::Open);
-        let turn = roster.turn;
+        let tracker = self.begin_run(step, 1);
+        tracker.phases.0.push(Phase::Open);
+        let turn = tracker.turn;
         self.command(ChildCommand::StartWorkflow { step, input, turn });
         Ok(())
     }
@@ -142,21 +142,21 @@ impl Machine<'_> {
     }
 
     /// Begins a turn in which every child is ordered to run. One that completed in an earlier turn only reports that again.
-    fn begin_run(&mut self, step: usize, total: usize) -> &mut Roster {
-        let roster = self.roster(step);
-        *roster = Roster {
+    fn begin_run(&mut self, step: usize, total: usize) -> &mut ChildTracker {
+        let tracker = self.tracker(step);
+        *tracker = ChildTracker {
             total,
-            turn: roster.turn + 1,
-            ..Roster::default()
+            turn: tracker.turn + 1,
+            ..ChildTracker::default()
         };
-        roster
+        tracker
     }
 
     fn reported(&mut self, report: Report) {
         let (step, index) = (report.step, report.index);
         let state = &self.state.steps[step];
         let is_awaited =
-            |roster: &Roster| roster.turn == report.turn && roster.phases.0.get(index) == Some(&Phase::Open);
+            |tracker: &ChildTracker| tracker.turn == report.turn && tracker.phases.0.get(index) == Some(&Phase::Open);
         if state.run != report.run || !state.children.as_deref().is_some_and(is_awaited) {
             return;
         }
@@ -174,24 +174,24 @@ impl Machine<'_> {
                 self.warn(step, format!("{name}: {text}"));
             }
         }
-        let roster = self.roster(step);
-        let is_running = roster.stage == Stage::Run;
-        roster.blocked.remove(&index);
+        let tracker = self.tracker(step);
+        let is_running = tracker.stage == Stage::Run;
+        tracker.blocked.remove(&index);
         let (phase, failure) = match report.standing {
             ChildState::Open { failure, needs } => {
                 let needs = needs.map(|needs| (index, format!("{name}: {}", shortened(&needs))));
-                roster.blocked.extend(needs);
+                tracker.blocked.extend(needs);
                 (Phase::Open, failure)
             }
             ChildState::Completed { can_undo, result_bytes } => {
-                roster.result_bytes += result_bytes;
+                tracker.result_bytes += result_bytes;
                 (if can_undo { Phase::Undoable } else { Phase::Completed }, None)
             }
             ChildState::Cancelled(_) if !is_running => (Phase::Cancelled, None),
             ChildState::Failed(reason) | ChildState::Cancelled(reason) => (Phase::Failed, Some(reason)),
         };
-        roster.phases.0[index] = phase;
-        self.state.steps[step].needs = roster.needs();
+        tracker.phases.0[index] = phase;
+        self.state.steps[step].needs = tracker.needs();
         if let Some(reason) = failure {
             let error = format!("{name}: {}", shortened(&reason));
             if report.is_over_limit && is_running {
@@ -209,7 +209,7 @@ impl Machine<'_> {
 
     /// Whether there is room for the results that the children of a step have reported.
     fn results_fit(&mut self, step: usize) -> bool {
-        self.roster(step).result_bytes + self.summary().results_bytes <= RESULTS_MAX
+        self.tracker(step).result_bytes + self.summary().results_bytes <= RESULTS_MAX
     }
 
     fn child_name(&self, step: usize, index: usize, child: &WorkflowId) -> String {
@@ -222,7 +222,7 @@ impl Machine<'_> {
     fn child_failed(&mut self, step: usize, error: String) {
         let definition = &self.definition.steps[step];
         if definition.may_fail && matches!(definition.kind, Kind::ForEach(_)) {
-            self.roster(step).failure.get_or_insert(error);
+            self.tracker(step).failure.get_or_insert(error);
         } else {
             self.fail_children(step, error);
         }
@@ -245,12 +245,12 @@ impl Machine<'_> {
 
     /// False if the step is being stopped already.
     fn cancel_open_children(&mut self, step: usize) -> bool {
-        let roster = self.roster(step);
-        if roster.stage != Stage::Run {
+        let tracker = self.tracker(step);
+        if tracker.stage != Stage::Run {
             return false;
         }
-        (roster.stage, roster.turn) = (Stage::Cancel, roster.turn + 1);
-        for index in roster.open() {
+        (tracker.stage, tracker.turn) = (Stage::Cancel, tracker.turn + 1);
+        for index in tracker.open() {
             self.order(step, index, Action::Cancel);
         }
         true
@@ -263,8 +263,8 @@ impl Machine<'_> {
     }
 
     fn begin_undo(&mut self, step: usize) {
-        let roster = self.roster(step);
-        (roster.stage, roster.turn) = (Stage::Undo(roster.phases.0.len()), roster.turn + 1);
+        let tracker = self.tracker(step);
+        (tracker.stage, tracker.turn) = (Stage::Undo(tracker.phases.0.len()), tracker.turn + 1);
         self.advance_children(step);
     }
 
@@ -274,10 +274,10 @@ impl Machine<'_> {
             Kind::ForEach(each) => each.max_parallel,
             _ => 1,
         };
-        let roster = self.roster(step);
-        let (open, started, turn) = (roster.count(Phase::Open), roster.phases.0.len(), roster.turn);
-        match roster.stage {
-            Stage::Run if open == 0 && started == roster.total => {
+        let tracker = self.tracker(step);
+        let (open, started, turn) = (tracker.count(Phase::Open), tracker.phases.0.len(), tracker.turn);
+        match tracker.stage {
+            Stage::Run if open == 0 && started == tracker.total => {
                 if self.results_fit(step) {
                     self.command(ChildCommand::Collect { step });
                 } else {
@@ -285,8 +285,8 @@ impl Machine<'_> {
                 }
             }
             Stage::Run => {
-                let end = roster.total.min(started + max_parallel - open);
-                roster.phases.0.resize(end, Phase::Open);
+                let end = tracker.total.min(started + max_parallel - open);
+                tracker.phases.0.resize(end, Phase::Open);
                 for index in started..end {
                     self.command(ChildCommand::StartItem { step, index, turn });
                 }
@@ -294,20 +294,20 @@ impl Machine<'_> {
             Stage::Cancel | Stage::Undo(_) if open > 0 => {}
             Stage::Cancel => self.begin_undo(step),
             Stage::Undo(left) => {
-                let last = roster.phases.0[..left]
+                let last = tracker.phases.0[..left]
                     .iter()
                     .rposition(|phase| *phase == Phase::Undoable);
                 let Some(index) = last else {
                     return self.children_undone(step);
                 };
-                (roster.stage, roster.phases.0[index]) = (Stage::Undo(index), Phase::Open);
+                (tracker.stage, tracker.phases.0[index]) = (Stage::Undo(index), Phase::Open);
                 self.order(step, index, Action::Undo);
             }
         }
     }
 
     fn children_undone(&mut self, step: usize) {
-        let has_undone = self.roster(step).count(Phase::Cancelled) > 0;
+        let has_undone = self.tracker(step).count(Phase::Cancelled) > 0;
         let state = &mut self.state.steps[step];
         if state.is_undoing {
             (state.is_undoing, state.has_effect, state.has_kept_effect) = (false, false, !has_undone);
@@ -323,17 +323,17 @@ impl Machine<'_> {
 
     /// Ends a step whose children have all ended. `None`: their results are too large to be read.
     fn collected(&mut self, step: usize, results: Option<Vec<Json>>) {
-        let roster = self.roster(step);
+        let tracker = self.tracker(step);
         // An earlier event of the same transaction may have stopped the step.
-        if roster.stage != Stage::Run {
+        if tracker.stage != Stage::Run {
             return;
         }
         let (failed, total, has_effect) = (
-            roster.count(Phase::Failed),
-            roster.total,
-            roster.count(Phase::Undoable) > 0,
+            tracker.count(Phase::Failed),
+            tracker.total,
+            tracker.count(Phase::Undoable) > 0,
         );
-        let failure = roster.failure.take();
+        let failure = tracker.failure.take();
         match (results, &self.definition.steps[step].kind) {
             (Some(results), Kind::ForEach(_)) => self.complete_if_expected(step, Json::Array(results)),
             (Some(mut results), _) => self.complete_if_expected(step, results.pop().unwrap_or_default()),
@@ -357,10 +357,10 @@ impl Machine<'_> {
     /// Passes a person's decision about a step on to its children that need one. False if there are none.
     pub(in crate::model) fn forward_decision(&mut self, step: usize, action: Action) -> bool {
         let state = &mut self.state.steps[step];
-        let Some(roster) = state.children.as_mut().filter(|roster| !roster.blocked.is_empty()) else {
+        let Some(tracker) = state.children.as_mut().filter(|tracker| !tracker.blocked.is_empty()) else {
             return false;
         };
-        let blocked = std::mem::take(&mut roster.blocked);
+        let blocked = std::mem::take(&mut tracker.blocked);
         state.needs = None;
         for index in blocked.into_keys() {
             self.order(step, index, action);

@@ -28,7 +28,7 @@ type Checked<T = ()> = Result<T, TestCaseError>;
 
 /// Mistakes of an engine that this test has to find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mistake {
+enum Mutant {
     None,
     /// Results are collected in the order in which the items ended.
     CollectsByEnd,
@@ -80,7 +80,7 @@ struct Member {
 /// An engine in memory. The id of a workflow is its index in `members`, and the root is the first.
 struct World<'a> {
     tape: Tape<'a>,
-    mistake: Mistake,
+    mutant: Mutant,
     now: Timestamp,
     child: Arc<Definition>,
     members: Vec<Member>,
@@ -140,7 +140,7 @@ impl World<'_> {
             ChildCommand::StoreScope { step, .. } | ChildCommand::StartWorkflow { step, .. }
                 if self.tape.choose(30) == 29 =>
             {
-                return Ok(Some(ChildEvent::Refused(step, "too large".to_owned())));
+                return Ok(Some(ChildEvent::Rejected(step, "too large".to_owned())));
             }
             ChildCommand::StoreScope { step, scope } => {
                 let total = scope.list.len();
@@ -149,8 +149,8 @@ impl World<'_> {
             }
             ChildCommand::StartItem { step, index, turn } => _ = self.start(member, step, Some(index), turn),
             ChildCommand::StartWorkflow { step, turn, .. } => {
-                let is_refused = self.siblings(member, step).next().is_none() && self.tape.choose(12) == 11;
-                let started = (!is_refused).then(|| StartedChild {
+                let is_rejected = self.siblings(member, step).next().is_none() && self.tape.choose(12) == 11;
+                let started = (!is_rejected).then(|| StartedChild {
                     id: self.start(member, step, None, turn),
                     warnings: Vec::new(),
                 });
@@ -168,7 +168,7 @@ impl World<'_> {
                     let is_charged = |state: &State| self.charged.iter().any(|call| call.0 == number(&state.id));
                     let is_early = later.any(|(_, state)| is_charged(state)) && !self.has_skipped;
                     prop_assert!(!is_early, "item {} is undone too early", index);
-                    if self.mistake == Mistake::CancelsInsteadOfUndoing && !self.members[child].state.is_item() {
+                    if self.mutant == Mutant::CancelsInsteadOfUndoing && !self.members[child].state.is_item() {
                         order.action = Action::Cancel;
                     }
                 }
@@ -176,7 +176,7 @@ impl World<'_> {
             }
             ChildCommand::Collect { step } => {
                 let mut siblings: Vec<&State> = self.siblings(member, step).map(|(_, child)| child).collect();
-                if self.mistake == Mistake::CollectsByEnd {
+                if self.mutant == Mutant::CollectsByEnd {
                     siblings.sort_by_key(|child| child.ended_at);
                 }
                 let results = siblings.iter().map(|child| child.output.clone()).collect();
@@ -250,9 +250,9 @@ impl World<'_> {
             Job::Order(order) => Event::Children(ChildEvent::Ordered(order)),
             Job::Report(mut report) => {
                 let has_ended = !matches!(report.standing, ChildState::Open { .. });
-                if self.mistake == Mistake::IgnoresTurns && has_ended {
-                    let roster = self.members[member].state.steps[report.step].children.as_ref();
-                    report.turn = roster.map_or(0, |roster| roster.turn);
+                if self.mutant == Mutant::IgnoresTurns && has_ended {
+                    let tracker = self.members[member].state.steps[report.step].children.as_ref();
+                    report.turn = tracker.map_or(0, |tracker| tracker.turn);
                 }
                 Event::Children(ChildEvent::Reported(report))
             }
@@ -341,7 +341,7 @@ impl World<'_> {
     }
 }
 
-fn check(choices: &[u8], mistake: Mistake) -> Checked {
+fn check(choices: &[u8], mutant: Mutant) -> Checked {
     let mut tape = Tape(choices.iter());
     let mut definition = |id: &str, has_workflows| {
         let document = json!({ "id": id, "steps": steps(&mut tape, "s", true, has_workflows) });
@@ -351,7 +351,7 @@ fn check(choices: &[u8], mistake: Mistake) -> Checked {
     let state = State::new("0".into(), &definition, Json::Null);
     let mut world = World {
         tape,
-        mistake,
+        mutant,
         now: Timestamp::EPOCH,
         child,
         members: vec![Member { definition, state }],
@@ -372,22 +372,22 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
-    fn a_family_completes_or_is_undone_as_a_whole(choices in choices()) {
-        check(&choices, Mistake::None)?;
+    fn a_tree_completes_or_is_undone_as_a_whole(choices in choices()) {
+        check(&choices, Mutant::None)?;
     }
 }
 
 #[test]
 fn this_test_finds_engines_that_mix_up_results_turns_or_orders() {
-    for (mistake, finding) in [
-        (Mistake::CollectsByEnd, "out of order"),
-        (Mistake::IgnoresTurns, "too many children are open"),
-        (Mistake::CancelsInsteadOfUndoing, "charges and refunds differ"),
+    for (mutant, finding) in [
+        (Mutant::CollectsByEnd, "out of order"),
+        (Mutant::IgnoresTurns, "too many children are open"),
+        (Mutant::CancelsInsteadOfUndoing, "charges and refunds differ"),
     ] {
         let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
         let mut runner = TestRunner::new_with_rng(ProptestConfig::default(), rng);
         let mut cases = (0..2_000).map(|_| choices().new_tree(&mut runner).unwrap().current());
-        let is_found = cases.any(|case| check(&case, mistake).is_err_and(|error| error.to_string().contains(finding)));
-        assert!(is_found, "{mistake:?}");
+        let is_found = cases.any(|case| check(&case, mutant).is_err_and(|error| error.to_string().contains(finding)));
+        assert!(is_found, "{mutant:?}");
     }
 }

@@ -30,9 +30,9 @@ impl Scope {
     }
 
     /// The values of one item, given the [shared ones](Self::values).
-    pub(crate) fn outer(&self, shared: &Values, index: usize) -> Outer {
+    pub(crate) fn outer(&self, shared: &Values, index: usize) -> OuterScope {
         let item = Values::from_json(&self.list[index]);
-        Outer(Some(shared.with_values("item", item).with("index", &index)))
+        OuterScope(Some(shared.with_values("item", item).with("index", &index)))
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
@@ -57,17 +57,17 @@ pub(crate) fn workflow_values(id: &WorkflowId, scheduled_at: Option<Timestamp>) 
 
 /// The values that surround an item. The engine attaches them when it loads one; they are no part of its stored state.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Outer(Option<Values>);
+pub(crate) struct OuterScope(Option<Values>);
 
-impl Outer {
+impl OuterScope {
     /// All values of an item whose own steps are `steps`. `None` for a workflow that is no item.
-    pub(crate) fn around(&self, steps: &Values) -> Option<Values> {
+    pub(crate) fn with_steps(&self, steps: &Values) -> Option<Values> {
         let outer = self.0.as_ref()?;
         Some(outer.with_values("steps", outer.field("steps").merged(steps)))
     }
 }
 
-impl PartialEq for Outer {
+impl PartialEq for OuterScope {
     fn eq(&self, _: &Self) -> bool {
         true
     }

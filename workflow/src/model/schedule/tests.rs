@@ -15,11 +15,11 @@ const PATTERNS: [&str; 5] = [
     "*/20 0 * * * *",
 ];
 /// 22:00 UTC before the clocks of Rome go forward and back in 2026.
-const EVES: [i64; 2] = [1_774_735_200_000, 1_792_879_200_000];
+const DST_EVES: [i64; 2] = [1_774_735_200_000, 1_792_879_200_000];
 
 /// Mistakes that these tests have to find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mistake {
+enum Mutant {
     None,
     /// A new version begins with its first tick after now, and loses one that is due.
     ForgetsDueTick,
@@ -49,7 +49,7 @@ fn check(
     schedule: &Schedule,
     start: Timestamp,
     history: &[(u64, Action)],
-    mistake: Mistake,
+    mutant: Mutant,
 ) -> Result<(), TestCaseError> {
     let (mut cursor, mut now, mut worked_at) = (Cursor::default(), start, start);
     cursor.reschedule(Some(schedule), now);
@@ -58,9 +58,9 @@ fn check(
         let is_open = match action {
             Action::Work { is_open } => is_open,
             Action::NewVersion { behind_sec } => {
-                match mistake {
-                    Mistake::ForgetsDueTick => cursor.next_at = None,
-                    Mistake::ForgetsLastTick => cursor.last_at = None,
+                match mutant {
+                    Mutant::ForgetsDueTick => cursor.next_at = None,
+                    Mutant::ForgetsLastTick => cursor.last_at = None,
                     _ => {}
                 }
                 let own_time = start.max(now - Duration::from_secs(behind_sec));
@@ -70,8 +70,8 @@ fn check(
         };
         let (mut missed, mut ticks) = (Vec::new(), Vec::new());
         while let Some(due) = cursor.due(now) {
-            let clock = if mistake == Mistake::CatchesUpAlways { due } else { now };
-            let handled = cursor.advance(schedule, is_open && mistake != Mistake::IgnoresOverlap, clock);
+            let clock = if mutant == Mutant::CatchesUpAlways { due } else { now };
+            let handled = cursor.advance(schedule, is_open && mutant != Mutant::IgnoresOverlap, clock);
             missed.extend(handled.missed);
             ticks.extend(handled.tick);
         }
@@ -93,7 +93,7 @@ fn check(
     Ok(())
 }
 
-fn run(mut runner: TestRunner, mistake: Mistake) -> Result<(), String> {
+fn run(mut runner: TestRunner, mutant: Mutant) -> Result<(), String> {
     let pause = prop_oneof![4 => 0..90_u64, 4 => (0..6_u64).prop_map(|count| count * 1_200), 1 => 0..150_000_u64];
     let action = prop_oneof![
         any::<bool>().prop_map(|is_open| Action::Work { is_open }),
@@ -103,7 +103,7 @@ fn run(mut runner: TestRunner, mistake: Mistake) -> Result<(), String> {
         prop::sample::select(&PATTERNS[..]),
         prop::sample::select(MissedTicks::ALL),
         prop::sample::select(Overlap::ALL),
-        prop::sample::select(&EVES[..]),
+        prop::sample::select(&DST_EVES[..]),
         prop::collection::vec((pause, action), 1..16),
     );
     let checked = runner.run(&cases, |(cron, missed, overlap, eve, history)| {
@@ -111,7 +111,7 @@ fn run(mut runner: TestRunner, mistake: Mistake) -> Result<(), String> {
             &schedule(cron, missed, overlap),
             Timestamp::from_millis(eve),
             &history,
-            mistake,
+            mutant,
         )
     });
     checked.map_err(|error| error.to_string())
@@ -127,32 +127,32 @@ fn config() -> Config {
 
 #[test]
 fn each_tick_is_handled_once_as_the_policies_say() {
-    run(TestRunner::new(config()), Mistake::None).unwrap();
+    run(TestRunner::new(config()), Mutant::None).unwrap();
 }
 
 #[test]
 fn this_test_finds_engines_that_lose_repeat_or_add_ticks() {
-    use Mistake::{CatchesUpAlways, ForgetsDueTick, ForgetsLastTick, IgnoresOverlap};
-    for mistake in [ForgetsDueTick, ForgetsLastTick, CatchesUpAlways, IgnoresOverlap] {
+    use Mutant::{CatchesUpAlways, ForgetsDueTick, ForgetsLastTick, IgnoresOverlap};
+    for mutant in [ForgetsDueTick, ForgetsLastTick, CatchesUpAlways, IgnoresOverlap] {
         let config = Config {
             max_shrink_iters: 0,
             ..config()
         };
         let runner = TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha));
-        assert!(run(runner, mistake).is_err(), "{mistake:?}");
+        assert!(run(runner, mutant).is_err(), "{mutant:?}");
     }
 }
 
 #[test]
 fn a_pause_is_not_caught_up_and_a_last_tick_ends_the_schedule() {
-    let hour = |count: u32| Timestamp::from_millis(EVES[0]) + Duration::from_hours(1) * count;
+    let hour = |count: u32| Timestamp::from_millis(DST_EVES[0]) + Duration::from_hours(1) * count;
     let (hourly, mut cursor) = (
         schedule("0 * * * *", MissedTicks::All, Overlap::Allow),
         Cursor::default(),
     );
     cursor.reschedule(Some(&hourly), hour(0));
     assert_eq!(cursor.reschedule(None, hour(1)), Some(hour(1)));
-    assert_eq!(cursor.advance(&hourly, false, hour(5)), Handled::default());
+    assert_eq!(cursor.advance(&hourly, false, hour(5)), HandledTicks::default());
     cursor.reschedule(Some(&hourly), hour(5));
     assert_eq!(cursor.next_at, Some(hour(6)));
 

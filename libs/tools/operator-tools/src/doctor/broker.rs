@@ -12,9 +12,9 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use service::internal::BROKER_BLOCKED;
 
 use super::finding::Finding;
+use super::location::Location;
 use super::machine::{Container, stdout_of};
-use super::place::Place;
-use super::services::{ASK_TIMEOUT, Ready, is_well};
+use super::services::{PROBE_TIMEOUT, Ready, is_healthy};
 use crate::gateway::Gateway;
 
 const ALARM_ADVICE: &str = "it accepts no messages, which delays orders: give it more memory (RABBIT_MEMORY in Compose) or disk space, \
@@ -43,16 +43,16 @@ pub(super) const NOTIFICATIONS_CHECK: &str = "hints";
 
 /// Queries the broker's container, or else the gateways. Each knows only how its own last notification fared.
 pub(super) async fn examine(
-    place: Place<'_>,
+    location: Location<'_>,
     running: &[(&str, u16)],
     containers: &[Container],
     credentials: &Credentials,
 ) -> Option<Finding> {
     if let Some(broker) = containers.iter().find(|container| container.service == "rabbitmq") {
-        return is_well(&broker.status).then(|| alarms(broker))?;
+        return is_healthy(&broker.status).then(|| alarms(broker))?;
     }
     let (name, port) = running.iter().find(|(name, _)| *name == "gateway")?;
-    let urls = gateway_urls(place, place.url(name, *port), credentials).await;
+    let urls = gateway_urls(location, location.url(name, *port), credentials).await;
     let responses = join_all(urls.iter().map(|url| get::<Ready>(url, "/ready", credentials))).await;
     let errors = responses
         .iter()
@@ -73,14 +73,14 @@ pub(super) async fn examine(
 }
 
 /// The `first` gateway, and those that lb knows.
-async fn gateway_urls(place: Place<'_>, first: String, credentials: &Credentials) -> BTreeSet<String> {
+async fn gateway_urls(location: Location<'_>, first: String, credentials: &Credentials) -> BTreeSet<String> {
     let cluster = get::<Cluster>(&first, "/cluster", credentials).await;
     let addresses = cluster
         .into_iter()
         .flat_map(|cluster| cluster.lb.says.backends.into_keys());
-    let url = |address: SocketAddr| match place {
-        Place::Host(_) => place.url("gateway", address.port()),
-        Place::Compose => format!("http://{address}"),
+    let url = |address: SocketAddr| match location {
+        Location::Host(_) => location.url("gateway", address.port()),
+        Location::Compose => format!("http://{address}"),
     };
     addresses.map(url).chain([first]).cold_collect()
 }
@@ -88,7 +88,7 @@ async fn gateway_urls(place: Place<'_>, first: String, credentials: &Credentials
 /// A gateway that does not respond says nothing about the broker.
 async fn get<T: DeserializeOwned>(url: &str, path: &str, credentials: &Credentials) -> Option<T> {
     let gateway = Gateway::with_credentials(url, credentials).ok()?;
-    gateway.with_timeout(ASK_TIMEOUT).get(path).await.ok()
+    gateway.with_timeout(PROBE_TIMEOUT).get(path).await.ok()
 }
 
 fn alarms(broker: &Container) -> Option<Finding> {

@@ -4,15 +4,19 @@ use city_store::Status;
 use http_client::Credentials;
 
 use super::finding::Finding;
-use super::place::Place;
+use super::location::Location;
 use crate::gateway::Gateway;
 
 const ADVICE: &str = "correct the key `zones_config`, or replace it with `dronedispatch city set FILE…`; \
                       deleting the key returns to the gateways' settings";
 
 /// Requests the city's status from a gateway, or from lb if no gateway's port is published.
-pub(super) async fn examine(place: Place<'_>, running: &[(&str, u16)], credentials: &Credentials) -> Option<Finding> {
-    let url = place.url_or_lb("gateway", running)?;
+pub(super) async fn examine(
+    location: Location<'_>,
+    running: &[(&str, u16)],
+    credentials: &Credentials,
+) -> Option<Finding> {
+    let url = location.url_or_lb("gateway", running)?;
     let request = async || {
         let server = Gateway::with_credentials(&url, credentials)?;
         server.get::<Status>("/zones/status").await
@@ -61,7 +65,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let running = [("lb", listener.local_addr().unwrap().port())];
         tokio::spawn(async move { axum::serve(listener, router).await });
-        let finding = examine(Place::Host("127.0.0.1"), &running, &Credentials::default())
+        let finding = examine(Location::Host("127.0.0.1"), &running, &Credentials::default())
             .await
             .unwrap();
         assert_eq!((finding.state, finding.found.as_str()), (State::Ill, problem));

@@ -4,21 +4,25 @@ use distributor_api::destination::{Unassigned, WithoutCreator};
 use http_client::Credentials;
 
 use super::finding::Finding;
-use super::place::Place;
+use super::location::Location;
 use crate::gateway::Gateway;
 
 const PATH: &str = "/api/v1/distribution/without-creator";
 
 /// Asks the distributor, or lb if the distributor's port is not published.
-pub(super) async fn examine(place: Place<'_>, running: &[(&str, u16)], credentials: &Credentials) -> Vec<Finding> {
-    let Some(url) = place.url_or_lb("distributor", running) else {
+pub(super) async fn examine(
+    location: Location<'_>,
+    running: &[(&str, u16)],
+    credentials: &Credentials,
+) -> Vec<Finding> {
+    let Some(url) = location.url_or_lb("distributor", running) else {
         return Vec::new();
     };
-    let ask = async || {
+    let request = async || {
         let server = Gateway::with_credentials(&url, credentials)?;
         server.get::<WithoutCreator>(PATH).await
     };
-    match ask().await {
+    match request().await {
         Ok(rows) => findings(&rows),
         // An installation need not have a distributor behind lb.
         Err(_) if running.iter().all(|(name, _)| *name != "distributor") => Vec::new(),
@@ -88,7 +92,7 @@ mod tests {
         let row = |name: &str| json!([{ "tenant": "default", "id": "7", "name": name }]);
         let rows = json!({ "destinations": row("shop"), "subscriptions": row("daily"), "rules": row("heavy") });
         let port = serve(Router::new().route(PATH, get(move || std::future::ready(Json(rows.clone()))))).await;
-        let findings = examine(Place::Host("127.0.0.1"), &[("lb", port)], &Credentials::default()).await;
+        let findings = examine(Location::Host("127.0.0.1"), &[("lb", port)], &Credentials::default()).await;
         let names: Vec<_> = findings
             .iter()
             .filter_map(|finding| finding.found.split('"').nth(1))
@@ -101,17 +105,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_distributor_that_does_not_tell_is_a_hint() {
+    async fn a_failed_request_to_the_distributor_is_a_hint() {
         let port = serve(Router::new()).await;
         let findings = examine(
-            Place::Host("127.0.0.1"),
+            Location::Host("127.0.0.1"),
             &[("distributor", port)],
             &Credentials::default(),
         )
         .await;
         assert!(findings[0].found.contains("404"), "{findings:?}");
         assert_eq!(
-            examine(Place::Host("127.0.0.1"), &[("lb", port)], &Credentials::default()).await,
+            examine(Location::Host("127.0.0.1"), &[("lb", port)], &Credentials::default()).await,
             []
         );
     }

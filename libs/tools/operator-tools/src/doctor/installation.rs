@@ -2,8 +2,8 @@
 
 use std::net::{SocketAddr, ToSocketAddrs as _, UdpSocket};
 
+use super::compose_project::Project;
 use super::machine::Container;
-use super::project::Project;
 use super::services::KVSTORES;
 use crate::ports;
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use super::finding::Finding;
-use super::place::Place;
+use super::location::Location;
 use crate::compose;
 
 /// The oldest Compose that supports `compose.yml` (profiles need 1.28).
@@ -32,11 +32,11 @@ pub(super) struct Container {
 }
 
 /// Runs all checks.
-pub(super) fn examine(data_dir: &Path, place: Place<'_>) -> Vec<Finding> {
+pub(super) fn examine(data_dir: &Path, location: Location<'_>) -> Vec<Finding> {
     let meminfo = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let mut findings = match place {
-        Place::Host(_) => vec![docker(), compose_version()],
-        Place::Compose => vec![Finding::ok(
+    let mut findings = match location {
+        Location::Host(_) => vec![docker(), compose_version()],
+        Location::Compose => vec![Finding::ok(
             "compose",
             "in a container: Docker and published ports are not checked",
         )],
@@ -89,10 +89,10 @@ fn compose_version() -> Finding {
         );
     };
     let version = stdout_of(Command::new(words[0]).args(&words[1..]).args(["version", "--short"])).unwrap_or_default();
-    compose_of(&words.join(" "), &version)
+    compose_finding(&words.join(" "), &version)
 }
 
-fn compose_of(command: &str, version: &str) -> Finding {
+fn compose_finding(command: &str, version: &str) -> Finding {
     let found = format!("{command} {version}");
     let mut numbers = version
         .trim_start_matches('v')
@@ -129,7 +129,7 @@ fn memory(meminfo: &str) -> Finding {
 }
 
 /// The folder, or its nearest ancestor if it does not exist yet.
-pub(super) fn existing(folder: &Path) -> &Path {
+pub(super) fn nearest_existing(folder: &Path) -> &Path {
     folder
         .ancestors()
         .find(|path| path.exists() && !path.as_os_str().is_empty())
@@ -137,13 +137,13 @@ pub(super) fn existing(folder: &Path) -> &Path {
 }
 
 fn disk(folder: &Path) -> Finding {
-    let there = existing(folder);
-    let table = stdout_of(Command::new("df").arg("-Pk").arg(there)).unwrap_or_default();
-    disk_of(&there.display().to_string(), &table)
+    let existing_folder = nearest_existing(folder);
+    let table = stdout_of(Command::new("df").arg("-Pk").arg(existing_folder)).unwrap_or_default();
+    disk_finding(&existing_folder.display().to_string(), &table)
 }
 
 /// Reads the output of `df -Pk`. The fourth column of the second line is the free space in KiB.
-fn disk_of(folder: &str, table: &str) -> Finding {
+fn disk_finding(folder: &str, table: &str) -> Finding {
     let available = table
         .lines()
         .nth(1)
@@ -179,10 +179,10 @@ pub(super) fn containers() -> Vec<Container> {
     const FORMAT: &str = "{{.Label \"com.docker.compose.service\"}}\t{{.Names}}\t{{.Status}}\t{{.Label \"com.docker.compose.project\"}}\t{{.Label \"com.docker.compose.project.working_dir\"}}\t{{.Ports}}";
     let filter = "label=com.docker.compose.service";
     let listed = stdout_of(Command::new("docker").args(["ps", "--all", "--filter", filter, "--format", FORMAT]));
-    containers_of(&listed.unwrap_or_default())
+    parse_containers(&listed.unwrap_or_default())
 }
 
-fn containers_of(listed: &str) -> Vec<Container> {
+fn parse_containers(listed: &str) -> Vec<Container> {
     let container = |line: &str| {
         let mut columns = line.split('\t').map(str::to_owned);
         Some(Container {
@@ -226,7 +226,7 @@ pub(super) fn volumes(project: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::super::State;
-    use super::{clock, compose_of, containers_of, disk_of, memory};
+    use super::{clock, compose_finding, disk_finding, memory, parse_containers};
 
     #[test]
     fn versions_of_compose() {
@@ -237,7 +237,7 @@ mod tests {
             ("1.25.0", State::Ill),
             ("", State::Hint),
         ] {
-            assert_eq!(compose_of("docker compose", version).state, state, "{version}");
+            assert_eq!(compose_finding("docker compose", version).state, state, "{version}");
         }
     }
 
@@ -252,10 +252,10 @@ mod tests {
         assert_eq!(memory("").state, State::Hint);
         let df = "Filesystem     1024-blocks     Used Available Capacity Mounted on\n/dev/sda1         20000000 10000000   9000000      53% /\n";
         assert_eq!(
-            (disk_of("/d", df).state, disk_of("/d", df).found.as_str()),
+            (disk_finding("/d", df).state, disk_finding("/d", df).found.as_str()),
             (State::Ok, "8789 MiB available at /d")
         );
-        let full = disk_of("/d", &df.replace("9000000", "900000"));
+        let full = disk_finding("/d", &df.replace("9000000", "900000"));
         assert_eq!(full.state, State::Ill);
         assert!(full.advice.contains("--data-dir"));
         assert_eq!((clock("yes").state, clock("no").state), (State::Ok, State::Hint));
@@ -264,7 +264,7 @@ mod tests {
     #[test]
     fn containers() {
         let listed = "lb\tdemo_lb_1\tUp 3 minutes (healthy)\tdemo\t/a b/demo\nkvstore_b\tdemo_kvstore_b_1\tExited (137) 2 minutes ago\tdemo\t\n";
-        let found = containers_of(listed);
+        let found = parse_containers(listed);
         assert_eq!(
             (found.len(), found[1].service.as_str(), found[1].status.as_str()),
             (2, "kvstore_b", "Exited (137) 2 minutes ago")

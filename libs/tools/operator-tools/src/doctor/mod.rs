@@ -1,23 +1,23 @@
 //! `dronedispatch doctor`: finds problems and says what to do about them.
 
 mod broker;
-mod checks;
 mod city;
 mod clock;
+mod compose_project;
 mod creators;
 mod etcd;
+mod failing_checks;
 mod finding;
+mod fsync;
 mod installation;
+mod location;
 mod machine;
 mod nodes;
 mod older_servers;
-mod place;
-mod project;
+mod port_conflicts;
 mod scope;
 mod security;
 mod services;
-mod syncs;
-mod taken;
 #[cfg(test)]
 mod tests;
 
@@ -29,9 +29,9 @@ use clap::Args as ClapArgs;
 use serde::Serialize;
 use service::auth::ClientArgs;
 
+use self::compose_project::Project;
 pub use self::finding::{Finding, State};
-use self::place::{DEFAULT_HOST, Place};
-use self::project::Project;
+use self::location::{DEFAULT_HOST, Location};
 use self::scope::Scope;
 use self::services::Probes;
 use crate::connection::{Lookup, Target};
@@ -39,7 +39,7 @@ use crate::ports::{self, PortBase};
 use crate::{COULD_NOT_RUN, compose, ended, run, screen};
 
 /// Exit code: something must be fixed.
-const ILL: u8 = 1;
+const EXIT_NEEDS_FIXING: u8 = 1;
 
 /// Diagnose this machine and its services, and suggest fixes
 ///
@@ -82,57 +82,57 @@ pub fn main(args: &Args) -> ExitCode {
 
 async fn examine(args: &Args) -> anyhow::Result<u8> {
     let is_named = args.host != DEFAULT_HOST || Lookup::DOCTOR.is_set();
-    let place = Place::of(is_named.then_some(args.host.as_str()));
-    let lb = place.url("lb", place.port(ports::LB, args.port_base.known()?));
-    let is_chosen = is_named || place == Place::Compose;
+    let location = Location::of(is_named.then_some(args.host.as_str()));
+    let lb = location.url("lb", location.port(ports::LB, args.port_base.known()?));
+    let is_chosen = is_named || location == Location::Compose;
     // A stopped container has no name, and its lookup can hang.
-    let choose = if place == Place::Compose {
+    let choose = if location == Location::Compose {
         Target::unresolved
     } else {
         Target::choose
     };
     choose(&Lookup::DOCTOR, is_chosen.then_some(lb.as_str()), args.port_base)?.announce();
-    let mut findings = machine::examine(&args.data_dir, place);
+    let mut findings = machine::examine(&args.data_dir, location);
     let (credentials, port_base) = (args.client.credentials()?, args.port_base.known()?);
-    let mut probes = Probes::ask(place, port_base, &credentials).await?;
+    let mut probes = Probes::run(location, port_base, &credentials).await?;
     let running = probes.running();
-    findings.extend(if running.is_empty() && place == Place::Host(DEFAULT_HOST) {
-        syncs::of_folder(&args.data_dir)
+    findings.extend(if running.is_empty() && location == Location::Host(DEFAULT_HOST) {
+        fsync::of_folder(&args.data_dir)
     } else {
-        syncs::of_nodes(place, &running, &credentials).await
+        fsync::of_nodes(location, &running, &credentials).await
     });
     let (all_containers, project) = (machine::containers(), Project::here());
     findings.extend(project.as_ref().and_then(|project| project.examine(&all_containers)));
     // Stopped containers publish no ports. This folder's are meant, unless another system responds or was named.
     let fallback = project.filter(|_| running.is_empty() && !args.port_base.is_moved());
-    let containers = match place {
-        Place::Host(host) => installation::containers(&all_containers, host, port_base, fallback.as_ref()),
-        Place::Compose => Vec::new(),
+    let containers = match location {
+        Location::Host(host) => installation::containers(&all_containers, host, port_base, fallback.as_ref()),
+        Location::Compose => Vec::new(),
     };
     probes.add_containers(&containers);
     let scope = probes.scope();
-    if let Place::Host(host) = place
+    if let Location::Host(host) = location
         && scope != Scope::KvAlone
         && compose::words().is_some()
     {
-        findings.extend(taken::examine(host, &containers));
+        findings.extend(port_conflicts::examine(host, &containers));
     }
     findings.extend(security::examine(&args.data_dir, &args.client.tls, &containers));
     findings.extend(probes.findings());
-    findings.extend(checks::examine(place, &running, &credentials).await);
+    findings.extend(failing_checks::examine(location, &running, &credentials).await);
     findings.extend(probes.unchecked_nodes());
-    match place {
-        Place::Host(host) => findings.extend(security::open_ports(host, &running).await),
+    match location {
+        Location::Host(host) => findings.extend(security::open_ports(host, &running).await),
         // Which ports are published cannot be seen from inside.
-        Place::Compose => findings.extend(services::spares_in_compose(scope, &credentials).await),
+        Location::Compose => findings.extend(services::broker_and_standby_in_compose(scope, &credentials).await),
     }
-    if let Some(problem) = broker::examine(place, &running, &containers, &credentials).await {
+    if let Some(problem) = broker::examine(location, &running, &containers, &credentials).await {
         findings.retain(|finding| finding.what != problem.what || finding.state != State::Ok);
         findings.push(problem);
     }
-    findings.extend(city::examine(place, &running, &credentials).await);
+    findings.extend(city::examine(location, &running, &credentials).await);
     if scope != Scope::KvAlone {
-        findings.extend(creators::examine(place, &running, &credentials).await);
+        findings.extend(creators::examine(location, &running, &credentials).await);
     }
     let state = findings.iter().map(|finding| finding.state).max().unwrap_or(State::Ok);
     let diagnosis = Diagnosis { state, findings };
@@ -142,7 +142,7 @@ async fn examine(args: &Args) -> anyhow::Result<u8> {
         diagnosis.text()
     };
     screen::answer(&text)?;
-    Ok(if state == State::Ill { ILL } else { 0 })
+    Ok(if state == State::Ill { EXIT_NEEDS_FIXING } else { 0 })
 }
 
 impl Diagnosis {

@@ -20,17 +20,17 @@ use crate::ring::tolerance::{Tolerance, down_zones, is_absent};
 /// The largest clock difference that nodes accept, in milliseconds: the default of `MAX_CLOCK_SKEW_MS`.
 const CLOCK_SKEW_MAX_MS: i64 = 500;
 /// A healthy change waits too, for about a second at the start of each phase.
-const SECOND_LOOK_AFTER: Duration = Duration::from_secs(2);
+const RECHECK_AFTER: Duration = Duration::from_secs(2);
 pub(super) const SLOW_DISK_ADVICE: &str = "its data is intact, and it catches up by itself: stop what else keeps its drive busy, \
     look for I/O errors in the kernel's log, or move its files to a faster drive";
 const SLOW_LINK_ADVICE: &str = "its data is intact: check the bandwidth and the latency between kvfront and the node, and the load \
     of their machines";
 
 /// The kvfront's `/cluster`, if it responds.
-pub(super) async fn ask(kvfront: &Gateway) -> Option<Value> {
+pub(super) async fn fetch_cluster(kvfront: &Gateway) -> Option<Value> {
     let cluster: Value = kvfront.get("/cluster").await.ok()?;
     if ring_of(&cluster).is_some_and(|ring| ring.phase != RingPhase::Settled && ring.waiting_for.is_some()) {
-        tokio::time::sleep(SECOND_LOOK_AFTER).await;
+        tokio::time::sleep(RECHECK_AFTER).await;
         return Some(kvfront.get("/cluster").await.unwrap_or(cluster));
     }
     Some(cluster)
@@ -48,7 +48,7 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
     };
     let is_affected = |node: &&Value| node["up"] == false || standing_unless_voting(node, role(node)).is_some();
     let with_tolerated_zones = ring.as_ref().filter(|ring| tolerates_by_zones(ring));
-    let is_alone = nodes.iter().filter(is_affected).count() <= 1 || with_tolerated_zones.is_some();
+    let is_tolerated = nodes.iter().filter(is_affected).count() <= 1 || with_tolerated_zones.is_some();
     let has_full_nodes = nodes.iter().any(is_full);
     let down = with_tolerated_zones.filter(|_| !has_full_nodes).map(staying_down_zones);
     let down = down.unwrap_or_default();
@@ -64,7 +64,7 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
         let slowness = slowness(node, name);
         // A node that is suspected for being slow needs neither a start nor a replacement.
         if (slowness.is_none() || node["up"] != false) && zone_in(&down, name).is_none() {
-            findings.extend(state(node, name, role(node), is_alone, has_full_nodes));
+            findings.extend(state(node, name, role(node), is_tolerated, has_full_nodes));
         }
         findings.extend(slowness);
         findings.extend(disk(node, name));
@@ -147,7 +147,7 @@ pub(super) fn has_no_clock_ahead(cluster: &Value) -> bool {
 }
 
 /// Whether the ring has changed and has no further need for a node with this name or host.
-pub(super) fn is_dispensable(cluster: &Value, service: &str) -> bool {
+pub(super) fn is_decommissioned(cluster: &Value, service: &str) -> bool {
     let is_its_host = |url: &str| Url::parse(url).is_ok_and(|url| url.host_str() == Some(service));
     ring_of(cluster).is_some_and(|ring| {
         let mut staying = ring.nodes.iter().filter(|node| node.role != NodeRole::Leaving);
@@ -170,7 +170,7 @@ fn ring_of(cluster: &Value) -> Option<ZonedStatus> {
     ZonedStatus::deserialize(&cluster["change"]).ok()
 }
 
-fn state(node: &Value, name: &str, role: NodeRole, is_alone: bool, has_full_nodes: bool) -> Option<Finding> {
+fn state(node: &Value, name: &str, role: NodeRole, is_tolerated: bool, has_full_nodes: bool) -> Option<Finding> {
     if node["up"] == false {
         let error = node["error"].as_str().unwrap_or("it does not answer");
         let zone = node["zone"]
@@ -178,7 +178,7 @@ fn state(node: &Value, name: &str, role: NodeRole, is_alone: bool, has_full_node
             .map(|zone| format!(" in the availability zone {zone}"));
         let found = format!("kvfront suspects {name}{}: {error}", zone.unwrap_or_default());
         return Some(match role {
-            NodeRole::Member if !is_alone => Finding::ill(
+            NodeRole::Member if !is_tolerated => Finding::ill(
                 "cluster",
                 found,
                 "several nodes are affected: start them on their newest files, and wipe or replace none",
@@ -209,8 +209,8 @@ fn state(node: &Value, name: &str, role: NodeRole, is_alone: bool, has_full_node
         });
     }
     let standing = standing_unless_voting(node, role)?;
-    let why = node["error"].as_str().map(|error| format!(": {error}"));
-    let found = format!("{name} is {standing}{}", why.unwrap_or_default());
+    let reason = node["error"].as_str().map(|error| format!(": {error}"));
+    let found = format!("{name} is {standing}{}", reason.unwrap_or_default());
     if standing == "filling" && is_full(node) {
         let advice = "its refill needs more memory or space on that node; keep the others up meanwhile";
         return Some(Finding::ill("cluster", found, advice));
@@ -318,7 +318,7 @@ fn damage(node: &Value, name: &str) -> Vec<Finding> {
 }
 
 fn change(ring: &ZonedStatus) -> Option<Finding> {
-    let under_way = format!("{}; {}", progress::plan(ring), progress::line(ring));
+    let in_progress = format!("{}; {}", progress::plan(ring), progress::line(ring));
     Some(match (ring.phase, &ring.waiting_for) {
         (RingPhase::Settled, Some(reason)) => Finding::hint(
             "ring",
@@ -329,12 +329,12 @@ fn change(ring: &ZonedStatus) -> Option<Finding> {
         (RingPhase::Settled, None) => return None,
         (_, None) => Finding::hint(
             "ring",
-            under_way,
+            in_progress,
             "keep all nodes running; `dronedispatch ring status --watch` follows the change",
         ),
         (_, Some(_)) => Finding::ill(
             "ring",
-            under_way,
+            in_progress,
             "the change continues once that is fixed; `dronedispatch ring abandon` keeps the old ring (docs/kv/ring.md)",
         ),
     })

@@ -20,7 +20,7 @@ const UP_TO_0_1_2: [(&str, &str); 4] = [
 
 /// The code that the server has sent, or else the one that its error stands for.
 pub(super) fn code<'a>(sent: Option<&'a str>, error: Option<&str>) -> Option<&'a str> {
-    let recognise = |(words, code): (&str, &'static str)| error?.contains(words).then_some(code);
+    let recognise = |(text, code): (&str, &'static str)| error?.contains(text).then_some(code);
     match sent {
         None => UP_TO_0_1_1.into_iter().chain(UP_TO_0_1_2).find_map(recognise),
         Some(FAILED) => UP_TO_0_1_2.into_iter().find_map(recognise),

@@ -19,7 +19,7 @@ use crate::gateway;
 use crate::secret::SECRET_FILE_NAME;
 
 /// How long a port may take to answer.
-const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Variables with a password that has a default.
 const PASSWORDS: [&str; 3] = ["RABBIT_PASS", "RABBIT_URL", "GRAFANA_PASS"];
 /// Variables that name a file with a secret.
@@ -59,7 +59,10 @@ pub(super) fn examine(data_dir: &Path, tls: &TlsArgs, containers: &[Container]) 
 /// A finding if every user of this machine can read the file and can traverse all folders above it.
 fn readable(path: &Path) -> Option<Finding> {
     let real = path.canonicalize().ok()?;
-    let others_may = |path: &Path, bit: u32| path.metadata().is_ok_and(|about| about.permissions().mode() & bit != 0);
+    let others_may = |path: &Path, bit: u32| {
+        path.metadata()
+            .is_ok_and(|metadata| metadata.permissions().mode() & bit != 0)
+    };
     let is_readable = others_may(&real, 0o004) && real.ancestors().skip(1).all(|folder| others_may(folder, 0o001));
     let name = path.display();
     is_readable.then(|| {
@@ -136,7 +139,7 @@ fn default_passwords(containers: &[Container]) -> Vec<Finding> {
 
 /// A finding about the services that other machines can reach, and that answer requests without a key.
 pub(super) async fn open_ports(host: &str, running: &[(&str, u16)]) -> Option<Finding> {
-    let stranger = gateway::client(&Credentials::default(), ASK_TIMEOUT);
+    let anonymous = gateway::client(&Credentials::default(), PROBE_TIMEOUT);
     let tables = ["tcp", "tcp6"].map(|name| std::fs::read_to_string(format!("/proc/net/{name}")).unwrap_or_default());
     let public = public_ports(&tables.concat());
     let mut open = Vec::new();
@@ -144,8 +147,8 @@ pub(super) async fn open_ports(host: &str, running: &[(&str, u16)]) -> Option<Fi
         .iter()
         .filter(|(_, port)| public.contains(port) || !leads_here(host.as_bytes()))
     {
-        let answer = stranger.get(format!("http://{host}:{port}/metrics")).send().await;
-        if answer.is_ok_and(|answer| answer.status().is_success()) {
+        let response = anonymous.get(format!("http://{host}:{port}/metrics")).send().await;
+        if response.is_ok_and(|response| response.status().is_success()) {
             open.push(format!("{name} ({port})"));
         }
     }

@@ -17,15 +17,15 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
 use super::finding::Finding;
+use super::location::Location;
 use super::machine::Container;
-use super::place::Place;
 use super::scope::{self, Scope};
 use super::{clock, nodes, older_servers};
 use crate::gateway;
 use crate::ports::{self, Port};
 
 /// How long a port may take to answer.
-pub(super) const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// RabbitMQ's port in its container.
 const BROKER_PORT: u16 = 5_672;
 
@@ -41,7 +41,7 @@ struct Service {
 pub(super) const KVSTORES: [&str; 3] = ["kvstore_a", "kvstore_b", "kvstore_c"];
 
 /// The second instances of kvfront and lb, which take over if the first one fails.
-const SECONDS: [&str; 2] = ["kvfront_2", "lb_2"];
+const STANDBYS: [&str; 2] = ["kvfront_2", "lb_2"];
 
 /// Sorted so that each service comes after those it needs, because their problems explain its own.
 const SERVICES: [Service; 10] = [
@@ -111,23 +111,23 @@ const KVSTORE_ADVICE: &str = "the KV tolerates one node being down; look at its 
 
 /// The answer of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Answer {
+pub(super) enum ProbeResult {
     Ready,
     NotReady(Unready),
     /// It accepts only a restore, as the distributor and the workflow service do under `--kv-only`.
     RestoreOnly,
     /// Another program listens at its port.
-    Stranger(String),
+    OtherProgram(String),
     /// Nothing listens at its port.
-    Nobody,
+    NotListening,
     /// Something listens but does not answer.
-    Silent,
+    TimedOut,
 }
 
 /// The failing checks of a service that is not ready.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Unready {
-    why: String,
+    reason: String,
     codes: Vec<String>,
 }
 
@@ -137,7 +137,7 @@ impl Unready {
     }
 }
 
-impl Answer {
+impl ProbeResult {
     fn is_from_our_service(&self) -> bool {
         matches!(self, Self::Ready | Self::NotReady(_) | Self::RestoreOnly)
     }
@@ -146,7 +146,7 @@ impl Answer {
 /// The answers of all services.
 #[derive(Debug, Default)]
 pub(super) struct Probes {
-    answers: Vec<(&'static str, u16, Answer)>,
+    results: Vec<(&'static str, u16, ProbeResult)>,
     containers: Vec<Container>,
     cluster: Option<Value>,
     pub(super) has_city: bool,
@@ -180,22 +180,22 @@ impl Probes {
     ///
     /// # Errors
     /// If the host cannot be part of a URL.
-    pub(super) async fn ask(place: Place<'_>, port_base: u16, credentials: &Credentials) -> anyhow::Result<Self> {
-        let client = gateway::client(credentials, ASK_TIMEOUT);
-        let mut answers = Vec::new();
+    pub(super) async fn run(location: Location<'_>, port_base: u16, credentials: &Credentials) -> anyhow::Result<Self> {
+        let client = gateway::client(credentials, PROBE_TIMEOUT);
+        let mut results = Vec::new();
         for service in &SERVICES {
-            let port = place.port(service.port, port_base);
-            answers.push((service.name, port, ask(&client, place, service.name, port).await));
+            let port = location.port(service.port, port_base);
+            results.push((service.name, port, probe(&client, location, service.name, port).await));
         }
-        let kvfront = place.url("kvfront", place.port(ports::KVFRONT, port_base));
+        let kvfront = location.url("kvfront", location.port(ports::KVFRONT, port_base));
         let kvfront = gateway::Gateway::with_credentials(&kvfront, credentials)?;
-        let cluster = nodes::ask(&kvfront).await;
+        let cluster = nodes::fetch_cluster(&kvfront).await;
         Ok(Self {
-            answers,
+            results,
             containers: Vec::new(),
             has_city: cluster.is_some() && scope::has_city(&kvfront).await,
             cluster,
-            is_in_compose: place == Place::Compose,
+            is_in_compose: location == Location::Compose,
         })
     }
 
@@ -210,29 +210,29 @@ impl Probes {
         let advice = "with SECURE=1, set API_KEY to a key with the roles viewer and metrics";
         let is_unchecked = self.cluster.is_none()
             && self
-                .answers
+                .results
                 .iter()
-                .any(|(name, _, answer)| *name == "kvfront" && *answer == Answer::Ready);
+                .any(|(name, _, result)| *name == "kvfront" && *result == ProbeResult::Ready);
         is_unchecked.then(|| Finding::hint("cluster", "the nodes were not checked", advice))
     }
 
     /// The names and ports of the services that have answered.
     pub(super) fn running(&self) -> Vec<(&'static str, u16)> {
-        let running = self.answers.iter().filter(|(.., answer)| answer.is_from_our_service());
+        let running = self.results.iter().filter(|(.., result)| result.is_from_our_service());
         running.map(|(name, port, _)| (*name, *port)).collect()
     }
 
     /// The KV runs alone if there is no trace of any other service.
     pub(super) fn scope(&self) -> Scope {
-        let answers = self.answers.iter();
-        let working = answers
+        let results = self.results.iter();
+        let working = results
             .clone()
-            .filter(|(.., answer)| matches!(answer, Answer::Ready | Answer::NotReady(_)));
+            .filter(|(.., result)| matches!(result, ProbeResult::Ready | ProbeResult::NotReady(_)));
         let containers = self.containers.iter().map(|container| container.service.as_str());
         let found: Vec<_> = working.map(|(name, ..)| *name).chain(containers).collect();
         // Compose's list of containers and `--kv-only` show what the user has started, whatever the KV holds.
         let is_deliberate =
-            !self.containers.is_empty() || answers.clone().any(|(.., answer)| *answer == Answer::RestoreOnly);
+            !self.containers.is_empty() || results.clone().any(|(.., result)| *result == ProbeResult::RestoreOnly);
         if found.is_empty() || !found.into_iter().all(is_part_of_kv) {
             Scope::Full
         } else if self.has_city && !is_deliberate {
@@ -261,37 +261,39 @@ impl Probes {
     /// A finding per service, and one per node that the cluster considers faulty.
     pub(super) fn findings(&self) -> Vec<Finding> {
         let is_up = self
-            .answers
+            .results
             .iter()
-            .any(|(_, _, answer)| answer.is_from_our_service() || *answer == Answer::Silent);
+            .any(|(_, _, result)| result.is_from_our_service() || *result == ProbeResult::TimedOut);
         let scope = self.scope();
         let mut findings = Vec::new();
-        for (service, (name, port, answer)) in SERVICES.iter().zip(&self.answers) {
+        for (service, (name, port, result)) in SERVICES.iter().zip(&self.results) {
             if self.etcd().is_some() && KVSTORES.contains(name) {
                 continue;
             }
-            if self.is_dispensable(name) && matches!(answer, Answer::Nobody | Answer::Stranger(_)) {
+            if self.is_decommissioned(name)
+                && matches!(result, ProbeResult::NotListening | ProbeResult::OtherProgram(_))
+            {
                 continue;
             }
             if scope == Scope::KvAlone && !self.kv_has(name, *port) {
                 continue;
             }
-            findings.push(match answer {
-                Answer::Stranger(what) => Finding::ill(
+            findings.push(match result {
+                ProbeResult::OtherProgram(what) => Finding::ill(
                     *name,
                     format!("port {port}: {what}"),
                     format!(
                         "stop the program that listens there, or move ours: {}",
-                        service.moving()
+                        service.port_advice()
                     ),
                 ),
-                Answer::Ready => Finding::ok(*name, format!("port {port}: ready")),
-                Answer::NotReady(unready) if unready.has(DISK_HANGING) => Finding::ill(
+                ProbeResult::Ready => Finding::ok(*name, format!("port {port}: ready")),
+                ProbeResult::NotReady(unready) if unready.has(DISK_HANGING) => Finding::ill(
                     *name,
-                    format!("port {port}: its disk hangs: {}", unready.why),
+                    format!("port {port}: its disk hangs: {}", unready.reason),
                     nodes::SLOW_DISK_ADVICE,
                 ),
-                Answer::NotReady(unready)
+                ProbeResult::NotReady(unready)
                     if unready.has(CLOCK_AHEAD) && self.cluster.iter().any(nodes::has_no_clock_ahead) =>
                 {
                     Finding::ill(
@@ -300,8 +302,8 @@ impl Probes {
                         "check its network and its load",
                     )
                 }
-                Answer::NotReady(unready) => {
-                    let found = format!("port {port}: not ready: {}", unready.why);
+                ProbeResult::NotReady(unready) => {
+                    let found = format!("port {port}: not ready: {}", unready.reason);
                     // Other services repeat kvfront's error.
                     let mut codes = unready.codes.iter().filter(|_| is_part_of_kv(name));
                     match codes.find_map(|code| clock::advice(code)) {
@@ -309,17 +311,17 @@ impl Probes {
                         None => self.ill(service, found, false),
                     }
                 }
-                Answer::RestoreOnly => Finding::ill(
+                ProbeResult::RestoreOnly => Finding::ill(
                     *name,
                     format!("port {port}: not ready: it only accepts a restore"),
                     "run `dronedispatch restore` to its end, then restart it without FOR_RESTORE",
                 ),
-                Answer::Silent => self.ill(
+                ProbeResult::TimedOut => self.ill(
                     service,
                     format!("port {port}: it accepts connections but does not respond: it hangs or is paused"),
                     false,
                 ),
-                Answer::Nobody => self.absent(service, *port, is_up),
+                ProbeResult::NotListening => self.absent(service, *port, is_up),
             });
         }
         findings.extend(
@@ -331,8 +333,8 @@ impl Probes {
         findings.extend(
             self.containers
                 .iter()
-                .filter(|container| SECONDS.contains(&&*container.service))
-                .map(second),
+                .filter(|container| STANDBYS.contains(&&*container.service))
+                .map(standby),
         );
         findings.extend(self.nodes());
         findings.extend(scope.finding());
@@ -365,11 +367,11 @@ impl Probes {
                 Finding::ok(service.name, format!("port {port}: free"))
             };
         }
-        let sick: Vec<_> = containers
+        let unhealthy: Vec<_> = containers
             .clone()
-            .filter(|container| !is_well(&container.status))
+            .filter(|container| !is_healthy(&container.status))
             .collect();
-        match sick.first() {
+        match unhealthy.first() {
             Some(container) => {
                 let found = format!("{}: {}", container.name, container.status);
                 self.ill(service, found, has_exited(&container.status))
@@ -390,7 +392,7 @@ impl Probes {
         let down: Vec<_> = service
             .needs
             .iter()
-            .filter(|name| self.is_down(name) && !self.is_dispensable(name))
+            .filter(|name| self.is_down(name) && !self.is_decommissioned(name))
             .copied()
             .collect();
         // A kvfront serves while one node is down.
@@ -428,28 +430,28 @@ impl Probes {
     }
 
     /// Whether this is a kvstore that a change of the ring has removed, or is removing.
-    fn is_dispensable(&self, name: &str) -> bool {
-        let is_dispensable = |cluster| nodes::is_dispensable(cluster, name);
-        KVSTORES.contains(&name) && self.cluster.as_ref().is_some_and(is_dispensable)
+    fn is_decommissioned(&self, name: &str) -> bool {
+        let is_decommissioned = |cluster| nodes::is_decommissioned(cluster, name);
+        KVSTORES.contains(&name) && self.cluster.as_ref().is_some_and(is_decommissioned)
     }
 
     fn is_down(&self, name: &str) -> bool {
-        let said = self
-            .answers
+        let result = self
+            .results
             .iter()
-            .find(|(asked, ..)| *asked == name)
+            .find(|(probed, ..)| *probed == name)
             .filter(|(_, port, _)| self.scope() != Scope::KvAlone || self.kv_has(name, *port))
-            .map(|(_, _, answer)| answer);
-        match said {
-            Some(Answer::Ready) | None => false,
-            Some(Answer::Nobody) => {
+            .map(|(_, _, result)| result);
+        match result {
+            Some(ProbeResult::Ready) | None => false,
+            Some(ProbeResult::NotListening) => {
                 let mut containers = self
                     .containers
                     .iter()
                     .filter(|container| container.service == name)
                     .peekable();
                 // Several containers may run. One healthy container is enough.
-                containers.peek().is_none() || !containers.any(|container| is_well(&container.status))
+                containers.peek().is_none() || !containers.any(|container| is_healthy(&container.status))
             }
             Some(_) => true,
         }
@@ -471,7 +473,7 @@ impl Probes {
 
 impl Service {
     /// How to move the service to another port if a foreign program uses it.
-    fn moving(&self) -> String {
+    fn port_advice(&self) -> String {
         let up = "`dronedispatch up --port-base N` (PORT_BASE) all of them in one process";
         match self.port.variable {
             Some(variable) => format!("{variable}=N moves this port in containers, {up}"),
@@ -481,11 +483,11 @@ impl Service {
 }
 
 fn is_part_of_kv(service: &str) -> bool {
-    KVSTORES.contains(&service) || ["kvfront", SECONDS[0]].contains(&service)
+    KVSTORES.contains(&service) || ["kvfront", STANDBYS[0]].contains(&service)
 }
 
 fn is_ours(service: &str) -> bool {
-    service == "rabbitmq" || SECONDS.contains(&service) || SERVICES.iter().any(|known| known.name == service)
+    service == "rabbitmq" || STANDBYS.contains(&service) || SERVICES.iter().any(|known| known.name == service)
 }
 
 /// Whether Docker reports that a container has stopped. Like its health, that is read from the text of its status.
@@ -494,20 +496,20 @@ fn has_exited(status: &str) -> bool {
 }
 
 /// Whether Docker reports that a container is healthy.
-pub(super) fn is_well(status: &str) -> bool {
+pub(super) fn is_healthy(status: &str) -> bool {
     status.starts_with("Up")
         && !status.contains("(unhealthy)")
         && !status.contains("(Paused)")
         && !status.contains("(health: starting)")
 }
 
-fn second(container: &Container) -> Finding {
+fn standby(container: &Container) -> Finding {
     let found = format!("{}: {}", container.name, container.status);
-    second_finding(&container.service, found, is_well(&container.status))
+    standby_finding(&container.service, found, is_healthy(&container.status))
 }
 
-fn second_finding(service: &str, found: String, is_well: bool) -> Finding {
-    if is_well {
+fn standby_finding(service: &str, found: String, is_healthy: bool) -> Finding {
+    if is_healthy {
         Finding::ok(service, found)
     } else {
         Finding::ill(
@@ -521,13 +523,13 @@ fn second_finding(service: &str, found: String, is_well: bool) -> Finding {
 fn broker(container: &Container) -> Finding {
     broker_finding(
         format!("{}: {}", container.name, container.status),
-        is_well(&container.status),
+        is_healthy(&container.status),
     )
 }
 
 /// No service needs the broker, so its absence is only a hint.
-fn broker_finding(found: String, is_well: bool) -> Finding {
-    if is_well {
+fn broker_finding(found: String, is_healthy: bool) -> Finding {
+    if is_healthy {
         Finding::ok("rabbitmq", found)
     } else {
         Finding::hint(
@@ -539,57 +541,62 @@ fn broker_finding(found: String, is_well: bool) -> Finding {
 }
 
 /// The broker and the second kvfront as a container sees them. On the host, Docker reports on them.
-pub(super) async fn spares_in_compose(scope: Scope, credentials: &Credentials) -> Vec<Finding> {
-    let found = |port: u16, is_well: bool| format!("port {port}: {}", if is_well { "ready" } else { "not ready" });
-    let client = gateway::client(credentials, ASK_TIMEOUT);
-    let port = Place::Compose.port(ports::KVFRONT, 0);
-    let answer = ask(&client, Place::Compose, SECONDS[0], port).await;
-    let is_ready = answer == Answer::Ready;
-    let second = second_finding(SECONDS[0], found(port, is_ready), is_ready);
+pub(super) async fn broker_and_standby_in_compose(scope: Scope, credentials: &Credentials) -> Vec<Finding> {
+    let found =
+        |port: u16, is_healthy: bool| format!("port {port}: {}", if is_healthy { "ready" } else { "not ready" });
+    let client = gateway::client(credentials, PROBE_TIMEOUT);
+    let port = Location::Compose.port(ports::KVFRONT, 0);
+    let result = probe(&client, Location::Compose, STANDBYS[0], port).await;
+    let is_ready = result == ProbeResult::Ready;
+    let standby = standby_finding(STANDBYS[0], found(port, is_ready), is_ready);
     if scope == Scope::KvAlone {
-        return (answer != Answer::Nobody).then_some(second).into_iter().collect();
+        return (result != ProbeResult::NotListening)
+            .then_some(standby)
+            .into_iter()
+            .collect();
     }
-    let connected = timeout(ASK_TIMEOUT, TcpStream::connect(("rabbitmq", BROKER_PORT))).await;
+    let connected = timeout(PROBE_TIMEOUT, TcpStream::connect(("rabbitmq", BROKER_PORT))).await;
     let listens = matches!(connected, Ok(Ok(_)));
-    vec![broker_finding(found(BROKER_PORT, listens), listens), second]
+    vec![broker_finding(found(BROKER_PORT, listens), listens), standby]
 }
 
-async fn ask(client: &http_client::Client, place: Place<'_>, service: &str, port: u16) -> Answer {
+async fn probe(client: &http_client::Client, location: Location<'_>, service: &str, port: u16) -> ProbeResult {
     // A stopped container loses its name. Without a network the look-up then hangs, which must not pass for a hung service.
-    if place == Place::Compose && !matches!(timeout(ASK_TIMEOUT, lookup_host((service, port))).await, Ok(Ok(_))) {
-        return Answer::Nobody;
+    if location == Location::Compose && !matches!(timeout(PROBE_TIMEOUT, lookup_host((service, port))).await, Ok(Ok(_)))
+    {
+        return ProbeResult::NotListening;
     }
-    let base = place.url(service, port);
-    let answer = match client.get(format!("{base}/ready")).send().await {
-        Ok(answer) => answer,
+    let base = location.url(service, port);
+    let response = match client.get(format!("{base}/ready")).send().await {
+        Ok(response) => response,
         Err(error) if error.is_handshake() => {
-            return Answer::NotReady(Unready {
-                why: error.to_string(),
+            return ProbeResult::NotReady(Unready {
+                reason: error.to_string(),
                 codes: Vec::new(),
             });
         }
-        Err(Error::Connect(_)) => return Answer::Nobody,
-        Err(Error::Timeout) => return Answer::Silent,
+        Err(Error::Connect(_)) => return ProbeResult::NotListening,
+        Err(Error::Timeout) => return ProbeResult::TimedOut,
         Err(_) => {
-            return Answer::Stranger(
+            return ProbeResult::OtherProgram(
                 "something that does not speak HTTP listens there, or it needs TLS_CERT, TLS_KEY and TLS_CA".to_owned(),
             );
         }
     };
-    let status = answer.status();
-    let ready = match answer.bytes().await {
+    let status = response.status();
+    let ready = match response.bytes().await {
         Ok(body) => serde_json::from_slice::<Ready>(&body).ok(),
         Err(_) => None,
     };
     match ready {
-        None => Answer::Stranger(format!(
+        None => ProbeResult::OtherProgram(format!(
             "another program listens there (GET /ready was answered with {status})"
         )),
-        Some(ready) if ready.status == "ready" => Answer::Ready,
+        Some(ready) if ready.status == "ready" => ProbeResult::Ready,
         Some(_) if ["distributor", "workflow"].contains(&service) && accepts_only_restore(client, &base).await => {
-            Answer::RestoreOnly
+            ProbeResult::RestoreOnly
         }
-        Some(ready) => Answer::NotReady(ready.unready()),
+        Some(ready) => ProbeResult::NotReady(ready.unready()),
     }
 }
 
@@ -626,13 +633,13 @@ impl Ready {
         let lines: Vec<_> = failing
             .map(|(name, check)| format!("{name} ({})", check.error.as_deref().unwrap_or("not yet")))
             .collect();
-        let why = if lines.is_empty() {
+        let reason = if lines.is_empty() {
             self.status.clone()
         } else {
             lines.join(", ")
         };
         Unready {
-            why,
+            reason,
             codes: codes.collect(),
         }
     }
@@ -640,17 +647,21 @@ impl Ready {
 
 #[cfg(test)]
 impl Probes {
-    pub(super) fn with(answers: &[(&'static str, Answer)], containers: Vec<Container>, cluster: Option<Value>) -> Self {
-        let answer = |service: &Service| {
-            let found = answers.iter().find(|(name, _)| *name == service.name);
+    pub(super) fn with(
+        results: &[(&'static str, ProbeResult)],
+        containers: Vec<Container>,
+        cluster: Option<Value>,
+    ) -> Self {
+        let result = |service: &Service| {
+            let found = results.iter().find(|(name, _)| *name == service.name);
             (
                 service.name,
                 service.port.number(8_000),
-                found.map_or(Answer::Nobody, |(_, answer)| answer.clone()),
+                found.map_or(ProbeResult::NotListening, |(_, result)| result.clone()),
             )
         };
         Self {
-            answers: SERVICES.iter().map(answer).collect(),
+            results: SERVICES.iter().map(result).collect(),
             containers,
             cluster,
             has_city: false,

@@ -4,9 +4,9 @@ use axum::{Json, Router};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
+use super::location::Location;
 use super::machine::Container;
-use super::place::Place;
-use super::services::{Answer, Probes, Ready};
+use super::services::{ProbeResult, Probes, Ready};
 use super::{Diagnosis, Finding, State};
 use crate::ring::testing::{ring, waiting};
 
@@ -23,20 +23,20 @@ const ALL: [&str; 10] = [
     "workflow",
 ];
 
-fn all_ready_but(changed: &[(&'static str, Answer)]) -> Vec<(&'static str, Answer)> {
-    let answer = |name: &&'static str| {
+fn all_ready_but(changed: &[(&'static str, ProbeResult)]) -> Vec<(&'static str, ProbeResult)> {
+    let result = |name: &&'static str| {
         changed
             .iter()
             .find(|(other, _)| other == name)
-            .map_or(Answer::Ready, |(_, answer)| answer.clone())
+            .map_or(ProbeResult::Ready, |(_, result)| result.clone())
     };
-    ALL.iter().map(|name| (*name, answer(name))).collect()
+    ALL.iter().map(|name| (*name, result(name))).collect()
 }
 
 /// The response of a service with one failing check. Servers up to 0.1.1 send no code.
-fn not_ready(check: &str, code: Option<&str>, error: &str) -> Answer {
+fn not_ready(check: &str, code: Option<&str>, error: &str) -> ProbeResult {
     let body = json!({"status": "not ready", "checks": {check: {"ok": false, "error": error, "code": code}}});
-    Answer::NotReady(serde_json::from_value::<Ready>(body).unwrap().unready())
+    ProbeResult::NotReady(serde_json::from_value::<Ready>(body).unwrap().unready())
 }
 
 fn of<'a>(findings: &'a [Finding], what: &str) -> &'a Finding {
@@ -55,7 +55,7 @@ fn container(service: &str, status: &str) -> Container {
 }
 
 #[test]
-fn all_ready_is_well() {
+fn all_findings_are_ok_if_all_services_are_ready() {
     let findings = Probes::with(&all_ready_but(&[]), Vec::new(), None).findings();
     assert!(
         findings.len() == ALL.len() && findings.iter().all(|finding| finding.state == State::Ok),
@@ -64,8 +64,12 @@ fn all_ready_is_well() {
 }
 
 #[test]
-fn one_node_down_is_the_nodes_matter_and_nobody_elses() {
-    let probes = Probes::with(&all_ready_but(&[("kvstore_b", Answer::Nobody)]), Vec::new(), None);
+fn a_node_that_is_down_is_the_only_problem_reported() {
+    let probes = Probes::with(
+        &all_ready_but(&[("kvstore_b", ProbeResult::NotListening)]),
+        Vec::new(),
+        None,
+    );
     let findings = probes.findings();
     assert_eq!(of(&findings, "kvstore_b").state, State::Ill);
     assert!(of(&findings, "kvstore_b").advice.contains("start it"), "{findings:?}");
@@ -73,10 +77,10 @@ fn one_node_down_is_the_nodes_matter_and_nobody_elses() {
 }
 
 #[test]
-fn those_who_wait_say_for_whom() {
+fn a_blocked_service_names_its_failing_dependency() {
     let changed = [
-        ("kvstore_a", Answer::Nobody),
-        ("kvstore_b", Answer::Silent),
+        ("kvstore_a", ProbeResult::NotListening),
+        ("kvstore_b", ProbeResult::TimedOut),
         ("kvfront", not_ready("quorum", None, "1 of 3")),
         ("gateway", not_ready("kv", None, "503")),
         ("dispatcher", not_ready("rounds", None, "503")),
@@ -97,9 +101,9 @@ fn those_who_wait_say_for_whom() {
 fn a_clock_that_was_set_back_is_blamed_instead_of_the_settings() {
     let error =
         "the node's clock was set back, and its versions are 3600 s ahead of it; that ends at 2027-01-15T09:00:00Z";
-    let answers = all_ready_but(&[("kvfront", not_ready("quorum", Some("failed"), error))]);
+    let results = all_ready_but(&[("kvfront", not_ready("quorum", Some("failed"), error))]);
     let cluster = json!({"nodes": [{"name": "a", "up": false, "error": error, "clock_ahead_ms": 3_600_000}]});
-    let mut findings = Probes::with(&answers, Vec::new(), Some(cluster)).findings();
+    let mut findings = Probes::with(&results, Vec::new(), Some(cluster)).findings();
     findings.retain(|finding| finding.state != State::Ok);
     assert_eq!(findings.len(), 2, "{findings:?}");
     for Finding { found, advice, .. } in findings {
@@ -117,11 +121,11 @@ fn a_code_decides_whatever_the_error_says() {
         ("own_clock_set_back", "restart this kvfront"),
         ("own_clock_differs", "correct the wrong clock"),
     ] {
-        let answers = all_ready_but(&[(
+        let results = all_ready_but(&[(
             "kvfront",
             not_ready("quorum", Some(code), "a commit has been running for 9 s"),
         )]);
-        let findings = Probes::with(&answers, Vec::new(), None).findings();
+        let findings = Probes::with(&results, Vec::new(), None).findings();
         assert!(of(&findings, "kvfront").advice.contains(advice), "{findings:?}");
     }
     let cluster = json!({"nodes": [{"name": "a", "up": false, "error": "new words", "code": "clock_set_back"}]});
@@ -130,11 +134,11 @@ fn a_code_decides_whatever_the_error_says() {
 }
 
 #[test]
-fn containers_tell_of_what_is_not_published() {
+fn container_status_is_used_for_unpublished_ports() {
     let changed = [
-        ("gateway", Answer::Nobody),
-        ("dispatcher", Answer::Nobody),
-        ("drone", Answer::Nobody),
+        ("gateway", ProbeResult::NotListening),
+        ("dispatcher", ProbeResult::NotListening),
+        ("drone", ProbeResult::NotListening),
     ];
     let containers = vec![
         container("gateway", "Up 3 minutes (healthy)"),
@@ -163,38 +167,38 @@ fn nothing_runs() {
         "{findings:?}"
     );
     assert!(of(&findings, "system").advice.contains("docker compose up"));
-    let strange = Probes::with(
-        &[("lb", Answer::Stranger("another program".to_owned()))],
+    let occupied = Probes::with(
+        &[("lb", ProbeResult::OtherProgram("another program".to_owned()))],
         Vec::new(),
         None,
     )
     .findings();
-    let is_called_free = |what| of(&strange, what).found.contains("free");
+    let is_called_free = |what| of(&occupied, what).found.contains("free");
     assert_eq!(["kvfront", "lb", "system"].map(is_called_free), [true, false, false]);
-    let advice = &of(&strange, "lb").advice;
+    let advice = &of(&occupied, "lb").advice;
     assert!(
-        advice.contains("LB_PORT=N") && advice.contains("--port-base N") && of(&strange, "lb").state == State::Ill,
+        advice.contains("LB_PORT=N") && advice.contains("--port-base N") && of(&occupied, "lb").state == State::Ill,
         "{advice}"
     );
 }
 
 #[test]
-fn the_cluster_tells_of_its_nodes() {
+fn node_findings_come_from_the_cluster_status() {
     let node = |name: &str, up: bool, standing: &str, ahead: i64| json!({"name": name, "up": up, "standing": standing, "clock_ahead_ms": ahead, "error": if up { Value::Null } else { "refused".into() }});
     let cluster = |nodes: [Value; 3]| Some(json!({"hints_waiting": 16, "nodes": nodes}));
-    let well = cluster([
+    let healthy = cluster([
         node("a", true, "voting", 3),
         node("b", true, "voting", -2),
         node("c", true, "voting", 0),
     ]);
-    let findings = Probes::with(&all_ready_but(&[]), Vec::new(), well).findings();
+    let findings = Probes::with(&all_ready_but(&[]), Vec::new(), healthy).findings();
     assert_eq!(of(&findings, "cluster").found, "3 nodes up, 16 hints waiting");
-    let sick = cluster([
+    let unhealthy = cluster([
         node("a", false, "voting", 0),
         node("b", true, "filling", 0),
         node("c", true, "voting", 2_000),
     ]);
-    let findings = Probes::with(&all_ready_but(&[]), Vec::new(), sick).findings();
+    let findings = Probes::with(&all_ready_but(&[]), Vec::new(), unhealthy).findings();
     let found: Vec<_> = findings[10..]
         .iter()
         .map(|finding| (finding.state, finding.found.as_str()))
@@ -226,17 +230,17 @@ fn a_dead_node_may_be_replaced_only_while_the_others_vote() {
 
 #[test]
 fn only_a_clock_that_causes_rejections_is_blamed() {
-    let complaint = "this node's clock is 0.8 s ahead of that of its coordinators";
-    let answers = all_ready_but(&[("kvstore_a", not_ready("clock", None, complaint))]);
-    for (ahead_ms, refusals, is_blamed) in [
+    let message = "this node's clock is 0.8 s ahead of that of its coordinators";
+    let results = all_ready_but(&[("kvstore_a", not_ready("clock", None, message))]);
+    for (ahead_ms, rejections, is_blamed) in [
         (-800, 0, false),
         (0, 0, false),
         (0, 3, false),
         (800, 3, true),
         (-800, 3, true),
     ] {
-        let node = json!({"name": "a", "up": true, "clock_ahead_ms": ahead_ms, "clock_refusals": refusals});
-        let findings = Probes::with(&answers, Vec::new(), Some(json!({"nodes": [node]}))).findings();
+        let node = json!({"name": "a", "up": true, "clock_ahead_ms": ahead_ms, "clock_refusals": rejections});
+        let findings = Probes::with(&results, Vec::new(), Some(json!({"nodes": [node]}))).findings();
         assert_eq!(format!("{findings:?}").contains("clock"), is_blamed, "{findings:?}");
     }
 }
@@ -252,43 +256,43 @@ fn a_rollback_is_reported_after_its_refill() {
 }
 
 /// What is not well, if the ring is as given and the nodes `down` do not run.
-fn complaints(change: &kv_api::internal::ZonedStatus, down: &[&'static str]) -> Vec<(State, String)> {
+fn ring_problems(change: &kv_api::internal::ZonedStatus, down: &[&'static str]) -> Vec<(State, String)> {
     let node =
         |node: &kv_api::RingNode| json!({"name": node.name, "up": !down.contains(&&*node.name), "error": "refused"});
     let cluster = json!({"nodes": change.nodes.iter().map(node).collect::<Vec<_>>(), "change": change});
-    let absent: Vec<_> = down.iter().map(|name| (*name, Answer::Nobody)).collect();
+    let absent: Vec<_> = down.iter().map(|name| (*name, ProbeResult::NotListening)).collect();
     let findings = Probes::with(&all_ready_but(&absent), Vec::new(), Some(cluster)).findings();
-    let unwell = findings.into_iter().filter(|finding| finding.state != State::Ok);
-    unwell.map(|finding| (finding.state, finding.found)).collect()
+    let problems = findings.into_iter().filter(|finding| finding.state != State::Ok);
+    problems.map(|finding| (finding.state, finding.found)).collect()
 }
 
 #[test]
-fn a_change_of_the_ring_is_ill_only_while_it_stands_still() {
+fn a_ring_change_is_ill_only_while_it_is_stalled() {
     let changing = ring(2, "kvstore_a kvstore_b kvstore_c +d");
-    let figures = "d joins; copying 40 %: 400 keys copied, 600 left";
+    let progress = "d joins; copying 40 %: 400 keys copied, 600 left";
     assert_eq!(
-        complaints(&changing, &[]),
-        [(State::Hint, format!("{figures}, about 30 s"))]
+        ring_problems(&changing, &[]),
+        [(State::Hint, format!("{progress}, about 30 s"))]
     );
     assert_eq!(
-        complaints(&waiting(changing, "d does not respond"), &["d"]),
+        ring_problems(&waiting(changing, "d does not respond"), &["d"]),
         [
             (State::Hint, "kvfront suspects d: refused".to_owned()),
-            (State::Ill, format!("{figures}; waiting: d does not respond"))
+            (State::Ill, format!("{progress}; waiting: d does not respond"))
         ]
     );
 }
 
 #[test]
-fn a_node_that_leaves_or_has_left_is_not_missed() {
-    let replacing = complaints(&ring(2, "-kvstore_a kvstore_b kvstore_c +d"), &["kvstore_a"]);
+fn a_leaving_or_removed_node_is_not_reported_as_missing() {
+    let replacing = ring_problems(&ring(2, "-kvstore_a kvstore_b kvstore_c +d"), &["kvstore_a"]);
     assert!(
         replacing.iter().all(|(state, _)| *state == State::Hint),
         "{replacing:?}"
     );
     let replaced = ring(4, "kvstore_b kvstore_c d");
-    assert_eq!(complaints(&replaced, &["kvstore_a"]), []);
-    let member = complaints(&replaced, &["kvstore_a", "kvstore_b"]);
+    assert_eq!(ring_problems(&replaced, &["kvstore_a"]), []);
+    let member = ring_problems(&replaced, &["kvstore_a", "kvstore_b"]);
     assert_eq!(member[0], (State::Ill, "port 9002: nothing is listening".to_owned()));
 }
 
@@ -300,8 +304,8 @@ async fn serve(router: Router) -> u16 {
 }
 
 /// The finding for the service `gateway`, whose port is the port base.
-async fn asked(port: u16) -> Finding {
-    let findings = Probes::ask(Place::Host("127.0.0.1"), port, &Default::default())
+async fn gateway_finding(port: u16) -> Finding {
+    let findings = Probes::run(Location::Host("127.0.0.1"), port, &Default::default())
         .await
         .unwrap()
         .findings();
@@ -309,56 +313,56 @@ async fn asked(port: u16) -> Finding {
 }
 
 #[tokio::test]
-async fn services_are_asked() {
+async fn probes_classify_ready_unready_and_other_programs() {
     let ready = json!({"status": "ready", "checks": {"kv": {"ok": true, "last_success_sec_ago": 0.1, "error": null}}});
-    let well = serve(Router::new().route("/ready", get(|| async move { Json(ready) }))).await;
-    assert_eq!(asked(well).await.state, State::Ok);
+    let healthy = serve(Router::new().route("/ready", get(|| async move { Json(ready) }))).await;
+    assert_eq!(gateway_finding(healthy).await.state, State::Ok);
     let not = json!({"status": "not ready", "checks": {"kv": {"ok": false, "last_success_sec_ago": null, "error": "503"}, "index": {"ok": true}}});
-    let sick = serve(Router::new().route(
+    let unhealthy = serve(Router::new().route(
         "/ready",
         get(|| async move { (StatusCode::SERVICE_UNAVAILABLE, Json(not)) }),
     ))
     .await;
-    let found = asked(sick).await;
+    let found = gateway_finding(unhealthy).await;
     assert!(
         found.state == State::Ill && found.found.ends_with("not ready: kv (503)"),
         "{found:?}"
     );
     let other = serve(Router::new().route("/", get(|| async { "hello" }))).await;
-    assert!(asked(other).await.found.contains("another program"));
+    assert!(gateway_finding(other).await.found.contains("another program"));
 }
 
 #[tokio::test]
-async fn any_ready_gateway_reveals_the_brokers_trouble() {
+async fn any_ready_gateway_reveals_a_broker_failure() {
     let blocked = bus::PublishError::NotConfirmed {
         topic: "orders".to_owned(),
         reason: bus::BLOCKED_REASON.to_owned(),
     };
-    let away = bus::PublishError::Unavailable("refused".to_owned());
+    let unavailable = bus::PublishError::Unavailable("refused".to_owned());
     let reworded = bus::PublishError::Unavailable("new words".to_owned());
     for (error, code, expected) in [
         (None, None, None),
-        (Some(away), Some("failed"), Some(State::Hint)),
+        (Some(unavailable), Some("failed"), Some(State::Hint)),
         (Some(blocked), Some("failed"), Some(State::Ill)),
         (Some(reworded), Some("broker_blocked"), Some(State::Ill)),
     ] {
         let error = error.map(|error| error.to_string());
         let ready = json!({"status": "ready", "checks": {"hints": {"ok": true, "error": error, "code": code}}});
-        let troubled = serve(Router::new().route("/ready", get(Json(ready)))).await;
-        let cluster = json!({"lb": {"says": {"backends": {format!("127.0.0.1:{troubled}"): {}}}}});
+        let affected = serve(Router::new().route("/ready", get(Json(ready)))).await;
+        let cluster = json!({"lb": {"says": {"backends": {format!("127.0.0.1:{affected}"): {}}}}});
         let other = Router::new()
             .route("/ready", get(Json(json!({"status": "ready"}))))
             .route("/cluster", get(Json(cluster)));
-        for first in [troubled, serve(other).await] {
+        for first in [affected, serve(other).await] {
             let running = [("gateway", first)];
-            let finding = super::broker::examine(Place::Host("127.0.0.1"), &running, &[], &Default::default()).await;
+            let finding = super::broker::examine(Location::Host("127.0.0.1"), &running, &[], &Default::default()).await;
             assert_eq!(finding.map(|finding| finding.state), expected);
         }
     }
 }
 
 #[test]
-fn people_see_what_to_do() {
+fn the_text_output_shows_the_advice() {
     let findings = vec![
         Finding::ok("docker", "28.5.1"),
         Finding::ill("lb", "port 8080: nothing is listening", "start it"),
@@ -376,9 +380,9 @@ fn people_see_what_to_do() {
 
 #[test]
 fn a_disk_that_hangs_is_not_taken_for_a_lost_one() {
-    let complaint = "a commit has been running for 3.2s";
-    let answers = all_ready_but(&[("kvstore_a", not_ready("storage", None, complaint))]);
-    let findings = Probes::with(&answers, Vec::new(), None).findings();
+    let message = "a commit has been running for 3.2s";
+    let results = all_ready_but(&[("kvstore_a", not_ready("storage", None, message))]);
+    let findings = Probes::with(&results, Vec::new(), None).findings();
     let node = of(&findings, "kvstore_a");
     assert!(
         node.found.contains("its disk hangs") && !node.advice.contains("lost"),
@@ -396,8 +400,8 @@ fn the_code_of_a_check_decides_the_advice_whatever_its_message() {
         ("failed", "look at its log"),
     ] {
         for error in ["other words", "a commit has been running for 3.2s"] {
-            let answers = all_ready_but(&[("kvstore_a", not_ready("any", Some(code), error))]);
-            let findings = Probes::with(&answers, Vec::new(), Some(cluster.clone())).findings();
+            let results = all_ready_but(&[("kvstore_a", not_ready("any", Some(code), error))]);
+            let findings = Probes::with(&results, Vec::new(), Some(cluster.clone())).findings();
             assert!(of(&findings, "kvstore_a").advice.contains(advice), "{findings:?}");
         }
     }
@@ -405,11 +409,11 @@ fn the_code_of_a_check_decides_the_advice_whatever_its_message() {
 
 /// These services are ready, and kvfront reports nodes at these addresses, if any.
 fn only(ready: &[&'static str], nodes: &[&str]) -> Probes {
-    let answers: Vec<_> = ready.iter().map(|name| (*name, Answer::Ready)).collect();
+    let results: Vec<_> = ready.iter().map(|name| (*name, ProbeResult::Ready)).collect();
     let node = |address| json!({"url": format!("http://{address}"), "up": true});
     let nodes: Vec<_> = nodes.iter().map(node).collect();
     Probes::with(
-        &answers,
+        &results,
         Vec::new(),
         (!nodes.is_empty()).then(|| json!({"nodes": nodes})),
     )
@@ -424,7 +428,7 @@ fn ill(probes: &Probes) -> Vec<String> {
 const LOCAL_NODES: [&str; 3] = ["127.0.0.1:9001", "127.0.0.1:9002", "127.0.0.1:9003"];
 
 #[test]
-fn a_kv_alone_is_well_wherever_its_nodes_are() {
+fn a_kv_alone_is_healthy_wherever_its_nodes_are() {
     for (ready, nodes) in [
         (&ALL[..4], &LOCAL_NODES[..]),
         (&["kvfront", "kvstore_a"], &LOCAL_NODES[..1]),
@@ -435,8 +439,11 @@ fn a_kv_alone_is_well_wherever_its_nodes_are() {
         assert!(ill(&only(ready, nodes)).is_empty(), "{nodes:?}");
         assert!(ill(&only(ready, &[])).is_empty(), "{ready:?} without an API key");
     }
-    let answers = [("kvfront", Answer::Ready), ("lb", Answer::Stranger(String::new()))];
-    assert!(ill(&Probes::with(&answers, Vec::new(), None)).is_empty());
+    let results = [
+        ("kvfront", ProbeResult::Ready),
+        ("lb", ProbeResult::OtherProgram(String::new())),
+    ];
+    assert!(ill(&Probes::with(&results, Vec::new(), None)).is_empty());
 }
 
 #[test]
@@ -463,8 +470,8 @@ fn any_trace_of_a_fleet_requires_a_gateway() {
 
 #[test]
 fn a_wait_for_a_restore_is_ill_only_in_a_full_system() {
-    let waiting = ("workflow", Answer::RestoreOnly);
-    let mut alone = Probes::with(&[("kvfront", Answer::Ready), waiting.clone()], Vec::new(), None);
+    let waiting = ("workflow", ProbeResult::RestoreOnly);
+    let mut alone = Probes::with(&[("kvfront", ProbeResult::Ready), waiting.clone()], Vec::new(), None);
     alone.has_city = true;
     assert!(ill(&alone).is_empty());
     assert_eq!(

@@ -9,9 +9,9 @@ use cold::ColdSort;
 use http_client::Credentials;
 
 use super::finding::Finding;
-use super::machine::existing;
-use super::place::Place;
-use super::services::{ASK_TIMEOUT, KVSTORES};
+use super::location::Location;
+use super::machine::nearest_existing;
+use super::services::{KVSTORES, PROBE_TIMEOUT};
 use crate::gateway;
 
 /// The demo syncs up to about 70 times a second, which at this duration keeps a drive busy most of the time.
@@ -22,11 +22,15 @@ const ADVICE: &str = "requests are slow, and nodes may be suspected: move DATA_D
                       or let the demo write less with LOW_RPS=0.05 PEAK_RPS=0.05 DRONE_TICK_SEC=1.5";
 
 /// Judges the slowest running node by its own commits, since its disk may be in a container.
-pub(super) async fn of_nodes(place: Place<'_>, running: &[(&str, u16)], credentials: &Credentials) -> Option<Finding> {
-    let client = gateway::client(credentials, ASK_TIMEOUT).meant_for("kvstore");
+pub(super) async fn of_nodes(
+    location: Location<'_>,
+    running: &[(&str, u16)],
+    credentials: &Credentials,
+) -> Option<Finding> {
+    let client = gateway::client(credentials, PROBE_TIMEOUT).meant_for("kvstore");
     let mut slowest = None;
     for (name, port) in running.iter().filter(|(name, _)| KVSTORES.contains(name)) {
-        let request = client.get(format!("{}/metrics", place.url(name, *port)));
+        let request = client.get(format!("{}/metrics", location.url(name, *port)));
         let body = async { request.send().await?.success()?.bytes().await };
         let metrics = String::from_utf8(body.await.unwrap_or_default()).unwrap_or_default();
         slowest = slowest.max(mean_commit(&metrics).map(|mean| (mean, name)));
@@ -36,7 +40,7 @@ pub(super) async fn of_nodes(place: Place<'_>, running: &[(&str, u16)], credenti
 
 /// Judges the drive of the data folder by syncing a temporary file. `None` if this user cannot write there.
 pub(super) fn of_folder(data_dir: &Path) -> Option<Finding> {
-    let folder = existing(data_dir);
+    let folder = nearest_existing(data_dir);
     Some(finding(
         median_sync(folder).ok()?,
         &format!("per sync at {}", folder.display()),

@@ -1,4 +1,4 @@
-//! `/workflows/validate`: checks a document with what the server knows, and changes nothing.
+//! `/workflows/validate`: checks a document, including the services and definitions that it refers to. It changes nothing.
 
 use std::collections::BTreeSet;
 

@@ -5,18 +5,25 @@ use http_client::Credentials;
 
 use super::broker::NOTIFICATIONS_CHECK;
 use super::finding::Finding;
-use super::place::Place;
-use super::services::{ASK_TIMEOUT, Ready};
+use super::location::Location;
+use super::services::{PROBE_TIMEOUT, Ready};
 use crate::gateway;
 
-pub(super) async fn examine(place: Place<'_>, running: &[(&str, u16)], credentials: &Credentials) -> Vec<Finding> {
-    let client = gateway::client(credentials, ASK_TIMEOUT);
-    let ask = async |&(service, port): &(&str, u16)| {
-        let response = client.get(format!("{}/ready", place.url(service, port))).send().await;
+pub(super) async fn examine(
+    location: Location<'_>,
+    running: &[(&str, u16)],
+    credentials: &Credentials,
+) -> Vec<Finding> {
+    let client = gateway::client(credentials, PROBE_TIMEOUT);
+    let fetch_ready = async |&(service, port): &(&str, u16)| {
+        let response = client
+            .get(format!("{}/ready", location.url(service, port)))
+            .send()
+            .await;
         response.ok()?.success().ok()?.json::<Ready>().await.ok()
     };
     let mut findings = Vec::new();
-    for ((service, _), ready) in running.iter().zip(join_all(running.iter().map(ask)).await) {
+    for ((service, _), ready) in running.iter().zip(join_all(running.iter().map(fetch_ready)).await) {
         for (check, error) in ready.iter().flat_map(Ready::failures) {
             // That one is reported as the broker's.
             if (*service, check) != ("gateway", NOTIFICATIONS_CHECK) {

@@ -8,7 +8,7 @@ use workflow_api::WorkflowId;
 use workflow_api::children::ItemCounts;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Roster {
+pub(crate) struct ChildTracker {
     pub(super) total: usize,
     pub(super) turn: u32,
     pub(super) stage: Stage,
@@ -69,7 +69,7 @@ impl From<Phases> for Vec<(Phase, usize)> {
     }
 }
 
-impl Roster {
+impl ChildTracker {
     pub(super) fn count(&self, phase: Phase) -> usize {
         self.phases.0.iter().filter(|other| **other == phase).count()
     }

@@ -1,4 +1,4 @@
-//! What people do to a workflow: cancel it, retry it, skip a step, decide a task.
+//! Manual actions on a workflow: cancel it, retry it, skip a step, decide a task.
 
 use api_common::TenantId;
 use api_common::chain::Chain;
@@ -116,7 +116,7 @@ pub(super) async fn decide(
             let definition = engine.definition(tx, &hash)?;
             let found =
                 step_index(&definition, &step).map(|step| (step, right_to_decide(&definition.steps[step].kind)));
-            // The staff makes all workflows. A customer learns nothing about them but the tasks that are meant for customers.
+            // Only staff start workflows. A customer learns nothing about them but the tasks that are meant for customers.
             if is_customer && !matches!(found, Ok((_, Right::ChangeOwn))) {
                 return Err(no_workflow(&id));
             }

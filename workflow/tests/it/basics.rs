@@ -8,7 +8,7 @@ use workflow_api::WorkflowStatus::Completed;
 use workflow_api::workflows::LogEvent;
 
 use super::program::Workflows;
-use super::shop::{Answer, Shop};
+use super::shop::{Reply, Shop};
 
 /// The example documents of the workflow manager whose API this service implements, unchanged.
 const CLASSIFY: &str = r#"{"workflow":{"id":"document-processing-workflow","version":"1.0","description":"Workflow completo elaborazione documenti",
@@ -25,13 +25,13 @@ async fn documents_of_the_original_manager_run_unchanged() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     let definition: Value = serde_json::from_str(CLASSIFY).unwrap();
-    let (status, answer) = workflows
+    let (status, response) = workflows
         .call(Method::POST, "/workflow-definitions", definition.clone())
         .await;
     assert_eq!(
-        (status, answer["warnings"].as_array().unwrap().len()),
+        (status, response["warnings"].as_array().unwrap().len()),
         (201, 2),
-        "{answer}"
+        "{response}"
     );
     assert_eq!(
         workflows
@@ -54,7 +54,7 @@ async fn documents_of_the_original_manager_run_unchanged() {
         );
     }
     for (confidence, analyze) in [(0.8, StepStatus::Skipped), (0.81, StepStatus::Completed)] {
-        shop.answer("classify", [Answer::Done(json!({ "confidence": confidence }))]);
+        shop.reply("classify", [Reply::Done(json!({ "confidence": confidence }))]);
         let body = json!({ "workflow_definition_id": "document-processing-workflow", "input": {} });
         let id = workflows.start_workflow(body).await.workflow_id;
         let status = workflows.wait(&id, Completed).await;
@@ -66,7 +66,7 @@ async fn documents_of_the_original_manager_run_unchanged() {
 
     let mut document: Value = serde_json::from_str(TRANSFORM).unwrap();
     document["input"] = json!({ "document_id": 5 });
-    shop.answer("validate_document", [Answer::Done(json!({ "format": "docx" }))]);
+    shop.reply("validate_document", [Reply::Done(json!({ "format": "docx" }))]);
     let started = workflows.start_workflow(document).await;
     assert_eq!(started.warnings, [""; 0]);
     let id = started.workflow_id;
@@ -86,18 +86,18 @@ async fn documents_of_the_original_manager_run_unchanged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_run_is_refused_and_not_stored() {
+async fn an_invalid_document_is_rejected_and_not_stored() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     let step = |id: &str, before: &str| json!({ "id": id, "service": "shop", "action": "a", "depends_on": [before] });
     for steps in [json!([step("a", "b"), step("b", "a")]), json!([step("a", "nobody")])] {
         let document = json!({ "name": "x", "steps": steps });
         for path in ["/workflow-definitions", "/workflows"] {
-            let (status, refused) = workflows.call(Method::POST, path, document.clone()).await;
+            let (status, rejected) = workflows.call(Method::POST, path, document.clone()).await;
             assert_eq!(
-                (status, &refused["details"]["field"]),
+                (status, &rejected["details"]["field"]),
                 (400, &json!("steps[0].depends_on")),
-                "{refused}"
+                "{rejected}"
             );
         }
     }
@@ -115,7 +115,7 @@ async fn steps_without_dependencies_run_at_the_same_time() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     for name in ["a", "b", "c"] {
-        shop.answer(name, [Answer::Held(json!({}))]);
+        shop.reply(name, [Reply::Held(json!({}))]);
     }
     let step =
         |name: &str, before: Value| json!({ "id": name, "service": "shop", "action": name, "depends_on": before });
@@ -127,8 +127,8 @@ async fn steps_without_dependencies_run_at_the_same_time() {
     ]);
     let id = workflows.begin(steps, json!({})).await;
     eventually("all three were asked", async || {
-        let asked = |name: &&str| !shop.requests(name).is_empty();
-        ["a", "b", "c"].iter().all(asked).then_some(())
+        let is_called = |name: &&str| !shop.requests(name).is_empty();
+        ["a", "b", "c"].iter().all(is_called).then_some(())
     })
     .await;
     assert!(shop.done().is_empty(), "none waited for another");
@@ -142,13 +142,9 @@ async fn a_call_is_repeated_under_one_key() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     let step = |name: &str| json!([{ "id": name, "service": "shop", "action": name }]);
-    shop.answer(
+    shop.reply(
         "again",
-        [
-            Answer::Status(500),
-            Answer::Status(500),
-            Answer::Done(json!({ "n": 1 })),
-        ],
+        [Reply::Status(500), Reply::Status(500), Reply::Done(json!({ "n": 1 }))],
     );
     let id = workflows.begin(step("again"), json!({})).await;
     let status = workflows.wait(&id, Completed).await;
@@ -159,7 +155,7 @@ async fn a_call_is_repeated_under_one_key() {
         "{requests:?}"
     );
 
-    shop.answer("never", [Answer::Status(422)]);
+    shop.reply("never", [Reply::Status(422)]);
     let id = workflows.begin(step("never"), json!({})).await;
     workflows.wait_for_failure(&id, "422").await;
     assert_eq!(shop.requests("never").len(), 1);
@@ -171,7 +167,7 @@ async fn a_call_is_repeated_under_one_key() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_absent_service_is_waited_for() {
+async fn a_call_waits_for_an_unavailable_service() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     shop.open(false);
@@ -192,13 +188,13 @@ async fn an_absent_service_is_waited_for() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_absent_distributor_hears_of_the_end_later() {
+async fn an_unavailable_distributor_is_notified_later() {
     let (shop, distributor) = (Shop::start().await, Shop::start().await);
     distributor.open(false);
     let workflows = Workflows::start(&shop).await;
     let service = json!({ "url": distributor.url() });
-    let (status, answer) = workflows.call(Method::PUT, "/services/distributor", service).await;
-    assert!(status < 300, "{answer}");
+    let (status, response) = workflows.call(Method::PUT, "/services/distributor", service).await;
+    assert!(status < 300, "{response}");
     workflows
         .begin(json!([{ "id": "a", "service": "shop", "action": "a" }]), json!({}))
         .await;
@@ -216,12 +212,12 @@ async fn many_clients_with_one_key_start_one_workflow() {
     let workflows = Workflows::start(&shop).await;
     let body = json!({ "name": "x", "steps": [{ "id": "a", "service": "shop", "action": "a" }] });
     let start = |body: Value| workflows.call_with_key(Method::POST, "/workflows", body, Some("once"));
-    let answers = futures_util::future::join_all((0..20).map(|_| start(body.clone()))).await;
-    assert_eq!(answers.iter().filter(|(status, _)| *status == 201).count(), 1);
+    let responses = futures_util::future::join_all((0..20).map(|_| start(body.clone()))).await;
+    assert_eq!(responses.iter().filter(|(status, _)| *status == 201).count(), 1);
     assert!(
-        answers
+        responses
             .iter()
-            .all(|(_, answer)| answer["workflow_id"] == answers[0].1["workflow_id"])
+            .all(|(_, response)| response["workflow_id"] == responses[0].1["workflow_id"])
     );
     assert_eq!(workflows.list("").await.count, 1);
     let mut other = body;

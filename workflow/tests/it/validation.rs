@@ -64,9 +64,9 @@ async fn checks_and_dry_runs_change_nothing() {
     ]);
     for route in ["/workflows", DEFINITIONS] {
         for (query, body) in [("?dry_run=true", document.clone()), ("", with("dry_run", json!(true)))] {
-            let (status, answer) = workflows.call(Method::POST, &format!("{route}{query}"), body).await;
-            assert_eq!((status, &answer["dry_run"]), (200, &json!(true)), "{answer}");
-            assert!(route == DEFINITIONS || answer["steps"] == planned, "{answer}");
+            let (status, response) = workflows.call(Method::POST, &format!("{route}{query}"), body).await;
+            assert_eq!((status, &response["dry_run"]), (200, &json!(true)), "{response}");
+            assert!(route == DEFINITIONS || response["steps"] == planned, "{response}");
         }
         for (query, body) in [
             ("?dryrun=true", document.clone()),
@@ -75,8 +75,8 @@ async fn checks_and_dry_runs_change_nothing() {
             ("", with("dry_run", json!("true"))),
             ("", json!({ "workflow": with("dry_run", json!(true)) })),
         ] {
-            let (status, answer) = workflows.call(Method::POST, &format!("{route}{query}"), body).await;
-            assert_eq!(status, 400, "{answer}");
+            let (status, response) = workflows.call(Method::POST, &format!("{route}{query}"), body).await;
+            assert_eq!(status, 400, "{response}");
         }
     }
     let bulk = json!({ "workflows": [document, with("dry_run", json!(true))] });
@@ -106,9 +106,12 @@ async fn a_draft_stays_one_and_inputs_are_checked_at_each_start() {
     assert!(!workflows.has_open_jobs() && workflows.list("").await.items.is_empty());
 
     let wrong = json!({ "workflow_definition_id": "ship", "version": 2, "input": { "limt": 1, "data": {} } });
-    let (status, answer) = workflows.call(Method::POST, "/workflows", wrong.clone()).await;
+    let (status, response) = workflows.call(Method::POST, "/workflows", wrong.clone()).await;
     let expected = vec!["input.limt", "input.data.weight"];
-    assert_eq!((status, fields(&answer["details"]["errors"])), (400, expected.clone()));
+    assert_eq!(
+        (status, fields(&response["details"]["errors"])),
+        (400, expected.clone())
+    );
     let (_, report) = workflows.call(Method::POST, "/workflows/validate", wrong).await;
     assert_eq!(fields(&report["errors"]), expected);
 

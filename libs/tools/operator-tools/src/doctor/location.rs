@@ -11,14 +11,14 @@ const CONTAINER_PORT_BASE: u16 = 8_000;
 
 /// How the services are addressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place<'a> {
+pub(super) enum Location<'a> {
     /// By their published ports on this host.
     Host(&'a str),
     /// By their names in compose.yml.
     Compose,
 }
 
-impl<'a> Place<'a> {
+impl<'a> Location<'a> {
     /// The host that the user has named, or else the surroundings of this process.
     pub(super) fn of(host: Option<&'a str>) -> Self {
         match host {
@@ -57,13 +57,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn containers_are_asked_by_name_at_their_own_ports() {
-        let url = |place: Place<'_>, name: &str, port| place.url(name, place.port(port, 7_000));
+    fn containers_are_addressed_by_name_at_their_own_ports() {
+        let url = |location: Location<'_>, name: &str, port| location.url(name, location.port(port, 7_000));
         assert_eq!(
-            url(Place::Compose, "kvstore_b", ports::KVSTORES[1]),
+            url(Location::Compose, "kvstore_b", ports::KVSTORES[1]),
             "http://kvstore_b:9000"
         );
-        assert_eq!(url(Place::Compose, "drone", ports::DRONE), "http://drone:8200");
-        assert_eq!(url(Place::of(Some("a")), "drone", ports::DRONE), "http://a:7200");
+        assert_eq!(url(Location::Compose, "drone", ports::DRONE), "http://drone:8200");
+        assert_eq!(url(Location::of(Some("a")), "drone", ports::DRONE), "http://a:7200");
     }
 }

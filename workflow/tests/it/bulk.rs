@@ -7,19 +7,19 @@ use test_support::eventually;
 use workflow_api::WorkflowStatus::{Completed, Failed};
 
 use super::program::Workflows;
-use super::shop::{Answer, Shop};
+use super::shop::{Reply, Shop};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_service_can_tell_its_result_later() {
+async fn a_service_can_report_its_result_by_callback() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     let own = json!({ "url": workflows.url() });
     assert_eq!(workflows.call(Method::PUT, "/services/workflow", own).await.0, 200);
-    for (told, status) in [
+    for (result, status) in [
         (json!({ "status": "completed", "result": { "n": 5 } }), Completed),
         (json!({ "status": "failed", "error": "no paper" }), Failed),
     ] {
-        shop.answer("print", [Answer::Status(202)]);
+        shop.reply("print", [Reply::Status(202)]);
         let steps = json!([
             { "id": "a", "service": "shop", "action": "print", "callback": true },
             { "id": "b", "service": "shop", "action": "use", "depends_on": ["a"], "parameters": "${steps.a.result.n}" },
@@ -27,24 +27,24 @@ async fn a_service_can_tell_its_result_later() {
         let id = workflows.begin(steps, Value::Null).await;
         let callback = eventually("it was asked", async || {
             let requests = shop.requests("print");
-            let asked = requests.iter().find(|request| request.key.starts_with(&*id))?;
-            asked.callback.clone()
+            let call = requests.iter().find(|request| request.key.starts_with(&*id))?;
+            call.callback.clone()
         })
         .await;
         let path = callback.strip_prefix(&workflows.url()).unwrap();
         let wrong = format!("{}{}", &path[..path.len() - 1], u8::from(path.ends_with('0')));
-        assert_eq!(workflows.call(Method::POST, &wrong, told.clone()).await.0, 404);
-        assert_eq!(workflows.call(Method::POST, path, told.clone()).await.0, 200);
-        assert_eq!(workflows.call(Method::POST, path, told).await.0, 409, "only once");
-        let answer = workflows.wait(&id, status).await;
-        assert!(status == Completed || answer.workflow.reason.unwrap().contains("no paper"));
+        assert_eq!(workflows.call(Method::POST, &wrong, result.clone()).await.0, 404);
+        assert_eq!(workflows.call(Method::POST, path, result.clone()).await.0, 200);
+        assert_eq!(workflows.call(Method::POST, path, result).await.0, 409, "only once");
+        let response = workflows.wait(&id, status).await;
+        assert!(status == Completed || response.workflow.reason.unwrap().contains("no paper"));
     }
     assert_eq!(shop.requests("use").len(), 1);
     assert_eq!(shop.requests("use")[0].body, 5);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_are_started_shown_cancelled_and_deleted() {
+async fn workflows_are_started_shown_cancelled_and_deleted_in_bulk() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     let quick = json!({ "name": "quick", "steps": [{ "id": "a", "service": "shop", "action": "a" }] });
@@ -53,13 +53,13 @@ async fn many_are_started_shown_cancelled_and_deleted() {
     let mut ids = Vec::new();
     for _ in 0..2 {
         let started = workflows.call_with_key(Method::POST, "/workflows/bulk/start", body.clone(), Some("many"));
-        let (status, answer) = started.await;
-        assert_eq!(status, 200, "{answer}");
-        assert_eq!(answer["results"][1]["details"]["field"], "steps", "{answer}");
+        let (status, response) = started.await;
+        assert_eq!(status, 200, "{response}");
+        assert_eq!(response["results"][1]["details"]["field"], "steps", "{response}");
         ids.push(
             [
-                &answer["results"][0]["workflow_id"],
-                &answer["results"][2]["workflow_id"],
+                &response["results"][0]["workflow_id"],
+                &response["results"][2]["workflow_id"],
             ]
             .map(Value::clone),
         );
@@ -91,10 +91,10 @@ async fn many_are_started_shown_cancelled_and_deleted() {
     assert_eq!(workflows.get::<Value>("/workflows/slow").await["count"], 0);
     let mut clean = json!({ "older_than_days": 0, "status_filter": ["completed"], "dry_run": true });
     for deleted in [0, 1] {
-        let (_, answer) = workflows
+        let (_, response) = workflows
             .call(Method::POST, "/workflows/admin/workflows/cleanup", clean.clone())
             .await;
-        assert_eq!(answer, json!({ "matched": 1, "deleted": deleted }));
+        assert_eq!(response, json!({ "matched": 1, "deleted": deleted }));
         clean["dry_run"] = json!(false);
     }
     assert_eq!(workflows.list("").await.count, 1);
@@ -128,8 +128,8 @@ async fn several_services_share_one_postgresql_database() {
         let event = json!({ "id": format!("e{number}"), "event": "paid", "key": format!("order-{number}") });
         both[(number + 1) % 2].call(Method::POST, "/events", event)
     });
-    let answers = futures_util::future::join_all(events).await;
-    assert!(answers.iter().all(|(status, _)| *status == 202), "{answers:?}");
+    let responses = futures_util::future::join_all(events).await;
+    assert!(responses.iter().all(|(status, _)| *status == 202), "{responses:?}");
     for id in &ids {
         both[0].wait(id, Completed).await;
     }

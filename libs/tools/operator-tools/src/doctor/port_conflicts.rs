@@ -9,10 +9,10 @@ use super::machine::Container;
 use crate::ports::Port;
 
 /// How long a port may take to answer.
-const ASK_TIMEOUT: Duration = Duration::from_millis(500);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The service in compose.yml, its port, and the profile that includes it.
-const OTHERS: [(&str, Port, Option<&str>); 5] = [
+const THIRD_PARTY_PORTS: [(&str, Port, Option<&str>); 5] = [
     ("rabbitmq", Port::published(5_672, "RABBIT_PORT"), None),
     ("rabbitmq", Port::published(15_672, "RABBIT_UI_PORT"), None),
     ("chaos", Port::published(8_090, "CHAOS_PORT"), Some("chaos")),
@@ -26,12 +26,12 @@ const OTHERS: [(&str, Port, Option<&str>); 5] = [
 
 /// Reports the ports that another program uses.
 pub(super) fn examine(host: &str, containers: &[Container]) -> Vec<Finding> {
-    let others = OTHERS.iter().filter(|(service, ..)| {
+    let others = THIRD_PARTY_PORTS.iter().filter(|(service, ..)| {
         let mut own = containers.iter().filter(|container| container.service == *service);
         !own.any(|container| container.status.starts_with("Up"))
     });
-    let taken = others.filter(|(_, port, _)| is_taken(host, port.number(0)));
-    taken
+    let in_use = others.filter(|(_, port, _)| is_in_use(host, port.number(0)));
+    in_use
         .map(|(service, port, profile)| finding(service, *port, *profile))
         .collect()
 }
@@ -47,8 +47,8 @@ fn finding(service: &str, port: Port, profile: Option<&str>) -> Finding {
     )
 }
 
-fn is_taken(host: &str, port: u16) -> bool {
+fn is_in_use(host: &str, port: u16) -> bool {
     use std::net::ToSocketAddrs as _;
     let mut addresses = (host, port).to_socket_addrs().into_iter().flatten();
-    addresses.any(|address| TcpStream::connect_timeout(&address, ASK_TIMEOUT).is_ok())
+    addresses.any(|address| TcpStream::connect_timeout(&address, PROBE_TIMEOUT).is_ok())
 }
