@@ -108,6 +108,8 @@ impl Worker for RefillWorker {
 impl RefillWorker {
     /// Runs one pass for each node that needs filling. Returns the last error, if any.
     async fn fill_all(&mut self) -> Option<(Backend, RefillError)> {
+        // A pass reads only the settled ring, but in the joint phase the lost disk may have voted in the next ring too. The refill waits
+        // until the change has completed or returned to copying.
         if self.coordinator.ring.stage() == Stage::Joint {
             return None;
         }
@@ -148,6 +150,7 @@ impl RefillWorker {
         let Standing::Filling { above } = status.standing else {
             return Ok(false);
         };
+        // Another pass would commit keys again on the other nodes, only for this node to reject them.
         if self.found_full[node] == Some(status.incarnation)
             && let Some(why) = transport.why_refill_lacks_room(node)
         {
@@ -160,7 +163,11 @@ impl RefillWorker {
 
     async fn run_pass(&mut self, node: usize, status: &NodeStatus, above: Ballot) -> Result<bool, RefillError> {
         let coordinator = &self.coordinator;
+        // The vote at the end drops the node's earlier records. If they were salvaged and the ring keeps one copy of each key, no other
+        // node could replace them.
         coordinator.transport.check_refillable(node).await?;
+        // The floor was set ahead of every clock. If the other nodes got it before that time has come, they would reject new keys, and this
+        // pass's own commits would lie below it.
         while coordinator.clocks.now_unix_ms() <= above.time.unix_ms() {
             let left_ms = above.time.unix_ms().saturating_sub(coordinator.clocks.now_unix_ms());
             self.beat.ok();
@@ -179,6 +186,8 @@ impl RefillWorker {
         };
         let mut prefixes = Vec::new();
         if !pass.may_copy().await? {
+            // The floors rise before any key is listed. Otherwise a delayed accept could create a key behind the listing, form a quorum
+            // with a vote of the lost disk, and be missing on the refilled node.
             pass.raise_floors().await?;
             pass.update(|progress| (progress.keys, progress.failed) = (0, 0));
             prefixes.extend([Key::DATA, Key::LOCK].map(String::from));
@@ -191,6 +200,7 @@ impl RefillWorker {
         let mut lost: Vec<usize> = (0..coordinator.transport.len()).filter(is_unread).collect();
         // Of the ring's own keys only this one decides anything. The others may not have a quorum without the node.
         prefixes.push(coordinator.ring.document().successor_key().as_text().to_owned());
+        // Every node is listed, because a key that was chosen with the lost disk may be left on only one of them.
         for other in &others {
             for prefix in &prefixes {
                 if !pass.walk(*other, prefix, &mut failed_keys).await? {
@@ -199,6 +209,8 @@ impl RefillWorker {
                 }
             }
         }
+        // If the nodes that were not read may be a quorum together with this one, a chosen key may be in none of the listings. The node
+        // must not vote then, because it would report that key as absent.
         if coordinator.transport.has_lost_too_many(&lost) {
             let nodes = lost.iter().map(|node| coordinator.ring.backends()[*node].to_string());
             return Err(RefillError::TooManyLost { nodes: nodes.collect() });
@@ -229,6 +241,8 @@ async fn vote(
         send_to_all(coordinator, others, &remember).await.map(Ok)
     };
     retrying(record).await??;
+    // The request names this refill. If the node has lost its disk again meanwhile, it rejects the request instead of voting without its
+    // keys.
     let vote = NodeRequest::Vote {
         incarnation: status.incarnation,
         above,

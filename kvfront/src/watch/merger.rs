@@ -224,10 +224,13 @@ impl Merger {
         preference: &Arc<Preference>,
     ) {
         let (key, version) = (&change.key, version_of(&change.key, &change.state));
-        // A node outside the key's list proves nothing, but it may be the only one to report what an earlier list chose.
+        // A slow node still reports a version after the others have proven it. If that opened the version again, the client could get it
+        // twice, or after a newer one.
         if key.is_ring() || self.last(key).is_some_and(|last| version <= last.version) {
             return;
         }
+        // The feeds may never prove this version: the write may have failed halfway, or the rest of its quorum may be down. So a read is
+        // scheduled at once. Usually the version is delivered first, and the read does not happen.
         let due = now_ms + RESOLVE_AFTER_MS;
         let open_key = self.open.entry(key.clone()).or_insert_with(|| {
             self.wakes.insert((due, key.clone()));
@@ -238,11 +241,16 @@ impl Merger {
             self.open_bytes += change.state.size_bytes();
             SeenVersion::new(Arc::clone(change), now_ms)
         });
+        // An acceptance from outside the key's list is kept too. It proves nothing, but that node may be the only one to report what an
+        // earlier list chose.
         if seen.add(acceptance, preference, self.ring.bar, now_ms) {
+            // The last resolution is out of date. This acceptance may have completed a quorum with a node whose feed cannot be read.
             if open_key.resolution == Resolution::Idle {
                 open_key.resolution = Resolution::Due(due);
                 self.wakes.insert((due, key.clone()));
             }
+            // Positions must stay before this commit until the version is decided. A client that resumed after it would not get this
+            // acceptance again, and could miss the version.
             if let Some(commit) = acceptance.commit {
                 *self.feeds[acceptance.node].needed.entry(commit).or_default() += 1;
             }
@@ -259,6 +267,8 @@ impl Merger {
         }
         feed.cursor = Some(cursor);
         feed.as_of_ms = feed.as_of_ms.max(as_of_ms);
+        // For a ring change, a feed counts as read only at its end and without a hole. The part that is missing could have the only report
+        // of a version that the old ring chose.
         if as_of_ms.is_some() && feed.before_hole.is_none() {
             feed.read_under = self.ring.number;
             if let Some(transition) = &mut self.transition {
@@ -277,6 +287,7 @@ impl Merger {
             feed.needed.clear();
         }
         self.transition = None;
+        // The last delivery of each key is kept. A gap allows changes to be missed, but not an older version to follow a newer one.
         self.delivered.record_gap(self.newest);
         self.idle.clear();
         self.idle_of.clear();
@@ -372,6 +383,8 @@ impl Merger {
         let Some(open_key) = self.open.get(key) else { return };
         let preference = Arc::clone(&open_key.preference);
         let responses = responses.unwrap_or_default();
+        // The records count as acceptances. The read has brought the newest version to a quorum, but the feeds of that quorum may lag or
+        // have holes, so they alone might never prove it.
         for (node, held) in responses {
             if let Some(state) = &held.state {
                 let change = Arc::new(AcceptedChange {
@@ -386,15 +399,21 @@ impl Merger {
         let Some(open_key) = self.open.get_mut(key) else { return };
         let held = agreed(key, responses, &preference);
         open_key.agreed = open_key.agreed.max(held.map(|(version, _)| version));
+        // A quorum that holds nothing agrees on version zero, below every reported delete. So the floors are checked first, or a delete
+        // that was chosen and collected would become idle below.
         let agreed = open_key.collected_delete(responses).or(held);
         if let Some((agreed, ballot)) = agreed {
             if let Some(seen) = open_key.versions.get_mut(&agreed) {
+                // A quorum of the present list holds it, so it is chosen. This is the only proof for a version of an earlier ring, whose
+                // acceptances in the feeds do not count.
                 seen.idle = false;
                 seen.proven.get_or_insert((now_ms, ballot));
             }
-            // A version reported before the read began, and newer than the read's result, is not chosen so far. If it is chosen later, a node
-            // will report it. In the joint phase a delete may also have been collected, which the new nodes' floors show only afterwards.
+            // A version that was reported before the read began, and is newer than the read's result, is not chosen so far. If it is chosen
+            // later, a node will report it. A version that was reported after the read began stays undecided, because the read may have
+            // missed it.
             let is_idle = |(version, seen): (&Ballot, &SeenVersion)| {
+                // In the joint phase a delete may also have been collected, which the new nodes' floors show only afterwards.
                 let may_be_collected = preference.lists.is_joint() && seen.change.state.is_tombstone();
                 let waits = seen.proven.is_none() && !seen.idle && !may_be_collected;
                 (waits && *version > agreed && seen.last_ms < begun_ms).then_some(*version)
@@ -424,6 +443,8 @@ impl Merger {
     /// The position of a watcher that has received every delivery so far.
     pub(super) fn position(&self) -> Position {
         let cursors: Vec<Option<Cursor>> = self.feeds.iter().map(FeedProgress::resume_at).collect();
+        // The cursors stop before the oldest undecided version of any key, so a resumed watcher reads some delivered versions again. The
+        // position lists those, or the client would get them twice.
         let is_beyond = |(node, commit): &(usize, u64)| cursors[*node].is_none_or(|cursor| *commit > cursor.commit);
         let may_come_again = |acceptances: &[(usize, u64)]| acceptances.is_empty() || acceptances.iter().any(is_beyond);
         let named = self.recent.iter().filter(|recent| may_come_again(&recent.acceptances));
@@ -459,6 +480,8 @@ impl Merger {
         if by_key.len() <= MAX_NAMED {
             return (by_key.into_iter().collect(), self.all_undecided_up_to);
         }
+        // Every event carries a position, so it must stay small. One bound for all keys is still safe: at worst, it marks deliveries of
+        // other keys as conflated.
         let newest = by_key.values().copied().max().unwrap_or_default();
         (Vec::new(), self.all_undecided_up_to.max(newest))
     }
@@ -506,6 +529,8 @@ impl Merger {
         };
         seen.idle = true;
         self.has_undecided_delete |= seen.change.state.is_tombstone();
+        // A failed write can stay on one node for ever. If positions kept waiting before its commit, they would soon be older than anything
+        // that the feeds keep. So they move on, and carry the version's time from `idle_of` instead.
         for acceptance in &mut seen.acceptances {
             if let Some(commit) = acceptance.commit.take() {
                 self.feeds[acceptance.node].no_longer_needs(commit);
@@ -530,6 +555,8 @@ impl Merger {
     fn forget_idle(&mut self, key: &Key, version: Ballot) {
         let Some(open_key) = self.open.get(key) else { return };
         if open_key.versions.get(&version).is_some_and(|seen| seen.idle) {
+            // The version can still be chosen, and the acceptances that are dropped here will not be reported again. Its time is kept, so
+            // that the key's next delivery is marked as conflated instead of claiming that nothing was missed.
             let undecided_up_to = self.undecided_up_to.entry(hash(key)).or_default();
             *undecided_up_to = version.time.max(*undecided_up_to);
             if self.undecided_up_to.len() > MAX_IDLE {
@@ -566,6 +593,8 @@ fn agreed(key: &Key, responses: &[(usize, Held)], preference: &Preference) -> Op
             .iter()
             .any(|(of, held)| *of == node && held.accepted == ballot)
     };
+    // The ballots must match, not only the versions. A version that a majority has accepted at different ballots may not be chosen, and a later
+    // prepare may still replace it.
     let is_agreed = |held: &&Held| preference.is_quorum(|node| holds(node, held.accepted));
     let version = |held: &Held| held.state.as_ref().map_or(Ballot::ZERO, |state| version_of(key, state));
     let agreed = responses.iter().map(|(_, held)| held).filter(is_agreed);

@@ -161,6 +161,7 @@ impl OpenKey {
                 Descent::Unknown => {}
             }
         }
+        // The count below uses the key's present list. Another list may have chosen this version, so the count could wrongly find it dead.
         if version <= self.bar {
             return VersionOutcome::Untraceable;
         }
@@ -177,6 +178,7 @@ impl OpenKey {
             is_past(*node) || acceptances().any(|acceptance| acceptance.node == *node && passed(acceptance))
         };
         let has_it = |node: &usize| seen.acceptances.iter().any(|acceptance| acceptance.node == *node);
+        // The version is dead only if it lacks a quorum even with every node that may still report it.
         if self.preference.is_quorum(|node| has_it(&node) || !is_out(&node)) {
             VersionOutcome::Undecided
         } else {
@@ -235,6 +237,8 @@ impl SeenVersion {
         }
         self.idle = false;
         self.last_ms = now_ms;
+        // Only a quorum at one ballot chooses a version. At or below the bar, another list may have been in force, in which these nodes
+        // were no quorum.
         if acceptance.ballot > bar && self.is_on_quorum(preference, |known| known.ballot == acceptance.ballot) {
             self.proven.get_or_insert((now_ms, acceptance.ballot));
         }

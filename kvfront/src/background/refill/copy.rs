@@ -38,9 +38,12 @@ pub(super) struct OtherDriver {
 impl Pass<'_> {
     pub(super) async fn may_copy(&self) -> Result<bool, RefillError> {
         let (ring, transport) = (&self.coordinator.ring, &self.coordinator.transport);
+        // A key is known to be at rest only from what every other node of its list holds. A node that needs a refill itself has lost that,
+        // so its lack of a newer state would prove nothing.
         if !may_copy(ring.document()) || self.others.iter().any(|other| transport.view(*other).needs_refill()) {
             return Ok(false);
         }
+        // A node of an older release can neither set a bar nor take copies, and one missing bar would make the copies unsafe.
         let probe = |node| async move {
             transport
                 .can_copy(node)
@@ -53,6 +56,8 @@ impl Pass<'_> {
     /// Fills all keys but the ring's own. False if another kvfront drives.
     pub(super) async fn copy(&self, other: &mut Option<OtherDriver>) -> Result<bool, RefillError> {
         let driver = self.coordinator.clocks.incarnation();
+        // This compare-and-swap succeeds only if no kvfront has begun, and returns the stored progress either way. Two drivers would be
+        // safe, but would send every value twice.
         let mut progress = self
             .advance(
                 None,
@@ -66,6 +71,9 @@ impl Pass<'_> {
         if progress.driver != driver && !self.has_stalled(&progress, other) {
             return Ok(false);
         }
+        // A copy keeps its old ballot, so it supersedes no proposal that is still in flight. The bars end those proposals before the first
+        // key is read, or one of them could still be chosen with a vote of the lost disk. A kvfront that takes over repeats this, because
+        // the first driver may have died before it got here.
         self.raise_floors().await?;
         self.set_bars().await?;
         let (mut sources, mut pace) = (Sources::new(self, &progress.cursor), RepairPace::default());
@@ -80,6 +88,8 @@ impl Pass<'_> {
             while !left.is_empty() {
                 left = self.send_batch(left, &mut pace, &mut unsettled).await?;
             }
+            // The whole range must be done before the cursor passes it. Any later pass continues at the cursor, so a key that was left
+            // behind would be missing when the node votes.
             self.fill_each(unsettled).await?;
             let next = Progress {
                 driver,
@@ -87,6 +97,7 @@ impl Pass<'_> {
                 keys,
             };
             progress = self.advance(Some(progress), next.clone()).await?;
+            // Another kvfront has stored its progress first, and is the driver now.
             if progress != next {
                 return Ok(false);
             }
@@ -95,6 +106,7 @@ impl Pass<'_> {
     }
 
     fn has_stalled(&self, progress: &Progress, other: &mut Option<OtherDriver>) -> bool {
+        // Any progress, or a new refill, restarts the wait. Otherwise a driver that is merely slow would be joined by all other kvfronts.
         other.take_if(|seen| (seen.incarnation, &seen.progress) != (self.incarnation, progress));
         let seen = other.get_or_insert_with(|| OtherDriver {
             incarnation: self.incarnation,
@@ -144,6 +156,7 @@ impl Pass<'_> {
     ) -> Result<&'c [Listed], RefillError> {
         let (mut records, mut bytes) = (Vec::new(), 0);
         for copy in copies.iter().take(BATCH_RECORDS) {
+            // The first copy is sent whatever its size, or a value above the limit would stop the refill.
             if !records.is_empty() && bytes + copy.size_bytes() > pace.bytes().min(BATCH_BYTES) {
                 break;
             }
@@ -165,7 +178,8 @@ impl Pass<'_> {
         pace.record(bytes, millis(began.elapsed()));
         self.count(sent.len().saturating_sub(rejected.len()) as u64);
         let rejected = sent.iter().filter(|copy| rejected.contains(&copy.key));
-        // Newer states are never copied.
+        // The node never takes a copy from above its floor, so such a rejection is normal. Any other may mean that the node is full, and
+        // then committing the keys again would only write on the other nodes.
         if rejected
             .clone()
             .flat_map(|copy| &copy.accepted)
@@ -173,6 +187,7 @@ impl Pass<'_> {
         {
             self.check_room().await?;
         }
+        // The node also rejects all copies once it has dropped a record. It still needs these keys, so they are committed again.
         unsettled.extend(rejected.map(sized_key));
         Ok(rest)
     }

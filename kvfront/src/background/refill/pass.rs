@@ -109,8 +109,10 @@ impl Pass<'_> {
             if matches!(page.readable.standing, Standing::Filling { .. }) {
                 return Ok(false);
             }
+            // A node that is not admitted may have old files, so its list may lack chosen keys. The pass fails and is repeated later.
             check_voting(page.readable.standing).map_err(|e| RefillError::of_peer(backend, e.into()))?;
             after = page.continues_after().map(|key| key.as_text().to_owned());
+            // A record with only a promise has no state to restore. The node's floor replaces whatever the lost disk promised for that key.
             let held = page
                 .readable
                 .records
@@ -183,10 +185,12 @@ impl Pass<'_> {
 
     async fn fill_key(&self, key: &Key, bytes: usize) -> Refilled {
         let coordinator = self.coordinator;
+        // If a newer ring document was chosen, this pass is filling the node for the wrong lists, and must not end with a vote.
         if key.is_ring() && !has_no_successor(coordinator, key).await {
             return Refilled::NotYet;
         }
         let preference = coordinator.ring.preference(key);
+        // The listings have all keys of the other nodes. The lost disk had no vote on a key whose lists lack the node.
         let Some(rank) = preference.rank_of(self.node) else {
             return Refilled::Done;
         };
@@ -237,6 +241,8 @@ impl Pass<'_> {
 /// Decides a proposal for the next document that some node has accepted. If it is chosen, the lost disk may have voted under that document
 /// already, so the node must not vote under this one.
 async fn has_no_successor(coordinator: &Coordinator, key: &Key) -> bool {
+    // A get alone could overlook a proposal that only one node has accepted, and that could still be chosen after the vote. Committing the
+    // key again either completes that proposal or supersedes it.
     if !maintenance::settle(coordinator, key, 0).await {
         return false;
     }

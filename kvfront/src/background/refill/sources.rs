@@ -63,12 +63,16 @@ impl<'a> Sources<'a> {
     /// Continues the lists that are furthest behind, one at a time, because they share this kvfront's link with its clients.
     pub(super) async fn next(&mut self) -> Result<Found, RefillError> {
         let (merged, mut up_to) = (self.reached(), Cursor::End);
+        // The spares come first, and limit how far the homes are listed. If a home were ahead, a handoff could move a write from a spare
+        // that is not listed yet to a home that already is, and neither list would have it.
         for sources in self.sources.chunk_by_mut(|a, b| a.role == b.role) {
             for source in sources.iter_mut().filter(|source| source.reached == merged) {
                 source.fetch(self.pass, &up_to).await?;
             }
             up_to = reached_by(sources);
         }
+        // A key is judged only once every list has passed it. Before that, a node that has not listed it yet would seem to hold nothing,
+        // and a chosen key could be skipped.
         let reached = self.reached();
         let mut keys: BTreeMap<Key, Vec<(usize, Listed)>> = BTreeMap::new();
         for Source { node, records, .. } in &mut self.sources {
@@ -89,8 +93,11 @@ impl<'a> Sources<'a> {
                     .find(|(of, _)| *of == node)
                     .map_or(Holding::Nothing, |(_, copy)| copy.holding)
             };
+            // The refilled node is left out, because what it holds now says nothing about the lost disk.
             let others = roles(self.pass.coordinator.ring.preference(&key)).filter(|(node, _)| *node != self.pass.node);
             let holdings = others.map(|(node, role)| (role, held_by(node)));
+            // Even with the lost disk, too few nodes hold this key for a quorum. Committing it would complete a failed write, and need room
+            // on nodes that may be full.
             if was_never_chosen(holdings.clone()) {
                 continue;
             }
@@ -100,6 +107,7 @@ impl<'a> Sources<'a> {
                 .map(|(_, copy)| copy)
                 .find(|copy| copy.accepted.is_some());
             if is_at_rest {
+                // There is no state if the refilled node is only a spare of this key. A spare holds nothing of a key at rest.
                 found.at_rest.extend(with_state);
             } else {
                 found
@@ -125,6 +133,8 @@ impl Source {
             }
             partitions.insert(partition);
             let homes = &list.nodes[..list.homes()];
+            // One home sends the states, and all other nodes only digests. Those suffice to compare the copies, so each value reaches this
+            // kvfront once.
             if homes.contains(&pass.node) && homes.iter().find(|home| **home != pass.node) == Some(&node) {
                 with_states.insert(partition);
             }
@@ -145,6 +155,8 @@ impl Source {
             return Ok(());
         };
         let range = Range {
+            // The node fails the request unless it has this bar. Without the bar, it could still accept an old proposal after it was
+            // listed.
             bar: pass.above,
             after,
             up_to: up_to.clone(),

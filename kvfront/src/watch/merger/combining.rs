@@ -26,6 +26,8 @@ impl Merger {
             && self.has_same_position(other);
         if can_combine {
             self.delivered.absorb(&other.delivered);
+            // From now on one position serves the clients of both, so each bound takes the more cautious value. A lower `newest` would let
+            // a resumed watcher deliver an older version than some client already has.
             self.newest = self.newest.max(other.newest);
             self.has_undecided_delete |= other.has_undecided_delete;
             // What one client's position claims must not hide a change from others.

@@ -21,8 +21,10 @@ impl Merger {
                 // A version that was forgotten may have been chosen since.
                 let follows = follows && last_time >= self.undecided_bound_of(&key);
                 let delivery = self.deliver(&key, version, follows);
+                // The key's next version may be proven already. No further acceptance would then put the key back into the queue.
                 self.ready.push_front(key);
-                // A tombstone after a tombstone is no change.
+                // A tombstone after a tombstone is no change. If it is conflated, the key may have had a value in between, which the client
+                // must learn.
                 if let Some(delivery) = delivery
                     && !(was_deleted && delivery.change.state.is_tombstone() && !delivery.conflated)
                 {
@@ -41,12 +43,16 @@ impl Merger {
             let last = self.last(key);
             let open_key = self.open.get_mut(key)?;
             let (oldest, proven_ms, proven_ballot) = open_key.oldest_proven()?;
+            // The client may have received this version and newer ones, before it resumed or before the key was forgotten here. Starting
+            // with the oldest could then take the key backwards.
             if last.is_none() && self.delivered.may_be_old(oldest) {
                 return self.choose_newest(now_ms, key);
             }
             let (&first, _) = open_key.versions.first_key_value()?;
             let last = last.map(|last| last.version);
             let feeds = &self.feeds;
+            // A feed's silence about a version counts only if neither a hole nor an unread feed of an earlier ring can hide one. Otherwise
+            // a chosen version could be left out without the mark `conflated`.
             let is_complete =
                 |node: usize| feeds[node].is_complete_after(last) && last.unwrap_or_default() >= hidden_up_to;
             if first == oldest {
@@ -60,6 +66,8 @@ impl Merger {
                 }
                 return Some((oldest, follows));
             }
+            // An unproven version is older than the proven one. It may have been chosen too, so it is decided first: once the newer one is
+            // delivered, it is too late for the older one.
             let is_past = |node| is_complete(node) && feeds[node].as_of_ms > Some(proven_ms);
             let outcome = open_key.outcome(first, proven_ballot, is_complete, is_past);
             // A version from before the resume may already have been delivered, followed by newer ones. Or its other acceptances were reported
@@ -76,10 +84,14 @@ impl Merger {
                     }
                     return Some((first, follows));
                 }
+                // A node that is down may be the only one that could decide it. So the wait is limited, or one failed write would block the
+                // key until that node returns.
                 VersionOutcome::Undecided => match open_key.may_wait_until(now_ms) {
                     Some(until_ms) => return self.hold(key, until_ms),
                     None => open_key.skipped = true,
                 },
+                // Only a version that certainly had no effect is dropped silently. Up to the bound, acceptances were forgotten, so a
+                // version may look dead although a quorum has accepted it.
                 VersionOutcome::Dead if first.time > undecided_up_to => {}
                 _ => open_key.skipped = true,
             }
@@ -97,14 +109,17 @@ impl Merger {
     /// The version to deliver of a key when it is not known what was delivered before the resume: the newest, once a quorum agrees that
     /// nothing newer was chosen.
     fn choose_newest(&mut self, now_ms: u64, key: &Key) -> Option<(Ballot, bool)> {
+        // The next resolution commits a tombstone, which is newer than anything that the client can have received.
         if self.needs_tombstone(key) {
             return None;
         }
         let hides_nothing = self.hidden_up_to().is_zero();
         let open_key = self.open.get_mut(key)?;
         let newest = open_key.newest_proven()?;
+        // The feeds may still be replaying old versions. Until a read has shown that nothing newer is chosen, the client may already have a
+        // newer version than this one.
         if open_key.agreed.is_none_or(|agreed| newest < agreed) {
-            // The first resolution starts at once, without the usual delay.
+            // More acceptances cannot replace that read, so the first resolution starts at once, without the usual delay.
             let is_first =
                 matches!(open_key.resolution, Resolution::Due(at_ms) if at_ms == open_key.opened_ms + RESOLVE_AFTER_MS);
             if is_first && now_ms < open_key.opened_ms + RESOLVE_AFTER_MS {
@@ -114,6 +129,7 @@ impl Merger {
             return None;
         }
         let (oldest, ..) = open_key.oldest_proven()?;
+        // All older versions are skipped, and the client may not have received them. If there are any, the delivery is conflated.
         let is_only = oldest == newest && open_key.versions.keys().all(|version| *version >= newest);
         let feeds = &self.feeds;
         let follows = is_only
@@ -136,6 +152,7 @@ impl Merger {
         let change = Arc::clone(&seen.change);
         let by_feed = |acceptance: &Acceptance| acceptance.commit.map(|commit| (acceptance.node, commit));
         let acceptances = seen.acceptances.iter().filter_map(by_feed).collect();
+        // Older versions can never be delivered after this one. If they stayed open, they would hold the position back for ever.
         let passed: Vec<Ballot> = open_key
             .versions
             .range(..=version)
@@ -148,6 +165,7 @@ impl Merger {
             open_key.skipped = false;
         }
         self.close_if_empty(key);
+        // An undecided version below this one cannot be chosen any more, so positions need not carry its bound.
         for bounds in [&mut self.idle_of, &mut self.undecided_up_to] {
             if !bounds.is_empty() && bounds.get(&hash(key)).is_some_and(|time| *time <= version.time) {
                 bounds.remove(&hash(key));

@@ -29,10 +29,13 @@ impl Merger {
             return;
         }
         feed.hole_until = feed.hole_until.max(until);
+        // Positions stay before the first hole, even if a second one follows. A watcher that resumes there finds the hole too and fills it,
+        // whereas a later cursor would hide that changes are missing.
         if feed.before_hole.is_none() {
             feed.before_hole = Some(feed.cursor);
         }
         (feed.cursor, feed.as_of_ms) = (Some(cursor), None);
+        // An earlier listing does not cover the new hole, so the node must be listed again.
         (feed.listing, feed.filled_ms) = (None, None);
     }
 
@@ -49,6 +52,8 @@ impl Merger {
     /// Whether a listing has waited too long for feeds that cannot be read.
     pub(in crate::watch) fn has_unfillable_hole(&self, now_ms: u64, is_readable: impl Fn(usize) -> bool) -> bool {
         let mut listings = self.feeds.iter().filter_map(|feed| feed.listing);
+        // A listing waits for the other feeds to report the deletes that it lacks. If too few of them can be read, the wait would last as
+        // long as the outage, and the client would not learn that it may have missed changes.
         listings.any(|listing| now_ms > listing.ended_ms + FEEDS_TIMEOUT_MS)
             && self
                 .ring
@@ -79,6 +84,8 @@ impl Merger {
 
     /// Records that a node's feed was consumed to where it ended at `time`.
     pub(in crate::watch) fn read_up_to(&mut self, now_ms: u64, node: usize, time: HlcTime) {
+        // Behind an open hole, the end of the feed does not mean that all earlier changes were reported. If the time advanced, a listing
+        // would count as complete because of the very feed whose hole it is to fill.
         if self.has_open_hole(node) || time <= self.feeds[node].read_up_to {
             return;
         }
@@ -86,6 +93,8 @@ impl Merger {
         self.fill_holes(now_ms);
         if now_ms >= self.complete_step_ms {
             self.complete_step_ms = now_ms + COMPLETE_STEP_MS;
+            // A resumed watcher trusts that everything up to this time was delivered, and accepts listings that lack older deletes. So the
+            // time must not pass a version that is reported but still waits.
             let versions = self.open.values().flat_map(|open_key| &open_key.versions);
             let undelivered = versions.filter(|(_, seen)| !seen.idle).map(|(version, _)| version.time);
             let complete_up_to = undelivered.fold(self.reported_up_to(), HlcTime::min);
@@ -125,6 +134,8 @@ impl Merger {
     pub(super) fn end_holes(&mut self, now_ms: u64) {
         for feed in &mut self.feeds {
             let Some(filled_ms) = feed.filled_ms else { continue };
+            // A version from a listing has no commit in the feed that would hold the position back. Only the hole does that, so a client
+            // that resumed past the hole too early would miss the version.
             let is_resolved =
                 |open_key: &OpenKey| open_key.resolution == Resolution::Idle || open_key.opened_ms > filled_ms;
             if now_ms > filled_ms + HOLE_LINGER_MS && self.open.values().all(is_resolved) {

@@ -32,6 +32,8 @@ impl Merger {
     ) {
         let before = std::mem::replace(&mut self.ring, ring);
         let ring = &self.ring;
+        // A change of the ring has completed. The new nodes' feeds leave out what was copied to them, so only the old members' feeds can
+        // report the last versions that the old ring chose.
         if self.transition.is_none() && before.number < ring.formed_at {
             let mut transition = FormerRing {
                 number: before.number,
@@ -40,7 +42,8 @@ impl Merger {
                 read: HashSet::new(),
             };
             for feed in &self.feeds {
-                // The document before the one that completes a change is joint.
+                // The document before the one that completes a change is joint. A node with that document accepts nothing for the old list
+                // alone, so a feed that was read to its end under it has reported all such versions.
                 if feed.read_under + 1 >= ring.formed_at {
                     transition.record_read(feed.name_hash);
                 } else if feed.before_hole.is_some() || feed.cursor.is_none() {
@@ -57,6 +60,8 @@ impl Merger {
             self.feeds.push(known.unwrap_or_else(joining));
         }
 
+        // A node's number is its index in one document. Under its old number, an acceptance would count for another node, and could prove a
+        // version that no quorum has.
         let numbers: Vec<Option<usize>> = before.nodes.iter().map(|node| ring.node(node.name_hash)).collect();
         let renumber = |node: &mut usize| numbers[*node].map(|number| *node = number).is_some();
         for recent in &mut self.recent {
@@ -68,6 +73,7 @@ impl Merger {
             for seen in open_key.versions.values_mut() {
                 seen.acceptances.retain_mut(|acceptance| renumber(&mut acceptance.node));
             }
+            // The watcher has cancelled its reads, because the nodes reject the old document. The key would wait for the result for ever.
             if open_key.resolution == Resolution::Running {
                 open_key.resolution = Resolution::Due(now_ms);
                 self.wakes.insert((now_ms, key.clone()));
