@@ -68,6 +68,8 @@ impl Writer {
         if let DropRecords::Promises { up_to } = drop {
             node.floor = node.floor.max(up_to);
         }
+        // The floor is durable before the first promise goes. Otherwise the node would briefly have neither, and could accept a ballot that
+        // it had promised to reject.
         self.commit_row(node)?;
         Ok(Walk {
             drop,

@@ -38,6 +38,8 @@ impl Writer {
             after.epoch = Some(epoch);
         }
         check_peers(&after)?;
+        // The records go before the new status is stored. If the node voted first, it would serve records from before its refill, and keep
+        // them for good after a crash.
         if !self.drop_step(decision.drop)? {
             return Ok(None);
         }

@@ -112,6 +112,9 @@ impl Placement {
     }
 
     /// Checks a sender's epoch against the node's own, which belongs to this placement. A node without one accepts any.
+    ///
+    /// Rule: a node rejects every message that was sent under another ring document than its own. Otherwise the old list would keep
+    /// deciding beside the new one.
     pub(crate) fn compare(&self, own: Option<Epoch>, sender: Epoch) -> Result<(), RingError> {
         match own {
             Some(own) if own != sender => Err(RingError {

@@ -37,6 +37,7 @@ impl Store {
         let request = |(key, ballot, state): (Key, _, _)| (key.clone(), (key, Request::Copy { ballot, state }));
         let (keys, requests): (Vec<_>, _) = records.into_iter().map(request).unzip();
         let replies = self.decide_for(Origin::Refill { epoch, incarnation }, requests).await?;
+        // The coordinator must restore these keys in the slower way. If it took them for stored, the node would vote without them.
         let rejected = keys
             .into_iter()
             .zip(replies)
@@ -46,14 +47,18 @@ impl Store {
 }
 
 impl Writer {
-    /// A new bar takes a commit number, so that the other nodes notice a rollback that removes it.
+    /// Stores the bar of another node's refill, unless this node has a higher one.
     pub(crate) fn set_bar(&mut self, bar: Ballot, epoch: Epoch) -> Result<NodeStatus, StoreError> {
         self.placement.compare(self.node.epoch, epoch)?;
+        // The coordinator takes this reply as proof that the node will accept nothing more up to the bar. A node that does not vote may be
+        // running on old files, and its newer ones could return without the bar.
         if self.node.standing != Standing::Voting || self.node.floor < bar {
             let reason = "this node does not vote, or has not raised its floor for this refill".to_owned();
             return Err(StoreError::Failed { reason });
         }
         if bar > self.node.bar {
+            // The bar takes a commit number, which the other nodes record. Without one, a rollback that removes the bar would go unnoticed,
+            // and the node would again take the late accepts that the bar rules out.
             let commit = self.node.commit + 1;
             self.commit_row(NodeRow {
                 bar,

@@ -124,6 +124,9 @@ impl Store {
     }
 
     /// Like [`Self::page`], but the page names its damaged keys.
+    ///
+    /// Rule: a node's pages name its damaged keys, and their digests and hashes match no other copy. Otherwise a refill or the next ring
+    /// would go without such a key.
     pub(crate) async fn page_with_damage(&self, list: List, limit: usize) -> Result<Page, StoreError> {
         self.readers.page(&self.view, list, limit).await
     }
@@ -154,6 +157,8 @@ impl Store {
         limit: usize,
         condition: Option<&Condition>,
     ) -> Result<(ScanPage, Validation), StoreError> {
+        // Rule: a node takes the mark of a scan's page before it reads the page. Otherwise a change in between would be neither in the page
+        // nor after the mark, and a scan could be older than an earlier get.
         let (validation, progress) = self.view.validate(&range, condition);
         if !validation.is_confirmed {
             return Ok((self.scan(range, limit).await?, validation));

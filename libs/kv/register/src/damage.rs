@@ -93,12 +93,14 @@ pub struct DamageStatus {
     pub kept_folders: Vec<String>,
 }
 
-/// Rule: a node never reports a damaged record as absent. It may be a quorum's only witness of the newest write.
+/// Rule: a node that cannot read a key's record abstains: it fails every request for that key, also after a restart, and never reports the
+/// key absent. Otherwise it could form a quorum with a node that missed the last write, and that write would be lost.
 pub(crate) fn must_abstain() -> bool {
     !Mutant::DamagedIsAbsent.is_active()
 }
 
-/// Rule: a damaged record is replaced only by a state above every ballot that it may have held, so that its lost promise is kept.
+/// Rule: a node replaces a damaged record only with a state whose ballot is above both the node's floor and every ballot that the record
+/// may have held. Otherwise a late repair could undo a promise or a vote that was in the lost record.
 pub(crate) fn restore_above(highest_possible: Ballot) -> Ballot {
     if Mutant::RestoredBelowPromise.is_active() {
         return Ballot::ZERO;

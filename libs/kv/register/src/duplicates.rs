@@ -61,8 +61,11 @@ impl Deliveries {
         self.forgotten_up_to = self.forgotten_up_to.max(clock);
     }
 
-    /// Rule: a node does not reject a message of which it may have accepted another copy. A later write may have replaced that one, and
-    /// the proposer would make its change twice. `is_recorded` says whether this copy got as far as [`Self::record`].
+    /// Rule: a node rejects only the first copy of a message, and fails any other, which the coordinator treats as a lost response. It
+    /// remembers 16,384 messages; one that is older, or from before its restart or refill, may be a second copy. Otherwise the first copy
+    /// could be accepted and then overwritten, the second rejected, and the coordinator would make its change twice.
+    ///
+    /// `is_recorded` says whether this copy got as far as [`Self::record`].
     #[must_use]
     pub fn may_be_duplicate(&self, id: MessageId, is_recorded: bool, standing: Standing) -> bool {
         let is_unknown = id.clock <= self.forgotten_up_to || matches!(standing, Standing::Blank | Standing::Returned);
@@ -81,9 +84,11 @@ pub fn withhold_rejection(reply: Reply, may_be_duplicate: impl Fn() -> bool) -> 
     }
 }
 
-/// Rule: a message that a node rejects as a whole counts as never sent only if the node has left its ring document behind. Any other cause
-/// may pass before a duplicate arrives: clocks advance, and nodes catch up or restart. The node cannot promise a higher ballot instead,
-/// because one from a wrong clock would block its key.
+/// Rule: when a node rejects a whole message for its clock, its addressee or its ring, the message counts as never sent only if the node
+/// has a newer ring. Otherwise the cause could pass, as clocks advance and nodes catch up or restart, and the node would accept a late copy
+/// of a change that was reported as failed.
+///
+/// The node cannot promise a higher ballot instead, because one from a wrong clock would block its key.
 #[must_use]
 pub fn is_rejection_final(has_newer_ring: bool, may_be_duplicate: bool) -> bool {
     (has_newer_ring || Mutant::EveryRejectionFinal.is_active()) && !may_be_duplicate

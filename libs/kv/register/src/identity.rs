@@ -43,12 +43,13 @@ pub fn check_addressee(own: Option<&Identity>, addressee: &Identity) -> Result<(
     Ok(())
 }
 
-/// Rule: a node serves only its own cluster. Otherwise a wrong address would mix the data of two.
+/// Rule: a node serves only requests that name its own cluster. Otherwise a wrong address would mix the data of two clusters.
 fn is_for_other_cluster(own: &Identity, addressee: &Identity) -> bool {
     own.cluster != addressee.cluster && !IdentityMutant::AnyClusterServed.is_active()
 }
 
-/// Rule: a node serves only its own name. Otherwise it could count twice in a quorum.
+/// Rule: a node serves only requests that are addressed to its own name. Otherwise a node that two addresses lead to would count twice in a
+/// quorum.
 fn is_for_other_node(own: &Identity, addressee: &Identity) -> bool {
     own.name != addressee.name && !IdentityMutant::AnyNameServed.is_active()
 }

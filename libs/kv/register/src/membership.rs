@@ -258,12 +258,16 @@ pub fn decide(node: &NodeStatus, request: &NodeRequest, fresh_incarnation: u64, 
             above,
         } => {
             let behind = if_commit_below.is_none_or(|commit| node.commit < commit);
+            // Several coordinators may request the same refill, and a request may arrive late. Without these checks, each would start the
+            // refill over, or take the vote from a node that has finished it.
             if node.incarnation != *incarnation || node.generation >= *generation || !behind {
                 return rejected;
             }
             let (standing, floor) = start_refill(node.floor, *above);
             changed(NodeStatus {
                 generation: *generation,
+                // Once the others have recorded the new incarnation, the former disk counts as an old copy if it returns. It would lack
+                // what the node acknowledges from now on.
                 incarnation: fresh_incarnation,
                 standing,
                 epoch: Some(epoch),
@@ -272,6 +276,8 @@ pub fn decide(node: &NodeStatus, request: &NodeRequest, fresh_incarnation: u64, 
             })
         }
         NodeRequest::Raise { floor } => {
+            // The node checks a key that has a record against that record's promise, not against its floor. So records that hold only a
+            // promise up to the new floor are dropped, or they would still let a delayed accept through.
             let (floor, drop) = raise_floor(node.floor, *floor);
             NodeDecision {
                 drop,
@@ -279,6 +285,7 @@ pub fn decide(node: &NodeStatus, request: &NodeRequest, fresh_incarnation: u64, 
             }
         }
         NodeRequest::Vote { incarnation, above } => match node.standing {
+            // The request must name this very refill. One from an earlier refill would let the node vote before it has its keys.
             Standing::Filling { above: mine } if node.incarnation == *incarnation && mine == *above => NodeDecision {
                 drop: DropRecords::Accepted { up_to: *above },
                 ..changed(NodeStatus {
@@ -287,6 +294,8 @@ pub fn decide(node: &NodeStatus, request: &NodeRequest, fresh_incarnation: u64, 
                     ..node.clone()
                 })
             },
+            // A repeated `Vote` must drop nothing. The node has served since the first, and a copy for which it has given a new promise
+            // would now look like a record from before the refill.
             Standing::Voting if node.incarnation == *incarnation => changed(node.clone()),
             _ => rejected,
         },
@@ -301,6 +310,7 @@ pub(crate) fn remember(known: &[Peer], updates: &[Peer]) -> Vec<Peer> {
             None => known.push(peer.clone()),
             Some(old) if old.generation < peer.generation => old.clone_from(peer),
             Some(old) if old.generation == peer.generation && old.incarnation == peer.incarnation => {
+                // Entries arrive out of order. A late one must not lower the number, or an old copy of the disk would pass for current.
                 old.commit = old.commit.max(peer.commit);
             }
             // An outdated entry; or two nodes of one name, which `plan` resolves by a new generation.
@@ -320,9 +330,11 @@ pub struct ObservedNode {
     pub status: Option<NodeStatus>,
 }
 
-/// Rule: a coordinator that knows of a cluster sets up an empty node only beside one that has that cluster's data. Otherwise nodes that all
-/// restart without their disks, or were wiped after leaving the ring, would serve as an empty cluster. `knows_cluster` is true once the
-/// coordinator has seen a voting node or a changed ring, and `members` are the statuses of the nodes that respond.
+/// Rule: once a coordinator has seen a voting node or a changed ring, it names and admits an empty node only while a node with the
+/// cluster's data responds. Otherwise nodes that all restart without their volumes, or the wiped nodes of a former ring, would serve as an
+/// empty cluster.
+///
+/// `knows_cluster` says whether it has seen either, and `members` are the statuses of the nodes that respond.
 pub fn may_set_up<'a>(
     node: &NodeStatus,
     knows_cluster: bool,
@@ -344,7 +356,8 @@ pub fn hide_empty_nodes(nodes: &mut [ObservedNode], knows_cluster: bool) -> bool
     nodes.iter_mut().filter_map(hide).count() > 0
 }
 
-/// Rule: a restarted node does not vote until its commit number is checked. Its disk may be an old copy that lacks promises.
+/// Rule: a restarted node does not vote until a coordinator has compared its commit number with the other nodes' records. Otherwise it
+/// could vote with an old copy of its disk, which lacks promises and acknowledged writes.
 fn standing_after_restart() -> Standing {
     if Mutant::OldDiskVotes.is_active() {
         return Standing::Voting;
@@ -352,8 +365,8 @@ fn standing_after_restart() -> Standing {
     Standing::Returned
 }
 
-/// Rule: a node that lost its disk stops voting, and gets a floor above its lost promises. Otherwise it would deny writes that it had
-/// acknowledged.
+/// Rule: a node that has lost its disk stops voting, and gets a floor above every ballot that it could have promised. Otherwise it would
+/// break its promises, and deny writes that it had acknowledged.
 fn start_refill(floor: Ballot, above: Ballot) -> (Standing, Ballot) {
     if Mutant::LostDiskVotes.is_active() {
         return (Standing::Voting, floor);
@@ -361,7 +374,8 @@ fn start_refill(floor: Ballot, above: Ballot) -> (Standing, Ballot) {
     (Standing::Filling { above }, floor.max(above))
 }
 
-/// Rule: the other nodes raise their floors for a refill, so that a delayed accept cannot form a quorum with a vote of the lost disk.
+/// Rule: the other nodes raise their floors to that of a node that is being refilled. Otherwise a delayed accept could form a quorum with a
+/// vote of the lost disk.
 fn raise_floor(floor: Ballot, up_to: Ballot) -> (Ballot, DropRecords) {
     if Mutant::RefillWithoutFloor.is_active() {
         return (floor, DropRecords::None);
@@ -369,8 +383,10 @@ fn raise_floor(floor: Ballot, up_to: Ballot) -> (Ballot, DropRecords) {
     (floor.max(up_to), DropRecords::Promises { up_to })
 }
 
-/// Rule: of the records below a refill's floor, only its copies stay, because earlier ones would bring deleted keys back. A copy has that
-/// floor as its promise, which is above all earlier promises.
+/// Rule: when a refilled node starts to vote, it drops every record below the refill's floor except the refill's copies. Otherwise its old
+/// files would bring deleted keys back.
+///
+/// A copy is recognised by having that floor as its promise, which is above all earlier promises.
 pub(crate) fn is_copy(accepted: Ballot, promised: Ballot, above: Ballot) -> bool {
     !accepted.is_zero() && accepted < above && (promised == above || ScriptedMutant::EarlierRecordsKept.is_active())
 }

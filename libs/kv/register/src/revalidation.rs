@@ -46,7 +46,8 @@ pub struct Condition {
 }
 
 impl Condition {
-    /// Rule: a page that reached the `end` of its range also covers the keys after its last one, because it shows that they are absent.
+    /// Rule: the last page of a scan covers the rest of its range, also the keys after its last one. Otherwise a node would confirm that
+    /// page although a new last key has been added.
     #[must_use]
     pub fn new(since: Mark, last_key: Option<&str>, end: bool) -> Self {
         let is_bounded = !end || Mutant::PageEndsAtLastKey.is_active();
@@ -90,7 +91,8 @@ impl ChangeLog {
         self.end.changes += 1;
     }
 
-    /// Rule: a new ring document, a refill or a reopened database outdates all pages, because it changes records without naming them.
+    /// Rule: a ring change, a refill or a reopened database voids all of a node's marks. Otherwise the node would confirm records that it
+    /// no longer has, because these events change records without logging their keys.
     pub fn record_all(&mut self) {
         if !Mutant::PageSurvivesBulkChange.is_active() {
             self.keys.clear();
@@ -114,12 +116,14 @@ impl ChangeLog {
         }
     }
 
-    /// Rule: a mark is void after a restart. The count begins again, and the disk may have been wiped or restored.
+    /// Rule: a restart voids all of a node's marks. Otherwise the node could confirm records that it no longer has, because its log begins
+    /// again and its disk may have been wiped or restored.
     fn has_issued(&self, mark: Mark) -> bool {
         (mark.log == self.end.log || Mutant::PageSurvivesRestart.is_active()) && mark.changes <= self.end.changes
     }
 
-    /// Rule: a change that the log no longer has may concern any key.
+    /// Rule: a mark is void after more changes than the node's log holds, which is 4,096. Otherwise the node would confirm a page although
+    /// a change that has left the log may fall within it.
     fn remembers(&self, changes: usize) -> bool {
         changes <= self.keys.len() || Mutant::PageSurvivesOverflow.is_active()
     }
@@ -144,7 +148,8 @@ pub struct Merged<T> {
 }
 
 impl<T> Merged<T> {
-    /// Rule: a response is not cached if it needed `gets`. The pages show neither when their results change nor when they expire.
+    /// Rule: the response to a scan is cached only if no key needed a get of its own. Otherwise it could list an old or expired value,
+    /// because the pages show neither when the result of that get changes nor when it expires.
     pub fn new(response: T, pages: PageCounts, gets: usize, expires_at_ms: Option<u64>) -> Option<Self> {
         (gets == 0 || Mutant::ResponseKeepsGets.is_active()).then_some(Self {
             response,
@@ -158,13 +163,15 @@ impl<T> Merged<T> {
         (self.has_same_pages(pages) && self.is_unexpired(now_ms)).then_some(&self.response)
     }
 
-    /// Rule: all the same nodes confirm. A quorum is not enough: one of them may have held a value that the missing node has now accepted.
+    /// Rule: a cached response is reused only if all the nodes whose pages it was made from confirm them, not just a quorum. Otherwise it
+    /// could miss a write that one of them already held, and that the missing node has completed since.
     fn has_same_pages(&self, pages: PageCounts) -> bool {
         let is_majority = 2 * pages.confirmed > self.pages;
         pages.sent == 0 && (pages.confirmed == self.pages || is_majority && Mutant::ResponseOnQuorum.is_active())
     }
 
-    /// Rule: a response ends with the first of its values, because expiry changes no record.
+    /// Rule: a cached response is reused only until the first of its values expires. Otherwise it would list an expired value, because
+    /// expiry changes no record.
     fn is_unexpired(&self, now_ms: u64) -> bool {
         self.expires_at_ms.is_none_or(|at| now_ms < at) || Mutant::ResponseOutlivesValue.is_active()
     }

@@ -66,8 +66,11 @@ impl KnownCommits {
         }
     }
 
-    /// Rule: the responses of a node that has gone back in time are discarded, as it denies writes that it had acknowledged. They count as
-    /// lost, not as rejections: the node may have applied the requests.
+    /// Rule: a response counts as lost if its commit number is below the one that the coordinator knew when it sent the request. So do all
+    /// later responses of that node, until it is refilled or its newest files return. Status responses are exempt, and so is a ring with
+    /// `RF=1`. Otherwise a node that resumes a snapshot together with its memory, and so never restarts, would serve old values.
+    ///
+    /// They count as lost, not as rejections, because the node may have applied the requests.
     #[must_use]
     pub fn discards(&self, at_send: &Self) -> bool {
         (at_send.rolled_back.is_some() || self.rollbacks != at_send.rollbacks) && !Mutant::OldReplyCounted.is_active()

@@ -128,8 +128,13 @@ impl<'a> Evidence<'a> {
         if let Some(loss) = self.loss(index, status) {
             let has_only_copies = self.ring.is_some_and(|ring| has_only_copies(&self.nodes[index], ring));
             return if has_only_copies && status.has_data() {
+                // Rule: with `RF=1`, old files are not refilled, but vote as they are under a new incarnation. Otherwise a refill would
+                // drop the only copies; and under the old incarnation, the others' records would still call the files old when the ring
+                // gets more copies.
                 Verdict::Renew(loss)
             } else if !has_only_copies && status.generation > 0 && can_finish() == Some(false) {
+                // These files have voted before, so a newer copy of them may still come back and save the cluster. A new database
+                // (generation 0) starts its refill in any case.
                 Verdict::Postpone(loss)
             } else {
                 Verdict::Refill(loss)
@@ -139,9 +144,14 @@ impl<'a> Evidence<'a> {
         let witnesses = self.witnesses(index, has_record);
         let has_witness = has_outside_witness(&self.zones, index, &witnesses);
         match status.standing {
+            // A single node has no peer that could vouch for it, and would wait for ever.
             Standing::Blank | Standing::Returned if self.nodes.len() == 1 => Verdict::Admit,
+            // A new node is recorded first and votes afterwards. If it voted first and then lost its disk, nobody would know that it had
+            // made promises, and it would be admitted as new again.
             Standing::Blank if has_witness && one_survives(&self.zones, index, &witnesses) => Verdict::Admit,
+            // `loss` has compared its files with the witness's record, and found nothing missing.
             Standing::Returned if has_witness => Verdict::Admit,
+            // A silent node may be the only one that remembers this one. Recording it now could pass a lost disk off as a new node.
             Standing::Blank | Standing::Returned if !has_witness && !self.is_certainly_new() => Verdict::Wait,
             // Beside a voting quorum it acknowledges writes, which its old disk would lack if that came back. Until it is recorded its
             // replies do not count, and the old disk may be the only way to recover.
@@ -159,6 +169,8 @@ impl<'a> Evidence<'a> {
             let is_conclusive = !known.may_catch_up() && status.has_data();
             return loss(known.highest(status.incarnation).filter(|_| is_conclusive));
         }
+        // A new database has generation 0, and is recorded as 1. So a record of generation 1 with another incarnation shows that a
+        // different database has had this name. Records of lower generations are from before a refill, and prove nothing.
         let generation = status.generation.max(1);
         let is_replaced = self.records_of(index).any(|peer| {
             peer.generation > generation || peer.generation == generation && peer.incarnation != status.incarnation
@@ -168,6 +180,8 @@ impl<'a> Evidence<'a> {
         if is_replaced || was_interrupted {
             return loss(None);
         }
+        // Any record may lag behind, so the highest one counts. The node has certainly reached that commit number, and files with a lower
+        // one are an old copy.
         let of_generation = self.records_of(index).filter(|peer| peer.generation == generation);
         let commit = of_generation.map(|peer| peer.commit).max()?;
         // A node that is being refilled is exempt, because its old data does not count anyway. A blank node is not: its disk may be a copy
@@ -175,7 +189,11 @@ impl<'a> Evidence<'a> {
         loss(Some(commit)).filter(|_| status.commit < commit && !is_filling(status))
     }
 
-    /// A refill needs all its sources, and a quorum of each list that needs no refill itself.
+    /// Whether the refill has all its sources, and a quorum of each list that needs no refill itself.
+    ///
+    /// Rule: a node with data is refilled only if the refill can finish: all nodes that it reads from respond, and all of them vote, except
+    /// for as many lost or old ones as may be missing. Otherwise the node would get a new incarnation for nothing, and even its newest
+    /// files would count as an old copy if they returned.
     fn can_finish_refill(&self, target: usize, ring: &Layout) -> bool {
         let mut lost = Vec::new();
         for (index, node) in self.nodes.iter().enumerate() {
@@ -184,6 +202,7 @@ impl<'a> Evidence<'a> {
                 _ if !self.zones.is_refill_source(target, index) => lost.push(index),
                 Some(status) if is_filling(status) || self.loss(index, status).is_some() => lost.push(index),
                 Some(status) if status.standing == Standing::Voting => {}
+                // This source is silent or not admitted yet, and it may hold the only other copy of a write.
                 _ => return false,
             }
         }
@@ -249,11 +268,15 @@ impl<'a> Evidence<'a> {
                 Verdict::Admit => requests.push((index, admit)),
                 Verdict::Refill(loss) => requests.push((index, loss.refill(status, above))),
                 Verdict::Postpone(loss) => {
-                    // The only witness may fail meanwhile, and old files would then confirm each other.
+                    // Rule: while a node's refill is postponed, its newest known incarnation and commit number are recorded on all other
+                    // nodes. Otherwise old files would confirm each other once the only node that knows better is down.
                     let newest = [self.newest_state(index, own)];
                     let others = self.others(index);
                     let outdated = others.filter(|(_, other)| remember(&other.peers, &newest) != other.peers);
                     requests.extend(outdated.map(|(to, _)| (to, record(&newest[0]))));
+                    // Rule: a node whose refill is postponed is not admitted. If it was serving, it is *suspended*: its files become blank,
+                    // and vote only after a refill. Otherwise its old files would vote, and new writes would raise their commit number
+                    // until it hides the rollback.
                     amendments[index] = Some(Amendment::Suspend);
                     requests.extend(counts_in_quorums(status.standing).then(|| (index, loss.refill(status, above))));
                 }
@@ -282,8 +305,10 @@ impl<'a> Evidence<'a> {
     }
 }
 
-/// Rule: the replies of a node that is being refilled count only once the others have recorded its incarnation. Until then its former files
-/// can vote again, and they would lack what it has acknowledged. Returns the incarnation, if its replies count.
+/// Rule: the replies of a node that is being refilled count only once the others have recorded its new incarnation. Otherwise its former
+/// files could return and vote, although they lack what the node has acknowledged since.
+///
+/// Returns the incarnation, if its replies count.
 #[must_use]
 pub fn counted_refill(nodes: &[ObservedNode], index: usize, document: &Document) -> Option<u64> {
     let incarnation = nodes[index].status.as_ref().filter(|own| is_filling(own))?.incarnation;
@@ -295,15 +320,16 @@ pub fn counted_refill(nodes: &[ObservedNode], index: usize, document: &Document)
     (is_recorded || has_only_copies(&nodes[index], &document.ring)).then_some(incarnation)
 }
 
-/// Rule: only a node in another zone can vouch for a node's files. A zone that is cut off and restored from snapshots would otherwise
-/// confirm its own old files.
+/// Rule: only a node in another zone can vouch for a node's files, and a node that is joining already belongs to its zone. Otherwise a zone
+/// that is cut off and restored from snapshots would confirm its own old files.
 fn has_outside_witness(zones: &Zones, node: usize, witnesses: &[usize]) -> bool {
     let is_outside = |witness: &usize| !zones.are_in_one_zone(node, *witness);
     (witnesses.iter()).any(|witness| is_outside(witness) || ScriptedMutant::OwnZoneWitnesses.is_active())
 }
 
-/// Rule: a new incarnation needs witnesses of which one survives any tolerated loss that includes the node. Otherwise no node would know
-/// that it had ever voted.
+/// Rule: a node's new incarnation counts only once so many nodes have recorded it that the ring would not tolerate the loss of them all
+/// together with the node. Otherwise every node that knows of it could be lost with it, and then the node's former files, or an empty disk,
+/// would vote.
 fn one_survives(zones: &Zones, node: usize, witnesses: &[usize]) -> bool {
     if ScriptedMutant::WitnessesCounted.is_active() {
         return witnesses.len() >= zones.may_be_missing();

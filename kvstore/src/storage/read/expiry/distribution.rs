@@ -77,8 +77,12 @@ impl Distribution {
         query: &ExpiredQuery,
         now: Instant,
     ) -> rusqlite::Result<PollResult> {
+        // Rule: a node hands an expired key to one coordinator, and to another only if its value is still there after 400 ms. Otherwise all
+        // coordinators would do the same work, or none would take over from one that has failed.
         self.withheld.retain(|_, since| now < *since + RETRY_AFTER);
         let mut keys = Vec::new();
+        // Rule: a node hands out the expiries of the last 2 s first, beginning with the latest, and a cursor goes through the older ones in
+        // laps. Otherwise a backlog, or a key without a quorum, would hold up all other keys.
         let has_recent = self.take_recent(index, query, &mut keys)?;
         let backlog_in = self.take_backlog(index, query, now, &mut keys)?;
         self.withheld.extend(keys.iter().map(|key| (key.clone(), now)));
@@ -103,6 +107,8 @@ impl Distribution {
         let end = Position::start_of(query.now_ms.saturating_add(1));
         let _ = index.walk(query.recent_from_ms(), &end, |at_ms, key| {
             visited += 1;
+            // Rule: the first available node of a key's list reports the key's expiry at once, and the other nodes only after 250 ms.
+            // Otherwise the homes would report the same key to different coordinators.
             if query.is_own(key) {
                 keys.extend(self.unless_withheld(key));
             } else if query.now_ms - at_ms >= GRACE_MS && others.len() < query.limit {

@@ -20,6 +20,8 @@ const MAX_BYTES: u64 = 512 << 10;
 /// The beginning of a range. `None` unless the node votes and has the bar.
 pub(crate) fn read_listing(snapshot: &RecordSnapshot<'_>, range: &Range) -> Result<Option<Listing>, HeapError> {
     let node = &snapshot.unapplied.node;
+    // The bar is checked in the snapshot that is listed. Without it, a late accept could still complete a quorum with the lost disk's vote
+    // after its key was listed, and the copy would miss that write.
     if node.standing != Standing::Voting || node.bar < range.bar {
         return Ok(None);
     }
@@ -48,7 +50,8 @@ pub(crate) fn read_listing(snapshot: &RecordSnapshot<'_>, range: &Range) -> Resu
         Ok(ControlFlow::Continue(()))
     };
     let is_end = snapshot.list_keys(&KeyRange::new("", Some(&range.after), false), pick, collect)?;
-    // Keys are selected ahead of their records.
+    // The coordinator takes each key up to `reached` that is not listed as absent. Keys are selected ahead of their records, so a page that
+    // filled up reaches only to its last record.
     let reached = if records.len() < selected {
         Cursor::After(
             records
@@ -61,6 +64,7 @@ pub(crate) fn read_listing(snapshot: &RecordSnapshot<'_>, range: &Range) -> Resu
     } else {
         Cursor::After(visited)
     };
+    // A record that is only a promise has nothing to copy. It is removed only now, because it counts for `reached`.
     records.retain(|record| record.holding != Holding::Nothing);
     Ok(Some(Listing { records, reached }))
 }
@@ -73,6 +77,7 @@ fn listed(found: ListedRecord<'_>, range: &Range) -> rusqlite::Result<Listed> {
         digest if !range.with_states.contains(partition_of_text(found.key())) => (Holding::State(digest), None),
         digest => match found.page_record(&key).map(|record| record.held) {
             Some(held) => (Holding::State(digest), held.state.map(|state| (held.accepted, state))),
+            // The read has only now found the damage. Leaving the key out would make it look absent.
             None => (Holding::Damaged, None),
         },
     };

@@ -302,6 +302,9 @@ impl View {
     }
 
     /// Publishes a commit: the records it changed (`None`: dropped), its effect on the unapplied records, and the changes of the heap.
+    ///
+    /// Rule: a node adds a key to its log of changes at the same moment as the change becomes readable. Otherwise it could confirm a cached
+    /// page without a value that a get has already returned.
     pub(crate) fn publish(
         &self,
         changed: impl Iterator<Item = (Key, Option<Arc<Stored>>)>,

@@ -47,8 +47,8 @@ pub(super) fn repeated(current: &State, made: Ballot) -> Answer {
     })
 }
 
-/// Rule: a retried increment returns the value that it produced. The current value may be another client's, and two would get the same
-/// number.
+/// Rule: a retried increment returns the count that its first attempt produced, not the current one. Otherwise it could return the result
+/// of another client's increment, and two clients would get the same number.
 fn original_result(current: &State, made: Ballot) -> Option<i64> {
     if Mutant::RetryReturnsCurrentCount.is_active() {
         return current.value.as_ref()?.parse().ok();

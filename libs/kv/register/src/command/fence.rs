@@ -25,7 +25,8 @@ impl Context<'_> {
     }
 }
 
-/// Rule: a write with a lower fence than the key has seen is rejected, because its sender has lost the lock.
+/// Rule: a write is rejected if its fence is lower than one that the key has seen. Otherwise a client that has lost its lock could
+/// overwrite the next holder's work.
 fn is_fenced_off(fence: u64, seen: u64) -> bool {
     fence < seen && !Mutant::LowFencePasses.is_active()
 }

@@ -104,8 +104,8 @@ pub(super) fn rejected(live: Option<&State>, now_ms: u64, was_granted: bool) -> 
     }
 }
 
-/// Rule: each acquisition gets a higher fence, so that data can reject earlier holders. It is at least the time, so fences keep growing
-/// after the lock's tombstone is collected.
+/// Rule: each acquisition of a lock gets a higher fence, which is at least the current time in milliseconds. Otherwise a key could not tell
+/// an earlier holder from the current one, and the fences would start over once the lock's tombstone is collected.
 fn next_fence(last: u64, now_ms: u64) -> u64 {
     if Mutant::FenceStandsStill.is_active() {
         return last;

@@ -20,8 +20,8 @@ pub struct Assignment {
 }
 
 impl Assignment {
-    /// Rule: a node accepts an identity only if it is still as the sender saw it, or has that identity already. A late assignment may be
-    /// meant for the node that had this address before.
+    /// Rule: a node takes an identity only if the node is still as the sender saw it, or has that identity already. Otherwise a late
+    /// assignment, meant for the node that had this address before, would rename it.
     #[must_use]
     pub fn fits(&self, own: Option<&Identity>, status: &NodeStatus) -> bool {
         let is_as_seen = own == self.replaces.as_ref()

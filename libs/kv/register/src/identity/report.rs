@@ -55,7 +55,8 @@ impl IdentityReport {
         self.status.incarnation == other.status.incarnation && self.process != other.process
     }
 
-    /// Rule: a copy to which an operator gave its own id is another cluster, although its files still remember the original's nodes.
+    /// Rule: a copy of a cluster to which an operator gave its own id counts as another cluster. Otherwise the copy would be taken for a
+    /// part of the original, because its files still remember the original's nodes.
     #[must_use]
     pub fn is_separated_from(&self, other: &Self) -> bool {
         let ids = [self.cluster(), other.cluster()];
@@ -64,8 +65,10 @@ impl IdentityReport {
             && !IdentityMutant::CopyIsOriginal.is_active()
     }
 
-    /// Rule: two nodes count as one cluster only on proof, because an address may be wrong. Incarnations are random, so nodes that know the
-    /// same one have met. That recognises nodes without an id, and nodes that concurrent coordinators gave different ones.
+    /// Rule: two nodes count as one cluster only if they share a cluster id, a stored ring or a recorded incarnation. Otherwise a wrong
+    /// address would bring a stranger into the cluster.
+    ///
+    /// Incarnations are random, so nodes that know the same one have met, even if they have no id or were given different ones.
     #[must_use]
     pub fn is_related_to(&self, other: &Self) -> bool {
         let ring = |report: &Self| report.document.as_ref()?.cluster;

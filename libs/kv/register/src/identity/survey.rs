@@ -149,7 +149,7 @@ impl<'a> Addresses<'a> {
         reports.filter_map(move |(index, (_, report))| is_first(index, report).then_some(*report))
     }
 
-    /// Rule: a node that two addresses lead to gets no name, because either could be the wrong one.
+    /// Rule: a node that two addresses lead to gets no name. Otherwise it could get the name of the wrong address, and keep it.
     fn doubled(&self, name: &str, report: &IdentityReport) -> Option<Mismatch> {
         let mut others = self.found.iter().filter(|(other, _)| ***other != *name);
         let (other, _) =
@@ -367,12 +367,14 @@ impl<'a> Cluster<'a> {
     }
 }
 
-/// Rule: a coordinator serves a cluster only if it outnumbers all nodes that may belong to another, so one wrong address cannot decide.
+/// Rule: a starting coordinator serves a cluster only if its nodes outnumber all that may belong to another one, silent nodes included.
+/// Otherwise one wrong address could decide which cluster it serves.
 fn outnumbers(members: usize, possible_others: usize) -> bool {
     members > possible_others || IdentityMutant::MinorityElected.is_active()
 }
 
-/// Rule: an upgraded node gets the name of its address at once only if its peers know it by that name. The address may be wrong.
+/// Rule: a node with data from a release without identities gets the name of its address at once only if its peers know it by that name.
+/// Otherwise a wrong address would give it another node's name.
 fn may_take_name_unchecked(is_remembered: bool) -> bool {
     is_remembered || IdentityMutant::NamedByAddress.is_active()
 }

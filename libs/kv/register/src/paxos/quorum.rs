@@ -166,13 +166,15 @@ impl Lists {
     }
 }
 
-/// Rule: while two lists vote, a quorum needs a majority of each. It then overlaps the quorums both before and after the change.
+/// Rule: in the joint phase, a quorum is a majority of the old list and a majority of the new list. Otherwise a write could be chosen
+/// without the new list, which would lack it once the old ring is gone.
 fn is_joint_quorum(change: &ListChange, ranks: impl Iterator<Item = usize> + Clone) -> bool {
     has_majority(&change.old, ranks.clone())
         && (has_majority(&change.new, ranks) || Mutant::OldQuorumWhileJoint.is_active())
 }
 
-/// Rule: a quorum is more than half of the nodes. Any two then share a node, so no operation can miss a completed write.
+/// Rule: a quorum is more than half of the nodes in a key's list. Otherwise two quorums need not share a node, and an operation could miss
+/// a completed write.
 pub(crate) fn majority(nodes: usize) -> usize {
     if Mutant::SmallQuorum.is_active() {
         return nodes / 2;

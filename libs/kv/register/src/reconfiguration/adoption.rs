@@ -168,19 +168,22 @@ fn check_identity(node: &NodeStatus, place: Option<&NodeRingState>, adoption: &A
     }
 }
 
-/// Rule: a node discards the partitions that moved away. If one moved back later, its old records would revive deleted keys.
+/// Rule: a node treats a partition that a ring change has taken from it as empty at once, and drops its records before it serves that
+/// partition again. Otherwise deleted keys would come back if the partition returned to the node.
 fn mark_moved_partitions_stale(stale: &mut Partitions, keeps: &Partitions) {
     if !Mutant::OldPartitionsKept.is_active() {
         stale.insert_all_but(keeps);
     }
 }
 
-/// Rule: a node that missed a whole ring forgets its peers. A name may have been reused, and its new node would look like a lost disk.
+/// Rule: a node that has missed a whole ring forgets its records of the other nodes. Otherwise it would take a node that has rejoined under
+/// an old name for a lost disk.
 fn must_forget_peers(has_missed_a_ring: bool) -> bool {
     has_missed_a_ring && !Mutant::SleeperRemembers.is_active()
 }
 
-/// Rule: a node that missed a whole ring is refilled, because it cannot know which of its records it should have dropped.
+/// Rule: a node that has missed a whole ring is refilled. Otherwise deleted keys could come back, because the node cannot know which of its
+/// records it should have dropped.
 fn must_be_refilled(has_missed_a_ring: bool) -> bool {
     has_missed_a_ring && !Mutant::SleeperVotes.is_active()
 }

@@ -79,8 +79,8 @@ impl RingRules {
         }
     }
 
-    /// Rule: copies are accepted only while the ring changes, and records are dropped only while it does not. A copy bypasses the floor,
-    /// so it would bring back a record that was dropped while it was in flight.
+    /// Rule: nodes drop no hint and no tombstone while the ring changes, and take a ring change's copies only during that time. Otherwise a
+    /// delayed copy, which bypasses the floor, would bring a dropped value back, or a key would lose the quorum that verification saw.
     fn forbidden_in_stage(&self, request: &Request) -> Option<&'static str> {
         let may_drop = match (request, self.stage) {
             (Request::Copy { .. }, Stage::Settled) => return Some("copies are taken only while the ring changes"),

@@ -17,8 +17,10 @@ struct StoredLayout {
     rf: usize,
 }
 
-/// Rule: a ring with zones is stored with more copies than nodes, which every earlier release rejects. An earlier kvfront would otherwise
-/// hash the zones as part of the seats, and look for each key on the wrong nodes. Earlier kvstores only pass the number on.
+/// Rule: a ring with zones is stored with 1000 added to its `rf`, which is more copies than nodes, so that releases without zones reject
+/// it. Otherwise such a kvfront would accept the document, and look for keys on the wrong nodes.
+///
+/// It would hash the zones as part of the seats. Earlier kvstores only pass the number on.
 fn mark_of(ring: &Layout) -> usize {
     if has_zones(ring) && !ScriptedMutant::ZonesUnmarked.is_active() {
         ZONES_MARK

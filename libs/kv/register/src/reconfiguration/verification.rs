@@ -71,8 +71,8 @@ impl Verification {
         )
     }
 
-    /// Rule: the new ring starts above every promise given before the joint phase. Promises are not copied, so its nodes would otherwise
-    /// accept ballots that the old ring had ruled out.
+    /// Rule: the new ring's nodes raise their bar to the highest clock that verification saw, and so reject all ballots up to it.
+    /// Otherwise, as promises are not copied, a CAS could succeed at a ballot below that of a half-done one, which surfaces later.
     pub(super) fn bar(&self) -> Ballot {
         if Mutant::PromisesLeftBehind.is_active() {
             return Ballot::ZERO;
@@ -83,8 +83,8 @@ impl Verification {
         }
     }
 
-    /// Rule: the new ring inherits the highest ballot that the old one dropped. Otherwise a collected change would look as if it had
-    /// never been made, and be retried.
+    /// Rule: the new ring inherits the highest floor of the old one. Otherwise a change that was deleted and collected would look as if it
+    /// had never been made, and be repeated.
     pub(super) fn floor(&self) -> Ballot {
         if Mutant::FloorLeftBehind.is_active() {
             return Ballot::ZERO;
@@ -93,7 +93,8 @@ impl Verification {
     }
 }
 
-/// Rule: the keys are compared before the old ring goes, because copying may have missed a write.
+/// Rule: the new ring replaces the old one only after verification has compared the keys of every list that changes. Otherwise the new list
+/// could lack a chosen value that copying has missed.
 fn must_compare_keys() -> bool {
     !Mutant::SettledWithoutLook.is_active()
 }

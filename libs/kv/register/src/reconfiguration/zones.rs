@@ -153,6 +153,9 @@ impl Zones {
 
     /// Whether a refill of `node` reads from `other`: any other node of the ring, except those that share no list with it. Leaving those
     /// out is safe for the ring's own keys too, because every majority has a node in another zone.
+    ///
+    /// Rule: a refill leaves out the nodes in the refilled node's own zone, if they share no list with it. Otherwise the nodes of a lost
+    /// zone would wait for each other, and commit every key again instead of copying it.
     #[must_use]
     pub fn is_refill_source(&self, node: usize, other: usize) -> bool {
         let shares_no_list = self.is_member[node] && self.laps == 1 && self.are_in_one_zone(node, other);

@@ -119,12 +119,14 @@ impl Handoff {
         }
     }
 
-    /// Rule: only the record's own digest shows that a home has it. Any other may be that of an older state.
+    /// Rule: only the hint's own digest shows that a home has the hint. Otherwise a home with an older state would count, and the spare
+    /// would drop the write's second copy.
     fn is_hint(&self, digest: u64) -> bool {
         digest == self.digest || ScriptedMutant::AnyDigestIsHint.is_active()
     }
 
-    /// Rule: a record is installed only if the spare and the homes that hold it are a quorum. An install bypasses promises.
+    /// Rule: a handoff writes a hint past the homes' promises only if the spare and the homes that hold it already are a quorum. Otherwise
+    /// an unfinished write could become chosen unseen by a CAS that holds those promises.
     fn is_chosen(&self, equal_homes: usize) -> bool {
         equal_homes + 1 >= self.quorum || ScriptedMutant::UnchosenHintInstalled.is_active()
     }
@@ -204,12 +206,14 @@ impl Maintenance for Handoff {
     }
 }
 
-/// Rule: a spare drops its copy only when every home has it, or a newer one. Until then, the write's quorum may depend on that copy.
+/// Rule: a spare drops a hint only when every home has that state or a newer one. Otherwise an acknowledged write could be left on fewer
+/// nodes than a quorum.
 fn may_drop_hint(lagging_homes: usize) -> bool {
     lagging_homes == 0 || lagging_homes == 1 && Mutant::ForgetBeforeHome.is_active()
 }
 
-/// Rule: the homes are read again after the write. A node also replies `Installed` when it ignores a record below its floor.
+/// Rule: after a handoff has written a hint to the homes, it reads them again. Otherwise the spare could drop a hint that a home has
+/// acknowledged but ignored, because the hint was below that home's floor.
 fn must_check_write() -> bool {
     !ScriptedMutant::InstallTrusted.is_active()
 }

@@ -90,6 +90,7 @@ impl Refill {
     #[must_use]
     pub fn is_blocked_by_damage(&self) -> bool {
         let others = (0..self.lists.voters()).filter(|rank| *rank != self.target);
+        // A silent node counts as a survivor. Otherwise a mere outage would make the refill give up on a key that it can restore later.
         let has_survived = |rank: &usize| !self.exchange.failures[*rank].is_some_and(Failure::is_loss);
         others.clone().any(|rank| self.abstains(rank)) && !self.lists.is_quorum(others.filter(has_survived))
     }
@@ -108,6 +109,8 @@ impl Refill {
 
     fn evaluate(&mut self) -> Vec<Action> {
         let is_damage = self.loss == Loss::Record;
+        // A record above the floor was stored after the loss, so the node votes on this key already. A node with a damaged record fails
+        // every read, so any reply from it shows that the record is restored.
         if self
             .accepted(self.target)
             .is_some_and(|accepted| is_damage || accepted > self.above)
@@ -116,6 +119,9 @@ impl Refill {
         }
         let others = || (0..self.lists.voters()).filter(|rank| *rank != self.target);
         let responded = others().filter(|rank| self.accepted(*rank).is_some());
+        // A state that was chosen with the lost vote may survive on just one other node, and only a quorum of the others is sure to include
+        // it. In a list of two, the others are never a quorum, but every chosen state is on both nodes. So after a lost disk, the replies
+        // of all others will do too.
         if !self.lists.is_quorum(responded.clone()) && (is_damage || responded.count() < others().count()) {
             return end(Ended::Done(false));
         }
@@ -128,6 +134,8 @@ impl Refill {
             // The others have dropped the key since it was listed. Anything that this node may have held of it is below every node's floor.
             return end(Ended::Done(true));
         }
+        // A state up to the floor may be below a promise that the node has forgotten, and one without a quorum may never be chosen.
+        // Committing the key again gives a state with neither flaw.
         if newest <= self.above || !self.may_restore_from(exact) {
             return end(Ended::Settle);
         }
@@ -144,12 +152,14 @@ impl Refill {
         self.exchange.send([self.target], &install)
     }
 
-    /// Rule: only a state that a quorum holds is restored. An install bypasses promises, which is safe only for a chosen state.
+    /// Rule: a node that has lost a record is given only a state that a quorum of the key's list holds. Otherwise a half-done put could be
+    /// written past the node's promises, and erase a fence.
     fn may_restore_from(&self, holders: impl Iterator<Item = usize> + Clone) -> bool {
         self.lists.is_quorum(holders) || self.loss == Loss::Record && Mutant::RestoredWithoutQuorum.is_active()
     }
 
     fn evaluate_install(&mut self) -> Vec<Action> {
+        // A higher ballot will do too, because a client may have written the key since the install.
         let filled = self
             .accepted(self.target)
             .is_some_and(|accepted| accepted >= self.installed);
@@ -180,6 +190,7 @@ impl Maintenance for Refill {
             Phase::New => {
                 self.phase = Phase::Reading;
                 let (voters, target) = (self.lists.voters(), self.target);
+                // The spares are read too, because a write that the lost disk acknowledged may have its only other copy on one of them.
                 let ranks = (0..self.exchange.replies.len()).filter(|rank| *rank < voters || *rank == target);
                 self.exchange.send(ranks, &Request::Read)
             }

@@ -123,12 +123,14 @@ impl Maintenance for CollectTombstone {
     }
 }
 
-/// Rule: collection needs every node, not just a quorum. A node that missed the delete would bring the old value back.
+/// Rule: a tombstone is dropped only when every node of the key's list has agreed, not just a quorum. Otherwise a node that missed the
+/// delete would bring the old value back.
 fn all_nodes_agree(agreeing: usize, nodes: usize) -> bool {
     agreeing == nodes || agreeing > nodes / 2 && Mutant::CollectedEarly.is_active()
 }
 
-/// Rule: only a tombstone that a quorum holds is collected. Collection installs it regardless of promises, so it must be chosen.
+/// Rule: only a tombstone that a quorum holds is collected. Otherwise collection, which writes the tombstone past the nodes' promises,
+/// could complete an unfinished delete unseen by a CAS that holds those promises.
 fn is_tombstone_chosen(holders: usize, nodes: usize) -> bool {
     holders > nodes / 2 || Mutant::CollectedUnchosen.is_active()
 }

@@ -15,8 +15,7 @@ pub const START_COMMIT_HEADER: &str = "kv-start-commit";
 pub enum Amendment {
     /// To [`NodeRequest::Refill`], which cannot finish yet: stop serving, and keep the incarnation.
     Suspend,
-    /// To [`NodeRequest::Admit`], for a node with the only copies of its keys: vote under a new incarnation. Otherwise the others' records
-    /// would still call its files old once the ring has more copies.
+    /// To [`NodeRequest::Admit`], for a node with the only copies of its keys: vote under a new incarnation.
     Renew {
         /// Its next generation.
         generation: u64,
@@ -126,8 +125,11 @@ impl Files {
         }
     }
 
-    /// Like [`KnownCommits::compare`], but withdraws the finding once the node has started on files that lack no known commit. Old files
-    /// that serve can catch up with that number, so those must first be seen to have stopped.
+    /// Like [`KnownCommits::compare`], but can also withdraw the finding.
+    ///
+    /// Rule: a coordinator that has found a node's files old trusts the node again only if it has *started* with every known commit, and
+    /// the old files were last seen not serving. Otherwise the newest files would stay excluded when they return, or old files would be
+    /// trusted once new writes have let their commit number catch up.
     pub fn compare(self, known: &mut KnownCommits, at_send: &KnownCommits) {
         known.compare(at_send, self.incarnation, self.commit);
         let highest = at_send.highest(self.incarnation);
@@ -138,6 +140,8 @@ impl Files {
         if at_send.rolled_back != Some(self.incarnation) || known.rolled_back != at_send.rolled_back {
             return;
         }
+        // The number that counts is the one at the node's start, because a node that serves raises it with each write. A returned node has
+        // not served yet, so its current number is that one.
         let start_commit = match self.standing {
             Standing::Returned => Some(self.commit),
             Standing::Voting => self.start_commit,

@@ -36,7 +36,10 @@ impl Comparison {
         node.is_suspected || self.is_lagging(node)
     }
 
-    /// Rule: requests do not wait for a node that keeps taking twice as long as a majority. Repair still uses it, as it is not down.
+    /// Rule: while a home keeps taking twice as long as a majority of the nodes, plus 100 ms, requests go to the spare at once. Otherwise
+    /// each request would first wait 100 ms for that home.
+    ///
+    /// Repair still uses the node, as it is not down.
     fn is_lagging(self, node: &Speed) -> bool {
         let mut times = node.best_ms.into_iter().zip(self.majority_ms);
         times.any(|(own_ms, majority_ms)| own_ms > 2 * majority_ms + SLOW_MS) && !Mutant::LaggingNodeAwaited.is_active()

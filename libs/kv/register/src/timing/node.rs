@@ -150,8 +150,8 @@ impl NodeTiming {
         (bytes / MIN_BYTES_PER_MS).min(MAX_UPLOAD_MS)
     }
 
-    /// Rule: a response is overdue by the node's own usual time. With a fixed limit, slow nodes would all be suspected, and repair would
-    /// wait for them for ever.
+    /// Rule: a node is suspected when its response takes three times its own usual time, and at least 250 ms. Otherwise, with a fixed
+    /// limit, slow nodes would always be suspected, and repair would wait for them for ever.
     #[must_use]
     pub fn overdue_after_ms(&self, access: Access) -> u64 {
         if Mutant::SlowIsSuspected.is_active() {
@@ -235,8 +235,8 @@ impl NodeTiming {
         }
     }
 
-    /// Rule: a write starts only if the link can carry it in time, in the batch under way or the next. Otherwise all writes would use the
-    /// link and miss their deadlines, and their retries would keep it that way.
+    /// Rule: a write starts only if the link to the node can carry it, and the writes before it, within 0.7 s: the batch under way and the
+    /// next. Otherwise all writes would use the link and time out, and their retries would keep it that way.
     #[must_use]
     pub fn has_room(&self) -> bool {
         self.admitted_bytes < 2 * self.batch_bytes.size() || Mutant::EveryWriteAdmitted.is_active()
@@ -252,7 +252,8 @@ impl NodeTiming {
         self.admitted_bytes -= bytes;
     }
 
-    /// Rule: a node records its peers' progress every 20 commit times, within 2 to 10 s. Each record is a sync that clients wait for.
+    /// Rule: a node records the other nodes' commit numbers at an interval of 20 times its sync time, within 2 to 10 s. Otherwise, on a
+    /// slow disk, the syncs of these records would delay clients.
     #[must_use]
     pub fn progress_every_ms(&self) -> u64 {
         let sync_ms = self.slow_sync_ms().filter(|_| !Mutant::ProgressAtFixedRate.is_active());
@@ -260,7 +261,8 @@ impl NodeTiming {
     }
 }
 
-/// Rule: only a write clears a suspicion that a write caused. A node with a hung disk still serves reads and probes.
+/// Rule: only a response from the node's writer clears a suspicion that a write caused. Otherwise a read or a probe would clear the
+/// suspicion of a node whose disk hangs, because such a node still serves both.
 fn proves_writer(access: Access) -> bool {
     access == Access::Write || Mutant::ProbeClearsHungDisk.is_active()
 }

@@ -85,7 +85,8 @@ impl RepairPace {
         (keys, bytes)
     }
 
-    /// Rule: background work moves only what the link carries in a moment. Clients' messages queue behind it.
+    /// Rule: repair works on only as many bytes at once as it moves in 250 ms. Otherwise clients' messages would queue behind it on a slow
+    /// link.
     fn fits(&self, bytes: u64) -> bool {
         bytes <= self.bytes.size() || Mutant::RepairFloodsLink.is_active()
     }

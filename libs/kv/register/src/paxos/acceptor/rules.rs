@@ -5,24 +5,25 @@ use crate::mutants::Mutant;
 use crate::paxos::ballot::Ballot;
 use crate::state::Record;
 
-/// Rule: a prepare must be strictly above every ballot seen. A ballot that is promised twice lets two changes through.
+/// Rule: a node promises a ballot only if it is strictly above every ballot that the node has promised or accepted for the key. Otherwise a
+/// ballot could be promised twice, and let two changes through.
 pub(super) fn may_promise(ballot: Ballot, highest: Ballot) -> bool {
     ballot > highest || ballot == highest && Mutant::EqualBallotPromised.is_active()
 }
 
-/// Rule: an accept below the promise is rejected. The proposer that got the promise builds on the state that it was shown, and would
-/// overwrite this change without having seen it.
+/// Rule: a node rejects an accept whose ballot is below its promise. Otherwise the coordinator that got the promise, and builds on the
+/// state that it was shown, would overwrite that change without having seen it.
 pub(super) fn keeps_promise(ballot: Ballot, promised: Ballot) -> bool {
     ballot >= promised || Mutant::PromiseIgnored.is_active()
 }
 
-/// Rule: a blind write must not lower the key's fencing token, or a former lock holder could write again.
+/// Rule: a node rejects a blind write that would lower the key's fence. Otherwise a former lock holder could write again.
 pub(super) fn keeps_fence(proposed: u64, stored: u64) -> bool {
     proposed >= stored || Mutant::BlindOverFence.is_active()
 }
 
-/// Rule: a rejection for a fence promises a higher ballot. The fence may be that of an unfinished write, and go with it when a repair
-/// replaces the record. A late duplicate would then store a write that was reported as failed, or was made again.
+/// Rule: before a node rejects a write for a fence, it durably promises a higher ballot. Otherwise, if the fence belongs to an unfinished
+/// write that a repair later replaces, the node would accept a late copy of a write that was reported as failed, or was made again.
 pub(super) fn promise_after_fence(rejected: Ballot, promised: Ballot) -> Ballot {
     if Mutant::FenceRejectionForgotten.is_active() {
         return promised;
@@ -35,8 +36,10 @@ pub(super) fn promise_after_fence(rejected: Ballot, promised: Ballot) -> Ballot 
     Ballot { time, incarnation }
 }
 
-/// Rule: a duplicate accept grants a reservation only by promising it, because the proposer will skip its next prepare. Returns whether it
-/// is granted, and the promise to store.
+/// Rule: a node that gets an accept a second time grants its reserved ballot only by promising that ballot. Otherwise the coordinator would
+/// skip its next prepare on the strength of a promise that the node has not made.
+///
+/// Returns whether the reservation is granted, and the promise to store.
 pub(super) fn reserve_again(reserve: Ballot, promised: Ballot) -> (bool, Ballot) {
     if Mutant::ReservationByRepetition.is_active() {
         return (true, promised);
@@ -44,22 +47,25 @@ pub(super) fn reserve_again(reserve: Ballot, promised: Ballot) -> (bool, Ballot)
     (reserve >= promised, promised.max(reserve))
 }
 
-/// Rule: a repair replaces only an older state. A hint may arrive long after newer writes.
+/// Rule: a repair replaces only an older state. Otherwise a hint that arrives late would undo newer writes.
 pub(super) fn repair_is_newer(ballot: Ballot, accepted: Ballot) -> bool {
     lww::wins(ballot, accepted) || Mutant::HintOverNewer.is_active()
 }
 
-/// Rule: a repair at or below the floor is ignored. It could bring back a value whose tombstone was collected.
+/// Rule: a node ignores a repair whose ballot is at or below its floor. Otherwise the repair could bring back a value whose tombstone was
+/// collected.
 pub(super) fn repair_is_above_floor(ballot: Ballot, floor: Ballot) -> bool {
     ballot > floor || Mutant::InstallBelowFloor.is_active()
 }
 
-/// Rule: a record that is only a promise still reports the floor. Otherwise a prepare would hide that a state was dropped.
+/// Rule: a node reports its floor also for a key of which it holds only a promise. Otherwise a prepare would hide that the node has dropped
+/// a state of that key.
 pub(super) fn reports_floor(record: &Record) -> bool {
     record.accepted.is_zero() && !Mutant::FloorClearedByPromise.is_active()
 }
 
-/// Rule: dropping a hint raises the floor. Otherwise the node would break its promises, and testify that the key never existed.
+/// Rule: a spare that drops a hint raises its floor to the record's highest ballot. Otherwise it would forget its promises, and report that
+/// the key never existed.
 pub(super) fn floor_after_handoff(record: &Record, floor: Ballot) -> Ballot {
     if Mutant::ForgetWithoutFloor.is_active() {
         return floor;
@@ -67,7 +73,8 @@ pub(super) fn floor_after_handoff(record: &Record, floor: Ballot) -> Ballot {
     floor.max(record.highest_ballot())
 }
 
-/// Rule: retiring a tombstone raises an empty record's floor. A promise is not enough, because repairs bypass promises.
+/// Rule: in the first phase of a tombstone's collection, a node without a state of the key raises that key's floor to the tombstone's
+/// ballot. Otherwise a late repair could store the deleted value there, because a mere promise does not stop repairs.
 pub(super) fn floor_after_retire(record: &Record, tombstone: Ballot) -> Ballot {
     if Mutant::CollectedOnPromise.is_active() {
         return record.floor;
@@ -75,7 +82,8 @@ pub(super) fn floor_after_retire(record: &Record, tombstone: Ballot) -> Ballot {
     record.floor.max(tombstone)
 }
 
-/// Rule: dropping a tombstone raises the floor. Otherwise a delayed write could bring the deleted value back.
+/// Rule: a node that drops a tombstone raises its floor to the record's highest ballot. Otherwise a delayed write could bring the deleted
+/// value back.
 pub(super) fn floor_after_collection(record: &Record, floor: Ballot) -> Ballot {
     if Mutant::CollectedWithoutFloor.is_active() {
         return floor;

@@ -40,7 +40,8 @@ impl Operation {
         if let Err(violation) = self.check_proposal(ballot, basis) {
             return self.fail_on_violation(cx, violation);
         }
-        // A fallback node (spare) that has promised in place of a primary replica (home) also gets the accept. No other spare does.
+        // If all homes have promised, the spares get no accept, because they would only have to hand it off again. If a home is missing,
+        // the accept goes to the spares at once, instead of waiting for that home a second time.
         let spares = if basis == Basis::Promises {
             let lists = &self.members.lists;
             let homes_reported = self.round.reported().filter(|rank| *rank < lists.homes());
@@ -86,6 +87,8 @@ impl Operation {
         if self.round.waiting() > 0 && (!quorum_impossible || all_may_reject) && !is_preempted {
             return;
         }
+        // The spares can still complete the quorum at this ballot, which is cheaper than learning the outcome. A rejection shows that a
+        // higher ballot exists, and then a spare that accepted ours would only leave more in doubt.
         if self.round.rejections() == 0 && self.has_unused_spares() {
             return self.send_to_spares(cx);
         }
@@ -114,6 +117,8 @@ impl Operation {
             }
             Purpose::Confirm { answer } => self.respond(cx, answer, acks),
             Purpose::Abort { .. } => {
+                // A quorum now holds a state without the lost change, at a higher ballot, so no prepare can ever pick that change up. Only
+                // now is it safe to make it again.
                 self.seen = self.seen.max(ballot);
                 self.begin(cx, Next::Begin);
             }
@@ -135,13 +140,18 @@ impl Operation {
             Purpose::Change { .. } if basis == Basis::Cache && self.round.had_no_effect() && !may_preempt => {
                 self.begin(cx, Next::Begin);
             }
+            // No node has stored this proposal, so a retry cannot apply it twice. That does not help an adoption or an abort: the earlier
+            // change that it was to resolve is still in doubt.
             _ if self.round.had_no_effect() && !matches!(purpose, Purpose::Adopt { .. } | Purpose::Abort { .. }) => {
                 self.back_off(cx, Next::Begin);
             }
+            // This round made no change of the client's, so there is no outcome to learn.
             Purpose::Confirm { .. } => self.back_off(cx, Next::Prepare),
             Purpose::Change { answer } => {
                 self.back_off(cx, learn_before_retry(UnresolvedChange::new(ballot, basis, answer)))
             }
+            // The verdict on the lost change holds only once it is chosen. Another coordinator may have chosen the opposite meanwhile, so
+            // look again.
             Purpose::Adopt { lost } | Purpose::Abort { lost } => self.back_off(cx, Next::Learn(lost)),
         }
     }
@@ -160,7 +170,8 @@ impl Operation {
     }
 }
 
-/// Rule: a change that some node may have accepted is not simply retried. Another proposer may complete it, so it would apply twice.
+/// Rule: a coordinator does not simply retry a change that some node may have accepted, but first learns its outcome by a prepare at a
+/// higher ballot. Otherwise another coordinator could complete the first attempt, and the change would take effect twice.
 fn learn_before_retry(lost: UnresolvedChange) -> Next {
     if Mutant::SilentRetry.is_active() {
         return Next::Begin;

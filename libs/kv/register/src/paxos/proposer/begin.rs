@@ -17,6 +17,7 @@ impl Operation {
             }
             Next::Begin if self.must_prepare() => self.begin_prepare(cx),
             Next::Begin => {
+                // Writes that run beside this one take new ballots, which would overtake the reserved one and get it rejected.
                 if self.concurrent || !self.try_fast_path(cx) {
                     self.begin_uncached(cx);
                 }
@@ -72,9 +73,12 @@ impl Operation {
         if !self.may_retry(cx) {
             return self.give_up(cx, "the deadline has passed");
         }
+        // A rejection means contention, which a retry can overcome. So only a round that failed for lack of room alone ends early.
         if self.round.lacks_room && self.round.rejections() == 0 && self.tries >= RETRIES_WITHOUT_ROOM {
             return self.give_up(cx, "too few nodes have room");
         }
+        // The next ballot must exceed the one that beat ours. If its coordinator's clock is ahead, our own clock would not get there, and
+        // the retry would be rejected again.
         self.seen = self.seen.max(self.round.higher);
         let (other, own) = (self.round.higher.incarnation, cx.coordinator.clock.incarnation());
         let after_ms = cx.coordinator.pause_ms(self.tries, is_preferred(&self.key, other, own));

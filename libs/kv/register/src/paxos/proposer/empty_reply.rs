@@ -13,8 +13,9 @@ use crate::mutants::{Mutant, ScriptedMutant};
 use crate::paxos::ballot::Ballot;
 
 impl Operation {
-    /// Rule: an empty reply proves nothing if the node may have dropped a newer state. It may be the only node that this quorum shares with
-    /// the one that chose that state.
+    /// Rule: an empty reply whose floor is above every reported ballot counts only if an earlier round of the same operation saw that floor
+    /// on that node. Otherwise a handoff could hide the key, or with `RF=3` a refill and a handoff could: the node that has dropped the
+    /// newest state may be the only one that this quorum shares with the quorum that chose it.
     pub(super) fn may_miss_state(&self, evidence: &Evidence) -> bool {
         match self.phase {
             Phase::Read if Mutant::ForgottenWitnessInRead.is_active() => false,
@@ -44,7 +45,8 @@ impl Operation {
     }
 }
 
-/// Rule: a second empty reply counts only under the same floor. Otherwise the node may have got the key and dropped it in between.
+/// Rule: a node's second empty reply confirms its first only if both have the same floor. Otherwise the node may have got the key and
+/// dropped it in between.
 fn is_same_floor(earlier: Option<&Ballot>, floor: Ballot) -> bool {
     earlier.is_some_and(|earlier| *earlier == floor || ScriptedMutant::AnyFloorConfirms.is_active())
 }

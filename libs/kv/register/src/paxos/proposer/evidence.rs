@@ -39,6 +39,8 @@ impl Evidence {
         replies: impl Iterator<Item = (usize, &'a Held)> + Clone,
         homes: usize,
     ) -> Result<Self, Ballot> {
+        // The highest ballot wins, however few nodes hold it. Any chosen state is on at least one node of this quorum, so a lower ballot
+        // could be one that has already been replaced.
         let newest = lww::winner(replies.clone().map(|(_, held)| held.accepted));
         let mut evidence = Self {
             newest,
@@ -54,6 +56,7 @@ impl Evidence {
             homes_reported += usize::from(rank < homes);
             evidence.floor = evidence.floor.max(held.floor);
             evidence.fence = evidence.fence.max(held.state.as_ref().map_or(0, |state| state.fence));
+            // A floor up to the newest ballot is harmless: whatever that node has dropped is no newer than a state that we have.
             if held.floor > newest {
                 evidence.unresolved.insert(rank, held.floor);
             }
@@ -64,6 +67,7 @@ impl Evidence {
             evidence.holders.push(rank);
             match &evidence.state {
                 None => evidence.state.clone_from(&held.state),
+                // A ballot is proposed only once, so two states under it mean corruption. Picking one would spread it.
                 Some(state) if held.state.as_ref() != Some(state) => return Err(newest),
                 Some(_) => {}
             }

@@ -14,6 +14,7 @@ impl Operation {
     /// Applies the command to the cached state, and proposes the result at the reserved ballot. Returns false if the command needs the
     /// normal path.
     pub(super) fn try_fast_path(&mut self, cx: &mut Context<'_>) -> bool {
+        // The entry is removed, not copied. If two changes used one reserved ballot, nodes could hold different states under it.
         let Some(cached) = cx.coordinator.memory.take(&self.key) else {
             return false;
         };
@@ -21,17 +22,21 @@ impl Operation {
         // A change happens at the time of its ballot, and the reserved one is in the past. So nothing may depend on time.
         let timeless = self.command.is_timeless_change() && state.expires_at_ms.is_none();
         let fresh = cached.is_fresh(cx.now_unix_ms);
+        // Another attempt at this request may have taken effect. Only the prepare path checks for that, and returns the earlier result.
         let made_before = self.other_attempts_from.is_some() || state.lineage.made_by(self.request()).is_some();
         if !timeless || !fresh || made_before || self.consistency == Consistency::One {
             return false;
         }
-        // Rule: a blind write takes a new ballot, which costs no further round. Another coordinator's blind write may have passed the
-        // reserved one, and would hide the outcome if a node stays silent. No blind write passes a fence.
+        // Rule: a blind write takes a new ballot instead of the reserved one, and its lineage still lists the cached changes. Otherwise its
+        // ballot could be below that of another coordinator's put, which would hide its outcome if a node stayed silent.
+        //
+        // The new ballot costs no further round. A key with a fence keeps the reserved one, because no blind write passes a fence.
         if self.may_write_blindly() && state.fence == 0 {
             self.begin_blind(cx, cached.state.lineage);
             return true;
         }
-        // For the same reason, other changes prepare while a home is silent but not yet suspected, as it would get their accept.
+        // Rule: after a change that needed the spare, the reserved ballot is used only if a home is suspected. Otherwise the accept would
+        // go to a home that is silent but not yet suspected, and another coordinator's put at a higher ballot could hide its outcome.
         if cached.needed_spare && self.members.suspected_home().is_none() {
             return false;
         }
@@ -70,7 +75,8 @@ impl Operation {
         useful.then(|| cx.coordinator.clock.ballot(cx.now_unix_ms))
     }
 
-    /// Rule: a reservation replaces a prepare, so it too needs the promises of a quorum.
+    /// Rule: a coordinator uses a reserved ballot only if a quorum has promised it. Otherwise its next change, which skips the prepare,
+    /// could overwrite a change that it has not seen.
     fn is_reservation_granted(&self) -> bool {
         self.members.lists.is_quorum(self.round.reserved()) || Mutant::ReservationNotGranted.is_active()
     }
@@ -102,6 +108,7 @@ impl Operation {
             return;
         };
         let copies = evidence.holders.len();
+        // A read commits nothing, so a rejection may rest only on a state that is chosen already. One on a minority could still vanish.
         let certain = self.is_conclusive(&evidence);
         let found = evidence.state.filter(|_| certain).and_then(|state| {
             let rejection = command::timeless_rejection(&self.command, &state, self.request())?;
@@ -121,7 +128,8 @@ impl Operation {
     }
 }
 
-/// Rule: a command is never rejected on the cached state alone, because another coordinator may have changed the key since.
+/// Rule: a coordinator never rejects a command on its cached state alone. Otherwise it could reject a CAS that should succeed, because
+/// another coordinator has changed the key since.
 fn rejection_needs_quorum() -> bool {
     !Mutant::RefusalFromMemory.is_active()
 }

@@ -14,11 +14,14 @@ use crate::state::{Descent, Lineage};
 
 impl Operation {
     pub(super) fn begin_learn(&mut self, cx: &mut Context<'_>, lost: UnresolvedChange) {
+        // The ballot must exceed that of the lost change. The nodes that promise it then reject a delayed accept of that change, so it
+        // cannot reach a quorum after we have looked.
         match self.next_ballot_above(cx, self.seen.max(lost.ballot)) {
             Ok(ballot) => {
                 let phase = Phase::Learn { lost, ballot };
                 self.start_round(cx, phase, Request::Prepare { ballot }, self.spares_at_once);
             }
+            // Unlike elsewhere, this is not `Unavailable`, which would tell the client that nothing was changed.
             Err(error) => self.end(
                 cx,
                 Outcome::Unknown {
@@ -39,6 +42,8 @@ impl Operation {
             }
             return;
         };
+        // The change may be in a state that a spare has just handed off and dropped. Judging without that state could abort a change that
+        // was chosen, and then make it again.
         if self.record_new_floors(&evidence, ballot) {
             return self.begin_learn(cx, lost.clone());
         }
@@ -48,6 +53,8 @@ impl Operation {
         let newest = evidence.newest;
         let state = evidence
             .with_fence()
+            // Even if the key is absent, an abort must commit something, or a later prepare could still find the change on a node outside
+            // this quorum.
             .unwrap_or_else(|| initial_tombstone(ballot, evidence.floor));
         let descent = match state.lineage.descent(lost.ballot) {
             // A state at a lower ballot cannot descend from our change.
@@ -69,6 +76,8 @@ impl Operation {
                     self.start_accept(cx, ballot, state, Purpose::Adopt { lost }, Basis::Promises);
                 }
             }
+            // The lineage is too short, or a blind write has cut it. A retry could apply the change twice, and reporting success could
+            // acknowledge a change that was never made.
             Descent::Unknown => {
                 self.unknown(
                     cx,
@@ -95,8 +104,8 @@ impl Operation {
     }
 }
 
-/// Rule: finding no state does not prove that the change failed. If a node has dropped records up to its ballot (the node's *floor*), it
-/// may have been chosen, deleted and collected.
+/// Rule: if a coordinator looks for its unacknowledged change and finds no state at all, but a floor at or above the change's ballot, it
+/// reports the outcome as unknown. Otherwise it would repeat a change that may have been chosen, deleted and collected.
 fn may_have_been_collected(evidence: &Evidence, lost: &UnresolvedChange) -> bool {
     evidence.newest.is_zero() && evidence.floor >= lost.ballot && !Mutant::LearnIgnoresDropped.is_active()
 }

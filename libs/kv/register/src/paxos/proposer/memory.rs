@@ -113,6 +113,7 @@ impl Memory {
         let entry = self.entries.entry(key.clone());
         if let Entry::Occupied(entry) = &entry {
             let (number, held) = entry.get();
+            // Operations can end out of order. The entry with the higher ballot is the newer one, and nodes would reject the other.
             if held.reserved > cached.reserved {
                 return;
             }

@@ -340,6 +340,7 @@ impl Operation {
                 self.advance(&mut cx);
             }
             Event::Wake { timer } => self.wake(&mut cx, timer),
+            // This belongs to a round that was abandoned. A promise or an ack for an earlier ballot says nothing about the current one.
             Event::Reply { .. } | Event::Failed { .. } => {}
         }
         cx.actions
@@ -409,6 +410,8 @@ impl Operation {
                     // A node that is slow now will probably be slow in the next round too.
                     self.round.late = true;
                     self.spares_at_once = true;
+                    // After a rejection, the operation needs a higher ballot anyway. An accept that a spare stored now would only leave the
+                    // outcome in doubt.
                     if self.round.rejections() == 0 {
                         self.send_to_spares(cx);
                     }

@@ -98,6 +98,7 @@ impl Operation {
 
     pub(super) fn end(&mut self, cx: &mut Context<'_>, outcome: Outcome) {
         self.phase = Phase::Ended;
+        // The key's state is in doubt, so the next change must read it from the nodes instead of the cache.
         if matches!(outcome, Outcome::Unknown { .. } | Outcome::Corrupt { .. }) {
             cx.coordinator.memory.take(&self.key);
         }

@@ -44,8 +44,9 @@ impl Operation {
         self.round.awaited().filter(|_| applies).collect()
     }
 
-    /// Rule: a home is late only if another has responded, and as much time has passed again. If all are slow, a third copy of each
-    /// message only makes them slower.
+    /// Rule: a home is late, so that its request also goes to the spare, only after twice the time of the round's first response, and at
+    /// least 100 ms. It is not late while its response to a read is arriving. Otherwise, when all nodes are slow, a third copy of every
+    /// message would slow them down further.
     pub(super) fn defers_spare_timer(&mut self, cx: &Context<'_>) -> bool {
         let Some(pacing) = self.pacing.as_mut().filter(|_| !Mutant::SpareAtFixedTime.is_active()) else {
             return false;
@@ -56,8 +57,11 @@ impl Operation {
 
     /// The time of a write that the timers follow, or 0.
     ///
-    /// Rule: while the round has not tried a suspected node, that is at most a quarter of the time left. The measurement leaves this node
-    /// out, so it may be that of a single slow one. But the suspected node may have lost only one connection, and respond at once.
+    /// Rule: a round that has left out a suspected node waits for a slow node for at most half of the time left. Otherwise it could use up
+    /// its deadline on that node, although the suspected one may have lost only one connection, and would respond at once.
+    ///
+    /// The wait is twice this time, hence the quarter. The measurement leaves the suspected node out, so it may be that of a single slow
+    /// one.
     fn pace_ms(&self, cx: &Context<'_>) -> u64 {
         let write_ms = self.pacing.as_ref().map_or(0, |pacing| pacing.write_ms);
         if self.round.unsent().any(|rank| self.members.suspected[rank]) {
@@ -85,8 +89,8 @@ impl Operation {
         }
     }
 
-    /// Rule: a round is not repeated while its messages are on their way, as the new ones would queue behind them. It times out only if
-    /// one node has failed, and the others that it waits for are suspected.
+    /// Rule: a round waits for its messages until their connection times out, unless one node has failed and all others that it waits for
+    /// are suspected. Otherwise the round would be repeated, and its new messages would queue behind the old ones.
     pub(super) fn may_time_out(&self) -> bool {
         let has_failure = self.round.silent().len() > self.round.waiting();
         let is_hopeless = has_failure && self.round.awaited().all(|rank| self.members.suspected[rank]);
@@ -99,8 +103,8 @@ impl Operation {
         cx.now_unix_ms <= self.deadline_unix_ms - self.deadline_ms(usual_ms).saturating_sub(usual_ms)
     }
 
-    /// Rule: a preempted coordinator backs off in measured rounds, so that its competitor can finish. After a shorter pause, the two
-    /// would preempt each other until their deadlines.
+    /// Rule: a coordinator that another one has preempted backs off for one to four rounds, as measured on the nodes. Otherwise, on slow
+    /// nodes, its competitor could not finish either, and the two would preempt each other until their deadlines.
     pub(super) fn duel_round_ms(&self, cx: &Context<'_>) -> Option<u64> {
         // A refill's floor is no competitor, and neither is a write that shares this one's turn. A read or a repair of this coordinator is.
         let is_competitor = ![0, u64::MAX].contains(&self.round.higher.incarnation) && !self.concurrent;

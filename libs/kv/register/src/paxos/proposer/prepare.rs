@@ -40,11 +40,16 @@ impl Operation {
             return self.back_off(cx, Next::Prepare);
         }
         let Some(evidence) = self.evidence(cx, Consistency::Quorum) else {
+            // There is no quorum of promises yet. The phase is checked because `evidence` ends the operation if it finds corruption, and a
+            // backoff would revive it.
             if matches!(self.phase, Phase::Prepare { .. }) && self.round.waiting() == 0 {
                 self.back_off(cx, Next::Prepare);
             }
             return;
         };
+        // A node may have handed off and dropped a state that is newer than all in these promises, and a proposal would then overwrite that
+        // state unseen. Ask again: if its floor stays the same, the node has held nothing in between. Nobody competes, so there is no
+        // backoff.
         if self.record_new_floors(&evidence, ballot) {
             return self.begin_prepare(cx);
         }
@@ -56,15 +61,19 @@ impl Operation {
         let copies = evidence.holders.len();
         // No floor is new, so an empty quorum shows that the key is absent.
         let agreed = evidence.newest.is_zero() || self.is_conclusive(evidence);
+        // The newest state may be a blind write that reached a node without the key's fence. Building on it as it is would erase the fence,
+        // and let a former lock holder write again.
         let state = evidence.with_fence();
         let earlier = self.earlier_attempt(state.as_ref(), evidence.floor);
         let Applied { next, answer } = match (&earlier, &state) {
+            // Applying the command could make the change twice, and rejecting it could deny a change that was made.
             (EarlierAttempt::Unknown, _) => {
                 return self.unknown(
                     cx,
                     "an earlier attempt may have taken effect: what the key remembers does not reach back to it",
                 );
             }
+            // The client gets the result of that attempt. A CAS that was applied again would fail on its own earlier change.
             (EarlierAttempt::Made(made), Some(state)) => command::repeated(&self.command, state, *made, ballot),
             _ => command::apply(&self.command, state.as_ref(), ballot, self.request()),
         };
@@ -72,7 +81,8 @@ impl Operation {
             return self.unknown(cx, command::RESULT_FORGOTTEN);
         }
         let is_new = matches!(earlier, EarlierAttempt::NotMade) && answer.reports_change();
-        // A minority may have accepted an earlier attempt, which could still be chosen. Do not respond until that is ruled out.
+        // An earlier attempt may lie on a node outside this quorum, where a later prepare could find and complete it. If we told the client
+        // that nothing has changed, that would turn out false. Committing the current state at our higher ballot rules the attempt out.
         let may_still_be_chosen =
             self.retry.may_be_repetition() && !self.command.is_read() && !matches!(earlier, EarlierAttempt::Made(_));
         let next = next.map(|mut next| {
@@ -91,7 +101,8 @@ impl Operation {
                 self.chosen = state.map_or(ChosenState::Nothing, ChosenState::Found);
                 self.respond(cx, answer, copies);
             }
-            // Nothing changes, but the state must be chosen before a response may depend on it.
+            // Nothing changes, but the response depends on a state that may be on only a minority. A later read could miss that state and
+            // contradict the response, so it is committed first.
             None => {
                 let state = state.unwrap_or_else(|| initial_tombstone(ballot, evidence.floor));
                 self.start_accept(cx, ballot, state, Purpose::Confirm { answer }, Basis::Promises);
@@ -135,8 +146,8 @@ pub(super) fn initial_tombstone(ballot: Ballot, floor: Ballot) -> State {
     }
 }
 
-/// Rule: every change first searches the state for its own request id. A client retries when a response is lost, and the change must not
-/// take effect twice.
+/// Rule: before a coordinator applies a change, it searches the lineage of the newest state for the change's request id. Otherwise a change
+/// that a client retries after a lost response would take effect twice.
 fn must_deduplicate(command: &Command) -> bool {
     !command.is_read() && !Mutant::RetryTwice.is_active()
 }

@@ -18,6 +18,7 @@ const MAX_READ_ROUNDS: u32 = 3;
 impl Operation {
     pub(super) fn on_read_reply(&mut self, cx: &mut Context<'_>) {
         let unmatched = self.round.resolve_digests(self.full_reads());
+        // A digest that matches no state shows only that the home differs, not whether it is newer or older. That takes its full record.
         if !unmatched.is_empty() {
             for rank in unmatched {
                 self.send(cx, rank, Request::Read);
@@ -51,6 +52,9 @@ impl Operation {
             return self.respond(cx, answer, copies);
         }
         if evidence.newest.is_zero() {
+            // No node has a state, but one with a new floor may have just handed the key off to a home that was read too early. So the read
+            // is repeated. Handoffs of other keys raise that floor too, and could keep it going for ever; a prepare ends that, because a
+            // promise fixes the floor that the node reports for this key.
             return match self.record_new_floors(&evidence, Ballot::ZERO) {
                 false => self.respond(cx, answer, copies),
                 true if self.round.number < MAX_READ_ROUNDS => self.begin(cx, Next::Begin),
@@ -79,7 +83,8 @@ impl Operation {
     }
 }
 
-/// Rule: an expiry is reported only once its tombstone is chosen. Otherwise a coordinator with a slower clock would return the value again.
+/// Rule: a value is reported as expired only once a tombstone for it is chosen. Otherwise a coordinator with a slower clock would return
+/// the value again.
 fn must_commit_expiry(is_expired: bool) -> bool {
     is_expired && !Mutant::ExpiryByOwnClock.is_active()
 }

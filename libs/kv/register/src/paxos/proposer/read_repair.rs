@@ -53,6 +53,8 @@ impl Operation {
 
     /// Sends a state that only a minority holds to the other nodes, as an accept at its original ballot.
     fn write_back(&mut self, cx: &mut Context<'_>, holders: &[usize], ballot: Ballot, state: State, answer: Answer) {
+        // This is an accept and not an install, because the state is not chosen yet, so the nodes must keep their promises. It keeps its
+        // original ballot, so the write-back only completes the unfinished write and needs no prepare.
         let request = Request::Accept {
             ballot,
             state,
@@ -81,7 +83,8 @@ impl Operation {
     }
 }
 
-/// Rule: a read returns a state only once a quorum holds it. Otherwise a later read could reach other nodes, and return an older one.
+/// Rule: a read returns a state only once a quorum holds it, and first writes it back if necessary. Otherwise a later read could reach
+/// other nodes, and return an older state.
 fn must_write_back(command: &Command, is_on_quorum: bool) -> bool {
     if Mutant::NoWriteBack.is_active() || Mutant::InspectionWithoutWriteBack.is_active() && *command == Command::Inspect
     {

@@ -23,6 +23,8 @@ impl Operation {
             actions: Vec::new(),
         };
         self.seen = self.seen.max(self.round.higher);
+        // The floors are kept by rank, and a rank may now mean another node. An old entry could confirm an empty reply that was seen only
+        // once.
         self.unresolved = UnresolvedFloors::new();
         self.spares_at_once = members.suspected_home().is_some();
         self.round = Round::new(self.round.number, Request::Read, members.lists.voters());
@@ -54,10 +56,9 @@ impl Operation {
         })
     }
 
-    /// Rule: while the old and the new list both vote, every accept follows a prepare: no blind write, fast path or write-back.
-    ///
-    /// The new nodes lack the old list's promises, and the new ring's minimum ballot (`bar`) is not in force yet. A majority of them could
-    /// accept a ballot that the old list rejects. It would count as chosen in the new ring, below a change that may still surface.
+    /// Rule: in the joint phase, every accept follows its own prepare, also for puts, reserved ballots and a read's write-back. Otherwise
+    /// the new list, which lacks the old list's promises and has no bar yet, could accept a ballot that the old list rejects. That change
+    /// would count as chosen in the new ring, below a half-done one that may still surface.
     pub(super) fn must_prepare(&self) -> bool {
         self.members.lists.is_joint() && !Mutant::UnpreparedWhileJoint.is_active()
     }
@@ -71,6 +72,7 @@ impl Operation {
         // While joint, the future homes got the accept itself.
         for &rank in lists.future_homes().iter().filter(|rank| **rank >= lists.homes()) {
             let is_down = self.members.suspected.get(rank) == Some(&true);
+            // Nobody waits for this copy. If it is lost, verification finds the difference before the new list decides alone.
             if !is_down && !self.round.acked().any(|acked| acked == rank) {
                 cx.actions.push(Action::Send {
                     round: FIRE_AND_FORGET,
@@ -85,7 +87,8 @@ impl Operation {
     }
 }
 
-/// Rule: a change starts over on a new ring only if its accept certainly had no effect. Otherwise it could apply once on each ring.
+/// Rule: a change starts over on a new ring only if its accept certainly had no effect. In any other case, the coordinator first learns its
+/// outcome. Otherwise the change could take effect once on each ring.
 fn may_restart_on_new_ring(accept: &Round) -> bool {
     accept.had_no_effect() || Mutant::MovedWithoutLearning.is_active()
 }

@@ -245,7 +245,8 @@ impl Round {
 }
 
 impl Slot {
-    /// Rule: a digest stands in only for a state with that digest. Otherwise a stale replica would count towards the newest state's quorum.
+    /// Rule: a home's digest counts only for a state that has this very digest. Otherwise a stale home would count towards the quorum of
+    /// the newest state.
     fn matches_digest(&self, digest: u64) -> bool {
         match self {
             Self::Held(Held {
@@ -257,7 +258,8 @@ impl Slot {
         }
     }
 
-    /// Rule: only a rejected or undelivered request certainly had no effect. After a timeout, the node may have stored it, or still may.
+    /// Rule: a request counts as having had no effect only if the node rejected it or certainly never got it. Otherwise a change that timed
+    /// out would be repeated or reported as failed, although the node has stored it or still may.
     fn had_no_effect(&self) -> bool {
         match self {
             Self::Unsent | Self::Rejected => true,

@@ -24,6 +24,8 @@ impl Operation {
     ) {
         // Spares that are called at once stand in for the home that the previous round missed.
         let missed = spares.then(|| self.missing_home(None)).flatten();
+        // Each round has a new number and an empty tally. A late reply to an earlier round answers another request, and must not count
+        // towards this quorum.
         self.round = Round::new(self.round.number + 1, request, self.members.lists.voters());
         self.phase = phase;
         for rank in holders {
@@ -38,8 +40,11 @@ impl Operation {
         self.set_round_timers(cx);
     }
 
-    /// Rule: an accept without a prepare goes to a suspected home last. Its ballot may be below an earlier blind write. If all its
-    /// recipients reject it, the change starts over. If one stays silent, that write hides the outcome.
+    /// Rule: an accept without a prepare goes last to a home that is suspected or not admitted yet, and does not go there at all while the
+    /// other nodes reject it. Otherwise that home's silence would leave open whether it has accepted, and another coordinator's put at a
+    /// higher ballot would hide the outcome.
+    ///
+    /// If all recipients reject the accept, the change can simply start over.
     fn is_withheld(&self, rank: usize) -> bool {
         let (lists, suspected) = (&self.members.lists, &self.members.suspected);
         suspected[rank]
@@ -86,6 +91,7 @@ impl Operation {
         if matches!(self.phase, Phase::Read) && (self.full_reads()..self.members.lists.homes()).contains(&rank) {
             request = Request::ReadDigest;
         }
+        // The hint marks the record as one that the spare holds for a home, so that handoff finds it and moves it there.
         if let Request::Accept { hint_for, .. } = &mut request
             && !self.members.lists.is_any_home(rank)
         {

@@ -43,8 +43,8 @@ pub fn may_copy(document: &Document) -> bool {
     document.stage() == Stage::Settled && document.ring.may_be_missing() > 0
 }
 
-/// Rule: a node rejects every prepare and accept up to a refill's bar, also for keys that it holds. Otherwise a late accept would form a
-/// quorum with a vote of the lost disk, after the key was copied.
+/// Rule: before a refill copies keys, the other nodes raise their bar to the refill's floor: they reject every prepare and accept up to it,
+/// also for keys that they hold. Otherwise a late accept could form a quorum with a vote of the lost disk, after the key was copied.
 #[must_use]
 pub fn with_bar(mut rules: RingRules, bar: Ballot) -> RingRules {
     if !ScriptedMutant::BarIgnored.is_active() {
@@ -53,8 +53,8 @@ pub fn with_bar(mut rules: RingRules, bar: Ballot) -> RingRules {
     rules
 }
 
-/// Rule: the spares are read before the homes. A handoff moves a record from a spare to the homes, so the other order can miss it in both
-/// places.
+/// Rule: a refill lists the spares before the homes. Otherwise a handoff between the two listings, which moves a write from a spare to the
+/// homes, would hide that write from both.
 #[must_use]
 pub fn read_order() -> [Role; 2] {
     if ScriptedMutant::HomesReadFirst.is_active() {
@@ -63,9 +63,12 @@ pub fn read_order() -> [Role; 2] {
     [Role::Spare, Role::Home]
 }
 
-/// Rule: the node needs nothing of a key whose holders are no quorum even with the lost disk. Such a write was never chosen, and committing
-/// it would need room on nodes that may be full.
+/// Rule: a refill skips a key only if the nodes that hold it are no quorum even together with the lost disk. Otherwise it could lose a
+/// write that the lost disk acknowledged.
+///
+/// Such a write was never chosen, and committing it would need room on nodes that may be full.
 pub fn was_never_chosen(others: impl Iterator<Item = (Role, Holding)> + Clone) -> bool {
+    // A damaged record counts as a holder, and so does the lost disk, because either may have held the write.
     let holders = others.clone().filter(|(_, holding)| *holding != Holding::Nothing);
     let lost_disk = usize::from(!ScriptedMutant::LostVoteNotCounted.is_active());
     holders.count() + lost_disk < majority(others.count() + 1)
@@ -81,17 +84,20 @@ pub fn is_at_rest(mut others: impl Iterator<Item = (Role, Holding)> + Clone) -> 
     })
 }
 
-/// Rule: a key is not at rest while a spare may hold another state than its homes. That one may have been chosen with the lost disk.
+/// Rule: a key is not at rest while a spare may hold another state than the homes. Otherwise the refill could lose a write that the spare
+/// and the lost disk acknowledged.
 fn spare_adds_nothing(home: Holding, spare: Holding) -> bool {
     spare == Holding::Nothing || spare == home || ScriptedMutant::SparesIgnored.is_active()
 }
 
-/// Rule: a key is not at rest while its homes differ. Either state may have been chosen with the lost disk.
+/// Rule: a key is not at rest while its other homes differ. Otherwise the refill could copy the older state, and lose a write that the lost
+/// disk acknowledged.
 fn homes_agree(first: Holding, other: Holding) -> bool {
     first == other || ScriptedMutant::FirstHomeTrusted.is_active()
 }
 
-/// Rule: a damaged key is not at rest. The node would get no copy, and report the key absent.
+/// Rule: a key is not at rest while a home's record of it is damaged. Otherwise the refilled node would get no copy, and report the key
+/// absent.
 fn is_readable(holding: Holding) -> bool {
     holding != Holding::Damaged || ScriptedMutant::DamageAtRest.is_active()
 }
@@ -111,6 +117,8 @@ pub fn decide_copy(
     if !is_own_refill(node, incarnation) {
         return None;
     }
+    // Only a record that was stored during this refill can outrank the copy. One from the old files may have a higher ballot and yet be an
+    // unfinished write, and the node drops it when it votes, which would leave it without the key.
     let is_from_refill = |record: &&Record| record.accepted > above || is_copy(record.accepted, record.promised, above);
     if record
         .filter(is_from_refill)
@@ -118,9 +126,13 @@ pub fn decide_copy(
     {
         return Some(Change::Nothing);
     }
+    // A state from above the floor would count for quorums at once, although nothing here shows that it is chosen. Such a key is rejected,
+    // and takes the slower path of `Refill`.
     if !has_dropped_nothing(node, above) || !is_copy(ballot, above, above) {
         return None;
     }
+    // The copy keeps its ballot, so it equals the other homes' records and needs no new commit. Its promise is the floor, which stands in
+    // for whatever the lost disk had promised, and marks the record as a copy.
     Some(Change::Put(Record {
         accepted: ballot,
         state: Some(state.clone()),
@@ -129,17 +141,20 @@ pub fn decide_copy(
     }))
 }
 
-/// Rule: a copy counts only in the refill that read it. The key may have been deleted and collected before the next one.
+/// Rule: a copy names the refill that read it, and a node takes it only during that refill. Otherwise a late copy could bring back a key
+/// that was deleted and collected before the node's next refill.
 fn is_own_refill(node: &NodeStatus, incarnation: u64) -> bool {
     node.incarnation == incarnation || ScriptedMutant::CopyOfEarlierRefill.is_active()
 }
 
-/// Rule: a node takes copies only until it drops a record, which raises its floor. A late copy would bring a collected key back.
+/// Rule: a node that is being refilled takes copies only until it drops a record, which raises its floor. Otherwise a late copy could bring
+/// back a key whose tombstone the node has collected.
 fn has_dropped_nothing(node: &NodeStatus, above: Ballot) -> bool {
     node.floor == above || ScriptedMutant::CopyAfterDrop.is_active()
 }
 
-/// Rule: a copy replaces no newer state of this refill, which the node may have acknowledged.
+/// Rule: a copy replaces no newer state that the node has stored during this refill. Otherwise a late copy would undo a write or a delete
+/// that the node has acknowledged.
 fn copy_is_newer(ballot: Ballot, accepted: Ballot) -> bool {
     ballot > accepted || ScriptedMutant::CopyOverNewer.is_active()
 }
