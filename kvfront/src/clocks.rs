@@ -20,7 +20,7 @@ use service::clock::WallClock;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use self::jumps::{JumpDetector, Reading, Trust};
+use self::jumps::{JumpDetector, Reading, WallClockStatus};
 
 /// The longest wait for the nodes' verdict on a jump. It takes one round trip.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -42,7 +42,7 @@ struct State {
     jumps: Option<JumpDetector>,
     /// The last reading of the wall clock, in Unix milliseconds, and the verdict on it.
     wall_ms: u64,
-    trust: Trust,
+    status: WallClockStatus,
     /// The highest reading of a node while starting. It may come from the same wrong clock, so it is merged only afterwards.
     unmerged: HlcTime,
 }
@@ -50,10 +50,10 @@ struct State {
 impl State {
     /// The time that the hybrid clock may follow, in Unix milliseconds.
     fn trusted_ms(&self) -> u64 {
-        match self.trust {
-            Trust::Starting => 0,
-            Trust::Confirmed => self.wall_ms,
-            Trust::Jumped { projected_ms } => projected_ms.min(self.wall_ms),
+        match self.status {
+            WallClockStatus::Starting => 0,
+            WallClockStatus::Confirmed => self.wall_ms,
+            WallClockStatus::Jumped { projected_ms } => projected_ms.min(self.wall_ms),
         }
     }
 }
@@ -73,7 +73,7 @@ impl Clocks {
             coordinator,
             jumps: None,
             wall_ms: 0,
-            trust: Trust::Confirmed,
+            status: WallClockStatus::Confirmed,
             unmerged: HlcTime::ZERO,
         };
         Self {
@@ -100,9 +100,9 @@ impl Clocks {
     #[must_use]
     pub fn now_unix_ms(&self) -> u64 {
         let state = self.current();
-        match state.trust {
-            Trust::Starting => state.wall_ms,
-            Trust::Confirmed | Trust::Jumped { .. } => state.trusted_ms(),
+        match state.status {
+            WallClockStatus::Starting => state.wall_ms,
+            WallClockStatus::Confirmed | WallClockStatus::Jumped { .. } => state.trusted_ms(),
         }
     }
 
@@ -127,7 +127,7 @@ impl Clocks {
     /// The reading is too far ahead of this machine's clock; it was not merged.
     pub fn observe(&self, other: HlcTime) -> Result<(), SkewError> {
         let mut state = self.current();
-        if state.trust == Trust::Starting {
+        if state.status == WallClockStatus::Starting {
             state.coordinator.clock.clone().observe(other, state.wall_ms)?;
             state.unmerged = state.unmerged.max(other);
             return Ok(());
@@ -174,18 +174,18 @@ impl Clocks {
 
     /// Whether the nodes have confirmed the wall clock, and it has not jumped since.
     pub(crate) fn is_confirmed(&self) -> bool {
-        self.current().trust == Trust::Confirmed
+        self.current().status == WallClockStatus::Confirmed
     }
 
     /// The jump of this machine's clock for which requests fail, if there is one.
     pub(crate) fn error(&self) -> Option<ClockError> {
         let set_back = self.ahead_of_wall_ms().map(|ahead_ms| ClockError::SetBack { ahead_ms });
         let state = self.current();
-        match state.trust {
-            Trust::Jumped { projected_ms } => Some(ClockError::Jumped {
+        match state.status {
+            WallClockStatus::Jumped { projected_ms } => Some(ClockError::Jumped {
                 by_ms: state.wall_ms.wrapping_sub(projected_ms).cast_signed(),
             }),
-            Trust::Starting | Trust::Confirmed => set_back,
+            WallClockStatus::Starting | WallClockStatus::Confirmed => set_back,
         }
     }
 
@@ -196,10 +196,10 @@ impl Clocks {
         }
     }
 
-    /// Records that a majority of the nodes has agreed with the wall clock since `asked_at`.
-    pub(crate) fn confirm(&self, asked_at: Reading) {
+    /// Records that a majority of the nodes has agreed with the wall clock since `requested_at`.
+    pub(crate) fn confirm(&self, requested_at: Reading) {
         if let Some(jumps) = &mut self.lock().jumps {
-            jumps.confirm(asked_at, self.reading());
+            jumps.confirm(requested_at, self.reading());
         }
         let unmerged = std::mem::take(&mut self.lock().unmerged);
         // A reading that fails now was from before a correction.
@@ -229,12 +229,15 @@ impl Clocks {
     fn current(&self) -> MutexGuard<'_, State> {
         let mut state = self.lock();
         let now = self.reading();
-        let trust = state.jumps.as_ref().map_or(Trust::Confirmed, |jumps| jumps.check(now));
-        let is_jump = |trust| matches!(trust, Trust::Jumped { .. });
-        if is_jump(trust) != is_jump(state.trust) {
-            self.awaits_verdict.send_replace(is_jump(trust));
+        let status = state
+            .jumps
+            .as_ref()
+            .map_or(WallClockStatus::Confirmed, |jumps| jumps.check(now));
+        let is_jump = |status| matches!(status, WallClockStatus::Jumped { .. });
+        if is_jump(status) != is_jump(state.status) {
+            self.awaits_verdict.send_replace(is_jump(status));
         }
-        (state.wall_ms, state.trust) = (now.wall_ms, trust);
+        (state.wall_ms, state.status) = (now.wall_ms, status);
         state
     }
 

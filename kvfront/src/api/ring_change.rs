@@ -20,7 +20,7 @@ use crate::background::ring_progress::Progress;
 use crate::coordinator::{Coordinator, CoordinatorHandle};
 use crate::rebalance::{Rejection, request, role};
 use crate::ring::{Backend, quorum_of};
-use crate::transport::Room;
+use crate::transport::SpaceStatus;
 
 /// How long the response waits for the first response of a new node, so that it does not show the node as down.
 const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -151,7 +151,7 @@ pub(super) fn status(coordinator: &Coordinator, progress: Progress) -> ZonedStat
                 .filter(|_| health.suspected)
                 .or_else(|| coordinator.transport.why_not_refillable(node))
                 // This status has no field for the memory.
-                .or_else(|| (state.view().room == Room::MemoryFull).then(|| MEMORY_FULL.to_owned())),
+                .or_else(|| (state.view().room == SpaceStatus::MemoryFull).then(|| MEMORY_FULL.to_owned())),
             standing: health.standing.map(Into::into),
             records: coordinator
                 .transport

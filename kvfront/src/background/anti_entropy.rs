@@ -39,7 +39,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use self::compare::{Differences, differs, find_differences};
-use super::hinted_handoff::hand_over_record;
+use super::hinted_handoff::hand_off_record;
 use super::hints_first::HintsFirst;
 use super::maintenance::{self, UNKNOWN_BYTES};
 use super::report::Report;
@@ -319,7 +319,7 @@ impl AntiEntropy {
         for rank in spares {
             let Held { accepted, state, .. } = &held[rank];
             succeeded &= match state {
-                Some(state) => hand_over_record(&self.coordinator, &key, &preference, rank, *accepted, state.clone())
+                Some(state) => hand_off_record(&self.coordinator, &key, &preference, rank, *accepted, state.clone())
                     .await
                     .is_ok(),
                 None => false,

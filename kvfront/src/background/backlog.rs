@@ -1,4 +1,4 @@
-//! A worker's place in a node's list of records in commit order. A record that must wait is listed again only once its obstacle is gone, so
+//! A worker's place in a node's list of records in commit order. A record that must wait is listed again only once its blocker is gone, so
 //! a backlog causes no work while it waits. A record that changes moves to the end of the list.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use crate::transport::Transport;
 
 /// What a record waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Obstacle {
+pub(crate) enum Blocker {
     NextPass,
     /// This node must respond and vote.
     Node(usize),
@@ -20,7 +20,7 @@ pub(crate) enum Obstacle {
     NextDocument,
 }
 
-impl Obstacle {
+impl Blocker {
     /// The first of these nodes that is down or does not vote.
     pub(super) fn among(transport: &Transport, nodes: &[usize]) -> Option<Self> {
         nodes
@@ -31,7 +31,7 @@ impl Obstacle {
     }
 }
 
-/// The records that wait for one obstacle.
+/// The records that wait for one blocker.
 #[derive(Debug, Clone, Copy)]
 struct Waiting {
     first_commit: u64,
@@ -45,7 +45,7 @@ struct Waiting {
 pub(super) struct Backlog {
     after_commit: u64,
     has_reached_end: bool,
-    waiting: BTreeMap<Obstacle, Waiting>,
+    waiting: BTreeMap<Blocker, Waiting>,
     /// The node's incarnation, commit number and damage at the start of the last pass.
     files: (Option<u64>, Option<u64>, Option<NodeDamage>),
 }
@@ -61,12 +61,12 @@ impl Backlog {
         }
         self.files = (status.incarnation, status.commit, damage);
         let has_reached_end = std::mem::take(&mut self.has_reached_end);
-        let is_gone = |obstacle: &Obstacle, _: &mut Waiting| match *obstacle {
+        let is_gone = |blocker: &Blocker, _: &mut Waiting| match *blocker {
             // Records that keep failing must not starve those behind them.
-            Obstacle::NextPass => has_reached_end,
-            Obstacle::Node(node) => transport.view(node).may_take_copy(),
-            Obstacle::Room(node) => !transport.view(node).is_full(),
-            Obstacle::NextDocument => false,
+            Blocker::NextPass => has_reached_end,
+            Blocker::Node(node) => transport.view(node).may_take_copy(),
+            Blocker::Room(node) => !transport.view(node).is_full(),
+            Blocker::NextDocument => false,
         };
         for (_, waiting) in self.waiting.extract_if(.., is_gone) {
             self.after_commit = self.after_commit.min(waiting.first_commit.saturating_sub(1));
@@ -86,8 +86,8 @@ impl Backlog {
     }
 
     /// Leaves the record with this commit number for later.
-    pub(super) fn postpone(&mut self, commit: u64, obstacle: Obstacle) {
-        let waiting = self.waiting.entry(obstacle).or_insert(Waiting {
+    pub(super) fn postpone(&mut self, commit: u64, blocker: Blocker) {
+        let waiting = self.waiting.entry(blocker).or_insert(Waiting {
             first_commit: commit,
             last_commit: commit,
             count: 1,
@@ -97,11 +97,11 @@ impl Backlog {
             (waiting.first_commit.min(commit), waiting.last_commit.max(commit));
     }
 
-    /// The number of records that wait for such an obstacle.
-    pub(super) fn count(&self, includes: impl Fn(Obstacle) -> bool) -> usize {
+    /// The number of records that wait for such a blocker.
+    pub(super) fn count(&self, includes: impl Fn(Blocker) -> bool) -> usize {
         self.waiting
             .iter()
-            .filter(|(obstacle, _)| includes(**obstacle))
+            .filter(|(blocker, _)| includes(**blocker))
             .map(|(_, waiting)| waiting.count)
             .sum()
     }

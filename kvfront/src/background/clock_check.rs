@@ -30,7 +30,7 @@ const SET_ASIDE_WITHIN_MS: u64 = 3_000;
 
 /// The reason why a node whose clock was set back keeps its files.
 #[derive(Debug, thiserror::Error)]
-enum Obstacle {
+enum SetAsideError {
     #[error("the other nodes do not form a quorum without it")]
     NoQuorum,
     #[error("the ring is changing")]
@@ -98,7 +98,7 @@ impl ClockCheck {
             ring,
             ..
         } = &*self.coordinator;
-        let asked_at = clocks.reading();
+        let requested_at = clocks.reading();
         let nodes = (0..transport.len()).filter(|&node| ring.is_in_settled(node));
         let mut responses: FuturesUnordered<_> = nodes.map(|node| transport.read_clock(node)).collect();
         let mut missing = responses.len() / 2 + 1;
@@ -109,7 +109,7 @@ impl ClockCheck {
                 Err(error) => error == RingCallError::Unsupported,
             });
             if missing == 0 {
-                clocks.confirm(asked_at);
+                clocks.confirm(requested_at);
                 return transport.announce_confirmed_clock();
             }
             if missing > responses.len() {
@@ -133,13 +133,13 @@ impl ClockCheck {
             Ok(()) => {
                 tracing::warn!(node = %backend, "the node's clock was set back; it moves its files aside, and will be refilled")
             }
-            Err(obstacle) => self.beat.failed(format!(
-                "{backend} has versions from the future, and cannot be refilled: {obstacle}"
+            Err(error) => self.beat.failed(format!(
+                "{backend} has versions from the future, and cannot be refilled: {error}"
             )),
         }
     }
 
-    async fn set_aside(&self, node: usize, report: &IdentityReport) -> Result<(), Obstacle> {
+    async fn set_aside(&self, node: usize, report: &IdentityReport) -> Result<(), SetAsideError> {
         let Coordinator {
             clocks,
             transport,
@@ -149,16 +149,16 @@ impl ClockCheck {
         // Rule: a node is made to set its files aside only while the ring is settled, and all other nodes vote, are a quorum of every list,
         // and have neither damaged keys nor old files. Otherwise the refill that follows could not finish, or would lose keys.
         if ring.stage() != Stage::Settled {
-            return Err(Obstacle::RingChange);
+            return Err(SetAsideError::RingChange);
         }
         if !ring.has_quorums(|other| other != node) {
-            return Err(Obstacle::NoQuorum);
+            return Err(SetAsideError::NoQuorum);
         }
         let (own, backend) = (transport.own_cluster(), &ring.backends()[node]);
         let name = report.identity.as_ref().and_then(|identity| identity.name.as_ref());
         let is_member = own.has(report) && name == Some(&backend.name);
         if !is_member || own.check_url(backend, report).await.is_err() {
-            return Err(Obstacle::Foreign);
+            return Err(SetAsideError::Foreign);
         }
         // Rule: a request to set files aside names the node's incarnation, and expires after about 3 s. Otherwise a late copy of the
         // request could empty the node after another node has failed.
@@ -173,7 +173,7 @@ impl ClockCheck {
             .set_aside(node, request)
             .await?
             .then_some(())
-            .ok_or(Obstacle::Rejected)
+            .ok_or(SetAsideError::Rejected)
     }
 
     /// Fails unless a refill can rely on this node. A response proves that it has seen no ballot from the future, because the transport
@@ -181,7 +181,7 @@ impl ClockCheck {
     ///
     /// Rule: a node with ballots from the future is made to set its files aside only if no other node's hybrid clock is ahead. Otherwise
     /// one of those ballots may have been chosen, and emptying the node would discard a vote for it.
-    async fn check_source(&self, node: usize, peers: &[Peer]) -> Result<(), Obstacle> {
+    async fn check_source(&self, node: usize, peers: &[Peer]) -> Result<(), SetAsideError> {
         let transport = &self.coordinator.transport;
         let name = Arc::clone(&self.coordinator.ring.backends()[node].name);
         let (status, damage) = tokio::join!(transport.poll_status(node), transport.damaged_keys(node, None));
@@ -194,10 +194,10 @@ impl ClockCheck {
             status.standing == Standing::Voting && Some((status.generation, status.commit)) >= recorded
         });
         if !votes || transport.view(node).lifecycle != Lifecycle::Voting {
-            return Err(Obstacle::NotVoting(name));
+            return Err(SetAsideError::NotVoting(name));
         }
         if damage.is_none_or(|damage| damage.status.keys > 0) {
-            return Err(Obstacle::Damaged(name));
+            return Err(SetAsideError::Damaged(name));
         }
         Ok(())
     }

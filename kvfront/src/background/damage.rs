@@ -14,8 +14,8 @@ use register::timing::RepairPace;
 use service::Heartbeat;
 
 use self::listing::{DamageListing, Damaged};
-use super::maintenance::{self, Refilled, UNKNOWN_BYTES};
-use super::rest::{MAX_REST, Rest};
+use super::maintenance::{self, RefillOutcome, UNKNOWN_BYTES};
+use super::poll_backoff::{MAX_POLL_PAUSE, PollBackoff};
 use super::throttle::Throttle;
 use super::worker::{Worker, WorkerState, jittered};
 use crate::coordinator::Coordinator;
@@ -33,7 +33,7 @@ pub(crate) struct DamageRepair {
     /// The keys without a quorum in the last pass.
     unrestorable: usize,
     beat: Heartbeat,
-    rest: Rest,
+    poll_backoff: PollBackoff,
 }
 
 impl Worker for DamageRepair {
@@ -75,7 +75,7 @@ impl Worker for DamageRepair {
     }
 
     async fn idle(&mut self, pause: Duration) {
-        self.rest.wait(pause, MAX_REST).await;
+        self.poll_backoff.wait(pause, MAX_POLL_PAUSE).await;
     }
 }
 
@@ -83,7 +83,7 @@ impl DamageRepair {
     pub(crate) fn new(coordinator: Arc<Coordinator>, throttle: Arc<Throttle>, beat: Heartbeat) -> Self {
         beat.ok();
         Self {
-            rest: Rest::new(coordinator.transport.all_clear()),
+            poll_backoff: PollBackoff::new(coordinator.transport.all_clear()),
             coordinator,
             throttle,
             unrestorable: 0,
@@ -114,8 +114,9 @@ impl DamageRepair {
                 list.lists.nodes()
             });
             let job = Refill::of_damaged(above, list.lists.clone(), rank);
-            restored +=
-                usize::from(maintenance::refill(coordinator, &key, &list, job, UNKNOWN_BYTES).await == Refilled::Done);
+            restored += usize::from(
+                maintenance::refill(coordinator, &key, &list, job, UNKNOWN_BYTES).await == RefillOutcome::Done,
+            );
         }
         restored
     }

@@ -12,9 +12,9 @@ use register::{Ballot, Key, Reply, Request, State};
 use service::Heartbeat;
 use tokio::time::{Instant, timeout};
 
-use super::backlog::Obstacle;
+use super::backlog::Blocker;
 use super::maintenance;
-use super::rest::{MAX_REST, Rest};
+use super::poll_backoff::{MAX_POLL_PAUSE, PollBackoff};
 use super::worker::{Worker, WorkerState};
 use crate::coordinator::Coordinator;
 use crate::transport::Lifecycle;
@@ -33,7 +33,7 @@ const DROP_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct DiskWatch {
     coordinator: Arc<Coordinator>,
     beat: Heartbeat,
-    rest: Rest,
+    poll_backoff: PollBackoff,
     /// When nodes with full disks next drop their promises, and up to which ballot.
     next_drop: Option<(Instant, Ballot)>,
 }
@@ -42,7 +42,7 @@ impl DiskWatch {
     pub(crate) fn new(coordinator: Arc<Coordinator>, beat: Heartbeat) -> Self {
         beat.ok();
         Self {
-            rest: Rest::new(coordinator.transport.all_clear()),
+            poll_backoff: PollBackoff::new(coordinator.transport.all_clear()),
             coordinator,
             beat,
             next_drop: None,
@@ -91,7 +91,7 @@ impl Worker for DiskWatch {
     }
 
     async fn idle(&mut self, pause: Duration) {
-        self.rest.wait(pause, MAX_REST).await;
+        self.poll_backoff.wait(pause, MAX_POLL_PAUSE).await;
     }
 }
 
@@ -102,7 +102,7 @@ pub(super) async fn full_home(
     key: &Key,
     accepted: Ballot,
     state: &State,
-) -> Option<Obstacle> {
+) -> Option<Blocker> {
     let preference = coordinator.ring.preference(key);
     for &home in &preference.nodes[..preference.homes()] {
         if !coordinator.transport.view(home).is_full() {
@@ -113,7 +113,7 @@ pub(super) async fn full_home(
             continue;
         }
         let Some(Reply::Holds(held)) = maintenance::request(coordinator, home, key, Request::Read).await else {
-            return Some(Obstacle::NextPass);
+            return Some(Blocker::NextPass);
         };
         let view = coordinator.transport.view(home);
         let lacks_room = match (&state.value, held.state) {
@@ -122,7 +122,7 @@ pub(super) async fn full_home(
             (None, old) => old.is_none(),
         };
         if held.accepted < accepted && lacks_room {
-            return Some(Obstacle::Room(home));
+            return Some(Blocker::Room(home));
         }
     }
     None

@@ -26,13 +26,13 @@ use service::Heartbeat;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::backlog::{Backlog, Obstacle};
+use super::backlog::{Backlog, Blocker};
 use super::disks::full_home;
 use super::hints_first::HintsFirst;
 use super::maintenance;
 use super::membership::MEMBERSHIP_EVERY;
+use super::poll_backoff::{MAX_POLL_PAUSE, PollBackoff};
 use super::report::Report;
-use super::rest::{MAX_REST, Rest};
 use super::worker::{Worker, WorkerState, jittered};
 use crate::coordinator::Coordinator;
 use crate::ring::Preference;
@@ -57,7 +57,7 @@ pub(crate) struct HintedHandoff {
     hints_first: HintsFirst,
     updates: watch::Receiver<()>,
     beat: Heartbeat,
-    rest: Rest,
+    poll_backoff: PollBackoff,
 }
 
 impl HintedHandoff {
@@ -73,7 +73,7 @@ impl HintedHandoff {
             beat.ok();
         }
         Self {
-            rest: Rest::new(coordinator.transport.all_clear()),
+            poll_backoff: PollBackoff::new(coordinator.transport.all_clear()),
             waiting,
             every,
             hints_first,
@@ -103,7 +103,7 @@ impl Worker for HintedHandoff {
         let mut views = (0..transport.len()).map(|node| transport.view(node));
         let is_counting = views.any(|view| !view.may_take_copy() || view.is_full());
         let pause = if is_counting {
-            (began.elapsed() * COUNTING_PAUSE_FACTOR).min(MAX_REST)
+            (began.elapsed() * COUNTING_PAUSE_FACTOR).min(MAX_POLL_PAUSE)
         } else {
             Duration::ZERO
         };
@@ -112,11 +112,11 @@ impl Worker for HintedHandoff {
 
     async fn idle(&mut self, pause: Duration) {
         // The status poll cannot replace passes that are more frequent than itself.
-        let may_rest = self.every >= MEMBERSHIP_EVERY
+        let may_back_off = self.every >= MEMBERSHIP_EVERY
             && !self.hints_first.is_pending()
             && self.waiting.snapshot().iter().all(|hints| *hints == Some(0));
         tokio::select! {
-            () = self.rest.wait(pause, if may_rest { MAX_REST } else { pause }) => {}
+            () = self.poll_backoff.wait(pause, if may_back_off { MAX_POLL_PAUSE } else { pause }) => {}
             _ = self.updates.changed() => {}
         }
     }
@@ -183,9 +183,9 @@ impl HintedHandoff {
             let (mut jobs, mut settles, mut delivered) = (Vec::new(), Vec::new(), 0);
             for record in page.records {
                 let (commit, bytes) = (record.commit, maintenance::size_of(&record.held));
-                match hand_over(coordinator, &self.beat, node, record) {
+                match hand_off(coordinator, &self.beat, node, record) {
                     Ok(job) => jobs.push((bytes, async move { (commit, job.await) })),
-                    Err(obstacle) => backlog.postpone(commit, obstacle),
+                    Err(blocker) => backlog.postpone(commit, blocker),
                 }
             }
             for (commit, result) in maintenance::paced(&mut pace, jobs).await {
@@ -193,14 +193,14 @@ impl HintedHandoff {
                     Ok(Attempt::Delivered) => delivered += 1,
                     Ok(Attempt::NeedsSettle { key, bytes }) => {
                         // Whatever the outcome, the next pass checks the key again.
-                        backlog.postpone(commit, Obstacle::NextPass);
+                        backlog.postpone(commit, Blocker::NextPass);
                         let beat = &self.beat;
                         settles.push((bytes, async move {
                             maintenance::settle(coordinator, &key, bytes).await;
                             beat.ok();
                         }));
                     }
-                    Err(obstacle) => backlog.postpone(commit, obstacle),
+                    Err(blocker) => backlog.postpone(commit, blocker),
                 }
             }
             maintenance::paced(&mut settle_pace, settles).await;
@@ -225,24 +225,24 @@ enum Attempt {
 }
 
 /// The job that delivers one hint, if its homes are up.
-fn hand_over(
+fn hand_off(
     coordinator: &Arc<Coordinator>,
     beat: &Heartbeat,
     node: usize,
     record: PageRecord,
-) -> Result<impl Future<Output = Result<Attempt, Obstacle>>, Obstacle> {
+) -> Result<impl Future<Output = Result<Attempt, Blocker>>, Blocker> {
     let PageRecord { key, held, .. } = record;
     let preference = Arc::clone(coordinator.ring.preference(&key));
     let (Some(rank), Some(state)) = (preference.rank_of(node), held.state) else {
         // The ring has changed since (another BACKENDS): such records are not hints any more, and reads still find them.
         tracing::debug!(?key, node, "found a hint that does not belong to this ring");
-        return Err(Obstacle::NextDocument);
+        return Err(Blocker::NextDocument);
     };
     if coordinator.ring.stage() != Stage::Settled {
-        return Err(Obstacle::NextDocument);
+        return Err(Blocker::NextDocument);
     }
     let missing_home =
-        |preference: &Preference| Obstacle::among(&coordinator.transport, &preference.nodes[..preference.homes()]);
+        |preference: &Preference| Blocker::among(&coordinator.transport, &preference.nodes[..preference.homes()]);
     if let Some(home) = missing_home(&preference) {
         return Err(home);
     }
@@ -257,19 +257,19 @@ fn hand_over(
 }
 
 /// Moves a record from the spare of this rank to the homes. Succeeds once the spare has dropped it.
-pub(crate) async fn hand_over_record(
+pub(crate) async fn hand_off_record(
     coordinator: &Coordinator,
     key: &Key,
     preference: &Preference,
     rank: usize,
     accepted: Ballot,
     state: State,
-) -> Result<(), Obstacle> {
+) -> Result<(), Blocker> {
     match attempt(coordinator, key, preference, rank, accepted, state).await? {
         Attempt::Delivered => Ok(()),
         Attempt::NeedsSettle { key, bytes } => {
             maintenance::settle(coordinator, &key, bytes).await;
-            Err(Obstacle::NextPass)
+            Err(Blocker::NextPass)
         }
     }
 }
@@ -281,27 +281,27 @@ async fn attempt(
     rank: usize,
     accepted: Ballot,
     state: State,
-) -> Result<Attempt, Obstacle> {
+) -> Result<Attempt, Blocker> {
     // A home with a full disk would reject the value, and settling the key would then store it in that node's reserve.
-    if let Some(obstacle) = full_home(coordinator, key, accepted, &state).await {
-        return Err(obstacle);
+    if let Some(blocker) = full_home(coordinator, key, accepted, &state).await {
+        return Err(blocker);
     }
     let bytes = state.size_bytes();
     let ended = if rank < preference.homes() {
         // A ring change has made the spare a home. Its next write clears the mark.
         Ended::Settle
     } else {
-        let hand_over = Handoff::new(accepted, state, preference.homes(), rank, preference.nodes.len());
-        maintenance::run(coordinator, key, preference, hand_over).await
+        let hand_off = Handoff::new(accepted, state, preference.homes(), rank, preference.nodes.len());
+        maintenance::run(coordinator, key, preference, hand_off).await
     };
     match ended {
         Ended::Settle => Ok(Attempt::NeedsSettle {
             key: key.clone(),
             bytes,
         }),
-        Ended::Done(false) => Err(Obstacle::NextPass),
+        Ended::Done(false) => Err(Blocker::NextPass),
         Ended::Done(true) => {
-            coordinator.metrics.hint_handed_over();
+            coordinator.metrics.hint_handed_off();
             Ok(Attempt::Delivered)
         }
     }
@@ -380,7 +380,7 @@ pub(crate) mod tests {
             };
             let tasks = Tasks::new(Shutdown::new());
             let beat = tasks.check("hint_flush", Duration::from_secs(60));
-            if let Ok(job) = hand_over(&coordinator, &beat, spare, hint) {
+            if let Ok(job) = hand_off(&coordinator, &beat, spare, hint) {
                 let _ = job.await;
             }
             assert_eq!(tasks.readiness().is_ready(), running == 3, "{running} nodes run");

@@ -118,7 +118,7 @@ async fn steps(coordinator: &Coordinator, key: &Key, preference: &Preference, mu
 
 /// How the refill of one key ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Refilled {
+pub(super) enum RefillOutcome {
     Done,
     /// A later attempt may succeed.
     NotYet,
@@ -133,12 +133,12 @@ pub(super) async fn refill(
     preference: &Preference,
     job: Refill,
     value_bytes: usize,
-) -> Refilled {
+) -> RefillOutcome {
     for settled in 0..=SETTLES_PER_KEY {
         let mut job = job.clone();
         match run(coordinator, key, preference, &mut job).await {
-            Ended::Done(true) => return Refilled::Done,
-            Ended::Done(false) if job.is_blocked_by_damage() => return Refilled::Unrestorable,
+            Ended::Done(true) => return RefillOutcome::Done,
+            Ended::Done(false) if job.is_blocked_by_damage() => return RefillOutcome::Unrestorable,
             Ended::Settle if settled < SETTLES_PER_KEY => {
                 let is_full = |node: &&usize| coordinator.transport.view(**node).is_full();
                 let claim = |node: &usize| (*node, key.clone(), claim_room(coordinator.clocks.tick()));
@@ -154,7 +154,7 @@ pub(super) async fn refill(
             _ => break,
         }
     }
-    Refilled::NotYet
+    RefillOutcome::NotYet
 }
 
 /// [Settles](Coordinator::settle) a key: commits its current state again. Returns true on success.

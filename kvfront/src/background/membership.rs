@@ -89,7 +89,10 @@ impl Membership {
             let Plan { requests, amendments } = self.plan(&seen);
             let to_non_voters = requests.iter().filter(|(node, _)| !votes(seen[*node].status.as_ref()));
             let admitted: Vec<_> = to_non_voters.filter_map(admission).collect();
-            if admitted.iter().any(|(node, shown)| compared.get(node) != Some(shown)) {
+            if admitted
+                .iter()
+                .any(|(node, reported)| compared.get(node) != Some(reported))
+            {
                 // The other nodes' responses may predate the end of this node's last run, so poll them once more.
                 compared.extend(admitted);
                 seen = query_all(&coordinator).await;
@@ -269,11 +272,11 @@ impl LastProgress {
     ) -> Vec<(usize, Vec<NodeRequest>)> {
         let mut by_node: BTreeMap<usize, (Vec<Peer>, Vec<NodeRequest>)> = BTreeMap::new();
         for (node, request) in planned {
-            let (memories, others) = by_node.entry(node).or_default();
+            let (due_peers, others) = by_node.entry(node).or_default();
             match request {
                 NodeRequest::Remember { peers } => {
                     let known = seen[node].status.as_ref().map_or(&[][..], |status| &status.peers);
-                    memories.extend(
+                    due_peers.extend(
                         peers
                             .into_iter()
                             .filter(|peer| self.is_due(node, peer, known, now, every(node))),

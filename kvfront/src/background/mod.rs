@@ -18,7 +18,7 @@
 //!
 //! Every kvfront does all of it, and several may do the same at the same time: no step needs a lock or a leader. Only a refill and a change of the
 //! ring have one driver, to save work. Each worker works under one ring document, and is replaced with the next. While the nodes
-//! report that all is clear, most workers [`rest`].
+//! report that all is clear, most workers [poll less often](poll_backoff).
 
 pub(crate) mod anti_entropy;
 mod backlog;
@@ -31,10 +31,10 @@ pub(crate) mod hinted_handoff;
 pub(crate) mod hints_first;
 pub(crate) mod maintenance;
 pub(crate) mod membership;
+mod poll_backoff;
 pub(crate) mod quorum;
 pub(crate) mod refill;
 pub(crate) mod report;
-mod rest;
 pub(crate) mod ring_progress;
 pub(crate) mod ring_sync;
 mod status_poll;

@@ -12,7 +12,7 @@ use service::Heartbeat;
 use service::internal::{FAILED, fail_check};
 use tokio::time::Instant;
 
-use super::rest::Rest;
+use super::poll_backoff::PollBackoff;
 use super::worker::{Worker, WorkerState};
 use crate::coordinator::Coordinator;
 use crate::ring::MOST_KEYS;
@@ -30,7 +30,7 @@ pub(crate) struct QuorumWatch {
     coordinator: Arc<Coordinator>,
     beat: Heartbeat,
     room: Heartbeat,
-    rest: Rest,
+    poll_backoff: PollBackoff,
     missing_since: Option<Instant>,
     /// The loss has been logged.
     is_logged: bool,
@@ -39,7 +39,7 @@ pub(crate) struct QuorumWatch {
 impl QuorumWatch {
     pub(crate) fn new(coordinator: Arc<Coordinator>, beat: Heartbeat, room: Heartbeat) -> Self {
         Self {
-            rest: Rest::new(coordinator.transport.all_clear()),
+            poll_backoff: PollBackoff::new(coordinator.transport.all_clear()),
             coordinator,
             beat,
             room,
@@ -87,7 +87,7 @@ impl Worker for QuorumWatch {
         } else {
             pause
         };
-        self.rest.wait(pause, longest).await;
+        self.poll_backoff.wait(pause, longest).await;
     }
 }
 

@@ -36,7 +36,7 @@ use tokio::time::sleep;
 use self::copy::OtherDriver;
 use self::error::RefillError;
 pub(crate) use self::pass::RefillProgress;
-use self::pass::{Pass, RETRY_AFTER, peer_of, retrying, send_to_all};
+use self::pass::{Pass, RETRY_AFTER, peer_of, send_to_all, with_retries};
 use super::report::Report;
 use super::throttle::Throttle;
 use super::worker::{Worker, WorkerState, sleep_or_update};
@@ -181,7 +181,7 @@ impl RefillWorker {
             beat: &self.beat,
             node,
             incarnation: status.incarnation,
-            above,
+            floor: above,
             others: &others,
         };
         let mut prefixes = Vec::new();
@@ -189,7 +189,7 @@ impl RefillWorker {
             // The floors rise before any key is listed. Otherwise a delayed accept could create a key behind the listing, form a quorum
             // with a vote of the lost disk, and be missing on the refilled node.
             pass.raise_floors().await?;
-            pass.update(|progress| (progress.keys, progress.failed) = (0, 0));
+            pass.update_progress(|progress| (progress.keys, progress.failed) = (0, 0));
             prefixes.extend([Key::DATA, Key::LOCK].map(String::from));
         } else if !pass.copy(&mut self.other_driver).await? {
             return Ok(false);
@@ -203,7 +203,7 @@ impl RefillWorker {
         // Every node is listed, because a key that was chosen with the lost disk may be left on only one of them.
         for other in &others {
             for prefix in &prefixes {
-                if !pass.walk(*other, prefix, &mut failed_keys).await? {
+                if !pass.fill_from(*other, prefix, &mut failed_keys).await? {
                     lost.push(*other);
                     break;
                 }
@@ -240,7 +240,7 @@ async fn vote(
         }
         send_to_all(coordinator, others, &remember).await.map(Ok)
     };
-    retrying(record).await??;
+    with_retries(record).await??;
     // The request names this refill. If the node has lost its disk again meanwhile, it rejects the request instead of voting without its
     // keys.
     let vote = NodeRequest::Vote {

@@ -13,7 +13,7 @@ use service::Heartbeat;
 use service::clock::backoff::Backoff;
 use tokio::time::Instant;
 
-use super::rest::{MAX_REST, Rest};
+use super::poll_backoff::{MAX_POLL_PAUSE, PollBackoff};
 use super::worker::{Worker, WorkerState};
 use crate::coordinator::{Coordinator, follow_successor};
 use crate::ring::Backend;
@@ -29,7 +29,7 @@ const LEFT_PAUSE_MAX: Duration = Duration::from_secs(30);
 pub(crate) struct RingSync {
     coordinator: Arc<Coordinator>,
     beat: Heartbeat,
-    rest: Rest,
+    poll_backoff: PollBackoff,
     began: Instant,
     /// By node: it has confirmed that it has this document, and that it is the node of this name.
     is_synced: Vec<bool>,
@@ -45,7 +45,7 @@ impl RingSync {
         let is_reused = |left: &Backend| ring.backends().iter().any(|member| member.url == left.url);
         let left = ring.document().left.iter().map(Backend::of);
         Self {
-            rest: Rest::new(coordinator.transport.all_clear()),
+            poll_backoff: PollBackoff::new(coordinator.transport.all_clear()),
             is_synced: vec![false; ring.backends().len()],
             left: left.filter(|left| !is_reused(left)).collect(),
             left_due: began,
@@ -83,7 +83,9 @@ impl Worker for RingSync {
 
     async fn idle(&mut self, pause: Duration) {
         let is_done = self.left.is_empty() && !self.is_synced.contains(&false);
-        self.rest.wait(pause, if is_done { MAX_REST } else { pause }).await;
+        self.poll_backoff
+            .wait(pause, if is_done { MAX_POLL_PAUSE } else { pause })
+            .await;
     }
 }
 

@@ -28,7 +28,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use service::Heartbeat;
 
-use super::backlog::{Backlog, Obstacle};
+use super::backlog::{Backlog, Blocker};
 use super::hints_first::HintsFirst;
 use super::maintenance;
 use super::report::Report;
@@ -47,7 +47,7 @@ const FENCE_LEAD_MS: u64 = 60_000;
 
 /// The result of visiting one record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Visit {
+enum VisitResult {
     /// The value had expired and is now a tombstone.
     Expired,
     /// The tombstone has left all nodes.
@@ -57,12 +57,12 @@ enum Visit {
     /// Its fence must be remembered.
     Kept,
     /// It is too young, its collection has failed, a node is missing, or the ring is changing.
-    Waiting(Obstacle),
+    Waiting(Blocker),
 }
 
-const RETRY: Visit = Visit::Waiting(Obstacle::NextPass);
+const RETRY: VisitResult = VisitResult::Waiting(Blocker::NextPass);
 
-impl Visit {
+impl VisitResult {
     /// The metric label of a collected record.
     fn label(self) -> Option<&'static str> {
         match self {
@@ -164,7 +164,7 @@ impl TombstoneGc {
             let lists_values = coordinator.transport.state(node).lacks_expiry;
             if lists_values {
                 // A value expires without moving in the list.
-                backlog.postpone(0, Obstacle::NextPass);
+                backlog.postpone(0, Blocker::NextPass);
             }
             let list = List::Ended {
                 after_commit: backlog.after_commit(),
@@ -183,7 +183,7 @@ impl TombstoneGc {
             }
             let is_end = backlog.pass_page(&page);
             let (keep, beat) = (self.keep, &self.beat);
-            let visits: Vec<(u64, Visit)> = stream::iter(page.records)
+            let visits: Vec<(u64, VisitResult)> = stream::iter(page.records)
                 .map(|record| async move {
                     let visit = (record.commit, visit(coordinator, keep, node, record).await);
                     beat.ok();
@@ -196,42 +196,42 @@ impl TombstoneGc {
                 if let Some(label) = visit.label() {
                     counts.collected += 1;
                     coordinator.metrics.collected(label);
-                } else if let Visit::Waiting(obstacle) = visit {
-                    backlog.postpone(commit, obstacle);
+                } else if let VisitResult::Waiting(blocker) = visit {
+                    backlog.postpone(commit, blocker);
                 }
             }
             if is_end {
                 break;
             }
         }
-        counts.waiting += backlog.count(|obstacle| matches!(obstacle, Obstacle::Node(_)));
+        counts.waiting += backlog.count(|blocker| matches!(blocker, Blocker::Node(_)));
         Ok(())
     }
 }
 
-async fn visit(coordinator: &Arc<Coordinator>, keep: Duration, node: usize, record: PageRecord) -> Visit {
+async fn visit(coordinator: &Arc<Coordinator>, keep: Duration, node: usize, record: PageRecord) -> VisitResult {
     let PageRecord { key, held, .. } = record;
     let now_ms = coordinator.clocks.now_unix_ms();
     let keep_ms = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
     let is_young = |made: register::Ballot| made.time.unix_ms().saturating_add(keep_ms) > now_ms;
     let preference = Arc::clone(coordinator.ring.preference(&key));
     let too_early = |made| match coordinator.ring.stage() {
-        Stage::Settled => is_young(made).then_some(Obstacle::NextPass),
-        _ => Some(Obstacle::NextDocument),
+        Stage::Settled => is_young(made).then_some(Blocker::NextPass),
+        _ => Some(Blocker::NextDocument),
     };
     let Some(state) = held.state else {
-        if let Some(obstacle) = too_early(held.promised) {
-            return Visit::Waiting(obstacle);
+        if let Some(blocker) = too_early(held.promised) {
+            return VisitResult::Waiting(blocker);
         }
         let collect = Request::Collect { ballot: held.promised };
         return match maintenance::request(coordinator, node, &key, collect).await {
-            Some(Reply::Forgotten) => Visit::Promise,
+            Some(Reply::Forgotten) => VisitResult::Promise,
             _ => RETRY,
         };
     };
     if state.is_expired(now_ms) {
         return if maintenance::settle(coordinator, &key, state.size_bytes()).await {
-            Visit::Expired
+            VisitResult::Expired
         } else {
             RETRY
         };
@@ -241,12 +241,12 @@ async fn visit(coordinator: &Arc<Coordinator>, keep: Duration, node: usize, reco
         !key.is_data() && state.is_tombstone() && state.fence <= now_ms.saturating_add(FENCE_LEAD_MS);
     let is_collectable = may_be_collected(&key, held.accepted, &state);
     if !is_collectable && !has_passing_fence {
-        return Visit::Kept;
+        return VisitResult::Kept;
     }
-    if let Some(obstacle) =
-        too_early(held.accepted).or_else(|| Obstacle::among(&coordinator.transport, &preference.nodes))
+    if let Some(blocker) =
+        too_early(held.accepted).or_else(|| Blocker::among(&coordinator.transport, &preference.nodes))
     {
-        return Visit::Waiting(obstacle);
+        return VisitResult::Waiting(blocker);
     }
     let ended = if is_collectable {
         let collect = CollectTombstone::new(held.accepted, state, preference.nodes.len());
@@ -255,7 +255,7 @@ async fn visit(coordinator: &Arc<Coordinator>, keep: Duration, node: usize, reco
         Ended::Settle
     };
     match ended {
-        Ended::Done(true) => Visit::Tombstone,
+        Ended::Done(true) => VisitResult::Tombstone,
         Ended::Done(false) => RETRY,
         // The tombstone that is made now is collected when it is old enough.
         Ended::Settle => {

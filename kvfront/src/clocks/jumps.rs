@@ -21,7 +21,7 @@ impl Reading {
 
 /// The relation of the wall clock to the time that the nodes have confirmed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Trust {
+pub(super) enum WallClockStatus {
     /// They have confirmed none yet.
     Starting,
     Confirmed,
@@ -47,18 +47,18 @@ impl JumpDetector {
     }
 
     /// Small steps add up, because each reading is compared with the confirmed one.
-    pub(super) fn check(&self, now: Reading) -> Trust {
+    pub(super) fn check(&self, now: Reading) -> WallClockStatus {
         match self.confirmed.map(|confirmed| confirmed.projected_ms(now)) {
-            None => Trust::Starting,
-            Some(projected_ms) if projected_ms.abs_diff(now.wall_ms) <= self.tolerance_ms => Trust::Confirmed,
-            Some(projected_ms) => Trust::Jumped { projected_ms },
+            None => WallClockStatus::Starting,
+            Some(projected_ms) if projected_ms.abs_diff(now.wall_ms) <= self.tolerance_ms => WallClockStatus::Confirmed,
+            Some(projected_ms) => WallClockStatus::Jumped { projected_ms },
         }
     }
 
     /// Records that the nodes have agreed with the clock between these readings. That proves nothing if it has jumped meanwhile.
-    pub(super) fn confirm(&mut self, asked_at: Reading, now: Reading) {
-        if asked_at.projected_ms(now).abs_diff(now.wall_ms) <= self.tolerance_ms {
-            self.confirmed = Some(asked_at);
+    pub(super) fn confirm(&mut self, requested_at: Reading, now: Reading) {
+        if requested_at.projected_ms(now).abs_diff(now.wall_ms) <= self.tolerance_ms {
+            self.confirmed = Some(requested_at);
         }
     }
 }
@@ -78,14 +78,14 @@ mod tests {
     fn steps_in_either_direction_add_up_to_a_jump() {
         let mut jumps = JumpDetector::new(500);
         jumps.confirm(at(0, 9_000), at(5, 9_000));
-        let jumped = Trust::Jumped { projected_ms: 69_000 };
-        for (offset_ms, trust) in [
-            (9_400, Trust::Confirmed),
+        let jumped = WallClockStatus::Jumped { projected_ms: 69_000 };
+        for (offset_ms, status) in [
+            (9_400, WallClockStatus::Confirmed),
             (9_800, jumped),
-            (8_600, Trust::Confirmed),
+            (8_600, WallClockStatus::Confirmed),
             (8_200, jumped),
         ] {
-            assert_eq!(jumps.check(at(60_000, offset_ms)), trust, "{offset_ms}");
+            assert_eq!(jumps.check(at(60_000, offset_ms)), status, "{offset_ms}");
         }
     }
 
@@ -93,6 +93,6 @@ mod tests {
     fn a_jump_during_the_confirmation_voids_it() {
         let mut jumps = JumpDetector::new(500);
         jumps.confirm(at(0, 0), at(5, 9_000));
-        assert_eq!(jumps.check(at(5, 9_000)), Trust::Starting);
+        assert_eq!(jumps.check(at(5, 9_000)), WallClockStatus::Starting);
     }
 }

@@ -43,7 +43,7 @@ pub struct EtcdArgs {
 }
 
 /// The checked settings.
-pub(crate) struct Target {
+pub(crate) struct EtcdTarget {
     /// `host:port` of each member.
     pub(crate) members: Vec<String>,
     pub(crate) namespace: String,
@@ -54,7 +54,7 @@ pub(crate) struct Target {
 
 impl EtcdArgs {
     /// `None` if `backends` names kvstores.
-    pub(crate) fn target(&self, backends: &str) -> Result<Option<Target>, SettingError> {
+    pub(crate) fn target(&self, backends: &str) -> Result<Option<EtcdTarget>, SettingError> {
         let Some(scheme) = ["etcd://", "etcds://"]
             .into_iter()
             .find(|scheme| backends.trim().starts_with(scheme))
@@ -76,7 +76,7 @@ SettingError::new("BACKENDS", format!("{backends:?}"), takes)
                 ));
             }
         };
-        Ok(Some(Target {
+        Ok(Some(EtcdTarget {
             members,
             namespace,
             security: Security {

@@ -15,7 +15,7 @@ use super::store::Store;
 use super::watch::Watches;
 use crate::clocks::Clocks;
 use crate::config::Config;
-use crate::config::etcd::Target;
+use crate::config::etcd::EtcdTarget;
 use crate::coordinator::admission::Slots;
 use crate::coordinator::key_queue::KeyQueues;
 use crate::memory::ReadMemory;
@@ -44,7 +44,7 @@ pub(crate) struct EtcdEngine {
 
 impl EtcdEngine {
     pub(super) fn new(
-        target: Target,
+        target: EtcdTarget,
         config: &Config,
         watchers: WatcherLimit,
         clocks: Arc<Clocks>,

@@ -24,13 +24,13 @@ use service::metrics::Metrics;
 pub(crate) use self::engine::EtcdEngine;
 use crate::clocks::Clocks;
 use crate::config::Config;
-use crate::config::etcd::Target;
+use crate::config::etcd::EtcdTarget;
 use crate::watch::WatcherLimit;
 
 impl EtcdEngine {
     /// Starts the background loops. An unreachable etcd is not an error.
     pub(crate) fn start(
-        target: Target,
+        target: EtcdTarget,
         config: &Config,
         watchers: WatcherLimit,
         clocks: Arc<Clocks>,

@@ -15,7 +15,7 @@ use tokio::sync::OnceCell;
 use super::cells::{Cell, CellError, Cells, Swap};
 use super::group_commit::{Groups, Kind, Response, send_alone};
 use super::layout::{Layout, encode};
-use crate::config::etcd::Target;
+use crate::config::etcd::EtcdTarget;
 
 pub(super) struct Store {
     pub(super) cluster: Arc<Cluster>,
@@ -29,7 +29,7 @@ pub(super) struct Store {
 }
 
 impl Store {
-    pub(super) fn new(target: Target) -> Self {
+    pub(super) fn new(target: EtcdTarget) -> Self {
         let cluster = Arc::new(Cluster::new(target.members, &target.security));
         let layout = Layout::new(&target.namespace);
         let marker = layout.grouped.clone();

@@ -418,7 +418,7 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
             .set(waiting);
     }
 
-    pub(crate) fn hint_handed_over(&self) {
+    pub(crate) fn hint_handed_off(&self) {
         self.hints_handed_over.inc();
     }
 

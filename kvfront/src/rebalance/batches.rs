@@ -27,7 +27,7 @@ const WINDOW_BATCHES: usize = 4;
 
 /// The results of processing some keys.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Tally {
+pub(super) struct KeyCounts {
     /// Keys that succeeded.
     pub(super) done: u64,
     /// Keys that failed.
@@ -38,7 +38,7 @@ pub(super) struct Tally {
     pub(super) largest_bytes: usize,
 }
 
-impl Tally {
+impl KeyCounts {
     pub(super) fn count(&mut self, key: &Key, result: Result<(), MaintenanceError>) {
         match result {
             Ok(()) => self.done += 1,
@@ -65,7 +65,7 @@ impl Tally {
     }
 }
 
-/// The failures in a [`Tally`], with the cause of one.
+/// The failures in a [`KeyCounts`], with the cause of one.
 #[derive(Debug, thiserror::Error)]
 #[error("{count} key(s) could not be {verb}: {cause}")]
 pub(super) struct FailedKeys {
@@ -108,13 +108,13 @@ impl Batches {
     }
 
     /// Passes all items to `work`, throttled. `None` if `should_abort` returns true after a batch.
-    pub(super) async fn run<T, F: Future<Output = Tally>>(
+    pub(super) async fn run<T, F: Future<Output = KeyCounts>>(
         &self,
         items: Vec<T>,
         work: impl Fn(Vec<T>) -> F,
         should_abort: impl Fn() -> bool,
-    ) -> Option<Tally> {
-        let (mut items, mut running, mut total) = (items.into_iter(), FuturesUnordered::new(), Tally::default());
+    ) -> Option<KeyCounts> {
+        let (mut items, mut running, mut total) = (items.into_iter(), FuturesUnordered::new(), KeyCounts::default());
         loop {
             let (window, size) = (self.window.load(Ordering::Relaxed), self.size.load(Ordering::Relaxed));
             while running.len() * size < window && items.len() > 0 {
@@ -128,11 +128,11 @@ impl Batches {
                     (batch.await, window, began.elapsed())
                 });
             }
-            let Some((tally, in_flight, took)) = running.next().await else {
+            let Some((counts, in_flight, took)) = running.next().await else {
                 return Some(total);
             };
-            self.resize(tally.largest_bytes, in_flight, took);
-            total.add(tally);
+            self.resize(counts.largest_bytes, in_flight, took);
+            total.add(counts);
             if should_abort() {
                 return None;
             }
@@ -174,9 +174,9 @@ mod tests {
         let (sizes, started) = (Mutex::new(Vec::new()), Instant::now());
         let work = |batch: Vec<u32>| {
             sizes.lock().unwrap().push(batch.len());
-            std::future::ready(Tally {
+            std::future::ready(KeyCounts {
                 largest_bytes: value_bytes,
-                ..Tally::default()
+                ..KeyCounts::default()
             })
         };
         batches.run((0..2_000).collect(), work, || false).await.unwrap();
@@ -199,7 +199,7 @@ mod tests {
         let (batches, started) = (Batches::new(Arc::new(Throttle::new(200)), beat, 1), Instant::now());
         let work = async |_: Vec<u32>| {
             tokio::time::sleep(Duration::from_millis(200)).await;
-            Tally::default()
+            KeyCounts::default()
         };
         batches.run((0..2_000).collect(), work, || false).await.unwrap();
         assert!(

@@ -16,12 +16,12 @@ use register::message::{Held, List};
 use register::{Ballot, Key, Reply, Request};
 use tokio::time::timeout;
 
-use super::batches::{Batches, FailedKeys, Tally};
+use super::batches::{Batches, FailedKeys, KeyCounts};
 use super::context::Context;
 use super::listing::{Row, unreadable};
 use super::merkle_diff::{Reported, TreeComparison};
 use super::nodes::AvailableNodes;
-use crate::background::hinted_handoff::hand_over_record;
+use crate::background::hinted_handoff::hand_off_record;
 use crate::background::maintenance::{self, MaintenanceError, into_result};
 use crate::coordinator::Coordinator;
 use crate::ring::Preference;
@@ -71,18 +71,18 @@ pub(super) async fn drive(context: &Context) {
             });
             rows
         };
-        let tally = context
+        let counts = context
             .pass((&leaves, &present), &batches, plan, |rows| {
                 clean_up_keys(coordinator, rows)
             })
             .await;
-        match absent.or_else(|| Some(tally.as_ref()?.error("tidied")?.to_string())) {
+        match absent.or_else(|| Some(counts.as_ref()?.error("tidied")?.to_string())) {
             Some(why) => {
                 context.wait(why).await;
                 // A node may be down for days.
                 let _ = timeout(RECHECK_AFTER, present.changed(coordinator)).await;
             }
-            None => clean_passes += u32::from(is_complete && tally.is_some()),
+            None => clean_passes += u32::from(is_complete && counts.is_some()),
         }
     }
     for node in 0..coordinator.transport.len() {
@@ -117,14 +117,14 @@ fn waits_for_space(coordinator: &Coordinator, list: &Preference, listed: &[Ballo
     homes.any(|home| coordinator.transport.view(*home).is_full() && is_behind(*home))
 }
 
-async fn clean_up_keys(coordinator: &Coordinator, rows: Vec<Row>) -> Tally {
-    let mut tally = Tally::default();
+async fn clean_up_keys(coordinator: &Coordinator, rows: Vec<Row>) -> KeyCounts {
+    let mut counts = KeyCounts::default();
     let results = join_all(rows.iter().map(|row| clean_up_key(coordinator, row))).await;
     for ((key, _), result) in rows.iter().zip(results) {
-        tally.largest_bytes = tally.largest_bytes.max(*result.as_ref().unwrap_or(&0));
-        tally.count(key, result.map(drop));
+        counts.largest_bytes = counts.largest_bytes.max(*result.as_ref().unwrap_or(&0));
+        counts.count(key, result.map(drop));
     }
-    tally
+    counts
 }
 
 /// Returns the size of the key's state.
@@ -157,7 +157,7 @@ async fn empty_spare(
     let held = read(coordinator, list.nodes[rank], key).await?;
     let Some(state) = held.state else { return Ok(0) };
     for _ in 0..HAND_OVER_TRIES {
-        if hand_over_record(coordinator, key, list, rank, held.accepted, state.clone())
+        if hand_off_record(coordinator, key, list, rank, held.accepted, state.clone())
             .await
             .is_ok()
         {
@@ -196,8 +196,8 @@ async fn clear_hint_marks(coordinator: &Coordinator, node: usize, batches: &Batc
             let list = coordinator.ring.preference(key);
             list.rank_of(node).is_some_and(|rank| rank < list.lists.homes())
         });
-        let tally = batches.run(keys, |keys| settle_keys(coordinator, keys), || false).await;
-        if let Some(failed) = tally.and_then(|tally| tally.error("settled")) {
+        let counts = batches.run(keys, |keys| settle_keys(coordinator, keys), || false).await;
+        if let Some(failed) = counts.and_then(|counts| counts.error("settled")) {
             return Err(HintMarksError::Settle(failed));
         }
         if page.end {
@@ -206,11 +206,11 @@ async fn clear_hint_marks(coordinator: &Coordinator, node: usize, batches: &Batc
     }
 }
 
-async fn settle_keys(coordinator: &Coordinator, keys: Vec<Key>) -> Tally {
-    let mut tally = Tally::default();
+async fn settle_keys(coordinator: &Coordinator, keys: Vec<Key>) -> KeyCounts {
+    let mut counts = KeyCounts::default();
     let outcomes = join_all(keys.iter().map(|key| coordinator.settle(key))).await;
     for (key, outcome) in keys.iter().zip(outcomes) {
-        tally.count(key, into_result(outcome).map(drop));
+        counts.count(key, into_result(outcome).map(drop));
     }
-    tally
+    counts
 }

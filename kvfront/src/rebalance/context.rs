@@ -8,7 +8,7 @@ use register::reconfiguration::Document;
 use service::Heartbeat;
 use tokio::time::{Instant, sleep};
 
-use super::batches::{Batches, Tally};
+use super::batches::{Batches, KeyCounts};
 use super::listing::{Listing, Row};
 use super::merkle_diff::Leaf;
 use super::nodes::AvailableNodes;
@@ -75,13 +75,13 @@ impl Context {
 
     /// Processes the keys of these Merkle leaves, resuming an interrupted pass. `plan` turns each page of keys into jobs, and `work` runs a
     /// batch of them. `None` if a listing fails or a node's availability changes.
-    pub(super) async fn pass<T, F: Future<Output = Tally>>(
+    pub(super) async fn pass<T, F: Future<Output = KeyCounts>>(
         &self,
         (leaves, present): (&[Leaf], &AvailableNodes),
         batches: &Batches,
         plan: impl Fn(Vec<Row>) -> Vec<T>,
         work: impl Fn(Vec<T>) -> F,
-    ) -> Option<Tally> {
+    ) -> Option<KeyCounts> {
         let coordinator = &*self.coordinator;
         let mut listing = Listing::new(
             coordinator,
@@ -89,7 +89,7 @@ impl Context {
             present,
             self.shared_progress.snapshot().after.as_deref(),
         );
-        let mut total = Tally::default();
+        let mut total = KeyCounts::default();
         loop {
             let started = Instant::now();
             let rows = tokio::select! {

@@ -8,7 +8,7 @@ use register::reconfiguration::CopyKey;
 use register::repair::maintenance::Ended;
 use register::{Ballot, Key, Reply, Request};
 
-use super::batches::Tally;
+use super::batches::KeyCounts;
 use super::copy_plan::{CopyPlan, plan_copy};
 use super::listing::{Row, unreadable};
 use super::nodes::{AvailableNodes, is_bypassed};
@@ -65,7 +65,7 @@ impl Job {
 }
 
 /// Runs these jobs concurrently.
-pub(super) async fn copy_keys(coordinator: &Coordinator, jobs: Vec<Job>) -> Tally {
+pub(super) async fn copy_keys(coordinator: &Coordinator, jobs: Vec<Job>) -> KeyCounts {
     let (mut bulk, mut gets, mut singles) = (Vec::new(), Vec::new(), Vec::new());
     for job in jobs {
         match job {
@@ -75,35 +75,35 @@ pub(super) async fn copy_keys(coordinator: &Coordinator, jobs: Vec<Job>) -> Tall
             Job::Settle(key) => singles.push(copy_one(coordinator, key, false)),
         }
     }
-    let (mut tally, got, singles) = tokio::join!(
+    let (mut counts, got, singles) = tokio::join!(
         copy_bulk(coordinator, bulk),
         get_all(coordinator, gets),
         join_all(singles)
     );
-    tally.add(got);
+    counts.add(got);
     for (key, result) in singles {
-        tally.count(&key, result);
+        counts.count(&key, result);
     }
-    tally
+    counts
 }
 
-async fn copy_bulk(coordinator: &Coordinator, jobs: Vec<Bulk>) -> Tally {
+async fn copy_bulk(coordinator: &Coordinator, jobs: Vec<Bulk>) -> KeyCounts {
     let reads = jobs.iter().map(|job| (job.from, job.key.clone(), Request::Read));
     let replies = maintenance::request_many(coordinator, reads.collect()).await;
-    let (mut tally, mut copies, mut sent) = (Tally::default(), Vec::new(), Vec::new());
+    let (mut counts, mut copies, mut sent) = (KeyCounts::default(), Vec::new(), Vec::new());
     for (job, reply) in jobs.into_iter().zip(replies) {
         match reply {
             // A key that was written since it was listed has been forwarded by its writer.
             Ok(Reply::Holds(held)) => {
                 if let Some(state) = held.state.filter(|_| held.accepted == job.ballot) {
-                    tally.largest_bytes = tally.largest_bytes.max(state.size_bytes());
+                    counts.largest_bytes = counts.largest_bytes.max(state.size_bytes());
                     let ballot = job.ballot;
                     let copy = Request::Copy { ballot, state };
                     copies.extend(job.to.iter().map(|node| (*node, job.key.clone(), copy.clone())));
                     sent.push(job);
                 }
             }
-            other => tally.count(&job.key, Err(MaintenanceError::of_reply(coordinator, job.from, other))),
+            other => counts.count(&job.key, Err(MaintenanceError::of_reply(coordinator, job.from, other))),
         }
     }
     let mut replies = maintenance::request_many(coordinator, copies).await.into_iter();
@@ -114,13 +114,13 @@ async fn copy_bulk(coordinator: &Coordinator, jobs: Vec<Bulk>) -> Tally {
                 result = Err(MaintenanceError::of_reply(coordinator, *node, reply));
             }
         }
-        tally.count(&job.key, result);
+        counts.count(&job.key, result);
     }
-    tally
+    counts
 }
 
-async fn get_all(coordinator: &Coordinator, keys: Vec<Key>) -> Tally {
-    let mut tally = Tally::default();
+async fn get_all(coordinator: &Coordinator, keys: Vec<Key>) -> KeyCounts {
+    let mut counts = KeyCounts::default();
     let gets = keys.iter().cloned().map(KeyCommand::get).collect();
     for (key, outcome) in keys.iter().zip(coordinator.run_all(gets, keys.len()).await) {
         if let Outcome::Answered {
@@ -128,11 +128,11 @@ async fn get_all(coordinator: &Coordinator, keys: Vec<Key>) -> Tally {
             ..
         } = &outcome
         {
-            tally.largest_bytes = tally.largest_bytes.max(value.len());
+            counts.largest_bytes = counts.largest_bytes.max(value.len());
         }
-        tally.count(key, maintenance::into_result(outcome).map(drop));
+        counts.count(key, maintenance::into_result(outcome).map(drop));
     }
-    tally
+    counts
 }
 
 /// Settling forwards the key to its future homes, and the next Merkle comparison shows whether it arrived.

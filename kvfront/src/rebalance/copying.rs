@@ -10,7 +10,7 @@ use service::clock::backoff;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
-use super::batches::{Batches, Tally};
+use super::batches::{Batches, KeyCounts};
 use super::context::Context;
 use super::copy_keys::{Job, copy_keys};
 use super::copy_plan::{CopyPlan, plan_copy};
@@ -47,7 +47,7 @@ pub(super) async fn drive(context: &Context) {
         if present != steady.0 {
             (steady, passes) = ((present.clone(), Instant::now()), Passes::default());
         }
-        if let Some(why) = obstacle(context, &present, &absences) {
+        if let Some(why) = why_blocked(context, &present, &absences) {
             context.wait(why).await;
             continue;
         }
@@ -78,27 +78,27 @@ pub(super) async fn drive(context: &Context) {
         }
         shared_progress.wait_for(None);
         let is_complete = shared_progress.snapshot().after.is_none();
-        let Some(tally) = pass(context, &leaves, &present, &batches).await else {
+        let Some(counts) = pass(context, &leaves, &present, &batches).await else {
             continue;
         };
         tracing::info!(
-            copied = tally.done,
-            failed = tally.failed,
+            copied = counts.done,
+            failed = counts.failed,
             "ring change: a pass over the keys has ended"
         );
-        match tally.error("copied") {
+        match counts.error("copied") {
             Some(error) => {
                 passes = Passes::default();
                 context.wait(error.to_string()).await;
             }
-            None if is_complete => passes.record(tally.done),
+            None if is_complete => passes.record(counts.done),
             None => {}
         }
     }
 }
 
 /// The reason why copying must wait, if any.
-fn obstacle(context: &Context, present: &AvailableNodes, absences: &Absences) -> Option<String> {
+fn why_blocked(context: &Context, present: &AvailableNodes, absences: &Absences) -> Option<String> {
     let (coordinator, ring) = (&*context.coordinator, &context.coordinator.ring);
     if !present.has_quorums(ring) {
         return Some(format!(
@@ -172,7 +172,7 @@ pub(super) fn copied_by_earlier_documents(context: &Context, left: u64) -> u64 {
     density(context).keys_of_partitions(moving.count()).saturating_sub(left)
 }
 
-async fn pass(context: &Context, leaves: &[Leaf], present: &AvailableNodes, batches: &Batches) -> Option<Tally> {
+async fn pass(context: &Context, leaves: &[Leaf], present: &AvailableNodes, batches: &Batches) -> Option<KeyCounts> {
     let (coordinator, shared_progress) = (&*context.coordinator, &context.shared_progress);
     let advance = |visited: usize, copied: u64| {
         shared_progress.update(|progress| {
@@ -195,18 +195,18 @@ async fn pass(context: &Context, leaves: &[Leaf], present: &AvailableNodes, batc
     let no_room = &Notify::new();
     let work = |jobs: Vec<Job>| async move {
         let keys = jobs.len();
-        let tally = copy_keys(coordinator, jobs).await;
-        advance(keys, tally.done);
-        shared_progress.wait_for(tally.error("copied").map(|error| error.to_string()));
-        if tally.failed > 0 && lack_of_room(coordinator, present).is_some() {
+        let counts = copy_keys(coordinator, jobs).await;
+        advance(keys, counts.done);
+        shared_progress.wait_for(counts.error("copied").map(|error| error.to_string()));
+        if counts.failed > 0 && lack_of_room(coordinator, present).is_some() {
             no_room.notify_one();
         }
-        tally
+        counts
     };
     tokio::select! {
         biased;
         () = no_room.notified() => {}
-        tally = context.pass((leaves, present), batches, plan, work) => return tally,
+        counts = context.pass((leaves, present), batches, plan, work) => return counts,
     }
     batches.slow_down();
     wait_for_room(context, present).await;

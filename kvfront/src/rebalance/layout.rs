@@ -85,7 +85,7 @@ type Parse<'a> = &'a dyn Fn(&str) -> Result<Backend, RingError>;
 
 /// One entry of `nodes`, before it has a seat.
 #[derive(Debug)]
-struct Wanted {
+struct RequestedNode {
     name: Arc<str>,
     url: Arc<str>,
     replaces: Option<String>,
@@ -111,7 +111,7 @@ pub(super) fn next_ring(document: &Document, body: &RingBody, parse: Parse<'_>) 
                 check_distinct(ring, &wanted, index).map_err(|problem| at(index, problem))?;
                 check_replacement(ring, &wanted, index).map_err(|problem| at(index, problem))?;
             }
-            seated(ring, wanted)
+            assign_seats(ring, wanted)
         }
     };
     nodes.cold_sort();
@@ -130,7 +130,7 @@ fn at(index: usize, problem: Problem) -> LayoutError {
     LayoutError { field, problem }
 }
 
-fn wanted(document: &Document, entry: &NodeEntry, parse: Parse<'_>) -> Result<Wanted, Problem> {
+fn wanted(document: &Document, entry: &NodeEntry, parse: Parse<'_>) -> Result<RequestedNode, Problem> {
     let members = document.members();
     let present = |name: &str| members.iter().find(|node| *node.name == *name.trim());
     let named = |name: &str| {
@@ -173,7 +173,7 @@ fn wanted(document: &Document, entry: &NodeEntry, parse: Parse<'_>) -> Result<Wa
             (node, replaces.as_deref().map(|name| name.trim().to_owned()))
         }
     };
-    Ok(Wanted {
+    Ok(RequestedNode {
         name,
         url,
         replaces,
@@ -232,12 +232,12 @@ fn no_such_node(ring: &Layout, name: &str) -> UnknownNode {
     }
 }
 
-fn stays(wanted: &[Wanted], name: &str) -> bool {
+fn stays(wanted: &[RequestedNode], name: &str) -> bool {
     wanted.iter().any(|node| *node.name == *name)
 }
 
 /// A leaving node receives requests until the change ends, so its URL is not free either.
-fn check_distinct(ring: &Layout, wanted: &[Wanted], index: usize) -> Result<(), Problem> {
+fn check_distinct(ring: &Layout, wanted: &[RequestedNode], index: usize) -> Result<(), Problem> {
     let (node, earlier) = (&wanted[index], &wanted[..index]);
     let (name, url) = (Arc::clone(&node.name), Arc::clone(&node.url));
     if stays(earlier, &name) {
@@ -257,8 +257,8 @@ fn check_distinct(ring: &Layout, wanted: &[Wanted], index: usize) -> Result<(), 
     }
 }
 
-fn check_replacement(ring: &Layout, wanted: &[Wanted], index: usize) -> Result<(), Problem> {
-    let Wanted { name, replaces, .. } = &wanted[index];
+fn check_replacement(ring: &Layout, wanted: &[RequestedNode], index: usize) -> Result<(), Problem> {
+    let RequestedNode { name, replaces, .. } = &wanted[index];
     let Some(old) = replaces.clone() else { return Ok(()) };
     let name = Arc::clone(name);
     if ring.member(&old).is_none() {
@@ -276,9 +276,9 @@ fn check_replacement(ring: &Layout, wanted: &[Wanted], index: usize) -> Result<(
 
 /// A member keeps its seat, and a replacement inherits that of the node it replaces. Any other node's seat is its name, with a suffix if an
 /// earlier replacement still holds that seat. The zone goes with the seat, unless the entry has its own.
-fn seated(ring: &Layout, wanted: Vec<Wanted>) -> Vec<Member> {
-    let holder = |node: &Wanted| ring.member(node.replaces.as_deref().unwrap_or(&node.name));
-    let inherited = |node: &Wanted| holder(node).map(|holder| Arc::from(hashed_seat(holder)));
+fn assign_seats(ring: &Layout, wanted: Vec<RequestedNode>) -> Vec<Member> {
+    let holder = |node: &RequestedNode| ring.member(node.replaces.as_deref().unwrap_or(&node.name));
+    let inherited = |node: &RequestedNode| holder(node).map(|holder| Arc::from(hashed_seat(holder)));
     let taken: Vec<Arc<str>> = wanted.iter().filter_map(inherited).collect();
     // No name ends like `~2`, so free seats of different names differ.
     let free = |name: &Arc<str>| {
@@ -289,13 +289,13 @@ fn seated(ring: &Layout, wanted: Vec<Wanted>) -> Vec<Member> {
         }
         seat
     };
-    let member = |node: Wanted| {
+    let member = |node: RequestedNode| {
         let seat = inherited(&node).unwrap_or_else(|| free(&node.name));
         let seat = match node.zone.as_deref().or_else(|| zone_of(holder(&node)?)) {
             None | Some("") => seat,
             Some(zone) => format!("{zone}/{seat}").into(),
         };
-        let Wanted { name, url, .. } = node;
+        let RequestedNode { name, url, .. } = node;
         Member { name, url, seat }
     };
     wanted.into_iter().map(member).collect()

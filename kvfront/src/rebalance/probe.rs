@@ -18,7 +18,7 @@ pub(super) struct Members(Vec<(Backend, Result<RingReply, RingCallError>)>);
 
 /// The nodes of both rings, after all of them passed their checks.
 #[derive(Debug)]
-pub(super) struct Probed {
+pub(super) struct ProbeResult {
     /// The input for [`Document::begin_change`].
     pub(super) seen: Vec<ObservedNode>,
     /// A newcomer that holds records, and how many. Reported last, because being in use or a member is a more specific error.
@@ -50,7 +50,7 @@ impl Members {
     }
 
     /// Probes the URLs of `next` that the settled ring does not have.
-    pub(super) async fn probe(&self, coordinator: &Coordinator, next: &Layout) -> Result<Probed, Rejection> {
+    pub(super) async fn probe(&self, coordinator: &Coordinator, next: &Layout) -> Result<ProbeResult, Rejection> {
         let document = coordinator.ring.document();
         let mut seen = Vec::new();
         for (node, reply) in &self.0 {
@@ -87,7 +87,7 @@ impl Members {
                 not_empty.get_or_insert((node, reply.records));
             }
         }
-        Ok(Probed { seen, not_empty })
+        Ok(ProbeResult { seen, not_empty })
     }
 
     /// A member at its new URL. It receives the document only once it is known to be that member.

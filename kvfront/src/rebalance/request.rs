@@ -10,7 +10,7 @@ use register::reconfiguration::{Document, Layout, Obstacle};
 
 use super::layout::next_ring;
 use super::preview;
-use super::probe::{Members, Probed};
+use super::probe::{Members, ProbeResult};
 use super::rejection::{NodeProblem, Rejection};
 use crate::coordinator::{Coordinator, CoordinatorHandle};
 use crate::model::response::OpError;
@@ -46,7 +46,7 @@ pub(crate) async fn begin(coordinators: &CoordinatorHandle, body: &RingBody) -> 
     let now_unix_ms = coordinator.clocks.now_unix_ms();
 
     let checked = async {
-        let Probed { seen, not_empty } = members.probe(&coordinator, &next).await?;
+        let ProbeResult { seen, not_empty } = members.probe(&coordinator, &next).await?;
         let proposal = match document.begin_change(next.clone(), &seen, now_unix_ms) {
             Err(Obstacle::TooManyAway { names, .. }) if has_zones(&document.ring) => Err(Rejection::ZonesAway(names)),
             result => result.map_err(Rejection::from),

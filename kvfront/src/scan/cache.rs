@@ -58,7 +58,7 @@ impl CachedRound {
             return body.into();
         }
         let values = records.iter().flatten().flatten().filter_map(|record| record.told);
-        let expires_at_ms = values.filter_map(|told| told.value.and(told.expires_at_ms)).min();
+        let expires_at_ms = values.filter_map(|sent| sent.value.and(sent.expires_at_ms)).min();
         body.shrink_to_fit();
         let body = Bytes::from(body);
         self.merged = Merged::new(body.clone(), pages, gets, expires_at_ms);

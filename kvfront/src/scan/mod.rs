@@ -402,7 +402,7 @@ mod tests {
     }
 
     /// A copy that comes with its value.
-    fn told(n: usize, value: Option<&str>, expires_at_ms: Option<u64>) -> ScanRecord<'_> {
+    fn with_value(n: usize, value: Option<&str>, expires_at_ms: Option<u64>) -> ScanRecord<'_> {
         ScanRecord {
             key: "dk",
             digest: n as u64 * 10 + value.map_or(0, |value| value.len() as u64 + 1),
@@ -418,7 +418,7 @@ mod tests {
     fn compared(n: usize, value: &str) -> ScanRecord<'_> {
         ScanRecord {
             told: None,
-            ..told(n, Some(value), None)
+            ..with_value(n, Some(value), None)
         }
     }
 
@@ -448,7 +448,7 @@ mod tests {
             value: "1",
             version: ballot(5),
         };
-        let (five, also_five) = (told(5, Some("1"), None), compared(5, "1"));
+        let (five, also_five) = (with_value(5, Some("1"), None), compared(5, "1"));
         assert_eq!(resolve(&[(0, also_five), (2, five)], &[0, 1, 2]), value);
         assert_eq!(
             resolve(&[(0, five), (1, also_five)], &[0, 1]),
@@ -459,7 +459,7 @@ mod tests {
         assert_eq!(
             resolve(&[(0, also_five), (1, also_five)], &[0, 1]),
             Resolution::Unresolved,
-            "nobody tells the value"
+            "no node sends the value"
         );
         for behind in [compared(4, "1"), nothing()] {
             assert_eq!(
@@ -480,25 +480,28 @@ mod tests {
         );
         assert_eq!(
             resolve(
-                &[(0, told(4, Some("0"), None)), (2, also_five), (1, also_five)],
+                &[(0, with_value(4, Some("0"), None)), (2, also_five), (1, also_five)],
                 &[0, 1, 2]
             ),
             Resolution::Unresolved,
-            "the one who tells is behind"
+            "the node that sends the value is behind"
         );
         assert_eq!(
             resolve(&[(0, five), (2, compared(5, "22"))], &[0, 1, 2]),
             Resolution::Unresolved,
             "corruption"
         );
-        let (ended, running) = (told(5, Some("1"), Some(1_000)), told(5, Some("1"), Some(1_001)));
+        let (ended, running) = (
+            with_value(5, Some("1"), Some(1_000)),
+            with_value(5, Some("1"), Some(1_001)),
+        );
         assert_eq!(
             resolve(&[(0, ended), (2, ended)], &[0, 1, 2]),
             Resolution::Unresolved,
             "expired"
         );
         assert_eq!(resolve(&[(0, running), (2, running)], &[0, 1, 2]), value);
-        let deleted = told(7, None, None);
+        let deleted = with_value(7, None, None);
         assert_eq!(resolve(&[(0, deleted), (2, deleted)], &[0, 1, 2]), Resolution::Absent);
         assert_eq!(resolve(&[(0, deleted)], &[0, 1, 2]), Resolution::Unresolved);
         assert_eq!(
@@ -524,7 +527,10 @@ mod tests {
         let (old, new) = (list(&[0, 1, 2]), list(&[0, 3, 4]));
         let is_value = |(lists, nodes): (register::Lists, Vec<usize>), holders: &[usize]| {
             let names = Vec::new();
-            let copies: Vec<_> = holders.iter().map(|&node| (node, told(5, Some("1"), None))).collect();
+            let copies: Vec<_> = holders
+                .iter()
+                .map(|&node| (node, with_value(5, Some("1"), None)))
+                .collect();
             let resolution = resolve(&Preference { nodes, names, lists }, &copies, |_| true, 0);
             matches!(resolution, Resolution::Value { .. })
         };

@@ -195,7 +195,7 @@ impl Transport {
 
     /// A node's status, and whether it is all clear under this document. If so, its disk status and its ring report are renewed too.
     pub(crate) async fn poll_status(&self, node: usize) -> Result<(NodeStatus, bool), CallError> {
-        let asked_at = Instant::now();
+        let requested_at = Instant::now();
         let response = self.nodes[node].call_writer(self.ring.epoch(), Some(STATUS_QUERY), NodeRequest::Status);
         let (NodeEnvelopeReply { clock, status, .. }, report) = response.await.map_err(CallError::of(node))?;
         if !report.is_all_clear || status.epoch != Some(self.ring.epoch()) || self.needs_ring_push(node) {
@@ -210,7 +210,7 @@ impl Transport {
             stale_partitions: 0,
             has_proposal: false,
         };
-        self.nodes[node].record_ring_reply(reply, asked_at);
+        self.nodes[node].record_ring_reply(reply, requested_at);
         self.nodes[node].apply(Event::CapacityReported((&report).into()));
         Ok((status, true))
     }

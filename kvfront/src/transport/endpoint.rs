@@ -38,7 +38,7 @@ pub(super) struct Change {
     /// The node was suspected until now.
     pub(super) has_recovered: bool,
     /// See [`KnownState::apply`].
-    pub(super) is_news: bool,
+    pub(super) wakes_workers: bool,
 }
 
 impl Endpoint {
@@ -71,7 +71,7 @@ impl Endpoint {
 
     pub(super) fn apply(&self, event: Event<'_>) -> Change {
         let (mut state, now) = (lock(&self.state), Instant::now());
-        let (before, is_news) = (self.view(), state.apply(event, now));
+        let (before, wakes_workers) = (self.view(), state.apply(event, now));
         let after = state.view();
         self.view.store(after.to_bits(), Ordering::Relaxed);
         let is_logged = state.contact_log.is_due(after.responds(), now);
@@ -93,7 +93,7 @@ impl Endpoint {
         }
         Change {
             has_recovered: !before.responds() && after.responds(),
-            is_news,
+            wakes_workers,
         }
     }
 

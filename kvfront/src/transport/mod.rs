@@ -82,7 +82,7 @@ pub(crate) use self::scan::ScanPage;
 pub use self::send_queue::Mailbox;
 pub(crate) use self::send_queue::Ticket;
 pub use self::state::NodeStatus;
-pub(crate) use self::view::{Contact, Lifecycle, NodeView, Room, check_voting};
+pub(crate) use self::view::{Contact, Lifecycle, NodeView, SpaceStatus, check_voting};
 
 use self::link::EXCHANGE_TIMEOUT;
 use self::node::MessageKind;
@@ -354,7 +354,7 @@ impl Transport {
 
     /// The highest commit number that a node has shown under this incarnation while it voted, since this kvfront started.
     #[must_use]
-    pub fn commit_shown(&self, node: usize, incarnation: u64) -> Option<u64> {
+    pub fn commit_reported(&self, node: usize, incarnation: u64) -> Option<u64> {
         self.nodes[node].state().commits.highest(incarnation)
     }
 

@@ -148,10 +148,10 @@ impl Node {
         if is_identity {
             self.identity_updates.send_replace(());
         }
-        if change.is_news && is_report {
+        if change.wakes_workers && is_report {
             self.join_cluster();
         }
-        if change.is_news || change.has_recovered {
+        if change.wakes_workers || change.has_recovered {
             self.updates.send_replace(());
         }
     }

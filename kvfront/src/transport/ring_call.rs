@@ -92,13 +92,13 @@ impl Node {
 
     /// Fetches the node's document, or sends it one, and keeps the result.
     pub(super) async fn ring_call(&self, epoch: Epoch, adoption: Option<Adoption>) -> Result<RingReply, RingCallError> {
-        let (asked_at, is_push) = (Instant::now(), adoption.is_some());
+        let (requested_at, is_push) = (Instant::now(), adoption.is_some());
         let response = self.endpoint.ring_call(Some(self), Route::Ring, epoch, adoption).await;
         if matches!(response, Err(RingCallError::Unsupported)) {
             self.apply(Event::RingReported(None));
         }
         let (reply, _) = response?;
-        self.record_ring_reply(reply.clone(), asked_at);
+        self.record_ring_reply(reply.clone(), requested_at);
         if reply.rejected.is_some() {
             self.endpoint.disconnect();
         }
@@ -108,9 +108,12 @@ impl Node {
         Ok(reply)
     }
 
-    pub(super) fn record_ring_reply(&self, reply: RingReply, asked_at: Instant) {
+    pub(super) fn record_ring_reply(&self, reply: RingReply, requested_at: Instant) {
         let reply = Arc::new(reply);
-        self.apply(Event::RingReported(Some(RingReport { reply, asked_at })));
+        self.apply(Event::RingReported(Some(RingReport {
+            reply,
+            asked_at: requested_at,
+        })));
     }
 }
 

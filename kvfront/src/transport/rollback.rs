@@ -30,7 +30,7 @@ impl Node {
             at_send,
             files.incarnation,
             files.commit,
-            Event::FilesShown(at_send, files),
+            Event::FilesReported(at_send, files),
         );
     }
 
@@ -46,7 +46,7 @@ impl Node {
                 at_send,
                 incarnation,
                 commit,
-                Event::CommitShown(at_send, incarnation, commit),
+                Event::CommitReported(at_send, incarnation, commit),
             );
         }
         if self.state().commits.discards(at_send) {

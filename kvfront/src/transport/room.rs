@@ -2,7 +2,7 @@
 
 use cold::ColdSort;
 
-use super::{Lifecycle, Room, Transport};
+use super::{Lifecycle, SpaceStatus, Transport};
 use crate::ring::Preference;
 
 impl Transport {
@@ -28,7 +28,7 @@ impl Transport {
                 remedy.unwrap_or_default()
             )
         });
-        let describe = move |room: Room, part: &str, advice: &str| {
+        let describe = move |room: SpaceStatus, part: &str, advice: &str| {
             let names = self.names(
                 nodes
                     .clone()
@@ -41,7 +41,8 @@ impl Transport {
         };
         let disk_advice = "new keys and longer values are rejected; delete keys or add space";
         let memory_advice = "new keys are rejected; delete keys, or add memory or nodes";
-        describe(Room::DiskFull, "disk", disk_advice).or_else(|| describe(Room::MemoryFull, "memory", memory_advice))
+        describe(SpaceStatus::DiskFull, "disk", disk_advice)
+            .or_else(|| describe(SpaceStatus::MemoryFull, "memory", memory_advice))
     }
 
     /// The cause, if a key's nodes would be a quorum but for their room.
@@ -82,10 +83,10 @@ impl Transport {
     /// The cause and the remedy, if the node is full before the end of its refill.
     pub(crate) fn why_refill_lacks_room(&self, node: usize) -> Option<&'static str> {
         match (self.view(node).lifecycle, self.view(node).room) {
-            (Lifecycle::Filling, Room::DiskFull) => {
+            (Lifecycle::Filling, SpaceStatus::DiskFull) => {
                 Some("its disk is full, so its refill waits: add space, or give it a larger, empty disk")
             }
-            (Lifecycle::Filling, Room::MemoryFull) => Some(
+            (Lifecycle::Filling, SpaceStatus::MemoryFull) => Some(
                 "its memory is full, so its refill waits: restart it with more memory (SERVICE_MEMORY), and empty its disk if its \
                  files were old",
             ),

@@ -295,7 +295,7 @@ async fn a_node_with_another_document_is_asked_for_it() {
 async fn a_node_that_has_gone_back_gets_no_request() {
     let go_back = async |node: &ScriptedNode| {
         let at_send = node.transport.known_commits()[0];
-        node.transport.nodes[0].apply(Event::CommitShown(&at_send, 1, 0));
+        node.transport.nodes[0].apply(Event::CommitReported(&at_send, 1, 0));
     };
     let found = exceptions(|_| None, go_back, async |node| node.calls().is_empty()).await;
     let expected = ["status", "raise", "disk", "changes", "ring", "identify", "set aside"];

@@ -20,7 +20,7 @@ use super::contact_log::ContactLog;
 use super::identity::state::{Confirmed, IdentityState};
 use super::link::Link;
 use super::ring_results::RingReport;
-use super::view::{Contact, Lifecycle, NodeView, Room};
+use super::view::{Contact, Lifecycle, NodeView, SpaceStatus};
 use crate::clocks::{ClockFault, millis};
 
 /// After a failed connection attempt, messages fail at once for this long instead of each trying to connect.
@@ -78,9 +78,9 @@ pub(super) enum Event<'a> {
     ClockRead(Option<ClockFault>),
 
     /// A response has described its files. They are compared with the commits that were known when the request was sent.
-    FilesShown(&'a KnownCommits, Files),
+    FilesReported(&'a KnownCommits, Files),
     /// The same for a response that has only an incarnation and a commit number.
-    CommitShown(&'a KnownCommits, u64, u64),
+    CommitReported(&'a KnownCommits, u64, u64),
     /// It has gone back, but no other node has its keys. So its old files count from now on.
     OnlyCopiesRolledBack,
     /// It was found voting with old files, and has been stopped.
@@ -215,11 +215,11 @@ impl KnownState {
             }
             Event::ClockRead(fault) => self.clock_fault = fault,
 
-            Event::FilesShown(at_send, files) => {
+            Event::FilesReported(at_send, files) => {
                 files.compare(&mut self.commits, at_send);
                 return self.commits.rolled_back() != rolled_back;
             }
-            Event::CommitShown(at_send, incarnation, commit) => {
+            Event::CommitReported(at_send, incarnation, commit) => {
                 self.commits.compare(at_send, incarnation, commit);
                 return self.commits.rolled_back() != rolled_back;
             }
@@ -283,9 +283,9 @@ impl KnownState {
             _ => Contact::Responding,
         };
         let room = match self.capacity {
-            Capacity { disk: Some(disk), .. } if disk.state == DiskState::Full => Room::DiskFull,
-            Capacity { memory, .. } if memory.is_some_and(MemoryStatus::is_full) => Room::MemoryFull,
-            _ => Room::Enough,
+            Capacity { disk: Some(disk), .. } if disk.state == DiskState::Full => SpaceStatus::DiskFull,
+            Capacity { memory, .. } if memory.is_some_and(MemoryStatus::is_full) => SpaceStatus::MemoryFull,
+            _ => SpaceStatus::Enough,
         };
         NodeView {
             lifecycle,

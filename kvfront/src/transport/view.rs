@@ -45,7 +45,7 @@ pub(crate) enum Contact {
 
 /// What a node last reported of its space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Room {
+pub(crate) enum SpaceStatus {
     Enough,
     /// It rejects new keys.
     MemoryFull,
@@ -58,7 +58,7 @@ pub(crate) enum Room {
 pub(crate) struct NodeView {
     pub(crate) lifecycle: Lifecycle,
     pub(crate) contact: Contact,
-    pub(crate) room: Room,
+    pub(crate) room: SpaceStatus,
     /// Its last exchange failed because the clocks are too far apart.
     pub(crate) is_skewed: bool,
 }
@@ -108,12 +108,13 @@ impl NodeView {
 
     /// Whether it rejects new keys.
     pub(crate) fn is_full(self) -> bool {
-        self.room != Room::Enough
+        self.room != SpaceStatus::Enough
     }
 
     /// Whether it has no room for a value of `new_bytes`, in place of one of `old_bytes` or of none.
     pub(crate) fn lacks_room(self, old_bytes: Option<usize>, new_bytes: usize) -> bool {
-        self.is_full() && old_bytes.is_none() || self.room == Room::DiskFull && kv_api::is_growth(old_bytes, new_bytes)
+        self.is_full() && old_bytes.is_none()
+            || self.room == SpaceStatus::DiskFull && kv_api::is_growth(old_bytes, new_bytes)
     }
 
     /// Packs it into a word, which can be stored atomically.
@@ -153,7 +154,7 @@ const CONTACTS: &[Contact] = &[
     Contact::DiskHung,
     Contact::Responding,
 ];
-const ROOMS: &[Room] = &[Room::Enough, Room::MemoryFull, Room::DiskFull];
+const ROOMS: &[SpaceStatus] = &[SpaceStatus::Enough, SpaceStatus::MemoryFull, SpaceStatus::DiskFull];
 
 /// The reason why a node does not vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

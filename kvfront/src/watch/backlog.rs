@@ -29,7 +29,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(300);
 
 /// The result of reading a node's feed after a cursor.
 #[derive(Debug)]
-pub(super) enum Fetched {
+pub(super) enum FetchResult {
     Changes(Batch),
     /// The node no longer has them, and continues at this cursor.
     Lost(Cursor),
@@ -56,9 +56,9 @@ impl Page {
             && (self.after.commit..self.end.commit).contains(&cursor.commit)
     }
 
-    fn read(&self, prefix: &Key, cursor: Cursor) -> Fetched {
+    fn read(&self, prefix: &Key, cursor: Cursor) -> FetchResult {
         let first = self.changes.partition_point(|change| change.commit <= cursor.commit);
-        Fetched::Changes(Batch::of(self.changes[first..].iter(), prefix, self.end, self.as_of))
+        FetchResult::Changes(Batch::of(self.changes[first..].iter(), prefix, self.end, self.as_of))
     }
 }
 
@@ -85,13 +85,13 @@ impl Backlog {
     }
 
     /// The next changes of a prefix, if a cached page has them.
-    pub(super) fn cached(&self, prefix: &Key, cursor: Cursor) -> Option<Fetched> {
+    pub(super) fn cached(&self, prefix: &Key, cursor: Cursor) -> Option<FetchResult> {
         let page = locked(&self.pages).iter().rfind(|page| page.covers(cursor)).cloned()?;
         Some(page.read(prefix, cursor))
     }
 
     /// The next changes of a prefix. `None` if the node is unreachable or does not vote.
-    pub(super) async fn fetch(&self, coordinator: &Coordinator, prefix: &Key, cursor: Cursor) -> Option<Fetched> {
+    pub(super) async fn fetch(&self, coordinator: &Coordinator, prefix: &Key, cursor: Cursor) -> Option<FetchResult> {
         let mut client = self.client.lock().await;
         match self.cached(prefix, cursor) {
             Some(fetched) => Some(fetched),
@@ -106,7 +106,7 @@ impl Backlog {
         coordinator: &Coordinator,
         prefix: &Key,
         cursor: Cursor,
-    ) -> Option<Fetched> {
+    ) -> Option<FetchResult> {
         let range = FeedRange {
             incarnation: cursor.incarnation,
             after_commit: cursor.commit,
@@ -125,7 +125,7 @@ impl Backlog {
             return None;
         };
         if is_restored {
-            return Some(Fetched::Restored);
+            return Some(FetchResult::Restored);
         }
         let end = Cursor {
             incarnation: reply.incarnation,
@@ -133,7 +133,7 @@ impl Backlog {
             run: run.map(|run| run.id),
         };
         if reply.lost {
-            return Some(Fetched::Lost(end));
+            return Some(FetchResult::Lost(end));
         }
         let page = Arc::new(Page {
             after: cursor,

@@ -27,7 +27,7 @@ const ACCEPTED_WITHIN_MS: u64 = 3_000;
 
 /// The nodes whose first response a new watcher waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Awaited {
+pub(super) enum AwaitedNodes {
     All,
     /// Only those that respond and vote. The watcher starts sooner, but may get a few changes from before its start.
     Sources,
@@ -95,7 +95,7 @@ impl Feeds {
     }
 
     /// Creates the feeds under a later document, with the same clock and shutdown signal, and wakes the watchers to move there.
-    pub(super) fn hand_over(&self, coordinator: Arc<Coordinator>) -> Arc<Self> {
+    pub(super) fn switch_ring(&self, coordinator: Arc<Coordinator>) -> Arc<Self> {
         let next = self.next.get_or_init(|| {
             Arc::new(Self {
                 started: self.started,
@@ -149,12 +149,12 @@ impl Feeds {
     }
 
     /// The current end of all feeds.
-    pub(super) async fn current_position(&self, awaited: Awaited) -> Position {
+    pub(super) async fn current_position(&self, awaited: AwaitedNodes) -> Position {
         let newest = self.coordinator.clocks.tick();
         let mut moved = self.moved.subscribe();
         let is_awaited = |node: usize| {
             !self.ring.is_learner(node)
-                && (awaited == Awaited::All || self.coordinator.transport.view(node).is_source())
+                && (awaited == AwaitedNodes::All || self.coordinator.transport.view(node).is_source())
         };
         let all_known = async {
             while (0..self.tails.len()).any(|node| is_awaited(node) && self.tails[node].end().is_none()) {

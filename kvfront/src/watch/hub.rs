@@ -13,7 +13,7 @@ use tokio::task::yield_now;
 use tokio::time::Instant;
 
 use super::backlog::Backlog;
-use super::feeds::{Awaited, Feeds};
+use super::feeds::{AwaitedNodes, Feeds};
 use super::outage::REJECT_AFTER;
 use super::topic::{Start, Topic};
 use super::watcher::Watcher;
@@ -111,7 +111,7 @@ impl Hub {
         }
         let hub = Arc::clone(self);
         tokio::spawn(async move {
-            let now = hub.current_position(Awaited::All).await;
+            let now = hub.current_position(AwaitedNodes::All).await;
             hub.join(client, prefix, Start::Now(now));
         });
     }
@@ -168,7 +168,7 @@ impl Hub {
     pub(crate) async fn listen(&self, prefix: Key, listener: Arc<dyn Listener>) {
         let _listening = Arc::clone(&self.listeners);
         self.wanted.send_replace(());
-        let position = self.current_position(Awaited::Sources).await;
+        let position = self.current_position(AwaitedNodes::Sources).await;
         listener.started();
         let subscription = self.feeds().subscribe(&prefix, &Arc::default());
         Watcher::new(subscription, &position).run(listener).await;
@@ -183,7 +183,7 @@ impl Hub {
     }
 
     /// The current end of the feeds of the newest ring document.
-    async fn current_position(&self, awaited: Awaited) -> Position {
+    async fn current_position(&self, awaited: AwaitedNodes) -> Position {
         let mut newest = self.feeds.subscribe();
         loop {
             let feeds = Arc::clone(&newest.borrow_and_update());
@@ -200,7 +200,7 @@ impl Hub {
             let (coordinator, mut feeds) = (self.coordinators.current(), self.feeds());
             let mut previous = None;
             if !Arc::ptr_eq(&coordinator, &feeds.coordinator) {
-                feeds = feeds.hand_over(coordinator);
+                feeds = feeds.switch_ring(coordinator);
                 previous = Some(self.feeds.send_replace(Arc::clone(&feeds)));
             }
             tokio::select! {

@@ -59,7 +59,7 @@ const MAX_OPEN_BYTES: usize = 16 << 20;
 /// Approximate memory of a remembered key or version, without its state.
 const ENTRY_BYTES: usize = 128;
 /// Most deliveries named in a position.
-const MAX_NAMED: usize = 16;
+const MAX_LISTED_IN_POSITION: usize = 16;
 /// Most versions remembered that were reported and not chosen so far.
 const MAX_IDLE: usize = 1_024;
 
@@ -195,7 +195,7 @@ impl Merger {
             commit: Some(change.commit),
             by_feed: true,
         };
-        self.take(now_ms, acceptance, change, preference);
+        self.record_acceptance(now_ms, acceptance, change, preference);
     }
 
     /// Records the state that a node returned to a direct read. Unlike its feed, this says nothing about the node's earlier states.
@@ -213,10 +213,10 @@ impl Merger {
             by_feed: false,
         };
         self.feeds[node].responded_ms = Some(now_ms);
-        self.take(now_ms, acceptance, change, preference);
+        self.record_acceptance(now_ms, acceptance, change, preference);
     }
 
-    fn take(
+    fn record_acceptance(
         &mut self,
         now_ms: u64,
         acceptance: Acceptance,
@@ -226,7 +226,7 @@ impl Merger {
         let (key, version) = (&change.key, version_of(&change.key, &change.state));
         // A slow node still reports a version after the others have proven it. If that opened the version again, the client could get it
         // twice, or after a newer one.
-        if key.is_ring() || self.last(key).is_some_and(|last| version <= last.version) {
+        if key.is_ring() || self.last_delivery(key).is_some_and(|last| version <= last.version) {
             return;
         }
         // The feeds may never prove this version: the write may have failed halfway, or the rest of its quorum may be down. So a read is
@@ -259,7 +259,7 @@ impl Merger {
     }
 
     /// Advances a node's cursor. With `as_of_ms`, everything that the node committed before that time has been consumed.
-    pub(super) fn reached(&mut self, node: usize, cursor: Cursor, as_of_ms: Option<u64>) {
+    pub(super) fn advance_cursor(&mut self, node: usize, cursor: Cursor, as_of_ms: Option<u64>) {
         let feed = &mut self.feeds[node];
         // Each resolved key causes a step, so looking at all held keys in every step would take quadratic time.
         if feed.cursor != Some(cursor) || as_of_ms > feed.as_of_ms {
@@ -336,13 +336,13 @@ impl Merger {
         }
     }
 
-    /// When to call [`Self::due`] again at the latest, in milliseconds.
+    /// When to call [`Self::take_due_resolutions`] again at the latest, in milliseconds.
     pub(super) fn next_wake_ms(&self) -> Option<u64> {
         self.wakes.first().map(|(at_ms, _)| *at_ms)
     }
 
     /// At most `max` keys to resolve now. The caller reads each key, then each node's record of it.
-    pub(super) fn due(&mut self, now_ms: u64, max: usize) -> Vec<(Key, Arc<Preference>)> {
+    pub(super) fn take_due_resolutions(&mut self, now_ms: u64, max: usize) -> Vec<(Key, Arc<Preference>)> {
         let mut keys = Vec::new();
         while keys.len() < max
             && let Some((at_ms, _)) = self.wakes.first()
@@ -369,7 +369,7 @@ impl Merger {
     pub(super) fn needs_tombstone(&self, key: &Key) -> bool {
         let is_absent = |open_key: &&OpenKey| open_key.agreed == Some(Ballot::ZERO);
         let newest = self.open.get(key).filter(is_absent).and_then(OpenKey::newest_proven);
-        newest.is_some_and(|newest| self.delivered.may_be_old(newest)) && self.last(key).is_none()
+        newest.is_some_and(|newest| self.delivered.may_be_old(newest)) && self.last_delivery(key).is_none()
     }
 
     /// Records the result of a resolution that began at `begun_ms`. `responses` has the nodes' records, or is `None` if the read failed.
@@ -447,19 +447,19 @@ impl Merger {
         // position lists those, or the client would get them twice.
         let is_beyond = |(node, commit): &(usize, u64)| cursors[*node].is_none_or(|cursor| *commit > cursor.commit);
         let may_come_again = |acceptances: &[(usize, u64)]| acceptances.is_empty() || acceptances.iter().any(is_beyond);
-        let named = self.recent.iter().filter(|recent| may_come_again(&recent.acceptances));
+        let listed = self.recent.iter().filter(|recent| may_come_again(&recent.acceptances));
         // List each key's newest delivery, because it also rules out the older ones.
         let newest_of = |recent: &RecentDelivery| {
             let mut newest_first = self.recent.iter().rev();
             let newest = newest_first.find(|newer| newer.key == recent.key)?;
             Some((newest.key, newest.version))
         };
-        let delivered: BTreeMap<u64, Ballot> = named.filter_map(newest_of).cold_collect();
+        let delivered: BTreeMap<u64, Ballot> = listed.filter_map(newest_of).cold_collect();
         let (undecided_up_to, all_undecided_up_to) = self.undecided_bounds();
         let known = |(feed, cursor): (&FeedProgress, &Option<Cursor>)| cursor.map(|cursor| (feed.name_hash, cursor));
         let mut cursors: Vec<_> = self.feeds.iter().zip(&cursors).filter_map(known).collect();
         Position {
-            ring: Some(self.mark(&mut cursors)),
+            ring: Some(self.ring_mark(&mut cursors)),
             cursors,
             newest: self.newest,
             complete_up_to: self.complete_up_to,
@@ -477,7 +477,7 @@ impl Merger {
             let undecided_up_to = by_key.entry(*key).or_default();
             *undecided_up_to = (*time).max(*undecided_up_to);
         }
-        if by_key.len() <= MAX_NAMED {
+        if by_key.len() <= MAX_LISTED_IN_POSITION {
             return (by_key.into_iter().collect(), self.all_undecided_up_to);
         }
         // Every event carries a position, so it must stay small. One bound for all keys is still safe: at worst, it marks deliveries of
@@ -503,7 +503,7 @@ impl Merger {
             .max(self.all_undecided_up_to)
     }
 
-    fn last(&self, key: &Key) -> Option<LastDelivery> {
+    fn last_delivery(&self, key: &Key) -> Option<LastDelivery> {
         self.delivered.last(key).or_else(|| {
             let before = || self.delivered_before.get(&hash(key));
             if self.delivered_before.is_empty() {

@@ -58,7 +58,7 @@ pub(super) struct Broadcast {
 }
 
 /// The clients of a [`Broadcast`] that have a full queue.
-pub(super) enum Slow {
+pub(super) enum SlowClients {
     None,
     /// These, which were removed from it.
     Some(Broadcast),
@@ -81,20 +81,20 @@ impl Broadcast {
         !self.clients.is_empty()
     }
 
-    pub(super) fn take_slow(&mut self) -> Slow {
+    pub(super) fn take_slow(&mut self) -> SlowClients {
         if !self.may_have_slow {
-            return Slow::None;
+            return SlowClients::None;
         }
         let slow: Vec<_> = self.clients.extract_if(.., |client| client.is_full()).collect();
         if !self.has_clients() {
             self.clients = slow;
-            return Slow::All;
+            return SlowClients::All;
         }
         self.may_have_slow = false;
         if slow.is_empty() {
-            return Slow::None;
+            return SlowClients::None;
         }
-        Slow::Some(Self::new(slow, Arc::clone(&self.metrics)))
+        SlowClients::Some(Self::new(slow, Arc::clone(&self.metrics)))
     }
 
     /// Takes over the clients of `other`. Neither may have unsent events.

@@ -135,12 +135,12 @@ struct Log {
     commit: u64,
     /// Everything the node committed before this time has been received.
     as_of: Option<SentAt>,
-    changes: VecDeque<Kept>,
+    changes: VecDeque<CachedChange>,
     bytes: usize,
 }
 
 #[derive(Debug)]
-struct Kept {
+struct CachedChange {
     change: Arc<AcceptedChange>,
     since: Instant,
 }
@@ -164,7 +164,7 @@ impl Log {
 
     /// Drops the oldest changes while there are too many, or they are too old.
     fn trim(&mut self, now: Instant, max_bytes: usize, watched: &mut PrefixMap<Watched>) {
-        while let Some(Kept { change, since }) = self.changes.front()
+        while let Some(CachedChange { change, since }) = self.changes.front()
             && (self.changes.len() > MAX_CHANGES || self.bytes > max_bytes || now - *since > KEPT_FOR)
         {
             self.bytes -= change.state.size_bytes();
@@ -376,7 +376,7 @@ impl Tail {
                 watched.changes.push_back(Arc::clone(&change));
             });
             log.bytes += change.state.size_bytes();
-            log.changes.push_back(Kept { change, since: now });
+            log.changes.push_back(CachedChange { change, since: now });
         }
         log.commit = reply.commit;
         log.trim(now, self.max_bytes, watched);

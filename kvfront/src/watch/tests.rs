@@ -298,7 +298,7 @@ impl World {
 
 /// One delivery as the client got it.
 #[derive(Debug, Clone)]
-struct Got {
+struct Received {
     key: Key,
     version: Ballot,
     deleted: bool,
@@ -308,13 +308,13 @@ struct Got {
 
 struct Watch {
     merger: Merger,
-    got: Vec<Got>,
+    received: Vec<Received>,
     start: Position,
     preference: Arc<Preference>,
     /// Nodes whose hole is to be filled.
     holes: BTreeSet<usize>,
     gaps: usize,
-    /// The index in `got` of the first delivery after the last gap. A resume never uses an earlier id.
+    /// The index in `received` of the first delivery after the last gap. A resume never uses an earlier id.
     first_id: usize,
     /// When the merger started.
     started_ms: u64,
@@ -335,7 +335,7 @@ impl Watch {
         Self {
             merger: Merger::new(ring(), &start),
             start,
-            got: Vec::new(),
+            received: Vec::new(),
             preference: preference(),
             holes: BTreeSet::new(),
             gaps: 0,
@@ -353,7 +353,7 @@ impl Watch {
         };
         if cursor.commit < of.begins_after {
             let until = world.clocks.iter().map(Clock::last).max().unwrap();
-            self.merger.lost(node, end, until);
+            self.merger.record_hole(node, end, until);
             if self.merger.has_too_many_holes() {
                 return self.gap(world);
             }
@@ -374,7 +374,7 @@ impl Watch {
             Some(last) if after.len() == most => (last.commit, None),
             _ => (of.commit, Some(world.now_ms)),
         };
-        self.merger.reached(node, Cursor { commit, ..cursor }, as_of_ms);
+        self.merger.advance_cursor(node, Cursor { commit, ..cursor }, as_of_ms);
         if let Some(now_ms) = as_of_ms {
             self.merger.read_up_to(now_ms, node, HlcTime::from_unix_ms(now_ms));
         }
@@ -397,7 +397,7 @@ impl Watch {
         self.holes.clear();
         self.gaps += 1;
         self.start = self.merger.position();
-        self.first_id = self.got.len();
+        self.first_id = self.received.len();
     }
 
     fn fill(&mut self, world: &World, node: usize) {
@@ -420,11 +420,11 @@ impl Watch {
                     .record_from_read(world.now_ms, node, &Arc::new(change), &self.preference);
             }
         }
-        self.merger.hole_listed(world.now_ms, node, HlcTime::ZERO);
+        self.merger.record_listing(world.now_ms, node, HlcTime::ZERO);
     }
 
     fn advance(&mut self, world: &mut World) {
-        for (key, _) in self.merger.due(world.now_ms, 8) {
+        for (key, _) in self.merger.take_due_resolutions(world.now_ms, 8) {
             let begun_ms = world.now_ms;
             let responses = world.resolve(&key);
             world.now_ms += 1;
@@ -432,7 +432,7 @@ impl Watch {
                 .record_resolution(world.now_ms, begun_ms, &key, Some(&responses));
         }
         while let Some(delivery) = self.merger.next(world.now_ms) {
-            self.got.push(Got {
+            self.received.push(Received {
                 key: delivery.change.key.clone(),
                 version: delivery.change.state.version,
                 deleted: delivery.change.state.is_tombstone(),
@@ -445,10 +445,10 @@ impl Watch {
 
     /// Simulates a disconnect: the client drops the last few events unread and resumes with the id of the one before.
     fn resume(&mut self, world: &mut World) {
-        let unread = world.rng.random_range(0..4).min(self.got.len() - self.first_id);
-        self.got.truncate(self.got.len() - unread);
-        let position = match self.got.last() {
-            Some(last) if self.got.len() > self.first_id => last.id.parse().unwrap(),
+        let unread = world.rng.random_range(0..4).min(self.received.len() - self.first_id);
+        self.received.truncate(self.received.len() - unread);
+        let position = match self.received.last() {
+            Some(last) if self.received.len() > self.first_id => last.id.parse().unwrap(),
             _ => self.start.clone(),
         };
         self.merger = Merger::new(ring(), &position);
@@ -521,7 +521,7 @@ fn run(seed: u64, plan: Plan) -> (World, Watch) {
     (world, watch)
 }
 
-fn history(histories: &KeyHistory, got: &[&Got]) -> String {
+fn history(histories: &KeyHistory, received: &[&Received]) -> String {
     let mut lines = Vec::new();
     for (ballot, (nodes, state)) in &histories.accepted {
         lines.push(format!(
@@ -539,42 +539,42 @@ fn history(histories: &KeyHistory, got: &[&Got]) -> String {
     for (version, deleted) in &histories.visible {
         lines.push(format!("visible {version} {deleted}"));
     }
-    for got in got {
-        lines.push(format!("got {} {}", got.version, got.conflated));
+    for received in received {
+        lines.push(format!("got {} {}", received.version, received.conflated));
     }
     lines.join("\n")
 }
 
 fn check(seed: u64, world: &World, watch: &Watch, may_repeat: bool) {
     for (key, histories) in &world.histories {
-        let got: Vec<&Got> = watch.got.iter().filter(|got| got.key == *key).collect();
-        for pair in got.windows(2) {
+        let received: Vec<&Received> = watch.received.iter().filter(|received| received.key == *key).collect();
+        for pair in received.windows(2) {
             let forwards = pair[0].version < pair[1].version || may_repeat && pair[0].version == pair[1].version;
             assert!(forwards, "seed {seed}: {key:?} goes backwards: {pair:?}");
         }
-        for got in &got {
+        for received in &received {
             assert!(
-                histories.effective.contains(&got.version),
-                "seed {seed}: {key:?}: never took effect: {got:?}"
+                histories.effective.contains(&received.version),
+                "seed {seed}: {key:?}: never took effect: {received:?}"
             );
         }
         if watch.gaps > 0 {
             continue;
         }
         for (version, deleted) in &histories.visible {
-            let next = got.iter().find(|got| got.version >= *version);
+            let next = received.iter().find(|received| received.version >= *version);
             let exactly = next.is_some_and(|next| next.version == *version || next.conflated);
             // Gone already.
-            let before = got.iter().rev().find(|got| got.version < *version);
+            let before = received.iter().rev().find(|received| received.version < *version);
             let is_reported = exactly || *deleted && before.is_some_and(|before| before.deleted);
             assert!(
                 is_reported,
                 "seed {seed}: {key:?}: {version} was visible; next {next:?}\n{}",
-                history(histories, &got)
+                history(histories, &received)
             );
         }
         let last = histories.visible.iter().rev().find(|(_, deleted)| !deleted);
-        assert!(last.is_none_or(|(version, _)| got.iter().any(|got| got.version >= *version)));
+        assert!(last.is_none_or(|(version, _)| received.iter().any(|received| received.version >= *version)));
     }
     let open = watch.merger.position();
     for (node, cursor) in &open.cursors {
@@ -599,8 +599,8 @@ fn every_visible_state_is_delivered_in_order() {
         let (world, watch) = run(seed, plan);
         check(seed, &world, &watch, false);
         assert_eq!(watch.gaps, 0);
-        delivered += watch.got.len();
-        conflated += watch.got.iter().filter(|got| got.conflated).count();
+        delivered += watch.received.len();
+        conflated += watch.received.iter().filter(|received| received.conflated).count();
     }
     assert!(delivered > 10_000, "{delivered}");
     assert!(

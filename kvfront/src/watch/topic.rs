@@ -19,7 +19,7 @@ use super::client::{Client, Clients, SHED_EVERY};
 use super::feeds::Feeds;
 use super::memory::Charge;
 use super::position::Position;
-use super::sink::{Broadcast, Slow};
+use super::sink::{Broadcast, SlowClients};
 use super::watcher::Watcher;
 
 /// Resuming clients start in batches this far apart. After a kvfront fails, most of its clients return with the same position.
@@ -81,9 +81,9 @@ impl Group {
         let has_room = all.make_room();
         self.held = None;
         let slow = match self.clients.take_slow() {
-            Slow::None => None,
-            Slow::Some(slow) => Some(Self::new(self.watcher.fork(), slow, self.is_resumed)),
-            Slow::All => {
+            SlowClients::None => None,
+            SlowClients::Some(slow) => Some(Self::new(self.watcher.fork(), slow, self.is_resumed)),
+            SlowClients::All => {
                 self.progress = Progress::Blocked;
                 self.held = Some(all.memory.held.charge(self.watcher.size_bytes()));
                 return None;

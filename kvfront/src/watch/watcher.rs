@@ -13,7 +13,7 @@ use tokio::task::{JoinError, JoinSet, yield_now};
 use tokio::time::{Instant, sleep_until};
 
 use super::HEARTBEAT_EVERY;
-use super::backlog::Fetched;
+use super::backlog::FetchResult;
 use super::feeds::{Feeds, Subscription};
 use super::merger::Merger;
 use super::position::{Cursor, Position};
@@ -93,7 +93,7 @@ enum JobResult {
     Fetched {
         node: usize,
         hole: u64,
-        fetched: Option<Fetched>,
+        fetched: Option<FetchResult>,
     },
     /// A page of a node's records.
     Listed {
@@ -129,7 +129,7 @@ struct Source {
 pub(super) struct Watcher {
     subscription: Subscription,
     /// When it began to read these feeds.
-    entered: Instant,
+    subscribed_at: Instant,
     merger: Merger,
     sources: Vec<Source>,
     /// Tasks of their own, because they hold permits that other watchers wait for, even while this one's clients do not read.
@@ -138,7 +138,7 @@ pub(super) struct Watcher {
     /// When a node with a new incarnation is listed to fill a hole, records accepted before this time are ignored.
     since: HlcTime,
     /// The nodes that could not be read when it began. One of them may hold an older write that a refill completes by copying it.
-    unseen: Vec<Arc<str>>,
+    unreadable_at_start: Vec<Arc<str>>,
     /// Reported before the next delivery.
     gap: Option<(Gap, Box<Position>)>,
     /// The last step filled its sink. Nothing more is consumed until the rest is delivered.
@@ -154,10 +154,10 @@ impl Watcher {
 
     fn with(subscription: Subscription, merger: Merger, since: HlcTime) -> Self {
         Self {
-            unseen: subscription.feeds.unreadable(),
+            unreadable_at_start: subscription.feeds.unreadable(),
             sources: subscription.feeds.tails.iter().map(|_| Source::default()).collect(),
             subscription,
-            entered: Instant::now(),
+            subscribed_at: Instant::now(),
             merger,
             jobs: JoinSet::new(),
             resolving: 0,
@@ -173,7 +173,7 @@ impl Watcher {
         let Subscription { feeds, prefix, wake } = &self.subscription;
         let mut fork = Self {
             gap: self.gap.clone(),
-            unseen: self.unseen.clone(),
+            unreadable_at_start: self.unreadable_at_start.clone(),
             is_draining: self.is_draining,
             ..Self::with(feeds.subscribe(prefix, wake), self.merger.clone(), self.since)
         };
@@ -184,13 +184,14 @@ impl Watcher {
     /// Continues for the clients of `other` too, if both owe the same events. Both must be [up to date](Self::is_up_to_date).
     pub(super) fn absorb(&mut self, other: &Self) -> bool {
         let feeds = &self.subscription.feeds;
-        let started_ms = feeds.ms_of(self.entered.max(other.entered));
+        let started_ms = feeds.ms_of(self.subscribed_at.max(other.subscribed_at));
         let finished = HlcTime::from_unix_ms(feeds.coordinator.clocks.now_unix_ms().saturating_sub(WRITE_MS));
         let is_absorbed = Arc::ptr_eq(feeds, other.feeds()) && self.merger.absorb(&other.merger, started_ms, finished);
         if is_absorbed {
             self.since = self.since.max(other.since);
-            self.unseen.retain(|name| !other.unseen.contains(name));
-            self.unseen.extend_from_slice(&other.unseen);
+            self.unreadable_at_start
+                .retain(|name| !other.unreadable_at_start.contains(name));
+            self.unreadable_at_start.extend_from_slice(&other.unreadable_at_start);
         }
         is_absorbed
     }
@@ -341,23 +342,23 @@ impl Watcher {
         // Only after the old tails are empty: those of leaving nodes are all that is left of their feeds.
         if !more && let Some(next) = next {
             self.subscription = next.subscribe(&self.subscription.prefix, &self.subscription.wake);
-            self.entered = Instant::now();
+            self.subscribed_at = Instant::now();
             self.restart_jobs();
             more = true;
         }
         if self.merger.is_overfull() {
-            self.gap(Gap::Undecided);
+            self.report_gap(Gap::Undecided);
         }
         if self
             .merger
             .has_unfillable_hole(self.now_ms(), |node| self.feeds().is_readable(node))
         {
-            self.gap(Gap::Forgotten);
+            self.report_gap(Gap::Forgotten);
         }
         let is_readable =
-            |node: usize| self.entered.elapsed() < OLD_FEEDS_TIMEOUT || self.feeds().tails[node].end().is_some();
+            |node: usize| self.subscribed_at.elapsed() < OLD_FEEDS_TIMEOUT || self.feeds().tails[node].end().is_some();
         if self.merger.is_cut_off(is_readable) {
-            self.gap(Gap::RingChanged);
+            self.report_gap(Gap::RingChanged);
         }
         more
     }
@@ -370,7 +371,7 @@ impl Watcher {
         let preference_of = |key: &Key| Arc::clone(ring.preference(key));
         self.merger.move_to(now_ms, self.feeds().ring.clone(), preference_of);
         if self.merger.has_too_many_holes() {
-            return self.gap(Gap::Forgotten);
+            return self.report_gap(Gap::Forgotten);
         }
         for node in 0..self.sources.len() {
             if self.merger.has_open_hole(node) {
@@ -393,7 +394,7 @@ impl Watcher {
             // Only requests pause: a paced tail catches up much sooner.
             TailRead::NotKept => self.sources[node].not_before.is_none() && self.fetch(node),
             TailRead::OtherIncarnation(cursor) => {
-                self.lost(node, cursor);
+                self.handle_hole(node, cursor);
                 false
             }
             TailRead::Unknown => false,
@@ -407,7 +408,7 @@ impl Watcher {
                 .record_from_feed(now_ms, node, change, feeds.coordinator.ring.preference(&change.key));
         }
         self.merger
-            .reached(node, batch.cursor, batch.as_of.map(|as_of| feeds.ms_of(as_of.instant)));
+            .advance_cursor(node, batch.cursor, batch.as_of.map(|as_of| feeds.ms_of(as_of.instant)));
         if let Some(as_of) = batch.as_of {
             self.merger.read_up_to(now_ms, node, as_of.clock);
         }
@@ -420,7 +421,7 @@ impl Watcher {
         };
         let (feeds, prefix) = (Arc::clone(self.feeds()), self.subscription.prefix.clone());
         if let Some(fetched) = feeds.backlogs[node].cached(&prefix, cursor) {
-            self.fetched(node, fetched);
+            self.apply_fetched(node, fetched);
             return true;
         }
         self.sources[node].fetching = true;
@@ -439,10 +440,12 @@ impl Watcher {
                 self.sources[node].fetching = false;
                 // A failed request is retried. Later the node either serves its feed or reports that changes are lost.
                 if let Some(fetched) = fetched.filter(|_| hole == self.sources[node].hole) {
-                    self.fetched(node, fetched);
+                    self.apply_fetched(node, fetched);
                 }
             }
-            Ok(JobResult::Listed { node, hole, page }) if hole == self.sources[node].hole => self.listed(node, &page),
+            Ok(JobResult::Listed { node, hole, page }) if hole == self.sources[node].hole => {
+                self.apply_listed_page(node, &page)
+            }
             Ok(JobResult::Listed { .. }) => {}
             Ok(JobResult::Resolved {
                 key,
@@ -458,11 +461,11 @@ impl Watcher {
         }
     }
 
-    fn fetched(&mut self, node: usize, fetched: Fetched) {
+    fn apply_fetched(&mut self, node: usize, fetched: FetchResult) {
         match fetched {
-            Fetched::Lost(cursor) => self.lost(node, cursor),
-            Fetched::Restored => self.gap(Gap::Restored),
-            Fetched::Changes(batch) => {
+            FetchResult::Lost(cursor) => self.handle_hole(node, cursor),
+            FetchResult::Restored => self.report_gap(Gap::Restored),
+            FetchResult::Changes(batch) => {
                 if !self.may_keep(batch.changes.iter().map(|change| change.state.size_bytes()).sum()) {
                     return;
                 }
@@ -477,13 +480,13 @@ impl Watcher {
 
     /// Handles a node that no longer has the changes after our cursor. Every chosen change is on a quorum, so other nodes still have it,
     /// unless too many have lost it.
-    fn lost(&mut self, node: usize, cursor: Cursor) {
+    fn handle_hole(&mut self, node: usize, cursor: Cursor) {
         // Our clock has merged the clock in the node's response, and none of the node's ballots is ahead of that. So this bounds the hole.
         let until = self.feeds().coordinator.clocks.tick();
-        self.merger.lost(node, cursor, until);
+        self.merger.record_hole(node, cursor, until);
         self.sources[node].hole += 1;
         if self.merger.has_too_many_holes() {
-            self.gap(Gap::Forgotten);
+            self.report_gap(Gap::Forgotten);
         } else if self.merger.has_open_hole(node) {
             tracing::debug!(
                 node,
@@ -504,7 +507,7 @@ impl Watcher {
         });
     }
 
-    fn listed(&mut self, node: usize, page: &KeyPage) {
+    fn apply_listed_page(&mut self, node: usize, page: &KeyPage) {
         let now_ms = self.now_ms();
         let before_hole = self.merger.before_hole(node);
         let mut changes = Vec::new();
@@ -538,22 +541,23 @@ impl Watcher {
         }
         let collected_up_to = self.feeds().collected_up_to(page.readable.floor, page.readable.clock);
         if self.merger.may_miss_undecided_delete(node, collected_up_to) {
-            return self.gap(Gap::Forgotten);
+            return self.report_gap(Gap::Forgotten);
         }
-        self.merger.hole_listed(now_ms, node, collected_up_to);
+        self.merger.record_listing(now_ms, node, collected_up_to);
     }
 
     /// Whether a copy on this refilled node may have completed an older write that the clients have not seen.
     fn may_be_completed(&self, node: usize, key: &Key, version: Ballot) -> bool {
         let list = self.feeds().coordinator.ring.preference(key);
-        let is_unseen_source = |rank: usize| list.nodes[rank] != node && self.unseen.contains(&list.names[rank]);
-        version.time <= self.merger.undecided_bound_of(key) || (0..list.homes()).any(is_unseen_source)
+        let is_unreadable_source =
+            |rank: usize| list.nodes[rank] != node && self.unreadable_at_start.contains(&list.names[rank]);
+        version.time <= self.merger.undecided_bound_of(key) || (0..list.homes()).any(is_unreadable_source)
     }
 
     fn begin_resolving(&mut self) {
         let now_ms = self.now_ms();
         let room = MAX_RESOLUTIONS - self.resolving;
-        for (key, _) in self.merger.due(now_ms, room) {
+        for (key, _) in self.merger.take_due_resolutions(now_ms, room) {
             self.resolving += 1;
             let (feeds, bytes) = (Arc::clone(self.feeds()), self.merger.state_bytes(&key));
             let needs_tombstone = self.merger.needs_tombstone(&key);
@@ -570,13 +574,13 @@ impl Watcher {
     }
 
     /// Reports a gap, and continues from the current position.
-    fn gap(&mut self, gap: Gap) {
+    fn report_gap(&mut self, gap: Gap) {
         self.since = self.feeds().coordinator.clocks.tick();
         let cursors: Vec<Option<Cursor>> = (0..self.sources.len()).map(|node| self.feeds().end(node)).collect();
         for source in &mut self.sources {
             source.hole += 1;
         }
-        self.unseen = self.feeds().unreadable();
+        self.unreadable_at_start = self.feeds().unreadable();
         self.merger.reset_after_gap(&cursors);
         self.gap = Some((gap, Box::new(self.merger.position())));
     }

@@ -1,4 +1,4 @@
-//! Nodes that are unresponsive, skewed or broken: stand-ins around the real acceptor.
+//! Nodes that are unresponsive, skewed or broken: fake nodes around the real acceptor.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use crate::stand_in::{Behaviour, StandIn};
+use crate::fake_node::{Behaviour, FakeNode};
 use crate::support::{Client, Cluster, DEADLINE, eventually, until};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -18,8 +18,8 @@ async fn serves_only_once_it_knows_the_clocks_of_a_quorum() {
         let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         closed.local_addr().unwrap()
     };
-    let one = StandIn::start().await;
-    let two = StandIn::start().await;
+    let one = FakeNode::start().await;
+    let two = FakeNode::start().await;
     two.set(Behaviour::Skewed);
     let client = Client::start(&[one.addr, two.addr, dead], &[]).await;
     let (status, response) = eventually("two nodes are named", || async {
@@ -50,8 +50,8 @@ async fn serves_only_once_it_knows_the_clocks_of_a_quorum() {
 async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
     test_support::idle_clock::start();
     for i in 0..3 {
-        // A stand-in never responds to what it got while silent, so in a shared cluster it would be a second silent node for up to a second.
-        let (nodes, addrs) = StandIn::three().await;
+        // A fake node never responds to what it got while silent, so in a shared cluster it would be a second silent node for up to a second.
+        let (nodes, addrs) = FakeNode::three().await;
         let (client, node) = (Client::ready(&addrs, &[]).await, &nodes[i]);
         until("all up", async || client.get("/cluster").await.1["up"] == 3).await;
         node.set(Behaviour::Silent);
@@ -68,7 +68,7 @@ async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
         node.set(Behaviour::Well);
         until("all up", async || client.get("/cluster").await.1["up"] == 3).await;
     }
-    let (nodes, addrs) = StandIn::three().await;
+    let (nodes, addrs) = FakeNode::three().await;
     let client = Client::ready(&addrs, &[]).await;
     client.put("k0", json!(0)).await;
     nodes[0].set(Behaviour::Silent);
@@ -93,7 +93,7 @@ async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_whose_replies_are_dropped_has_an_unknown_outcome() {
-    let (nodes, addrs) = StandIn::three().await;
+    let (nodes, addrs) = FakeNode::three().await;
     let client = Client::ready(&addrs, &[]).await;
     client.put("k", json!(1)).await;
     nodes[0].set(Behaviour::DropsReplies);
@@ -117,7 +117,7 @@ async fn a_write_whose_replies_are_dropped_has_an_unknown_outcome() {
 /// This holds wherever the deadline falls within the last attempt.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_that_every_node_rejects_until_the_deadline_is_not_done() {
-    let (nodes, addrs) = StandIn::three().await;
+    let (nodes, addrs) = FakeNode::three().await;
     let client = Client::ready(&addrs, &[]).await;
     nodes.iter().for_each(|node| node.set(Behaviour::Unauthorized));
     let put = async |n: &u32| client.put_raw(&format!("/kv/k{n}"), "{\"value\":1}").await;
@@ -148,7 +148,7 @@ async fn a_change_that_every_node_rejects_until_the_deadline_is_not_done() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_kvfront_whose_clock_is_rejected_fails_fast_and_recovers() {
-    let (nodes, addrs) = StandIn::three().await;
+    let (nodes, addrs) = FakeNode::three().await;
     let client = Client::ready(&addrs, &[]).await;
     nodes[0].set(Behaviour::Skewed);
     client.put("k", json!(1)).await;
@@ -172,7 +172,7 @@ async fn a_kvfront_whose_clock_is_rejected_fails_fast_and_recovers() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_clock_far_ahead_is_rejected_and_shown() {
-    let (nodes, addrs) = StandIn::three().await;
+    let (nodes, addrs) = FakeNode::three().await;
     let client = Client::ready(&addrs, &[]).await;
     nodes[0].set(Behaviour::Ahead);
     client.put("k", json!(1)).await;
@@ -200,7 +200,7 @@ async fn a_clock_far_ahead_is_rejected_and_shown() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn broken_nodes_give_no_response() {
-    let (nodes, addrs) = StandIn::three().await;
+    let (nodes, addrs) = FakeNode::three().await;
     let client = Client::ready(&addrs, &[]).await;
     nodes[2].set(Behaviour::Broken);
     for n in 0..6 {
@@ -215,7 +215,7 @@ async fn broken_nodes_give_no_response() {
 #[tokio::test]
 async fn queued_messages_are_batched() {
     test_support::idle_clock::start();
-    let (nodes, addrs) = StandIn::three().await;
+    let (nodes, addrs) = FakeNode::three().await;
     let client = Client::ready(&addrs, &[]).await;
     let ops: Vec<_> = (0..500)
         .map(|n| json!({ "op": "put", "key": format!("k{n}"), "value": n }))
@@ -226,7 +226,7 @@ async fn queued_messages_are_batched() {
         response["results"].as_array().unwrap().iter().all(|r| r["ok"] == true),
         "{response}"
     );
-    let largest = nodes.iter().flat_map(StandIn::envelopes).max();
+    let largest = nodes.iter().flat_map(FakeNode::envelopes).max();
     assert!(largest > Some(4), "{largest:?}");
     let envelopes: usize = nodes.iter().map(|node| node.envelopes().len()).sum();
     assert!(envelopes < 500, "{envelopes} envelopes for 1000 accepts");
@@ -234,7 +234,7 @@ async fn queued_messages_are_batched() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_beyond_the_concurrency_limit_are_rejected() {
-    let (nodes, addrs) = StandIn::three().await;
+    let (nodes, addrs) = FakeNode::three().await;
     let client = Client::ready(&addrs, &["--max-concurrent-ops", "1"]).await;
     for node in &nodes {
         node.set(Behaviour::Silent);
@@ -252,7 +252,7 @@ async fn requests_beyond_the_concurrency_limit_are_rejected() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operation_completes_after_its_client_disconnects() {
-    let (nodes, addrs) = StandIn::three().await;
+    let (nodes, addrs) = FakeNode::three().await;
     let client = Client::ready(&addrs, &[]).await;
     nodes.iter().for_each(|node| node.set(Behaviour::Held));
     let mut stream = TcpStream::connect(client.base.trim_start_matches("http://"))
@@ -305,7 +305,7 @@ async fn with_rf_1_and_with_five_nodes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn local_clock_skew_is_distinguished_from_failing_nodes() {
-    let (nodes, addrs) = StandIn::three().await;
+    let (nodes, addrs) = FakeNode::three().await;
     let client = Client::ready(&addrs, &[]).await;
     let until_reported = async |text: &str| {
         until(text, async || {

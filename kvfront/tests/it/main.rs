@@ -1,4 +1,4 @@
-//! kvfront over nodes in this process: real kvstores on port 0 with databases in temporary folders, and stand-ins that misbehave on
+//! kvfront over nodes in this process: real kvstores on port 0 with databases in temporary folders, and fake nodes that misbehave on
 //! command. One binary, every test on its own cluster. Those that mostly wait run [on virtual time](simulated).
 
 #![expect(
@@ -15,6 +15,7 @@ mod disks;
 mod empty_nodes;
 mod etcd_groups;
 mod expiry;
+mod fake_node;
 mod faults;
 mod hints;
 mod kv;
@@ -25,12 +26,12 @@ mod many_watchers;
 mod membership;
 mod on_etcd;
 mod outdated_backends;
+mod poll_backoff;
 mod prefixes;
 mod program;
 mod released_paths;
 mod replication;
 mod request_ids;
-mod resting;
 mod ring_changes;
 mod ring_reads;
 mod ring_requests;
@@ -41,7 +42,6 @@ mod scan_cache;
 mod scans_and_batches;
 mod simulated;
 mod slow_link;
-mod stand_in;
 mod startup;
 mod support;
 mod tombstone_gc;

@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::stand_in::{Behaviour, StandIn};
+use crate::fake_node::{Behaviour, FakeNode};
 use crate::support::{Client, DEADLINE, eventually};
 
 /// The process is killed when the test ends, whether it passes or fails.
@@ -65,7 +65,7 @@ impl Drop for Program {
 #[tokio::test(flavor = "multi_thread")]
 async fn more_connections_are_served_than_files_may_be_open_at_first() {
     const OPEN_FILES: u32 = 64;
-    let node = StandIn::start().await;
+    let node = FakeNode::start().await;
     let program = Program::start(&[node.addr], OPEN_FILES, &["--rf", "1"]);
     let mut open = Vec::new();
     for _ in 0..3 * OPEN_FILES {
@@ -86,7 +86,7 @@ async fn more_connections_are_served_than_files_may_be_open_at_first() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lock_tokens_are_never_logged() {
-    let (nodes, addrs) = StandIn::three().await;
+    let (nodes, addrs) = FakeNode::three().await;
     let program = Program::start(&addrs, 1_024, &["--log", "trace"]);
     let client = Client::of(format!("http://{}", program.addr));
     client.until_ready().await;

@@ -3,7 +3,7 @@
 use kv_api::RequestName;
 use serde_json::{Value, json};
 
-use crate::stand_in::{Behaviour, StandIn};
+use crate::fake_node::{Behaviour, FakeNode};
 use crate::support::{Client, Cluster, HttpResponse, eventually};
 
 pub(crate) fn now_ms() -> u64 {
@@ -149,7 +149,7 @@ async fn a_retry_older_than_the_key_s_history_has_an_unknown_outcome(cluster: Cl
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_whose_responses_were_lost_is_resolved_by_its_retry() {
-    let (nodes, addrs) = StandIn::three().await;
+    let (nodes, addrs) = FakeNode::three().await;
     let client = Client::ready(&addrs, &[]).await;
     client.put("k", json!(0)).await;
     let increment = name().to_string();

@@ -20,8 +20,8 @@ use service::Shutdown;
 use service::clock::system_clock;
 use service::metrics::Metrics;
 
+use crate::fake_node::FakeNode;
 use crate::program::Program;
-use crate::stand_in::StandIn;
 use crate::support::{Client, Cluster, any_port, eventually, listen, now, until};
 
 crate::simulated::on_virtual_time!(
@@ -235,7 +235,7 @@ async fn a_dead_newcomer_costs_nothing_and_a_node_that_was_down_is_updated() {
 }
 
 async fn nodes_of_an_older_release_serve_and_get_no_key_of_the_ring() {
-    let (nodes, addrs) = StandIn::three().await;
+    let (nodes, addrs) = FakeNode::three().await;
     Client::ready(&addrs, &[]).await.put("k", json!(1)).await;
     let coordinators = start_coordinators(&addrs);
     let coordinator = coordinators.current();

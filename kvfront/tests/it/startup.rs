@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::stand_in::{Behaviour, StandIn};
+use crate::fake_node::{Behaviour, FakeNode};
 use crate::support::{Client, Cluster, until};
 
 crate::simulated::on_virtual_time!(
@@ -39,7 +39,7 @@ async fn calls_of_every_kind_wait_for_a_new_cluster() {
 }
 
 async fn a_cluster_that_does_not_get_ready_is_reported_at_the_deadline() {
-    let (nodes, addrs) = StandIn::three().await;
+    let (nodes, addrs) = FakeNode::three().await;
     nodes.iter().for_each(|node| node.set(Behaviour::Skewed));
     let client = Client::start(&addrs, &["--max-concurrent-ops", "4"]).await;
     let sent_at = Instant::now();

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::error::RefillError;
 use super::pass::{Pass, SizedKey, peer_of, send_to_all};
-use super::sources::{Found, Sources, sized_key};
+use super::sources::{MergedRange, Sources, sized_key};
 use crate::clocks::millis;
 
 /// A kvfront joins in once another's progress has stood still for this long.
@@ -78,7 +78,7 @@ impl Pass<'_> {
         self.set_bars().await?;
         let (mut sources, mut pace) = (Sources::new(self, &progress.cursor), RepairPace::default());
         while progress.cursor != Cursor::End {
-            let Found {
+            let MergedRange {
                 at_rest,
                 mut unsettled,
                 reached,
@@ -124,7 +124,7 @@ impl Pass<'_> {
         };
         let stored: Option<Progress> = self.coordinator.transport.refill_step(self.node, step).await?;
         let stored = stored.ok_or(RefillError::Restarted)?;
-        self.update(|shown| shown.keys = stored.keys);
+        self.update_progress(|progress| progress.keys = stored.keys);
         Ok(stored)
     }
 
@@ -132,15 +132,15 @@ impl Pass<'_> {
     async fn set_bars(&self) -> Result<(), RefillError> {
         let backends = self.coordinator.ring.backends();
         let set = |other: usize| async move {
-            let status = self.ask(other, Step::Bar(self.above)).await?;
+            let status = self.send_step(other, Step::Bar(self.floor)).await?;
             Ok::<_, RefillError>(peer_of(&backends[other], &status))
         };
-        let barred = &try_join_all(self.others.iter().copied().map(set)).await?;
+        let peers_with_bar = &try_join_all(self.others.iter().copied().map(set)).await?;
         // Rule: before a refill copies its first key, all nodes that take part record the commit with which each of the others has raised
         // its bar. Otherwise a node could lose its bar in a rollback without being noticed, and a late accept could form a quorum with a
         // vote of the lost disk.
         let record = |node: usize| async move {
-            let mut peers = barred.clone();
+            let mut peers = peers_with_bar.clone();
             peers.retain(|peer| peer.name != backends[node].name);
             send_to_all(self.coordinator, &[node], &NodeRequest::Remember { peers }).await
         };
@@ -176,14 +176,14 @@ impl Pass<'_> {
         );
         let rejected: HashSet<Key> = self.coordinator.transport.refill_step(self.node, step).await?;
         pace.record(bytes, millis(began.elapsed()));
-        self.count(sent.len().saturating_sub(rejected.len()) as u64);
+        self.count_filled(sent.len().saturating_sub(rejected.len()) as u64);
         let rejected = sent.iter().filter(|copy| rejected.contains(&copy.key));
         // The node never takes a copy from above its floor, so such a rejection is normal. Any other may mean that the node is full, and
         // then committing the keys again would only write on the other nodes.
         if rejected
             .clone()
             .flat_map(|copy| &copy.accepted)
-            .any(|(ballot, _)| *ballot < self.above)
+            .any(|(ballot, _)| *ballot < self.floor)
         {
             self.check_room().await?;
         }

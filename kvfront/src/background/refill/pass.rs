@@ -19,7 +19,7 @@ use service::Heartbeat;
 use tokio::time::sleep;
 
 use super::error::RefillError;
-use crate::background::maintenance::{self, Refilled, UNKNOWN_BYTES};
+use crate::background::maintenance::{self, RefillOutcome, UNKNOWN_BYTES};
 use crate::background::report::Report;
 use crate::background::throttle::Throttle;
 use crate::coordinator::{Coordinator, follow_successor};
@@ -63,7 +63,7 @@ pub(super) struct Pass<'a> {
     pub(super) node: usize,
     pub(super) incarnation: u64,
     /// Its new floor.
-    pub(super) above: Ballot,
+    pub(super) floor: Ballot,
     /// The nodes that it is filled from.
     pub(super) others: &'a [usize],
 }
@@ -75,11 +75,11 @@ impl Pass<'_> {
     }
 
     pub(super) async fn raise_floors(&self) -> Result<(), RefillError> {
-        send_to_all(self.coordinator, self.others, &NodeRequest::Raise { floor: self.above }).await
+        send_to_all(self.coordinator, self.others, &NodeRequest::Raise { floor: self.floor }).await
     }
 
     /// Sends a step to one of the other nodes.
-    pub(super) async fn ask<T: DeserializeOwned>(&self, other: usize, step: Step) -> Result<T, RefillError> {
+    pub(super) async fn send_step<T: DeserializeOwned>(&self, other: usize, step: Step) -> Result<T, RefillError> {
         self.beat.ok();
         let response = self.coordinator.transport.refill_step(other, step).await;
         response.map_err(|error| RefillError::of_peer(&self.coordinator.ring.backends()[other], error))
@@ -88,7 +88,7 @@ impl Pass<'_> {
     /// Visits every key with this prefix that `other` holds, and adds failed keys to `failed_keys`. Returns false if `other` is being filled
     /// itself and so has lost its data. The remaining nodes hold everything that was chosen, as long as the ring tolerates the loss of
     /// all these disks.
-    pub(super) async fn walk(
+    pub(super) async fn fill_from(
         &self,
         other: usize,
         prefix: &str,
@@ -104,7 +104,7 @@ impl Pass<'_> {
                 after,
                 reverse: false,
             };
-            let page = retrying(|| coordinator.transport.key_page(other, list.clone(), PAGE_RECORDS)).await;
+            let page = with_retries(|| coordinator.transport.key_page(other, list.clone(), PAGE_RECORDS)).await;
             let page = page.map_err(|e| RefillError::of_peer(backend, e.into()))?;
             if matches!(page.readable.standing, Standing::Filling { .. }) {
                 return Ok(false);
@@ -147,19 +147,19 @@ impl Pass<'_> {
             .map(|(key, bytes)| (*bytes, self.fill_key(key, *bytes)))
             .collect();
         let results = maintenance::paced(pace, jobs).await;
-        if results.contains(&Refilled::NotYet) {
+        if results.contains(&RefillOutcome::NotYet) {
             self.check_room().await?;
         }
         let mut unrestorable = Vec::new();
         for (result, (key, bytes)) in results.into_iter().zip(keys) {
             match result {
-                Refilled::Done => {}
-                Refilled::NotYet => failed_keys.push((key, bytes)),
-                Refilled::Unrestorable => unrestorable.push(key),
+                RefillOutcome::Done => {}
+                RefillOutcome::NotYet => failed_keys.push((key, bytes)),
+                RefillOutcome::Unrestorable => unrestorable.push(key),
             }
         }
         let failed = u64::try_from(failed_keys.len()).unwrap_or(u64::MAX);
-        self.update(|progress| progress.failed = failed);
+        self.update_progress(|progress| progress.failed = failed);
         if unrestorable.is_empty() {
             return Ok(());
         }
@@ -183,32 +183,32 @@ impl Pass<'_> {
             .map_or(Ok(()), Err)
     }
 
-    async fn fill_key(&self, key: &Key, bytes: usize) -> Refilled {
+    async fn fill_key(&self, key: &Key, bytes: usize) -> RefillOutcome {
         let coordinator = self.coordinator;
         // If a newer ring document was chosen, this pass is filling the node for the wrong lists, and must not end with a vote.
         if key.is_ring() && !has_no_successor(coordinator, key).await {
-            return Refilled::NotYet;
+            return RefillOutcome::NotYet;
         }
         let preference = coordinator.ring.preference(key);
         // The listings have all keys of the other nodes. The lost disk had no vote on a key whose lists lack the node.
         let Some(rank) = preference.rank_of(self.node) else {
-            return Refilled::Done;
+            return RefillOutcome::Done;
         };
         self.throttle.acquire(self.beat).await;
-        let refill = Refill::in_lists(self.above, preference.lists.clone(), rank);
+        let refill = Refill::in_lists(self.floor, preference.lists.clone(), rank);
         let filled = maintenance::refill(coordinator, key, preference, refill, bytes).await;
-        if filled == Refilled::Done {
-            self.count(1);
+        if filled == RefillOutcome::Done {
+            self.count_filled(1);
         }
         filled
     }
 
-    pub(super) fn count(&self, keys: u64) {
+    pub(super) fn count_filled(&self, keys: u64) {
         self.coordinator.metrics.keys_filled(keys);
-        self.update(|progress| progress.keys += keys);
+        self.update_progress(|progress| progress.keys += keys);
     }
 
-    pub(super) fn update(&self, change: impl FnOnce(&mut RefillProgress)) {
+    pub(super) fn update_progress(&self, change: impl FnOnce(&mut RefillProgress)) {
         let change = |nodes: &mut Vec<Option<RefillProgress>>| change(nodes[self.node].get_or_insert_default());
         self.progress.update(change);
     }
@@ -254,7 +254,7 @@ async fn has_no_successor(coordinator: &Coordinator, key: &Key) -> bool {
 }
 
 /// Retries a call, because a new pass would read every key again.
-pub(super) async fn retrying<T, E, F: Future<Output = Result<T, E>>>(call: impl Fn() -> F) -> Result<T, E> {
+pub(super) async fn with_retries<T, E, F: Future<Output = Result<T, E>>>(call: impl Fn() -> F) -> Result<T, E> {
     for _ in 0..CALL_RETRIES {
         if let Ok(response) = call().await {
             return Ok(response);

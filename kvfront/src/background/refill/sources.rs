@@ -32,7 +32,7 @@ struct Source {
 }
 
 /// The keys of one range that the node needs.
-pub(super) struct Found {
+pub(super) struct MergedRange {
     /// Each has its state.
     pub(super) at_rest: Vec<Listed>,
     pub(super) unsettled: Vec<SizedKey>,
@@ -61,7 +61,7 @@ impl<'a> Sources<'a> {
     }
 
     /// Continues the lists that are furthest behind, one at a time, because they share this kvfront's link with its clients.
-    pub(super) async fn next(&mut self) -> Result<Found, RefillError> {
+    pub(super) async fn next(&mut self) -> Result<MergedRange, RefillError> {
         let (merged, mut up_to) = (self.reached(), Cursor::End);
         // The spares come first, and limit how far the homes are listed. If a home were ahead, a handoff could move a write from a spare
         // that is not listed yet to a home that already is, and neither list would have it.
@@ -81,7 +81,7 @@ impl<'a> Sources<'a> {
                 keys.entry(record.key.clone()).or_default().push((*node, record));
             }
         }
-        let mut found = Found {
+        let mut range = MergedRange {
             at_rest: Vec::new(),
             unsettled: Vec::new(),
             reached,
@@ -108,14 +108,14 @@ impl<'a> Sources<'a> {
                 .find(|copy| copy.accepted.is_some());
             if is_at_rest {
                 // There is no state if the refilled node is only a spare of this key. A spare holds nothing of a key at rest.
-                found.at_rest.extend(with_state);
+                range.at_rest.extend(with_state);
             } else {
-                found
+                range
                     .unsettled
                     .push(with_state.as_ref().map_or((key, UNKNOWN_BYTES), sized_key));
             }
         }
-        Ok(found)
+        Ok(range)
     }
 
     fn reached(&self) -> Cursor {
@@ -157,7 +157,7 @@ impl Source {
         let range = Range {
             // The node fails the request unless it has this bar. Without the bar, it could still accept an old proposal after it was
             // listed.
-            bar: pass.above,
+            bar: pass.floor,
             after,
             up_to: up_to.clone(),
             partitions: self.partitions.clone(),
@@ -165,7 +165,7 @@ impl Source {
             max_bytes: self.pace.bytes(),
         };
         let began = Instant::now();
-        let Listing { records, reached } = pass.ask(self.node, Step::List(range)).await?;
+        let Listing { records, reached } = pass.send_step(self.node, Step::List(range)).await?;
         self.pace
             .record(records.iter().map(Listed::size_bytes).sum(), millis(began.elapsed()));
         (self.records, self.reached) = (records.into(), reached);

@@ -111,7 +111,7 @@ fn a_voter_that_has_gone_back_is_used_for_nothing_until_it_has_started_on_its_ne
         };
         let at_send = node.state().commits;
         assert_eq!(
-            node.apply(Event::FilesShown(&at_send, files)).is_news,
+            node.apply(Event::FilesReported(&at_send, files)).wakes_workers,
             commit == 5 || standing == Returned
         );
         node.apply(polled(1, report(1, commit, standing)));
@@ -152,8 +152,8 @@ fn each_loss_of_contact_ends_by_its_own_proof() {
 #[test]
 fn a_grant_outlasts_a_failed_identity_request() {
     let (node, granted) = (endpoint(), IdentityState::Granted(None));
-    let is_news = [(); 2].map(|()| node.apply(Event::Identified(granted.clone())).is_news);
-    assert_eq!(is_news, [true, false]);
+    let wakes_workers = [(); 2].map(|()| node.apply(Event::Identified(granted.clone())).wakes_workers);
+    assert_eq!(wakes_workers, [true, false]);
     node.apply(Event::Identified(IdentityState::Unreached("refused".into())));
     assert_eq!(node.state().identity, granted);
 }
@@ -178,12 +178,12 @@ fn full_memory_stops_new_keys_and_a_full_disk_longer_values_too() {
 #[test]
 fn a_node_s_clock_is_known_once_it_votes_and_changes_are_reported() {
     let node = endpoint();
-    assert!(node.apply(read(1, 0, Blank)).is_news && !status(&node).learnt);
+    assert!(node.apply(read(1, 0, Blank)).wakes_workers && !status(&node).learnt);
     assert!(status(&node).error.unwrap().contains("being set up"));
-    assert!(!node.apply(read(1, 0, Blank)).is_news);
-    assert!(node.apply(polled(1, report(1, 1, Voting))).is_news && status(&node).learnt);
+    assert!(!node.apply(read(1, 0, Blank)).wakes_workers);
+    assert!(node.apply(polled(1, report(1, 1, Voting))).wakes_workers && status(&node).learnt);
     assert_eq!(status(&node).error, None);
-    assert!(node.apply(polled(1, report(2, 1, Voting))).is_news);
+    assert!(node.apply(polled(1, report(2, 1, Voting))).wakes_workers);
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,7 +6,7 @@ use register::{Ballot, HlcTime, Key};
 
 use super::super::delivered::LastDelivery;
 use super::super::open_key::{Acceptance, Resolution, VersionOutcome};
-use super::{Delivery, MAX_NAMED, Merger, RESOLVE_AFTER_MS, RecentDelivery, hash};
+use super::{Delivery, MAX_LISTED_IN_POSITION, Merger, RESOLVE_AFTER_MS, RecentDelivery, hash};
 
 impl Merger {
     /// The next change to deliver. Once it is given out, [`Self::position`] is the one after it.
@@ -15,7 +15,7 @@ impl Merger {
         self.end_transition();
         while let Some(key) = self.ready.pop_front() {
             if let Some((version, follows)) = self.choose(now_ms, &key) {
-                let last = self.last(&key);
+                let last = self.last_delivery(&key);
                 let was_deleted = last.is_some_and(|last| last.deleted);
                 let last_time = last.map_or(HlcTime::ZERO, |last| last.version.time);
                 // A version that was forgotten may have been chosen since.
@@ -40,7 +40,7 @@ impl Merger {
         self.held.remove(key);
         let (undecided_up_to, hidden_up_to) = (self.undecided_bound_of(key), self.hidden_up_to());
         loop {
-            let last = self.last(key);
+            let last = self.last_delivery(key);
             let open_key = self.open.get_mut(key)?;
             let (oldest, proven_ms, proven_ballot) = open_key.oldest_proven()?;
             // The client may have received this version and newer ones, before it resumed or before the key was forgotten here. Starting
@@ -180,7 +180,7 @@ impl Merger {
             version,
             acceptances,
         });
-        if self.recent.len() > MAX_NAMED {
+        if self.recent.len() > MAX_LISTED_IN_POSITION {
             self.recent.pop_front();
         }
         Some(Delivery {
@@ -224,7 +224,7 @@ mod tests {
     }
 
     fn deliveries(merger: &mut Merger, now_ms: u64) -> Vec<(u64, bool)> {
-        merger.due(now_ms, 1);
+        merger.take_due_resolutions(now_ms, 1);
         let all = std::iter::from_fn(|| merger.next(now_ms));
         all.map(|delivery| (delivery.change.state.version.time.unix_ms(), delivery.conflated))
             .collect()

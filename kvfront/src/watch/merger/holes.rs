@@ -19,7 +19,7 @@ const COMPLETE_STEP_MS: u64 = 1_000;
 impl Merger {
     /// Records a hole in a node's feed, which continues at `cursor`. No missing change has a ballot later than `until`. The hole of a node
     /// that does not vote yet hides nothing, and is ignored.
-    pub(in crate::watch) fn lost(&mut self, node: usize, cursor: Cursor, until: HlcTime) {
+    pub(in crate::watch) fn record_hole(&mut self, node: usize, cursor: Cursor, until: HlcTime) {
         let feed = &mut self.feeds[node];
         if let Some(transition) = &mut self.transition {
             transition.record_hole(feed.name_hash);
@@ -67,7 +67,7 @@ impl Merger {
 
     /// Records that the node's remaining records from its hole were passed to [`Self::record_from_read`]. They include every delete after
     /// `complete_after`.
-    pub(in crate::watch) fn hole_listed(&mut self, now_ms: u64, node: usize, complete_after: HlcTime) {
+    pub(in crate::watch) fn record_listing(&mut self, now_ms: u64, node: usize, complete_after: HlcTime) {
         self.feeds[node].listing = Some(Listing {
             ended_ms: now_ms,
             complete_after,

@@ -46,8 +46,8 @@ fn resumed() -> Merger {
 /// Node 0 has restarted, and has collected the tombstones up to this time.
 fn listed(collected_ms: u64) -> Merger {
     let mut merger = resumed();
-    merger.lost(0, START, at(NOW_MS));
-    merger.hole_listed(NOW_MS, 0, at(collected_ms));
+    merger.record_hole(0, START, at(NOW_MS));
+    merger.record_listing(NOW_MS, 0, at(collected_ms));
     merger
 }
 
@@ -72,7 +72,7 @@ fn report_delete(merger: &mut Merger) {
 
 /// The version that is delivered after a resolution finds no records, and these floors.
 fn resolve(merger: &mut Merger, floors_ms: [u64; 3]) -> Option<Ballot> {
-    let (key, _) = merger.due(NOW_MS, 1).remove(0);
+    let (key, _) = merger.take_due_resolutions(NOW_MS, 1).remove(0);
     let responses: Vec<(usize, Held)> = (0..).zip(floors_ms.map(|ms| held(None, ballot(ms)))).collect();
     merger.record_resolution(NOW_MS, NOW_MS, &key, Some(&responses));
     merger
@@ -86,8 +86,8 @@ fn a_delete_in_one_feed_is_delivered_once_a_quorum_has_collected_it() {
     report_delete(&mut merger);
     assert_eq!(resolve(&mut merger, [LEFT_MS, DELETED_MS, LEFT_MS]), None);
 
-    merger.lost(0, START, at(NOW_MS));
-    merger.hole_listed(NOW_MS, 0, at(DELETED_MS));
+    merger.record_hole(0, START, at(NOW_MS));
+    merger.record_listing(NOW_MS, 0, at(DELETED_MS));
     assert_eq!(resolve(&mut merger, [DELETED_MS; 3]), Some(ballot(DELETED_MS)));
 }
 
@@ -127,7 +127,7 @@ fn a_second_node_may_fail_only_if_the_listing_lacks_no_delete() {
             "its feed may be long"
         );
         assert_eq!(merger.has_unfillable_hole(2 * NOW_MS, |node| node != 1), is_gap);
-        merger.lost(1, START, at(NOW_MS));
+        merger.record_hole(1, START, at(NOW_MS));
         assert_eq!(merger.has_too_many_holes(), is_gap);
     }
 }
@@ -135,7 +135,7 @@ fn a_second_node_may_fail_only_if_the_listing_lacks_no_delete() {
 #[test]
 fn listings_alone_continue_no_position() {
     let mut merger = listed(0);
-    merger.lost(1, START, at(NOW_MS));
+    merger.record_hole(1, START, at(NOW_MS));
     assert!(merger.has_too_many_holes());
 }
 
@@ -170,12 +170,12 @@ fn the_feeds_of_one_zone_are_no_quorum() {
         };
         let mut merger = Merger::new(ring, &position);
         for node in (0..6).filter(|node| !missing.contains(node)) {
-            merger.reached(node, START, Some(NOW_MS));
+            merger.advance_cursor(node, START, Some(NOW_MS));
         }
         assert_eq!(merger.clone().absorb(&merger, LEFT_MS, at(NOW_MS)), !is_quorum);
         missing
             .into_iter()
-            .for_each(|node| merger.lost(node, START, at(NOW_MS)));
+            .for_each(|node| merger.record_hole(node, START, at(NOW_MS)));
         assert_eq!(merger.has_too_many_holes(), is_quorum);
     }
 }

@@ -110,7 +110,7 @@ impl Merger {
     }
 
     /// Moves the cursors of the members to the front, and returns the mark that says so.
-    pub(super) fn mark(&self, cursors: &mut [(u64, Cursor)]) -> RingMark {
+    pub(super) fn ring_mark(&self, cursors: &mut [(u64, Cursor)]) -> RingMark {
         let is_member = |name: u64| match &self.transition {
             Some(transition) => transition.members.contains(&name),
             None => self.ring.node(name).is_some_and(|node| self.ring.nodes[node].is_member),

@@ -84,7 +84,8 @@ fn joint(read: &[usize]) -> Merger {
         ..Position::default()
     };
     let mut merger = Merger::new(view(3, Stage::Joint, 0..5, 0..3), &position);
-    read.iter().for_each(|&node| merger.reached(node, START, Some(0)));
+    read.iter()
+        .for_each(|&node| merger.advance_cursor(node, START, Some(0)));
     merger
 }
 
@@ -120,7 +121,7 @@ fn a_version_that_only_a_leaving_node_reported_is_resolved_in_the_new_ring() {
     let resumed = Merger::new(view(4, Stage::Settled, 2..5, 2..5), &merger.position());
     assert!(resumed.is_cut_off(|_| true), "nobody can show that version again");
 
-    let (key, _) = merger.due(RESOLVE_AFTER_MS, 1).remove(0);
+    let (key, _) = merger.take_due_resolutions(RESOLVE_AFTER_MS, 1).remove(0);
     let held = Held {
         accepted: ballot(10),
         state: Some(put(10).state.clone()),
@@ -147,7 +148,7 @@ fn a_collected_delete_is_delivered_although_it_was_first_resolved_while_joint() 
         merger.record_from_feed(0, node, &delete, &joint_list());
     }
     let resolve = |merger: &mut Merger, now_ms, floors: &[Ballot]| {
-        let (key, _) = merger.due(now_ms, 1).pop().expect("the key is due");
+        let (key, _) = merger.take_due_resolutions(now_ms, 1).pop().expect("the key is due");
         let nothing = |&floor| Held {
             accepted: Ballot::ZERO,
             state: None,
@@ -182,7 +183,7 @@ fn nothing_follows_for_certain_until_the_old_feeds_are_read() {
         if has_unread_change {
             merger.record_from_feed(0, 0, &put(10), &new_list());
         }
-        merger.reached(0, START, Some(0));
+        merger.advance_cursor(0, START, Some(0));
         assert_eq!(deliveries(&mut merger, 0), [(BAR + 1, has_unread_change)]);
     }
 }
@@ -205,6 +206,6 @@ fn continuity_is_lost_when_too_few_old_feeds_can_be_read() {
     let mut merger = joint(&[0]);
     complete(&mut merger);
     assert!(!merger.is_cut_off(|_| true) && merger.is_cut_off(|node| node != 0));
-    merger.lost(0, START, HlcTime::ZERO);
+    merger.record_hole(0, START, HlcTime::ZERO);
     assert!(merger.is_cut_off(|_| true));
 }

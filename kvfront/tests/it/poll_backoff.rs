@@ -7,13 +7,13 @@ use crate::support::{Cluster, until};
 crate::simulated::on_virtual_time!(workers_skip_their_polls_until_a_node_fails);
 
 /// Waits until the polling workers have skipped a pass.
-async fn until_resting(cluster: &Cluster) {
+async fn until_backed_off(cluster: &Cluster) {
     until(
-        "the workers rest, which needs a disk that is not low on space",
+        "the workers back off, which needs a disk that is not low on space",
         async || {
             let (_, ready) = cluster.client.get("/ready").await;
-            let rests = |worker: &str| ready["checks"][worker]["last_success_sec_ago"].as_f64() > Some(2.5);
-            ["ring", "disks", "damage"].into_iter().all(rests)
+            let has_backed_off = |worker: &str| ready["checks"][worker]["last_success_sec_ago"].as_f64() > Some(2.5);
+            ["ring", "disks", "damage"].into_iter().all(has_backed_off)
         },
     )
     .await;
@@ -21,7 +21,7 @@ async fn until_resting(cluster: &Cluster) {
 
 async fn workers_skip_their_polls_until_a_node_fails() {
     let mut cluster = Cluster::start().await;
-    until_resting(&cluster).await;
+    until_backed_off(&cluster).await;
     cluster.client.put("k", json!(1)).await;
     let home = cluster.list_of("k")[0];
     until("the record is counted", async || {
@@ -45,5 +45,5 @@ async fn workers_skip_their_polls_until_a_node_fails() {
     })
     .await;
     cluster.stores[home].start_again().await;
-    until_resting(&cluster).await;
+    until_backed_off(&cluster).await;
 }

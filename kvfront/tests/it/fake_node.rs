@@ -1,4 +1,4 @@
-//! Stand-ins for kvstores: the real acceptor in memory, misbehaving on command.
+//! Fake kvstores: the real acceptor in memory, misbehaving on command.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ use serde_json::json;
 
 use crate::support::{any_port, listen};
 
-/// How a stand-in misbehaves.
+/// How a fake node misbehaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Behaviour {
     /// Not at all.
@@ -47,7 +47,7 @@ pub(crate) enum Behaviour {
 
 /// A node in memory, around the real acceptor.
 #[derive(Clone)]
-pub(crate) struct StandIn {
+pub(crate) struct FakeNode {
     pub(crate) addr: SocketAddr,
     inner: Arc<Mutex<Inner>>,
 }
@@ -60,7 +60,7 @@ struct Inner {
     requested_keys: BTreeSet<Key>,
 }
 
-impl StandIn {
+impl FakeNode {
     pub(crate) async fn start() -> Self {
         let inner = Inner {
             records: BTreeMap::new(),
@@ -122,7 +122,7 @@ impl StandIn {
 }
 
 /// The response that a behaviour forces before the request is handled.
-async fn injected_response(node: &StandIn) -> Option<Response> {
+async fn injected_response(node: &FakeNode) -> Option<Response> {
     while node.behaviour() == Behaviour::Held {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
@@ -142,7 +142,7 @@ async fn injected_response(node: &StandIn) -> Option<Response> {
     }
 }
 
-async fn node_itself(State(node): State<StandIn>, body: Bytes) -> Response {
+async fn node_itself(State(node): State<FakeNode>, body: Bytes) -> Response {
     let envelope: NodeEnvelope = postcard::from_bytes(&body).unwrap();
     if let Some(rejection) = injected_response(&node).await {
         return rejection;
@@ -169,7 +169,7 @@ async fn node_itself(State(node): State<StandIn>, body: Bytes) -> Response {
     postcard::to_vec(&reply).unwrap().into_response()
 }
 
-async fn exchange(State(node): State<StandIn>, body: Bytes) -> Response {
+async fn exchange(State(node): State<FakeNode>, body: Bytes) -> Response {
     let envelope: Envelope = postcard::from_bytes(&body).unwrap();
     let keys = envelope.requests.iter().map(|(key, _)| key.clone());
     node.inner.lock().unwrap().requested_keys.extend(keys);
@@ -223,7 +223,7 @@ async fn exchange(State(node): State<StandIn>, body: Bytes) -> Response {
     postcard::to_vec(&reply).unwrap().into_response()
 }
 
-async fn page(State(node): State<StandIn>, body: Bytes) -> Response {
+async fn page(State(node): State<FakeNode>, body: Bytes) -> Response {
     let request: PageRequest = postcard::from_bytes(&body).unwrap();
     if let Some(rejection) = injected_response(&node).await {
         return rejection;
@@ -284,7 +284,7 @@ async fn page(State(node): State<StandIn>, body: Bytes) -> Response {
     postcard::to_vec(&reply).unwrap().into_response()
 }
 
-async fn scan(State(node): State<StandIn>, body: Bytes) -> Response {
+async fn scan(State(node): State<FakeNode>, body: Bytes) -> Response {
     let request: ScanRequest = postcard::from_bytes(&body).unwrap();
     if let Some(rejection) = injected_response(&node).await {
         return rejection;

@@ -6,17 +6,17 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// A resting worker still makes a pass this often, which renews its line in `/ready`.
-pub(super) const MAX_REST: Duration = Duration::from_secs(15);
+/// A worker that backs off still makes a pass this often, which renews its line in `/ready`.
+pub(super) const MAX_POLL_PAUSE: Duration = Duration::from_secs(15);
 
 /// See the [module](self).
-pub(super) struct Rest {
+pub(super) struct PollBackoff {
     all_clear: watch::Receiver<bool>,
     /// The last pass began while all was clear. The findings of any other pass may be out of date.
     was_clear: bool,
 }
 
-impl Rest {
+impl PollBackoff {
     pub(super) fn new(all_clear: watch::Receiver<bool>) -> Self {
         Self {
             all_clear,
@@ -39,23 +39,23 @@ impl Rest {
 mod tests {
     use super::*;
 
-    async fn waited(rest: &mut Rest) -> u64 {
+    async fn waited(poll_backoff: &mut PollBackoff) -> u64 {
         let began = Instant::now();
-        rest.wait(Duration::from_secs(1), MAX_REST).await;
+        poll_backoff.wait(Duration::from_secs(1), MAX_POLL_PAUSE).await;
         began.elapsed().as_secs()
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_worker_rests_only_while_all_has_been_clear_since_its_last_pass() {
+    async fn a_worker_backs_off_only_while_all_has_been_clear_since_its_last_pass() {
         let (all_clear, receiver) = watch::channel(true);
-        let mut rest = Rest::new(receiver);
-        assert_eq!(waited(&mut rest).await, 1);
-        assert_eq!(waited(&mut rest).await, MAX_REST.as_secs());
+        let mut poll_backoff = PollBackoff::new(receiver);
+        assert_eq!(waited(&mut poll_backoff).await, 1);
+        assert_eq!(waited(&mut poll_backoff).await, MAX_POLL_PAUSE.as_secs());
 
         all_clear.send_replace(false);
         all_clear.send_replace(true);
         assert_eq!(
-            waited(&mut rest).await,
+            waited(&mut poll_backoff).await,
             1,
             "the pass may have seen trouble that is over"
         );
@@ -64,7 +64,7 @@ mod tests {
             tokio::time::sleep(Duration::from_secs(3)).await;
             all_clear.send_replace(false);
         };
-        assert_eq!(tokio::join!(waited(&mut rest), fault).0, 3);
-        assert_eq!(waited(&mut rest).await, 1);
+        assert_eq!(tokio::join!(waited(&mut poll_backoff), fault).0, 3);
+        assert_eq!(waited(&mut poll_backoff).await, 1);
     }
 }
