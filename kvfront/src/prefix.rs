@@ -1,6 +1,6 @@
 //! Counts and deletes the keys with a prefix, on either engine: scans, and a delete of its own for each key.
 //!
-//! Neither is atomic. A request works in steps until its [`Budget`] is spent, and then tells its client where to continue.
+//! Neither is atomic. A request works in steps until its [`Budget`] is spent, and then returns the key at which to continue.
 
 use std::time::Duration;
 
@@ -193,7 +193,7 @@ impl Deletion<'_> {
     }
 }
 
-/// A delete with `If-Match: *`. Unlike a plain one, it tells whether there was a value, and keeps the key's history of request ids.
+/// A delete with `If-Match: *`. Unlike a plain one, it reports whether there was a value, and keeps the key's history of request ids.
 fn removal(key: &str) -> KeyCommand {
     let exists = Precondition {
         one_of: Some(VersionSet::Any),
@@ -212,7 +212,7 @@ fn removal(key: &str) -> KeyCommand {
     }
 }
 
-/// Moves a position inside a reserved prefix to its end, so that a long audit log is not read in vain.
+/// Moves a position inside a reserved prefix to its end, so that a long audit log is not read needlessly.
 fn past_reserved(after: String) -> String {
     match reserved_prefix_of(&after) {
         Some(prefix) => after.max(format!("{prefix}{}", char::MAX)),

@@ -4,7 +4,7 @@
 //! slow, so each node keeps a Merkle tree (a tree of hashes) per partition. Equal roots mean equal contents; otherwise the leaves show where
 //! the difference is.
 //!
-//! Every `REPAIR_EVERY_SEC`, and soon after a node came back or was filled, every node is asked for the roots of all partitions. The homes
+//! Every `REPAIR_EVERY_SEC`, and soon after a node came back or was filled, each node reports the roots of all its partitions. The homes
 //! of a partition should agree, and all other nodes should hold nothing. A partition that differs twice, a moment apart, is not just being
 //! written: its leaves are compared, then the keys of the leaves that differ:
 //! - homes that hold different ballots: a linearizable get, which writes the newest back, or a new commit if a get needs only some homes;

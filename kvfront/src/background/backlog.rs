@@ -8,7 +8,7 @@ use register::message::PageReply;
 
 use crate::transport::Transport;
 
-/// What a record waits for.
+/// The condition that a record waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Blocker {
     NextPass,

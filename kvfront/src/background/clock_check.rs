@@ -89,7 +89,7 @@ impl ClockCheck {
         Self { coordinator, beat }
     }
 
-    /// Asks the nodes of the settled ring whether they agree with the wall clock. Nodes that do not vote count too, because
+    /// Checks whether the nodes of the settled ring agree with the wall clock. Nodes that do not vote count too, because
     /// admitting them needs a confirmed time.
     async fn confirm(&self) {
         let Coordinator {
@@ -105,7 +105,7 @@ impl ClockCheck {
         while let Some(response) = responses.next().await {
             missing -= usize::from(match response {
                 Ok(time) => time.fault.is_none(),
-                // The oldest nodes cannot be asked. They still reject a clock that is ahead.
+                // The oldest nodes do not support this request. They still reject a clock that is ahead.
                 Err(error) => error == RingCallError::Unsupported,
             });
             if missing == 0 {

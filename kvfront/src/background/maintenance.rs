@@ -25,7 +25,7 @@ const STEPS_MAX: usize = 64;
 const SETTLES_PER_KEY: usize = 4;
 /// The timeout of a protocol run, and of a single request. It allows for large values; a silent node fails far sooner.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// The size that is assumed for a value that no page has shown.
+/// The size that is assumed for a value that no page has listed.
 pub(super) const UNKNOWN_BYTES: usize = 16 << 10;
 
 /// The failure of background work on one key.
@@ -116,7 +116,7 @@ async fn steps(coordinator: &Coordinator, key: &Key, preference: &Preference, mu
     Ended::Done(false)
 }
 
-/// How the refill of one key ended.
+/// The outcome of one key's refill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RefillOutcome {
     Done,

@@ -128,7 +128,7 @@ impl Membership {
         self.report(&seen);
     }
 
-    /// Plans the next requests, and tells the transport about the refills.
+    /// Plans the next requests, and reports the refills to the transport.
     fn plan(&mut self, seen: &[ObservedNode]) -> Plan {
         let (transport, document) = (&self.coordinator.transport, self.coordinator.ring.document());
         let plan = plan(seen, &transport.known_commits(), document, above_all(&self.coordinator));

@@ -74,7 +74,7 @@ pub(super) fn votes(status: Option<&NodeStatus>) -> bool {
 }
 
 /// False if this coordinator's document may not be the ring's. Under document 1, blank nodes beside one that has stored a ring may be its wiped
-/// members, and must not be set up as a new cluster. A node that rejected the status request has been asked for its document.
+/// members, and must not be set up as a new cluster. If a node rejected the status request, its document has been fetched.
 pub(super) fn may_plan(coordinator: &Coordinator, seen: &[ObservedNode]) -> bool {
     let has_stored_ring = |node| {
         let report = coordinator.transport.ring_report(node);

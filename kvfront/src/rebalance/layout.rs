@@ -89,11 +89,11 @@ struct RequestedNode {
     name: Arc<str>,
     url: Arc<str>,
     replaces: Option<String>,
-    /// What stood before a `/`. Empty for no zone. If it is missing, the node keeps or inherits its zone.
+    /// The text before a `/`. Empty for no zone. If it is missing, the node keeps or inherits its zone.
     zone: Option<String>,
 }
 
-/// The ring that `body` asks for, as a change of the document's settled ring. Its nodes are sorted.
+/// The ring that `body` requests, as a change of the document's settled ring. Its nodes are sorted.
 pub(super) fn next_ring(document: &Document, body: &RingBody, parse: Parse<'_>) -> Result<Layout, LayoutError> {
     let ring = &document.ring;
     let mut nodes = match &body.nodes {

@@ -1,4 +1,4 @@
-//! What a ring change would do to the placement of the keys.
+//! Previews the effect of a ring change on the placement of the keys.
 
 use kv_api::internal::{NodePreview, RingPreview, nodes_by_zone};
 use register::reconfiguration::{Document, Layout, Phase};

@@ -19,7 +19,7 @@ use crate::ring::{PARTITIONS, Ring};
 /// How often a request starts over because the ring has a newer document.
 const ATTEMPTS_MAX: usize = 8;
 
-/// Begins the change that `body` asks for, unless it is in progress already.
+/// Begins the change that `body` requests, unless it is in progress already.
 pub(crate) async fn begin(coordinators: &CoordinatorHandle, body: &RingBody) -> Result<(), Rejection> {
     let (coordinator, members) = newest(coordinators).await?;
     let document = coordinator.ring.document();
@@ -73,7 +73,7 @@ pub(crate) async fn begin(coordinators: &CoordinatorHandle, body: &RingBody) -> 
     }
 }
 
-/// What the change that `body` asks for would do. No node is contacted, so [`begin`] may still reject it.
+/// A preview of the change that `body` requests. No node is contacted, so [`begin`] may still reject it.
 pub(crate) fn preview(coordinators: &CoordinatorHandle, body: &RingBody) -> Result<RingPreview, Rejection> {
     let coordinator = coordinators.current();
     let document = coordinator.ring.document();

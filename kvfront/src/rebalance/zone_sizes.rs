@@ -6,7 +6,7 @@ use kv_api::internal::nodes_by_zone;
 use register::internal::zone_of;
 use register::reconfiguration::Member;
 
-/// Why these zones are rejected, and what would do.
+/// The reason for rejecting these zones, with sizes that would be accepted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ZoneProblem {
     #[error(

@@ -11,8 +11,8 @@
 //! - Nodes may be missing as long as every preference list still has a quorum among the others (RF = 2: one). Fewer is a 503: a scan
 //!   that silently lacks keys is worse than none. A node that does not vote counts as missing, whatever it holds.
 //! - While a node is missing, a record can be overlooked: its home was read before a hinted handoff, and its spare after it had dropped the
-//!   record. So the nodes are asked to confirm their pages. If one has changed, the keys of both attempts are resolved: a record that the
-//!   first overlooked was on its homes before the second began.
+//!   record. So a second request has the nodes confirm their pages. If one has changed, the keys of both attempts are resolved: a record
+//!   that the first overlooked was on its homes before the second began.
 //! - While the ring changes, a node may hold keys that it does not vote for. Only the voters of a key's lists count. All pages of a round
 //!   are read under one ring document; a round that meets a newer one is retried under that.
 //!

@@ -42,7 +42,7 @@ pub(super) struct Round {
     pub(super) earlier: Vec<Option<ScanPage>>,
 }
 
-/// The pages of one range, and the coordinator under whose document all of them were read. The nodes are asked to confirm
+/// The pages of one range, and the coordinator under whose document all of them were read. The nodes must confirm
 /// the `cached` ones.
 pub(super) async fn pages(
     coordinators: &CoordinatorHandle,
@@ -131,7 +131,7 @@ async fn complete_round(
             if let Err(why) = page
                 && leave_out[node].is_none()
             {
-                // Another node has to send the values that this one was asked for.
+                // Another node has to send the values that were requested from this one.
                 failed[node] = Some(why.clone());
                 lacks_values = true;
             }

@@ -151,7 +151,7 @@ impl Transport {
                 _ => Some(self.pool.waiting_writes.lock().await),
             };
             loop {
-                // Without a quorum, its value would take up the link in vain.
+                // Without a quorum, its value would waste the link.
                 if preference.is_quorum(|node| self.view(node).may_count())
                     && let Some(sent) = self.try_admit_write(preference, traffic.sent)
                 {

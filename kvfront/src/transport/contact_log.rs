@@ -8,7 +8,7 @@ use tokio::time::Instant;
 const MAX_LINES: u32 = 20;
 const PERIOD: Duration = Duration::from_secs(60);
 
-/// What the log last said of a node's contact.
+/// The last logged contact state of a node.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct ContactLog {
     responds: bool,

@@ -1,4 +1,4 @@
-//! Protects a narrow link from the nodes' responses. A request is tiny whatever it fetches, so this goes by the sizes that keys have shown.
+//! Protects a narrow link from the nodes' responses. A request is tiny whatever it fetches, so this uses the sizes of earlier responses.
 //!
 //! Nothing here applies while responses arrive quickly.
 

@@ -66,7 +66,7 @@ impl Timeouts {
 /// See the [module](self).
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Link {
-    /// Only [events](super::state::Event) may tell it of responses and failures, because those change the node's view.
+    /// Only [events](super::state::Event) may report responses and failures to it, because those change the node's view.
     pub(crate) timing: NodeTiming,
     /// The zero of the clock that [`NodeTiming`] gets.
     first_measured_at: Option<Instant>,

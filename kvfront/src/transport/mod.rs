@@ -11,7 +11,7 @@
 //! - Every request passes through `request` and `connection` to an `endpoint`. `route` has its rules, and the table of exceptions.
 //! - A Paxos message passes through `send_queue` and `exchange` first.
 //! - Other requests: `calls`, `scan`, `ring_call`, `clock`, `damage`, `disk`, `refill`, and the long polls `changes` and `expired`.
-//! - `view`: a node's life, and what it may be used for. `state`: the state machine behind that view. `contact_log`: its log.
+//! - `view`: a node's lifecycle, and what it may be used for. `state`: the state machine behind that view. `contact_log`: its log.
 //! - `link`: a node's measured speed and its timeouts. `congestion` and `downlink`: full links.
 //! - `report`: a node's description of itself. `older_nodes`: all that is done for nodes of older releases.
 //! - `identity`: checks that a URL leads to the right node.
@@ -283,7 +283,7 @@ impl Transport {
         &self.clocks
     }
 
-    /// What a node may be used for right now.
+    /// The current view of a node, which decides what it may be used for.
     pub(crate) fn view(&self, node: usize) -> NodeView {
         self.nodes[node].view()
     }
@@ -311,7 +311,7 @@ impl Transport {
         self.nodes[node].state().is_clock_known
     }
 
-    /// How many nodes there are.
+    /// The number of nodes.
     #[must_use]
     pub fn len(&self) -> usize {
         self.nodes.len()
@@ -352,7 +352,7 @@ impl Transport {
             .send_if_modified(|known| std::mem::replace(known, is_clear) != is_clear);
     }
 
-    /// The highest commit number that a node has shown under this incarnation while it voted, since this kvfront started.
+    /// The highest commit number that a node has reported under this incarnation while it voted, since this kvfront started.
     #[must_use]
     pub fn commit_reported(&self, node: usize, incarnation: u64) -> Option<u64> {
         self.nodes[node].state().commits.highest(incarnation)

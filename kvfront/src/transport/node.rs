@@ -160,7 +160,7 @@ impl Node {
         &self.queues[kind as usize]
     }
 
-    /// How many messages wait.
+    /// The number of queued messages.
     pub(super) fn waiting(&self) -> usize {
         self.queues.iter().map(Queue::len).sum()
     }
@@ -173,7 +173,7 @@ impl Node {
 
     /// Describes its rejection of the last document sent to it, if any.
     pub(super) fn rejection(&self) -> Option<String> {
-        // Each message asks, so the usual case takes no lock.
+        // This runs for each message, so the usual case takes no lock.
         (self.view().contact == Contact::Excluded).then(|| self.state().rejection())?
     }
 

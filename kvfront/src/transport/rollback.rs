@@ -62,7 +62,7 @@ fn parse_header(headers: &HeaderMap) -> Option<(u64, u64)> {
 }
 
 impl Transport {
-    /// What this kvfront knows of each node's commits.
+    /// The known commits of each node.
     pub(crate) fn known_commits(&self) -> Vec<KnownCommits> {
         self.nodes.iter().map(|node| node.state().commits).collect()
     }

@@ -1,4 +1,4 @@
-//! Explains what fails because the disks or memories of nodes are full.
+//! Explains what fails because the disk or the memory of some nodes is full.
 
 use cold::ColdSort;
 

@@ -298,7 +298,7 @@ impl Queue {
         (batch, late, inner.waiting.len())
     }
 
-    /// How many messages wait.
+    /// The number of queued messages.
     pub(super) fn len(&self) -> usize {
         lock(&self.inner).waiting.len()
     }

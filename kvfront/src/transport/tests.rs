@@ -375,7 +375,7 @@ async fn queued_calls_do_not_make_their_node_suspected() {
         updates.wait_for(|()| !transport.is_suspected(0)),
     )
     .await
-    .expect("it answers")
+    .expect("it responds")
     .unwrap();
     let list = List::Keys {
         prefix: "d".to_owned(),

@@ -1,6 +1,6 @@
-//! A node's life as this kvfront sees it, and what the node may be used for. `docs/kv/node-states.md` has the diagram.
+//! A node's lifecycle as this kvfront sees it, and what the node may be used for. `docs/kv/node-states.md` has the diagram.
 //!
-//! The view only chooses which nodes to ask. It may be out of date, so each response is checked too, and safety rests on quorums.
+//! The view only chooses which nodes to contact. It may be out of date, so each response is checked too, and safety rests on quorums.
 
 use register::Standing;
 
@@ -26,8 +26,9 @@ pub(crate) enum Lifecycle {
     Filling,
     /// It serves all its keys.
     Voting,
-    /// It serves as if nothing had happened, but a response has shown old files: it has resumed a snapshot, or another kvfront has admitted
-    /// it. This kvfront sends it no request for a key and discards its responses. It is refilled, or else stopped and [`Self::Postponed`].
+    /// It serves as if nothing had happened, but a response has revealed old files: it has resumed a snapshot, or another kvfront has
+    /// admitted it. This kvfront sends it no request for a key and discards its responses. It is refilled, or else stopped and
+    /// [`Self::Postponed`].
     RolledBack,
 }
 
@@ -43,7 +44,7 @@ pub(crate) enum Contact {
     Responding,
 }
 
-/// What a node last reported of its space.
+/// The state of a node's disk and memory, by its last report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SpaceStatus {
     Enough,

@@ -1,4 +1,4 @@
-//! Assigns each client to the topic of its prefix, and runs the feeds while anybody watches.
+//! Assigns each client to the topic of its prefix, and runs the feeds while there are watchers.
 
 use std::collections::HashMap;
 use std::panic::AssertUnwindSafe;
@@ -49,7 +49,7 @@ pub(crate) struct Hub {
     step_permits: Semaphore,
     /// Each listener holds a clone.
     listeners: Arc<()>,
-    /// Changes when somebody begins to watch.
+    /// Changes when a watch starts.
     wanted: watch::Sender<()>,
 }
 
@@ -219,7 +219,7 @@ impl Hub {
         }
     }
 
-    /// Follows the nodes while somebody watches, until shutdown.
+    /// Follows the nodes while there are watchers, until shutdown.
     async fn follow(&self, feeds: &Feeds, mut previous: Option<Arc<Feeds>>, beat: &Heartbeat, stop: &Shutdown) {
         let mut wanted = self.wanted.subscribe();
         loop {

@@ -58,7 +58,7 @@ const MAX_OPEN: usize = 32_768;
 const MAX_OPEN_BYTES: usize = 16 << 20;
 /// Approximate memory of a remembered key or version, without its state.
 const ENTRY_BYTES: usize = 128;
-/// Most deliveries named in a position.
+/// Most deliveries listed in a position.
 const MAX_LISTED_IN_POSITION: usize = 16;
 /// Most versions remembered that were reported and not chosen so far.
 const MAX_IDLE: usize = 1_024;

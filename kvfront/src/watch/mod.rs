@@ -11,7 +11,7 @@
 //!
 //! Each ring document has feeds of its own, and a `ring_view`. A watcher moves on to the next ones without breaking its stream.
 //!
-//! kvfront stores nothing: a position tells the nodes where to resume their feeds.
+//! kvfront stores nothing: a position holds the cursors at which the nodes' feeds resume.
 
 mod backlog;
 mod client;

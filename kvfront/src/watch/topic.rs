@@ -108,7 +108,7 @@ impl Group {
         self.progress == Progress::Waiting && self.watcher.is_up_to_date()
     }
 
-    /// Takes over the clients of `other` if both are owed the same events.
+    /// Takes over the clients of `other` if both will get the same events.
     fn absorb(&mut self, other: &mut Self) -> bool {
         if !self.watcher.absorb(&other.watcher) {
             return false;

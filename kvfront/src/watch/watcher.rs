@@ -181,7 +181,7 @@ impl Watcher {
         fork
     }
 
-    /// Continues for the clients of `other` too, if both owe the same events. Both must be [up to date](Self::is_up_to_date).
+    /// Continues for the clients of `other` too, if both will deliver the same events. Both must be [up to date](Self::is_up_to_date).
     pub(super) fn absorb(&mut self, other: &Self) -> bool {
         let feeds = &self.subscription.feeds;
         let started_ms = feeds.ms_of(self.subscribed_at.max(other.subscribed_at));

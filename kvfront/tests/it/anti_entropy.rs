@@ -53,7 +53,7 @@ async fn a_replica_that_lost_rows_gets_them_back() {
     }
     // Nobody reads these keys: only a comparison finds what is missing.
     until_converged(&cluster, &keys, |n| json!(n)).await;
-    let (_, report) = eventually("the report tells", || async {
+    let (_, report) = eventually("the report has it", || async {
         let report = cluster.client.get("/cluster").await;
         let repair = &report.1["repair"];
         (repair["partitions_differing"] == 0 && repair["partitions_compared"] == 4_096).then_some(report)

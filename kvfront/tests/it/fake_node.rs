@@ -293,7 +293,7 @@ async fn scan(State(node): State<FakeNode>, body: Bytes) -> Response {
         std::future::pending::<()>().await;
     }
     let (clock, range) = (node.clock(), &request.range);
-    assert!(!range.reverse, "nobody asks for this");
+    assert!(!range.reverse, "no test requests this");
     let inner = node.inner.lock().unwrap();
     let wanted = inner.records.iter().filter(|(text, _)| {
         text.starts_with(range.prefix.as_str()) && range.after.as_ref().is_none_or(|after| *text > after)

@@ -73,7 +73,7 @@ async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
     client.put("k0", json!(0)).await;
     nodes[0].set(Behaviour::Silent);
     nodes[1].set(Behaviour::Silent);
-    // The deadline also follows the real clock. On a busy machine, it would pass before the homes' timeout lets the spare be asked.
+    // The deadline also follows the real clock. On a busy machine, it would pass before the homes' timeout lets the spare be contacted.
     until("one up", async || client.get("/cluster").await.1["up"] == 1).await;
     let (status, response) = client.get("/kv/k0").await;
     assert_eq!(status, 503);

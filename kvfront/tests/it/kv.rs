@@ -229,7 +229,7 @@ async fn of_cas_racing_through_several_kvfronts_exactly_one_wins_each_time(clust
     assert_eq!(
         race(&clients, 100).await,
         Vec::<String>::new(),
-        "without a fault, the lineage tells every outcome"
+        "without a fault, the lineage decides every outcome"
     );
 }
 
@@ -316,7 +316,7 @@ async fn counters_through_several_kvfronts_lose_nothing(cluster: Cluster) {
     assert_eq!(
         (certain, unknown, counted),
         (40, 0, 40),
-        "without a fault, the lineage tells every outcome"
+        "without a fault, the lineage decides every outcome"
     );
 }
 

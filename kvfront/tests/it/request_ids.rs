@@ -163,7 +163,7 @@ async fn a_change_whose_responses_were_lost_is_resolved_by_its_retry() {
     for node in &nodes {
         node.set(Behaviour::Well);
     }
-    let response = eventually("an answer", || async {
+    let response = eventually("a response", || async {
         let (status, response) = attempt(&client, ("POST", "/kv/cas"), &body, &increment, Some(2)).await;
         (status == 200).then_some(response)
     })

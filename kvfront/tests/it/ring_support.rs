@@ -58,7 +58,7 @@ impl Nodes {
         self.stores[node].url()
     }
 
-    /// The body that asks for a ring of these nodes.
+    /// The body that requests a ring of these nodes.
     pub(crate) fn ring_of(&self, nodes: &[usize]) -> Value {
         let entries: Vec<_> = nodes.iter().map(|&node| entry(&self.stores, node)).collect();
         json!({ "nodes": entries })

@@ -104,7 +104,7 @@ async fn a_promise_without_an_accept_is_dropped() {
     let reply = cluster.stores[0].request(epoch, key, Request::Prepare { ballot }).await;
     assert!(
         matches!(reply, Reply::Refused { .. }),
-        "what was promised stays refused: {reply:?}"
+        "what was promised stays rejected: {reply:?}"
     );
     cluster.client.put("promised", json!(1)).await;
     assert_eq!(cluster.client.value("promised").await, Some(json!(1)));

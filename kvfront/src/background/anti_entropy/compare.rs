@@ -74,7 +74,7 @@ mod tests {
             Some(false),
             "no matter to this list"
         );
-        assert_eq!(differs([Some(7), Some(0), Some(7), None]), None, "nobody can tell");
+        assert_eq!(differs([Some(7), Some(0), Some(7), None]), None, "no node reveals it");
     }
 
     #[test]

@@ -264,7 +264,7 @@ pub(super) async fn with_retries<T, E, F: Future<Output = Result<T, E>>>(call: i
     call().await
 }
 
-/// What the other nodes are to remember of a node with this status.
+/// The other nodes' record of a node with this status.
 pub(super) fn peer_of(backend: &Backend, status: &NodeStatus) -> Peer {
     Peer {
         name: Arc::clone(&backend.name),

@@ -1,4 +1,4 @@
-//! Rejects growth before it is sent, if full disks or memories leave no quorum for it.
+//! Rejects growth before it is sent, if nodes with a full disk or full memory leave no quorum for it.
 //!
 //! The nodes enforce the same rule. But a write that has been sent ends only at its deadline, with an unknown outcome, and completing one
 //! that a minority has accepted uses up the reserves of the others.

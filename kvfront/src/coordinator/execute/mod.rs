@@ -350,7 +350,7 @@ impl Coordinator {
         Finished { outcome, preference }
     }
 
-    /// Reads a key's record from its voters. Those that may not count are asked only if the others are no quorum, as each may cost a timeout.
+    /// Reads a key's record from its voters. Those that may not count are read only if the others are no quorum, as each may cost a timeout.
     /// Nodes that fail or become suspected are left out.
     pub(crate) async fn copies(&self, key: &Key) -> Vec<(usize, Held)> {
         let (preference, began) = (self.ring.preference(key), Instant::now());

@@ -174,7 +174,7 @@ impl<'a> FanOut<'a> {
         for feed in &mut self.feeds {
             feed.sweep(HEARTBEAT_EVERY.saturating_sub(SWEEP_EVERY)).await;
         }
-        // The first feed stays while anybody watches, so that a new client never waits for one that is catching up.
+        // The first feed stays while there are watchers, so that a new client never waits for one that is catching up.
         let mut keeps_first = !self.slow.is_empty() || self.feeds.iter().any(|feed| !feed.is_empty());
         self.feeds
             .retain(|feed| std::mem::take(&mut keeps_first) || !feed.is_empty());

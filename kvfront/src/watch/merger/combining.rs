@@ -1,6 +1,6 @@
 //! Combines two mergers that have reached the same position, so that one serves the clients of both.
 //!
-//! Two mergers owe their clients the same events if they are at the same cursors, have nothing left to deliver, and have delivered nothing
+//! Two mergers will deliver the same events if they are at the same cursors, have nothing left to deliver, and have delivered nothing
 //! from beyond those cursors. A merger gets ahead of its cursors in two ways:
 //!
 //! - It reads a node directly. So that node's feed must have been read past the time of the response.
