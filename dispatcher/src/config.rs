@@ -10,20 +10,20 @@ use domain::energy::EnergyModel;
 use domain::keys;
 use service::origin_check::DoorArgs;
 use service::program::Program;
+use service::settings::internal::added;
 use service::settings::{CommonArgs, SettingError, at_least_one, non_negative, percent, positive, switch};
 use service::traces::TraceArgs;
 
+use crate::auto_assign::{self, AssignmentArgs};
 use crate::policy::Policy;
 use crate::rules::{Autoscale, Pace, Rules};
 
 /// Minimum of `DRONE_LOST_SEC`, in fleet ticks. A flying drone reports once per tick.
 const LOST_TICKS_MIN: f64 = 3.0;
 
-const AUTO_ASSIGN: &str = "AUTO_ASSIGN";
-
 /// Assigns drones to deliveries, tracks their progress, and manages charging and fleet size.
 #[derive(Debug, Clone, Parser)]
-#[command(name = "dispatcher", version)]
+#[command(name = "dispatcher", version, args = added::flags::<AssignmentArgs>())]
 pub struct Config {
     /// Address to listen on for /health, /ready and /metrics
     #[arg(long, env = "LISTEN", default_value = "0.0.0.0:8100", value_name = "ADDRESS:PORT")]
@@ -56,7 +56,7 @@ pub struct Config {
         help_heading = "Message bus")]
     pub delivery_status_queue: String,
 
-    /// How drones are chosen for orders. With the variable AUTO_ASSIGN=0, they are chosen only by request
+    /// How drones are chosen for orders
     #[arg(long, env = "POLICY", default_value = "optimal", value_enum)]
     pub policy: Policy,
 
@@ -253,18 +253,6 @@ impl Config {
     }
 }
 
-/// `AUTO_ASSIGN`. It has no flag, because [`Config`] is released and cannot gain a field.
-pub(crate) fn auto_assign() -> Result<bool, SettingError> {
-    parse_auto_assign(&std::env::var_os(AUTO_ASSIGN).unwrap_or_default().to_string_lossy())
-}
-
-fn parse_auto_assign(text: &str) -> Result<bool, SettingError> {
-    if text.is_empty() {
-        return Ok(true);
-    }
-    switch(text).map_err(|_| SettingError::new(AUTO_ASSIGN, format_args!("{text:?}"), "1 or 0"))
-}
-
 impl Program for Config {
     const NAME: &'static str = "dispatcher";
 
@@ -282,7 +270,7 @@ impl Program for Config {
 
     fn validate(&self) -> Result<(), SettingError> {
         self.traces.validate()?;
-        auto_assign()?;
+        auto_assign::is_on()?;
         if self.reposition && self.policy != Policy::Optimal {
             return Err(SettingError::new(
                 "REPOSITION (--reposition)",
@@ -323,15 +311,7 @@ mod tests {
     use service::program::Program;
     use service::settings::try_parse_from;
 
-    use super::{Config, Policy, parse_auto_assign};
-
-    #[test]
-    fn assignment_is_automatic_unless_turned_off() {
-        let parsed = ["", "1", "0"].map(|text| parse_auto_assign(text).unwrap());
-        assert_eq!(parsed, [true, true, false]);
-        let error = parse_auto_assign("manual").unwrap_err().to_string();
-        assert_eq!(error, "AUTO_ASSIGN: got \"manual\"; expected 1 or 0");
-    }
+    use super::{Config, Policy};
 
     #[test]
     fn defaults_are_the_documented_ones() {

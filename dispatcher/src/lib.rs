@@ -10,6 +10,7 @@
 //! the pure rules of a round's steps. Each step has a folder in `steps/`, and `state/` holds what they share. [`Engine::round`] runs the
 //! steps, and this file connects it to the network.
 
+mod auto_assign;
 mod bus_loops;
 pub mod chargers;
 pub mod clock;
@@ -17,6 +18,8 @@ mod compat;
 pub mod config;
 pub mod engine;
 pub mod fleet;
+#[doc(hidden)]
+pub mod internal;
 pub mod limits;
 mod low_battery;
 pub mod metrics;
@@ -88,7 +91,7 @@ pub fn run(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdown: S
 async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdown: Shutdown) -> anyhow::Result<()> {
     let access = Access::new(Config::NAME, &config.door, KeySource::Optional(Some(&config.kv_url)))?;
     let kv = access.kv(&config.kv_url, Options::default())?;
-    let auto_assign = config::auto_assign()?;
+    let auto_assign = auto_assign::is_on()?;
     if !auto_assign {
         tracing::info!("automatic assignment is off; orders wait for PUT /deliveries/ID/assignment");
     }

@@ -12,7 +12,7 @@ ENDS = {"origin": {"lat": 41.9, "lon": 12.48}, "destination": {"lat": 41.91, "lo
 
 
 def test_it_flies_all_orders_and_goes_on_after_failures(tmp_path: Path, start: Callable[..., Example]) -> None:
-    with running(tmp_path / "data", "policy", AUTO_ASSIGN="0", CHAOS="1", TIME_SCALE="200") as system:
+    with running(tmp_path / "data", "policy", "--auto-assign", "0", CHAOS="1", TIME_SCALE="200") as system:
 
         def place(weight: float) -> str:
             return str(system.call("POST", "/deliveries", ENDS | {"weight": weight})["id"])

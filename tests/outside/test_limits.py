@@ -97,7 +97,7 @@ def test_a_kvstore_stays_within_a_small_memory(processes: Processes) -> None:
         assert used
         assert int(used[1]) < (64 - 17) * 1024, "a full index takes 17 MiB more"
     assert "SERVICE_MEMORY" not in node.output()
-    large, _ = serve(processes, "kvstore", DB_FILE="large.db", SERVICE_MEMORY="64m", MAX_CACHE_SIZE_BYTES="33554432")
+    large, _ = serve(processes, "kvstore --service-memory 64m", DB_FILE="large.db", MAX_CACHE_SIZE_BYTES="33554432")
     large.prints("WARN.*has 64 MiB.*33554432 bytes")
 
 

@@ -70,8 +70,8 @@ def test_an_issuer_is_reported_until_its_authority_is_trusted(processes: Process
     for authority in ("private", "other"):
         start(processes, f"dronedispatch certs {authority}").finish()
     secret = secrets.token_hex(32)
-    jwt = {"JWT_ISSUER": start_issuer(processes), "JWT_AUDIENCE": "fleet", "JWT_CA_FILE": "other/ca.pem"}
-    node, client = serve(processes, "kvstore", SECURE="1", SECRET=secret, **jwt)
+    jwt = {"JWT_ISSUER": start_issuer(processes), "JWT_AUDIENCE": "fleet"}
+    node, client = serve(processes, "kvstore --jwt-ca-file other/ca.pem", SECURE="1", SECRET=secret, **jwt)
     key = start(processes, "dronedispatch key metrics", SECRET=secret).prints(r"(dd_\S+)\n")[1]
     monitor = Client(client.port, {"X-API-Key": key})
     node.prints('a check is failing check="jwt"')

@@ -4,7 +4,9 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args, ValueEnum};
+use dispatcher::internal::AssignmentArgs;
 use service::origin_check::DoorArgs;
+use service::settings::internal::added;
 use service::settings::{LogFormat, switch};
 
 /// Who makes orders.
@@ -18,6 +20,7 @@ pub enum Orders {
 
 /// The settings of `up`.
 #[derive(Debug, Clone, Args)]
+#[command(args = added::flags::<AssignmentArgs>().into_iter().map(|flag| flag.help_heading("Services")))]
 pub struct UpArgs {
     /// Folder for persistent data; it is created readable only by its owner
     #[arg(long, env = "DATA_DIR", default_value = "./data", value_name = "FOLDER")]
@@ -97,7 +100,7 @@ pub struct UpArgs {
         env = "LOG",
         default_value = "warn",
         value_name = "FILTER",
-        help_heading = "Logging"
+        help_heading = "Logging and runtime"
     )]
     pub log: String,
 
@@ -108,7 +111,7 @@ pub struct UpArgs {
         default_value = "text",
         value_enum,
         value_name = "FORMAT",
-        help_heading = "Logging"
+        help_heading = "Logging and runtime"
     )]
     pub log_format: LogFormat,
 }

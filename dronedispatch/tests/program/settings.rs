@@ -54,6 +54,32 @@ fn a_service_in_one_process_is_not_told_of_flags_that_are_not_there() {
 }
 
 #[test]
+fn settings_without_a_field_are_checked_like_the_others() {
+    let folder = tempfile::tempdir().unwrap();
+    let up = ["up", "--port-base", "0", "--data-dir", folder.path().to_str().unwrap()];
+    for (variable, flag) in [("AUTO_ASSIGN", "--auto-assign"), ("SERVICE_MEMORY", "--service-memory")] {
+        let (_, error, code) = run(program(&up).args([flag, "some"]));
+        assert_eq!(code, Some(2), "{error}");
+        assert!(error.contains(&format!("{variable} ({flag}): got \"some\"")), "{error}");
+        assert_eq!(run(program(&up).env(variable, "some")).1, error);
+    }
+}
+
+#[test]
+fn the_issuers_authority_comes_from_the_flag_or_else_the_variable() {
+    let folder = tempfile::tempdir().unwrap();
+    let up = ["up", "--secure", "--port-base", "0", "--data-dir", "data"];
+    for (flags, missing) in [(&[][..], "variable.pem"), (&["--jwt-ca-file", "flag.pem"], "flag.pem")] {
+        let mut command = program(&up);
+        let (_, error, _) = run(command
+            .args(flags)
+            .env("JWT_CA_FILE", "variable.pem")
+            .current_dir(&folder));
+        assert!(error.contains("JWT_CA_FILE") && error.contains(missing), "{error}");
+    }
+}
+
+#[test]
 fn no_password_is_shown() {
     let url = "amqp://drone:s3cr3t@rabbitmq";
     let (help, ..) = run(program(&["--help"]).env("RABBIT_URL", url).env("RABBIT_PASS", "s3cr3t"));

@@ -18,6 +18,8 @@ use clap::Args;
 use http::StatusCode;
 
 use crate::auth::SecurityArgs;
+use crate::memory::MemoryArgs;
+use crate::settings::internal::added;
 
 /// Default port of HTTP.
 const HTTP_PORT: u16 = 80;
@@ -37,6 +39,8 @@ const PREFLIGHT_KEPT_SEC: &str = "600";
 
 /// The access settings of every server: allowed hosts and origins, keys and certificates.
 #[derive(Debug, Clone, Default, Args)]
+// Only servers have a memory limit, and these are the settings that all servers share.
+#[command(args = added::flags::<MemoryArgs>())]
 pub struct DoorArgs {
     /// Comma-separated public host names of this server, and origins allowed to call it: `fleet.example`,
     /// `https://app.example`. Pages served from localhost are always allowed

@@ -8,6 +8,7 @@
 //! - Secret settings are declared with `hide_env_values = true`, see [`crate::secrets`].
 //! - `-h` is a short overview and `--help` is complete, see [`help`].
 
+mod added;
 pub mod help;
 #[doc(hidden)]
 pub mod internal;
@@ -197,10 +198,9 @@ fn called<'a>(mut command: &'a Command, args: &[OsString]) -> &'a Command {
             command = below;
         } else if let Some(name) = word.strip_prefix("--") {
             // A flag may stand before the subcommand, with its value in the next word.
-            let takes_next = |arg: &clap::Arg| arg.get_action().takes_values() && !arg.is_require_equals_set();
             if command
                 .get_arguments()
-                .any(|arg| arg.get_long() == Some(name) && takes_next(arg))
+                .any(|arg| arg.get_long() == Some(name) && takes_next_word(arg))
             {
                 words.next();
             }
@@ -209,6 +209,11 @@ fn called<'a>(mut command: &'a Command, args: &[OsString]) -> &'a Command {
         }
     }
     command
+}
+
+/// Whether the flag's value may follow it as a separate word.
+fn takes_next_word(arg: &clap::Arg) -> bool {
+    arg.get_action().takes_values() && !arg.is_require_equals_set()
 }
 
 /// Ignores variables that are set but empty. clap would use the empty text as a value.
@@ -422,6 +427,14 @@ mod tests {
     use super::*;
 
     #[derive(Debug, Parser)]
+    struct Added {
+        /// Doors to open
+        #[arg(long, env = "TEST_DOORS", default_value = "1", value_parser = at_least_one)]
+        doors: usize,
+    }
+
+    #[derive(Debug, Parser)]
+    #[command(args = added::flags::<Added>())]
     struct Config {
         /// Farthest pick-up, km
         #[arg(long, env = "TEST_MAX_PICKUP_KM", default_value = "20", value_parser = positive)]
@@ -468,6 +481,42 @@ mod tests {
             let args: Vec<OsString> = line.split(' ').map(Into::into).collect();
             assert_eq!(called(&command, &args).get_name(), "show", "{line}");
         }
+    }
+
+    fn doors(line: &str) -> usize {
+        added::read_from::<Added>(line.split(' ')).unwrap().doors
+    }
+
+    #[test]
+    fn an_added_flag_is_found_among_the_others() {
+        assert_eq!(doors("test --url 2"), 1);
+        assert_eq!(doors("test --check-health --doors 2 --url 3"), 2);
+        assert_eq!(doors("test up --url=a --doors=2 3"), 2);
+        assert_eq!(doors("test --doors-max 2 --url=--doors=2 doors 2"), 1);
+        assert_eq!(doors("test lock -- other --doors 2"), 1);
+    }
+
+    #[test]
+    fn the_program_checks_and_documents_an_added_setting() {
+        let line = ["test", "--url", "a", "--doors", "0"];
+        let error = try_parse_from::<Config>(line).unwrap_err().to_string();
+        assert!(error.starts_with("TEST_DOORS (--doors): got \"0\""), "{error}");
+        assert_eq!(added::read_from::<Added>(line).unwrap_err().to_string(), error);
+        let help = try_parse_from::<Config>(["test", "--help"]).unwrap_err().to_string();
+        assert!(help.find("Doors to open") > help.find("Where the door is"), "{help}");
+    }
+
+    #[test]
+    fn an_added_setting_has_a_variable() {
+        passes_with("an_added_flag_is_found_among_the_others", &[("TEST_DOORS", "")]);
+        passes_with("an_added_flag_overrides_its_variable", &[("TEST_DOORS", "5")]);
+    }
+
+    #[test]
+    #[ignore = "another test runs it, in an environment of its own"]
+    fn an_added_flag_overrides_its_variable() {
+        assert_eq!(added::read::<Added>().unwrap().doors, 5);
+        assert_eq!(doors("test --doors 2"), 2);
     }
 
     #[test]

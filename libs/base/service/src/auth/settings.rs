@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
-use clap::{Arg, ArgAction, Args};
+use clap::{Arg, ArgAction, Args, Parser};
 use http_client::{Credentials, Url, bearer};
 use tls::{Files, PemFile, Tls};
 
 use crate::secrets::{Hidden, RANDOM_BYTES_MIN};
+use crate::settings::internal::added;
 use crate::settings::{SettingError, switch};
 
 /// The part of `--help` with these settings.
@@ -14,6 +15,7 @@ const HEADING: &str = "Security";
 
 /// For every server.
 #[derive(Debug, Clone, Default, Args)]
+#[command(args = added::flags::<IssuerArgs>())]
 pub struct SecurityArgs {
     /// 1 requires a key for every request, 0 disables authentication. Unset is like 0, but logs a warning if other
     /// machines can reach the server, and secured data stays secured
@@ -111,15 +113,22 @@ impl SecurityArgs {
     }
 }
 
+/// How a server verifies the JWT issuer.
+#[derive(Debug, Parser)]
+struct IssuerArgs {
+    /// The private certificate authority of JWT_ISSUER (PEM); replaces the TLS settings for requests to the issuer
+    #[arg(long, env = "JWT_CA_FILE", value_name = "FILE", help_heading = HEADING)]
+    jwt_ca_file: Option<PathBuf>,
+}
+
 /// The authorities of `JWT_CA_FILE`, if that is set. Unlike those in `TLS_CA`, they cannot vouch for a client or a service.
 ///
 /// # Errors
 /// The file cannot be used.
 pub fn issuer_tls() -> Result<Option<Tls>, SettingError> {
-    const VARIABLE: &str = "JWT_CA_FILE";
-    let path = std::env::var_os(VARIABLE).filter(|path| !path.is_empty());
+    let path = added::read::<IssuerArgs>()?.jwt_ca_file;
     Ok(path
-        .map(|path| Tls::trusting(PemFile::new(VARIABLE, path.as_ref()), None))
+        .map(|path| Tls::trusting(PemFile::new("JWT_CA_FILE", &path), None))
         .transpose()?)
 }
 

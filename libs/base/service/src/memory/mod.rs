@@ -11,7 +11,7 @@ pub(crate) mod scale;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-pub(crate) use process::configured_limit;
+pub(crate) use process::{MemoryArgs, configured_limit};
 
 /// Marks a 503 that was caused by load and not by a fault, so that lb does not eject its sender.
 pub const OVERLOADED_HEADER: &str = "x-overloaded";

@@ -5,9 +5,11 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
-use crate::settings::SettingError;
+use clap::Parser;
 
-const VARIABLE: &str = "SERVICE_MEMORY";
+use crate::settings::SettingError;
+use crate::settings::internal::added;
+
 /// Docker's lowest limit. A smaller number has probably lost its unit.
 const LIMIT_MIN_BYTES: usize = 6 << 20;
 /// Without a limit, a process assumes that it shares the machine with so many others, itself included.
@@ -17,18 +19,26 @@ const ASSUMED_MACHINE_KIB: usize = 8 << 20;
 /// Age at which the memory use is measured again.
 const SAMPLE_EVERY_MS: u64 = 5;
 
+/// The memory that a server may use.
+#[derive(Debug, Parser)]
+pub(crate) struct MemoryArgs {
+    /// Memory limit of this process, at least 6m, such as 256m or 2g; it bounds admitted requests, caches and a kvstore's
+    /// records. 0 detects it from the cgroup or the machine
+    #[arg(long, env = "SERVICE_MEMORY", default_value = "0", value_parser = parse_limit, value_name = "SIZE",
+        help_heading = "Logging and runtime")]
+    service_memory: usize,
+}
+
 /// The limit in `SERVICE_MEMORY`, unless that is unset or 0.
 pub(crate) fn configured_limit() -> Result<Option<usize>, SettingError> {
-    let text = std::env::var_os(VARIABLE).unwrap_or_default();
-    match parse_size(&text.to_string_lossy()) {
-        _ if text.is_empty() => Ok(None),
-        Some(0) => Ok(None),
-        Some(bytes @ LIMIT_MIN_BYTES..) => Ok(Some(bytes)),
-        _ => Err(SettingError::new(
-            VARIABLE,
-            format_args!("{text:?}"),
-            "a size of at least 6m, such as 256m or 2g",
-        )),
+    let bytes = added::read::<MemoryArgs>()?.service_memory;
+    Ok((bytes > 0).then_some(bytes))
+}
+
+fn parse_limit(text: &str) -> Result<usize, &'static str> {
+    match parse_size(text) {
+        Some(bytes @ (0 | LIMIT_MIN_BYTES..)) => Ok(bytes),
+        _ => Err("a size of at least 6m is expected"),
     }
 }
 
@@ -134,6 +144,18 @@ fn field_kib(text: &str, name: &str) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_limit_is_detected_or_at_least_dockers_minimum() {
+        let parse = |line: &str| crate::settings::try_parse_from::<MemoryArgs>(line.split(' '));
+        assert_eq!(parse("lb --service-memory 0").unwrap().service_memory, 0);
+        assert_eq!(parse("lb --service-memory 6m").unwrap().service_memory, 6 << 20);
+        let error = parse("lb --service-memory 256").unwrap_err().to_string();
+        assert!(
+            error.starts_with("SERVICE_MEMORY (--service-memory): got \"256\""),
+            "{error}"
+        );
+    }
 
     #[test]
     fn sizes_have_the_units_of_compose() {
