@@ -1,4 +1,4 @@
-//! What is deleted when: by age, and earlier if the database is too large. Each sweep also updates the gauges, and
+//! Deletes old data: by age, and earlier if the database is too large. Each sweep also updates the gauges, and
 //! continues work that takes several transactions.
 
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::store::{retention, statistics};
 
 /// Events are kept for this long, for steps that begin to wait later.
 const EVENT_LIFETIME: Duration = Duration::from_hours(7 * 24);
-/// The limit for events that an open workflow may still ask for. It equals the longest timeout.
+/// The limit for events that an open workflow may still need. It equals the longest timeout.
 const EVENT_LIFETIME_MAX: Duration = Duration::from_hours(366 * 24);
 /// How long the event of a workflow's end is kept even if the database is full.
 const END_EVENT_LIFETIME_MIN: Duration = Duration::from_mins(10);

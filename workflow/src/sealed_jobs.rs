@@ -45,7 +45,7 @@ impl Handler for SealedJobs {
         now: i64,
     ) -> Result<(Settled, Next), SettleError> {
         match result {
-            // A result has the task that was read for it.
+            // A result already holds the decrypted task.
             Some(_) => self.0.record_with_next(tx, job, result, now),
             None => self.0.record_with_next(tx, &self.open(job)?, None, now),
         }

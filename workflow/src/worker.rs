@@ -44,7 +44,7 @@ pub(crate) struct Worker {
     pub(crate) clock: Clock,
 }
 
-/// How a request went.
+/// The outcome of a request.
 #[derive(Debug)]
 pub(crate) struct Attempt {
     result: AttemptResult,
@@ -70,7 +70,7 @@ impl From<AttemptResult> for Attempt {
 }
 
 impl Attempt {
-    /// What is kept of it, unless no attempt was made. `is_last`: the call ends with it.
+    /// The record to store, unless no attempt was made. `is_last`: the call ends with it.
     fn record(&self, job: &Job, call: &CallTask, is_last: bool) -> Option<AttemptRecord> {
         let plan = &call.plan;
         let (started_at, took) = self.timing.filter(|_| self.result != AttemptResult::Expired)?;
@@ -367,7 +367,7 @@ impl Worker {
             id: None,
             has_others: workflow.had_due_jobs,
         };
-        // An overdue timer may have cancelled a poll. Failing to settle it would roll that back.
+        // An overdue timer may have cancelled a poll. Settling the deleted job would fail, and roll the cancellation back.
         if workflow.had_due_jobs && done.is_none() && store::timeline::find(tx, job)?.is_none() {
             return Ok((Settled::Done, due_jobs));
         }
@@ -492,7 +492,7 @@ fn notify_outcome(job: &Job, result: &AttemptResult) -> Outcome {
     }
 }
 
-/// What an attempt shows about its service. Any response but "unavailable" shows that other calls need not wait.
+/// The health of a service, as an attempt shows it. Any response but "unavailable" shows that other calls need not wait.
 fn lane_health(result: &AttemptResult) -> LaneHealth {
     match *result {
         AttemptResult::Unavailable { retry_after, .. } => LaneHealth::Down { retry_after },

@@ -1,4 +1,4 @@
-//! What the handlers share.
+//! The state and helpers that the handlers share.
 
 use std::sync::Arc;
 

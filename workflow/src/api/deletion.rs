@@ -121,7 +121,7 @@ impl Erasure {
     async fn erase_all(&self, app: &App, roots: &mut Roots) -> Result<usize, ApiError> {
         let person = self.person.clone();
         let events = app.read(move |_, tx| Ok(privacy::count_events(tx, &person)?)).await?;
-        // Events go first, so that none starts a workflow behind the search.
+        // Events are deleted first, so that none can trigger a workflow that the search below would miss.
         let mut has_events = !self.is_dry_run;
         while has_events {
             let person = self.person.clone();
@@ -143,7 +143,8 @@ impl Erasure {
         Ok(events)
     }
 
-    /// Erases the trees of a batch of workflows: a parent holds the input and result of its child. Returns where to go on.
+    /// Erases the trees of a batch of workflows: a parent holds the input and result of its child. Also returns the id after which the next
+    /// batch starts.
     fn erase_batch(&self, tx: &mut dyn Transaction, after: &str) -> error::Result<(Roots, Option<WorkflowId>)> {
         let person_workflows = privacy::person_workflows(tx, &self.person, after, BATCH)?;
         let last = person_workflows.get(BATCH - 1).map(|last| last.id.clone());

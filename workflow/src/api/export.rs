@@ -21,7 +21,7 @@ const PAGE_BYTES: usize = 16 * 1024 * 1024;
 /// Most events of a page. At their largest, they take [`PAGE_BYTES`].
 const EVENTS_MAX: usize = 64;
 
-/// Where a page starts.
+/// The position after which a page starts.
 #[derive(Debug)]
 enum ExportCursor {
     Workflow(String),

@@ -31,7 +31,7 @@ pub(super) async fn list(
             step: &step,
             run: row.state.steps[number].run,
         };
-        // One more than asked for shows whether there is a next page.
+        // One more than the limit shows whether there is a next page.
         let limit = filter.limit + 1;
         let mut items = siblings.items(tx, &engine.vault, ItemFilter { limit, ..filter })?;
         let next = (items.len() > filter.limit).then(|| items[filter.limit - 1].index);

@@ -105,7 +105,7 @@ impl ServiceClient {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         }
         if is_internal {
-            // Any of them, because a name may stand for lb, which chooses by the path.
+            // The header names all three services, because the URL may be that of lb, which routes by path.
             headers.insert(
                 http_client::addressee::FOR_HEADER,
                 http::HeaderValue::from_static("gateway,distributor,workflow"),
@@ -149,7 +149,7 @@ pub(crate) struct ServiceRequest<'a> {
     pub(crate) timeout: Duration,
     /// The idempotency key
     pub(crate) key: &'a str,
-    /// What led to the request, in case it leads back to us
+    /// The workflows that led to the request, so that a loop back to this service is detected
     pub(crate) chain: &'a Chain,
     pub(crate) headers: HeaderMap,
 }

@@ -88,7 +88,7 @@ pub(crate) fn classify_undo(method: &Method, reply: &Reply, end: &BodyEnd) -> At
     }
 }
 
-/// Why a part of the body is missing, if one is. JSON shows its own end, whatever became of the connection.
+/// Why a part of the body is missing, if one is. A JSON object or array that parses is complete, however the connection ended.
 fn interruption<'a>(reply: &Reply, end: &'a BodyEnd) -> Option<&'a str> {
     let parsed = || readable(reply).parse::<Json>();
     match end {

@@ -1,4 +1,5 @@
-//! Shows how the calls of a workflow fare. It reads their jobs and attempts, so a failed attempt need not change the workflow's state.
+//! Shows the attempts and retries of a workflow's calls. It reads their jobs and attempts, so a failed attempt need not change the
+//! workflow's state.
 
 use std::collections::BTreeMap;
 

@@ -3,8 +3,8 @@
 //! A [`Chain`] bounds its own length, but a loop in which each workflow starts two would still start a million. So the workflows
 //! of all branches are counted in one row. Loops get a small budget; large batches without a loop get a large one.
 //!
-//! A recurring job, which waits and then starts itself again, is no runaway loop. So a workflow that has run long enough may hand its
-//! place to one successor, which is not counted. Further successors are, and so the number of such jobs stays bounded.
+//! A recurring job, which waits and then starts itself again, is no runaway loop. So one successor of a workflow that has run long enough
+//! replaces it in the chain, and is not counted. Further successors are counted, so the number of such jobs stays bounded.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ const LOOPING_MAX: i64 = 200;
 const DESCENDANTS_MAX: i64 = 10_000;
 /// Most items and child workflows below one workflow, at all depths. They are stored, and deleted, together.
 const TREE_MAX: i64 = 50_000;
-/// How long a workflow must have run to hand its place on.
+/// How long a workflow must have run before a successor may replace it in its chain.
 const RECURRING_MIN: Duration = Duration::from_mins(1);
 
 /// Why a chain may not start another workflow.
@@ -105,7 +105,7 @@ impl Link<'_> {
         })
     }
 
-    /// Whether the workflow is the one successor of a recurring job. If so, that job can have no other.
+    /// Whether the workflow is the one uncounted successor of a recurring job. If so, this call records it, and the job gets no other.
     fn is_recurrence(&self, tx: &mut dyn Transaction, now: Timestamp) -> Result<bool, DbError> {
         let Some(predecessor) = self.cause.last_of(self.definition) else {
             return Ok(false);
@@ -151,7 +151,7 @@ pub(super) fn grow_tree(
 /// Makes a workflow that is being retried the next link of `cause`. Otherwise a workflow that retries whatever fails would never
 /// lengthen a chain. A person's retry has an empty cause, and so begins a new chain.
 pub(crate) fn relink(tx: &mut dyn Transaction, row: &mut WorkflowRow, cause: &Chain, now: Timestamp) -> Result<()> {
-    // A child has its place from its parent, and runs again only with it.
+    // A child gets its chain from its parent, and runs again only with it.
     if row.state.parent.is_some() {
         return Ok(());
     }

@@ -33,7 +33,7 @@ pub(super) struct ChildCommandExecutor<'a> {
     pub(super) now: Timestamp,
 }
 
-/// What a command has led to.
+/// The outcome of a command.
 #[derive(Default)]
 pub(super) struct Executed {
     pub(super) reply: Option<ChildEvent>,
@@ -73,7 +73,7 @@ impl ChildCommandExecutor<'_> {
                 executed.reply = Some(reply);
             }
             ChildCommand::Order { step, index, order } => {
-                // A child workflow that was refused earlier in this transaction does not exist.
+                // A child workflow that was rejected earlier in this transaction does not exist.
                 let child = self.find(tx, step, index)?;
                 executed.job = child.map(|child| self.send_order(tx, child, order)).transpose()?;
             }
@@ -90,7 +90,7 @@ impl ChildCommandExecutor<'_> {
         Ok(executed)
     }
 
-    /// The idempotency key of a child. That of a request cannot equal it, because it has no spaces.
+    /// The idempotency key of a child. It cannot collide with a request's key, which has no spaces.
     fn key(&self, step: usize, index: usize) -> String {
         let state = &self.row.state;
         format!("child {} {step} {} {index}", state.id, state.steps[step].run)
@@ -112,7 +112,8 @@ impl ChildCommandExecutor<'_> {
             .of_step(&self.definition.steps[step].id, state.steps[step].run)
     }
 
-    /// The answer to a step that has reached a limit. With a document of an earlier release it is `failure`, which fails only the step.
+    /// The event for a step that has reached a limit of its tree. If an earlier release stored the root's document, the event comes from
+    /// `failure`, and fails only the step.
     fn reject_step(
         &self,
         tx: &mut dyn Transaction,

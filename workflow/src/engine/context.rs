@@ -1,4 +1,4 @@
-//! What all transactions of a process share.
+//! The settings and caches that all transactions of a process share.
 
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,7 +26,7 @@ const CACHE_MAX: NonZeroUsize = NonZeroUsize::new(1_000).unwrap();
 /// Most data of a workflow together with its items and children, in bytes.
 const TREE_MAX_BYTES: i64 = 256 * 1024 * 1024;
 
-/// What an item has in place of a document's hash: that of its parent, and its step.
+/// The value that an item stores in place of a document hash: its parent's hash and the id of the step.
 pub(super) fn item_document_key(hash: &str, step: &StepId) -> String {
     format!("{hash}#{step}")
 }
@@ -36,7 +36,7 @@ pub(crate) struct Engine {
     pub(crate) configured: Arc<ConfiguredServices>,
     pub(crate) metrics: Arc<WorkflowMetrics>,
     pub(crate) vault: Vault,
-    /// Is part of derived idempotency keys.
+    /// Identifies this installation in derived idempotency keys.
     pub(super) installation: String,
     /// [`TREE_MAX_BYTES`], which tests lower.
     pub(crate) tree_max_bytes: i64,

@@ -26,7 +26,8 @@ pub(crate) const CLOCK_SKEW_MAX: Duration = Duration::from_secs(1);
 
 /// Consumes the oldest matching event of a period, and returns its data. If there is none, registers the wait.
 ///
-/// A step that starts late was due at `due_at`. An event that came after that takes its turn on the timeline.
+/// A step that starts late was due at `due_at`. An event that arrived after that time is put on the timeline, so that earlier timers fire
+/// first.
 pub(super) fn begin_wait(
     tx: &mut dyn Transaction,
     vault: &Vault,
@@ -144,7 +145,8 @@ pub(crate) fn trigger(
     Ok(())
 }
 
-/// What the idempotency keys of a triggered workflow come from. `None`: the event's name and id, as in the key of the start.
+/// The value from which the idempotency keys of a triggered workflow are derived. `None`: the event's name and id, as in the key of the
+/// start.
 ///
 /// The document is no part of it, because a restore can bring back an earlier version.
 fn lasting_key(event: &ExternalEvent, cause: &Chain, ended: Option<&State>, definition: &str) -> Option<String> {

@@ -1,4 +1,4 @@
-//! What every workflow begins as, whether a request, an event, a schedule or a parent starts it.
+//! The initial state of every workflow, whether a request, an event, a schedule or a parent starts it.
 
 use uuid::Uuid;
 use workflow_document::definition::Definition;

@@ -1,6 +1,6 @@
 //! Gives a GET poll one last attempt before its `within` or a workflow's timeout fails it.
 //!
-//! What it waits for may have happened in time, while this service was down or between two polls. The attempt waits in its lane
+//! The poll's condition may have become true in time, while this service was down or between two polls. The attempt waits in its lane
 //! like any other, for a *grace period* that is stored as the expiry of the poll's or the timeout's job.
 
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::store::timeline::{self, Entry};
 /// The grace period is as long as this service was late, within these limits: after a downtime, others may still be starting.
 const GRACE_MIN: Duration = Duration::from_secs(5);
 pub(crate) const GRACE_MAX: Duration = Duration::from_mins(15);
-/// How often a postponed timeout looks at its polls, and a postponed job at the timeout.
+/// How often a postponed timeout checks its polls, and a postponed job checks the timeout.
 pub(crate) const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 fn begin_grace(tx: &mut dyn Transaction, job_id: &str, due_at: Timestamp, now: Timestamp) -> Result<(), DbError> {
@@ -47,7 +47,7 @@ pub(crate) fn is_extended(job: &Job, plan: &CallPlan) -> bool {
     plan.is_safe_poll() && job.expires_at > plan.expires_at.as_millis()
 }
 
-/// Takes a late failure of a poll out of `events`, and leaves it to a timer. Its `within` then takes its turn among the others.
+/// Replaces a late failure of a poll in `events` with a timer. The poll's `within` then fires in time order with the other timers.
 pub(crate) fn defer_late_failure(
     engine: &Engine,
     tx: &mut dyn Transaction,

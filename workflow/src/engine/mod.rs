@@ -1,14 +1,14 @@
 //! Applies the rules of `model` to what `store` holds. Every function is part of its caller's transaction.
 //!
 //! - `transition`: applies events to a workflow, and executes the commands that follow; `notify`: reports what has changed
-//! - `timeline`: applies overdue timers in their order; `last_polls`, `late_calls`: what calls do when a time limit has passed
+//! - `timeline`: applies overdue timers in their order; `last_polls`, `late_calls`: calls after a time limit has passed
 //! - `start`: how workflows start; `chains`: the limits of workflows that start workflows; `definitions`: what may be started
 //! - `versions`: stores definitions; `dry_run`: how a workflow would begin; `initial_state`: its state until then
-//! - `children`: what parents and children ask of each other; `scopes`, `scope_cache`: what items read of their parent
+//! - `children`: the messages between parents and children; `scopes`, `scope_cache`: the parent's values, for items
 //! - `trees`: the limit of the data that a workflow holds with its items and children
-//! - `schedules`: starts at recurring times; `trigger_log`: what became of events and ticks; `progress`: publishes starts and steps
+//! - `schedules`: starts at recurring times; `trigger_log`: the outcomes of events and ticks; `progress`: publishes starts and steps
 //! - `events`: external events, and the steps that wait for them; `approvals`: the steps that wait for people
-//! - `state_cache`: large states between their transitions; `attempts`: how the calls of a workflow fare
+//! - `state_cache`: large states between their transitions; `attempts`: the attempts and retries of a workflow's calls
 
 pub(crate) mod approvals;
 pub(crate) mod attempts;

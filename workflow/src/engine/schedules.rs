@@ -25,7 +25,7 @@ use crate::store::queue::{Task, TickTask};
 use crate::store::schedules::{self, ScheduleRow};
 use crate::store::{self, trigger_log};
 
-/// How often a tick looks whether a full database has room again.
+/// How often a tick checks whether a full database has room again.
 const FULL_RETRY: Duration = Duration::from_secs(10);
 
 /// The schedule of a definition whose row this transaction has locked.
@@ -69,7 +69,8 @@ pub(crate) fn follow(
     Ok(Task::Tick(Json(TickTask { owner, definition })).enqueue(tx, &engine.vault, &job_id, next_at)?)
 }
 
-/// Runs the job of a schedule. With a `failure`, which is why the queue has abandoned the job, its tick is passed over.
+/// Runs the job of a schedule. With a `failure`, which is why the queue has abandoned the job, its tick is logged as an error and starts
+/// nothing.
 pub(crate) fn tick(
     engine: &Engine,
     tx: &mut dyn Transaction,

@@ -23,7 +23,7 @@ const PREFIX_BYTES: usize = 64;
 pub(super) struct Entry {
     pub(super) scope: Scope,
     pub(super) values: Values,
-    /// Those of the items, once the first has asked.
+    /// The key prefixes of the items, computed when the first item needs its own.
     pub(super) prefixes: OnceLock<Vec<KeyPrefix>>,
     bytes: usize,
 }
@@ -57,7 +57,7 @@ impl ScopeCache {
             return Ok(Arc::clone(entry));
         }
         let scope = store::children::scope(tx, vault, link)?;
-        // It is there twice: as JSON, and as values.
+        // The scope is in memory twice: as JSON, and as values.
         let (values, bytes) = (
             scope.values(&link.workflow),
             2 * scope.memory_bytes() + scope.list.len() * PREFIX_BYTES,

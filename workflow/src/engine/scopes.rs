@@ -11,7 +11,7 @@ use crate::model::children::messages::ParentLink;
 use crate::model::state::State;
 
 impl Engine {
-    /// Lets the expressions of an item read its surroundings, and gives a new one its key prefix. Other workflows are left as they are.
+    /// Lets the expressions of an item read its parent's values, and gives a new item its key prefix. Other workflows are left as they are.
     pub(super) fn attach_scope(&self, tx: &mut dyn Transaction, state: &mut State) -> Result<(), DbError> {
         if let Some((entry, index)) = self.scope_of(tx, state)? {
             state.outer = entry.scope.outer(&entry.values, index);
@@ -23,7 +23,7 @@ impl Engine {
         Ok(())
     }
 
-    /// What `input` and `item` are in the expressions of a workflow.
+    /// The values of `input` and `item` in the expressions of a workflow.
     pub(crate) fn input_and_item(
         &self,
         tx: &mut dyn Transaction,

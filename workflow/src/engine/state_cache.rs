@@ -126,7 +126,7 @@ mod tests {
             let work = move |tx: &mut dyn Transaction| {
                 let (mut tx, run, purpose) = (Metered(tx, 0), 1, Purpose::Timer);
                 let data = json!({ "kept": if commits { "secret" } else { "lost" }, "filling": "x".repeat(500) });
-                // A lock without an event, as after a poll, must not cost the entry.
+                // A lock without an event, as after a poll, must not evict the entry.
                 LockedWorkflow::lock(&engines[engine], &mut tx, &id)?;
                 let workflow = LockedWorkflow::lock(&engines[engine], &mut tx, &id)?.unwrap();
                 let event = Event::Arrived(JobKey { step, run, purpose }, data.into());

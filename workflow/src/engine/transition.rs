@@ -108,7 +108,7 @@ impl<'a> LockedWorkflow<'a> {
             let mut commands = apply(&self.definition, &mut self.row.state, event, now)?;
             self.log(tx, line, now)?;
             let excess = trees::count_data(self.engine, tx, &mut self.row, &self.definition, now)?;
-            // The parent of a child that had completed relies on that.
+            // A child that had already completed must not fail now, because its parent relies on the completion.
             if let Some(reason) = excess.filter(|_| !had_completed) {
                 events = trees::reject_commands(&mut commands, reason)
                     .into_iter()

@@ -27,7 +27,7 @@ pub(super) fn count_data(
         return Ok(None);
     }
     let total = chains::add_data(tx, owner, state.root(), added, now)?;
-    // Nothing may keep a compensation from its end, and a root that has completed stores no more.
+    // A limit must not stop a compensation, and a root that has completed stores no more.
     let can_fail = state.status == WorkflowStatus::Running
         || (state.status == WorkflowStatus::Completed && state.parent.is_some());
     if added < 0 || total <= max || !can_fail || chains::predates_tree_limits(tx, state.root())? {

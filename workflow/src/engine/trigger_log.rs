@@ -1,4 +1,4 @@
-//! Records what became of each event and tick that could start a definition, and shows that with its versions.
+//! Records the outcome of each event and tick that could start a definition, and adds the latest problem to its listed versions.
 
 use std::collections::{HashMap, HashSet};
 
@@ -89,7 +89,7 @@ impl<'a> NewEntry<'a> {
     }
 }
 
-/// Gives each default version its schedule and its latest problem, and takes the trigger from the others, where it has no effect.
+/// Gives each default version its schedule and its latest problem, and removes the trigger from the other versions, where it has no effect.
 /// The versions of a definition are sorted newest first. `only` names the definition if all are of one.
 pub(crate) fn annotate(
     engine: &Engine,

@@ -48,7 +48,7 @@ pub(crate) fn add(
     Ok((added(engine, tx, owner, definition, status, now)?, false))
 }
 
-/// What [`add`] would return. A document with errors passes if an earlier release, for which it had none, has stored it.
+/// The result that [`add`] would return. A document with errors passes if an earlier release accepted and stored it.
 pub(crate) fn check(
     engine: &Engine,
     tx: &mut dyn Transaction,

@@ -89,7 +89,7 @@ impl Machine<'_> {
             }
             Event::Decided { step, option, by, data } => self.decided(step, &option, &by, data)?,
             Event::TimedOut => {
-                // Calls that have lost a `join: any` end by themselves, and must not undo the winner.
+                // Calls that have lost a `join: any` end by themselves, so a timeout while only they run must not undo the winner.
                 if self.state.status == WorkflowStatus::Running && self.has_needed_step_left() {
                     self.begin_compensation(WorkflowStatus::Failed, "it took longer than its timeout");
                 }
@@ -109,7 +109,8 @@ impl Machine<'_> {
 
     pub(super) fn begin(&mut self) {
         (self.state.status, self.state.started_at) = (WorkflowStatus::Running, self.now);
-        // A child that begins late with a call could not make it in time, so it does not make up for the delay.
+        // A late child's timers normally count from when it was due. A call cannot be made in the past, so a child that begins with a call
+        // counts from now.
         let is_first_call = |step: &Step| step.depends_on.is_empty() && matches!(step.kind, Kind::Call(_));
         self.state
             .due_at
@@ -192,7 +193,7 @@ impl Machine<'_> {
         self.state.steps[job.step].has_effect = work.until.is_none();
     }
 
-    /// Ends a step with its result. It fails if the result is not what `expect` asks for.
+    /// Ends a step with its result. It fails if the result does not satisfy `expect`.
     pub(super) fn complete_if_expected(&mut self, step: usize, result: Json) {
         let Some(expect) = &self.definition.steps[step].expect else {
             return self.complete(step, result);

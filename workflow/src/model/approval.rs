@@ -1,4 +1,4 @@
-//! What a human task asks.
+//! The question and options of a human task.
 
 use expr::{Template, Values};
 use text::shorten;

@@ -1,6 +1,6 @@
 //! Decides after each attempt of a call whether to retry it or end it.
 //!
-//! A call that may have taken effect is retried under the same key until the service gives a clear answer. Otherwise an undo could
+//! A call that may have taken effect is retried under the same key until the service gives a clear response. Otherwise an undo could
 //! arrive before the effect and find nothing, and the effect would remain.
 
 use std::time::Duration;
@@ -60,7 +60,7 @@ pub(crate) enum AttemptResult {
 }
 
 impl AttemptResult {
-    /// What went wrong with an attempt that was made.
+    /// The error of an attempt that was made.
     pub(crate) fn error(&self) -> Option<&str> {
         match self {
             Self::Done(_) | Self::Redirected(_) | Self::NothingToUndo(_) | Self::Accepted | Self::Expired => None,
@@ -96,7 +96,7 @@ pub(crate) struct History {
     pub(crate) interrupted_at: Option<Timestamp>,
 }
 
-/// What becomes of a call's job.
+/// The next action for a call's job.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum NextAttempt {
     /// The call has ended.
@@ -339,14 +339,14 @@ pub(super) fn until_timeout_error(last_error: Option<&str>) -> String {
     format!("the condition `until` was not met in time{}", last.unwrap_or_default())
 }
 
-/// The pause that a step's `retry` asks for after so many attempts, if it has delays of its own.
+/// The pause that a step's `retry` specifies after this number of attempts, if it has delays of its own.
 fn own_delay(kind: &Kind, attempts: i64) -> Option<Duration> {
     let Kind::Call(work) = kind else { return None };
     let (delays, earlier) = (&work.call.retry.delays, usize::try_from(attempts - 1).unwrap_or(0));
     delays.get(earlier).or(delays.last()).copied()
 }
 
-/// The pause after so many failures.
+/// The pause after this number of failures.
 fn pause(failures: i64, is_fixed: bool, seeks_outcome: bool) -> Duration {
     let most = if seeks_outcome {
         OUTCOME_PAUSE_MAX

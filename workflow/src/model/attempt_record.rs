@@ -1,4 +1,4 @@
-//! What is kept of an attempt, so that a person can see why a step hangs or has failed. It is stored as JSON.
+//! The record of an attempt, so that a person can see why a step hangs or has failed. It is stored as JSON.
 
 use std::ops::Not;
 

@@ -19,7 +19,7 @@ pub(crate) enum Event {
     CallEnded(JobKey, CallResult),
     /// The service has reported the result of a call that it accepted earlier.
     CalledBack(JobKey, CallResult),
-    /// An attempt may have taken effect although there was no clear answer.
+    /// An attempt may have taken effect although there was no clear response.
     OutcomeUnknown {
         job: JobKey,
         since: Timestamp,
@@ -110,12 +110,12 @@ impl JobKey {
     }
 }
 
-/// What a job is for. The serialized names are stored.
+/// The purpose of a job. The serialized names are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Purpose {
     #[serde(rename = "Work")]
     Call,
-    /// A poll: the call is repeated until its answer meets the condition.
+    /// A poll: the call is repeated until its response meets the condition.
     #[serde(rename = "Question")]
     Poll,
     /// A compensating call, with the number of earlier undos that were rejected or failed.
@@ -140,7 +140,7 @@ pub(crate) enum CallResult {
     Unusable(String),
 }
 
-/// What the engine has to do.
+/// An action that the engine has to execute.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Command {
     Call(CallPlan),
@@ -206,7 +206,7 @@ pub(crate) struct Request {
     pub(crate) headers: BTreeMap<String, String>,
     /// The timeout of one attempt.
     pub(crate) timeout_ms: u64,
-    /// Whether the service may answer 202 and report the result later by callback.
+    /// Whether the service may respond with 202 and report the result later by callback.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(crate) calls_back: bool,
 }

@@ -17,7 +17,7 @@ pub(crate) fn end_event_name(status: WorkflowStatus) -> String {
 pub(crate) struct ExternalEvent {
     pub(crate) id: EventId,
     pub(crate) name: String,
-    /// What it is about. It may be empty.
+    /// The subject of the event, such as an order's id. It may be empty.
     pub(crate) key: String,
     pub(crate) data: Json,
     pub(crate) data_subject: Option<String>,

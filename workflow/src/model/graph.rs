@@ -1,4 +1,5 @@
-//! Which steps can start, and which the workflow needs. A change spreads along the dependencies only as far as it has an effect.
+//! The dependency graph: finds the steps that can start, and those that the workflow needs. A change spreads along the dependencies only as
+//! far as it has an effect.
 //!
 //! - A step is *ready* when all its parents are settled. For a `join: any`, one settled parent that has passed is enough.
 //! - It is *settled* when it is ready and has ended. After a retry, an ancestor of a completed step may run again.
@@ -25,7 +26,7 @@ pub(super) struct Graph {
     pub(super) failed: StepSet,
 }
 
-/// What a step has told its neighbours, and the counts of what they have told it.
+/// The flags that a step has propagated to its parents and dependents, and the counts of the flags that they have propagated to it.
 #[derive(Debug, Clone, Default)]
 struct Node {
     /// Its index in [`Definition::sorted`].
@@ -136,7 +137,7 @@ mod tests {
 
     const STEPS: usize = 7;
 
-    /// The definitions at the top of this file, word by word.
+    /// A naive implementation of the definitions at the top of this file.
     struct Rules<'a>(&'a Definition, &'a [StepState]);
 
     impl Rules<'_> {

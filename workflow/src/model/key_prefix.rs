@@ -1,4 +1,4 @@
-//! What the idempotency keys of a workflow begin with.
+//! The prefix of a workflow's idempotency keys.
 //!
 //! After a restore, the service starts again what it had started since the backup. Ids sort by time, so those workflows get new
 //! ones. Their keys must not change, so they are derived from the cause of the start. A backup can be restored by a later release,
@@ -19,7 +19,7 @@ use workflow_api::{StepId, WorkflowId};
 pub(crate) struct KeyPrefix(String);
 
 impl KeyPrefix {
-    /// For a tick or an event. The `installation` keeps two of them apart that call one service on the same schedule.
+    /// For a tick or an event. With `installation`, two installations that call one service on the same schedule get different keys.
     pub(crate) fn of_start(installation: &str, owner: &TenantId, cause: &str) -> Self {
         Self::derive(&(installation, owner, cause))
     }

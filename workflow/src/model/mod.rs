@@ -10,9 +10,9 @@
 //! - `join_any`: the branches that lose a `join: any`; `retry`: what runs again when a person retries
 //! - `children`: `for_each` and child workflows; `key_prefix`: idempotency keys that outlast a restore
 //! - `evaluate`: the errors and warnings of expressions; `result_usage`: which of them read a step's result
-//! - `attempt`: when a call is retried; `attempt_record`: what is kept of each attempt
+//! - `attempt`: when a call is retried; `attempt_record`: the record of each attempt
 //! - `schedule`: which ticks start a workflow; `progress`: which starts and steps are published
-//! - `start_request`, `external_event`, `services`: what requests may contain; `statistics`: figures about past runs
+//! - `start_request`, `external_event`, `services`: what requests may contain; `statistics`: statistics of past runs
 
 pub(crate) mod apply;
 pub(crate) mod approval;

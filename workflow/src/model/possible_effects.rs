@@ -7,7 +7,7 @@ use workflow_api::StepId;
 /// Most steps that the warning names. One more is kept, to show that there are others.
 const NAMED_MAX: usize = 5;
 
-/// It outlasts a retry of the workflow, whose new idempotency keys settle nothing about the old ones.
+/// The list survives a retry of the workflow, because a call under a new idempotency key does not show what the old one did.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct PossibleEffects(Vec<StepId>);
 

@@ -1,11 +1,11 @@
-//! Which starts and steps a transition publishes.
+//! The progress events that a transition publishes.
 
 use workflow_api::StepStatus;
 use workflow_api::progress::ProgressType;
 
 use super::state::StepState;
 
-/// What has happened to a step between two of its states: it may have started, ended, or both.
+/// The progress events of a step between two of its states: it may have started, ended, or both.
 pub(crate) fn of_step(before: &StepState, after: &StepState) -> impl Iterator<Item = ProgressType> + use<> {
     let is_new_run = before.status == StepStatus::Pending || before.run != after.run;
     let has_run = after.started_at.is_some() && !matches!(after.status, StepStatus::Pending | StepStatus::Skipped);

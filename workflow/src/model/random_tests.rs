@@ -60,10 +60,10 @@ fn document(tape: &mut Tape<'_>) -> Json {
     json!({ "id": "random", "steps": steps }).into()
 }
 
-/// A service that remembers keys, and loses answers.
+/// A service that remembers keys, and loses responses.
 #[derive(Default)]
 struct Shop {
-    /// What was charged and refunded, by key.
+    /// The charges and refunds, by key.
     done: BTreeSet<JobKey>,
 }
 
@@ -79,7 +79,7 @@ impl Shop {
             7 => AttemptResult::Unclear(text("the request was lost")),
             8 => {
                 self.done.insert(job);
-                AttemptResult::Unclear(text("the answer was lost"))
+                AttemptResult::Unclear(text("the response was lost"))
             }
             9 => AttemptResult::MaybeRejected(text("a proxy has no such path")),
             10 => AttemptResult::Conflict(text("busy")),

@@ -1,4 +1,4 @@
-//! What a person can do about a workflow that has failed or needs a decision: retry it, or skip a step.
+//! Manual actions on a workflow that has failed or needs a decision: retry it, or skip a step.
 
 use clock::Timestamp;
 use error::{Error, Result};
@@ -87,8 +87,8 @@ impl Machine<'_> {
         self.begin();
     }
 
-    /// For each step: whether it was undone or depends on one that was, and the latter alone. A `join: any` depends only on the
-    /// branch that won it.
+    /// Two flags for each step. The first says that the step was undone, or depends on one that was. The second says only that it depends
+    /// on one. A `join: any` depends only on the branch that won it.
     fn outdated_steps(&self) -> (Vec<bool>, Vec<bool>) {
         let mut outdated = vec![false; self.state.steps.len()];
         let mut has_outdated_values = outdated.clone();

@@ -1,4 +1,4 @@
-//! Single courses of a workflow, event by event: retries, joins, waits, and expressions that fail or warn.
+//! Single runs of a workflow, event by event: retries, joins, waits, and expressions that fail or warn.
 
 mod options;
 mod results;

@@ -1,4 +1,4 @@
-//! Which ticks of a schedule start a workflow.
+//! Chooses the ticks of a schedule that start a workflow.
 //!
 //! A definition has one [`Cursor`] for all its versions, and that only moves forward. So each tick is handled once: it starts, is
 //! skipped, or is missed.
@@ -45,7 +45,7 @@ impl Cursor {
         self.next_at.filter(|at| *at <= now)
     }
 
-    /// Passes the missed ticks and at most one other. `is_open`: the workflow of the previous start has not ended.
+    /// Moves past the missed ticks and at most one other. `is_open`: the workflow of the previous start has not ended.
     pub(crate) fn advance(&mut self, schedule: &Schedule, is_open: bool, now: Timestamp) -> HandledTicks {
         let Some(due) = self.due(now) else {
             return HandledTicks::default();

@@ -27,10 +27,10 @@ pub(crate) struct StartPlan {
     pub(crate) body_hash: String,
     /// Whether the end of another workflow triggers this one.
     pub(crate) follows: bool,
-    /// What led to this start.
+    /// The workflows that led to this start.
     #[serde(default)]
     pub(crate) cause: Chain,
-    /// Those of the request, or of the triggering event.
+    /// The business key and data subject of the request, or of the triggering event.
     #[serde(default, skip_serializing_if = "Keys::is_empty")]
     pub(crate) keys: Keys,
 }
@@ -51,7 +51,7 @@ pub(crate) struct StartRequest {
     rounded_body_hash: String,
 }
 
-/// Where the document is.
+/// The source of the document.
 #[derive(Debug)]
 pub(crate) enum Target {
     Named {

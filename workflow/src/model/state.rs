@@ -33,7 +33,7 @@ pub(crate) struct State {
     pub(crate) chain: Chain,
     #[serde(default, skip_serializing_if = "Keys::is_empty")]
     pub(crate) keys: Keys,
-    /// What its idempotency keys have in place of its id. `None` if a request or an earlier release has started it.
+    /// The prefix that replaces its id in its idempotency keys. `None` if a request or an earlier release has started it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) derived_prefix: Option<KeyPrefix>,
     /// How often it was retried after its end.
@@ -218,7 +218,7 @@ impl State {
         })
     }
 
-    /// The time of the oldest event that a step may still ask for.
+    /// The time of the oldest event that a step may still need.
     pub(crate) fn needs_events_since(&self, definition: &Definition) -> Option<Timestamp> {
         let will_read = |&number: &usize| match &definition.steps[number].kind {
             // A step that waits already is handed its event on arrival.

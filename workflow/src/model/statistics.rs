@@ -1,4 +1,4 @@
-//! Figures about past runs.
+//! Statistics of past runs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +25,7 @@ pub(crate) fn seconds(ms: i64) -> f64 {
     ms as f64 / 1_000.0
 }
 
-/// How many durations to read for each definition. What rare definitions leave of [`SAMPLES_MAX`] goes to the frequent ones.
+/// How many durations to read for each definition. The share of [`SAMPLES_MAX`] that rare definitions do not use goes to the frequent ones.
 pub(crate) fn sample_size(outcomes: &[Outcomes]) -> usize {
     let mut counts: Vec<usize> = outcomes.iter().map(|outcomes| outcomes.completed).collect();
     counts.sort_unstable();

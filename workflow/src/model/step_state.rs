@@ -48,7 +48,7 @@ pub(crate) struct StepState {
     /// The call took effect, but its result is not known.
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) has_lost_result: bool,
-    /// Since when a call may have taken effect although there was no clear answer.
+    /// Since when a call may have taken effect although there was no clear response.
     #[serde(skip_serializing_if = "Option::is_none", with = "clock::millis::option")]
     pub(crate) unclear_since: Option<Timestamp>,
     /// The status of an attempt that may have hidden an effect, until the step ends.
@@ -60,19 +60,19 @@ pub(crate) struct StepState {
     /// The step's undo is in progress.
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) is_undoing: bool,
-    /// The number of undos that were refused or failed.
+    /// The number of undos that were rejected or failed.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) undos: u32,
     /// Why a person has to decide.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) needs: Option<String>,
-    /// What a human task asks.
+    /// The question of a human task.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) question: Option<String>,
     /// After a retry, the time from which events count for this step.
     #[serde(skip_serializing_if = "Option::is_none", with = "clock::millis::option")]
     pub(crate) events_since: Option<Timestamp>,
-    /// What its expressions and its service have warned of.
+    /// The warnings of its expressions and its service.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
     /// Its items or its child workflow.

@@ -18,7 +18,7 @@ use super::summary::Summary;
 #[serde(transparent)]
 pub(crate) struct Steps {
     states: Vec<StepState>,
-    /// What the touched steps were at the last [`Self::take_changes`].
+    /// The states of the touched steps at the last [`Self::take_changes`].
     #[serde(skip)]
     before: BTreeMap<usize, StepState>,
     #[serde(skip)]

@@ -1,4 +1,4 @@
-//! What the rules ask about all steps at once. The answers follow each change, so no event has to visit every step.
+//! Sets and sums over all steps. They are updated with each change, so no event has to visit every step.
 
 use std::collections::BTreeSet;
 

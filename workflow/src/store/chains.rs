@@ -30,7 +30,7 @@ pub(crate) fn add(
     )
 }
 
-/// What the row of a tree has in place of an origin.
+/// The value of the column `origin` in the row of a tree.
 pub(crate) fn tree_origin(root: &str) -> String {
     format!("tree {root}")
 }

@@ -39,9 +39,9 @@ const WORKFLOW_TABLES: &[&str] = &[
 pub(crate) enum Cause {
     /// Its notifications are still sent, and other workflows can still wait for its end.
     Age,
-    /// Those go too.
+    /// Its notifications and the event of its end are deleted too.
     Request,
-    /// So do the events with a key that it has consumed. Those without one are meant for all workflows.
+    /// The events that it has consumed are deleted too, if they have a key. Those without one are meant for all workflows.
     Erasure,
 }
 
@@ -49,7 +49,7 @@ impl Cause {
     pub(crate) const ALL: [Self; 3] = [Self::Erasure, Self::Request, Self::Age];
 }
 
-/// What the deletion of a workflow needs to know.
+/// The columns that the deletion of a workflow needs.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Candidate {
     pub(crate) id: WorkflowId,

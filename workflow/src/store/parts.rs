@@ -25,7 +25,7 @@ const WHOLE_MAX: usize = 4 * 1024;
 const BASE: i64 = -1;
 /// Most parts in one statement. Each count is a prepared statement of its own.
 const BATCH_MAX: usize = 8;
-/// What a step takes in memory beside its result, roughly, in bytes.
+/// The approximate memory of a step without its result, in bytes.
 const STEP_BYTES: usize = 1536;
 
 /// The parts that a state in memory consists of. A state that is stored whole has none.
@@ -125,7 +125,7 @@ impl Loaded {
         })
     }
 
-    /// The parts whose tokens add up to `sum`. Of an earlier copy, only those are read that another process has written since.
+    /// The parts whose tokens add up to `sum`. With an `earlier` copy, it reads only the parts that another process has written since.
     pub(super) fn read(
         tx: &mut dyn Transaction,
         vault: &Vault,

@@ -72,13 +72,13 @@ pub(crate) struct CallTask {
     /// The workflows that led to the call.
     #[serde(default, skip_serializing_if = "Chain::is_empty")]
     pub(crate) chain: Chain,
-    /// What its key has in place of the workflow's id.
+    /// The prefix that replaces the workflow's id in its idempotency key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) derived_prefix: Option<KeyPrefix>,
 }
 
 impl CallTask {
-    /// What its service knows the job with this id by.
+    /// The id under which the called service knows this job.
     pub(crate) fn public_id(&self, job_id: &str) -> String {
         match &self.derived_prefix {
             Some(prefix) => job_id.replacen(self.workflow.as_str(), prefix.as_str(), 1),
@@ -120,7 +120,7 @@ pub(crate) struct StartTask {
     /// When the event arrived.
     #[serde(default, with = "clock::millis::option")]
     pub(crate) triggered_at: Option<Timestamp>,
-    /// What the workflow's idempotency keys are derived from, if not from the plan's key.
+    /// The value from which the workflow's idempotency keys are derived. `None` stands for the plan's key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lasting_key: Option<String>,
 }
@@ -219,13 +219,13 @@ pub(crate) fn find_arrival(tx: &mut dyn Transaction, id: &str) -> Result<Option<
     Ok(found.map(|Json(arrival)| arrival))
 }
 
-/// How far a job has come.
+/// The progress of a job.
 #[derive(Debug, Deserialize)]
 pub(crate) struct JobProgress {
     pub(crate) state: JobState,
     run: u32,
     pub(crate) due_at: Timestamp,
-    /// Of the last run. It may be encrypted.
+    /// The error of the last run. It may be encrypted.
     pub(crate) error: Option<String>,
     /// The end of the pause of its lane.
     pub(crate) paused_until: Option<Timestamp>,

@@ -68,7 +68,7 @@ fn delete_oldest(tx: &mut dyn Transaction, condition: &str, values: &[Value], lo
 pub(crate) struct KeptEvents {
     pub(crate) owner: TenantId,
     pub(crate) oldest_at: Timestamp,
-    /// From when an open workflow or a queued start may ask for them.
+    /// The time from which an open workflow or a queued start may need the events.
     pub(crate) needed_since: Option<Timestamp>,
 }
 

@@ -1,4 +1,4 @@
-//! Where the schedule of each definition stands.
+//! The cursor of each definition's schedule.
 
 use api_common::TenantId;
 use clock::Timestamp;

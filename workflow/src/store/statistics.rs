@@ -1,6 +1,6 @@
 //! Counts and durations across workflows. Items are not workflows of their definition, so they do not count.
 //!
-//! Every query reads only an index, and gets the figures of all definitions in one round trip.
+//! Every query reads only an index, and gets the statistics of all definitions in one round trip.
 
 use api_common::TenantId;
 use clock::Timestamp;

@@ -1,4 +1,4 @@
-//! What became of the latest events and ticks of each definition.
+//! The outcomes of the latest events and ticks of each definition.
 
 use std::collections::HashMap;
 
@@ -11,7 +11,7 @@ use uuid::Uuid;
 use workflow_api::DefinitionId;
 use workflow_api::triggers::TriggerEntry;
 
-/// The problems that a definition keeps, and as many other entries. So a flood of those cannot push out a problem.
+/// A definition keeps this many problems, and as many other entries. So a flood of other entries cannot evict a problem.
 const KEPT: usize = 100;
 
 pub(crate) fn append(

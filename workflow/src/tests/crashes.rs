@@ -29,25 +29,25 @@ use crate::store::queue::{CallTask, Task};
 use crate::store::testing;
 use crate::worker::{Attempt, Worker};
 
-/// Mistakes that this test has to find.
+/// Deliberate bugs that this test has to find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mutant {
     None,
     /// Services are called before the call is committed.
     CallsTooEarly,
-    /// A call without an answer counts as one that did nothing.
+    /// A call without a response counts as one that did nothing.
     UndoesTooEarly,
     /// The jobs of this kind, orders or reports, are queued only in a transaction after the one that causes them.
     SendsLater(&'static str),
 }
 
-/// What a workflow does before its last step is refused.
+/// The work that a workflow does before its last step is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Scenario {
     Calls,
     Items,
     Child,
-    /// No request starts it, but a tick and an event do. Their ends trigger a third document, and nothing is refused.
+    /// No request starts it, but a tick and an event do. Their ends trigger a third document, and nothing is rejected.
     Triggers,
 }
 
@@ -70,7 +70,7 @@ impl Shop {
         ledger
     }
 
-    /// `pay` is done without an answer at first, and `ship` is refused.
+    /// The first call of `pay` takes effect but gets no response, and `ship` is rejected.
     fn call(&mut self, key: &str, body: &CallTask) -> AttemptResult {
         let request = &body.plan.request;
         let is_new = !self.done.contains_key(key);
@@ -81,7 +81,7 @@ impl Shop {
         let step = request.path.trim_start_matches("undo-").to_owned();
         self.done.insert(key.to_owned(), (step, is_undo));
         if is_new && request.path == "pay" {
-            AttemptResult::Unclear("no answer".to_owned())
+            AttemptResult::Unclear("no response".to_owned())
         } else {
             AttemptResult::Done(Json::Null)
         }
@@ -149,7 +149,7 @@ impl Program<'_> {
                             self.transactions.write(send).await?.unwrap();
                         }
                     }
-                    // `Lost` is right when the first, unanswered try took effect.
+                    // `Lost` is expected if the first try of the transaction committed, but its reply was lost.
                     Err(SettleError::Lost) => {}
                     Err(error) => panic!("{error}"),
                 }
@@ -372,7 +372,7 @@ async fn each_effect_has_one_key_whichever_snapshot_is_restored_on_postgres() {
     survives_each_restore(true).await;
 }
 
-/// Whether a crash in one of the first transactions shows a mistake.
+/// Whether a crash in one of the first transactions exposes a mutant.
 async fn finds(scenario: Scenario, mutant: Mutant) -> bool {
     let (expected, _) = outcome_after(scenario, None, 0, Mutant::None).await;
     if matches!(mutant, Mutant::SendsLater(_)) {

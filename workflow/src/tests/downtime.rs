@@ -32,7 +32,7 @@ use crate::store::queue::Task;
 use crate::store::testing;
 use crate::worker::{Attempt, Worker};
 
-/// What the world does at a time, in seconds.
+/// An event or an approval that a case sends to its workflow.
 #[derive(Debug, Clone)]
 enum Input {
     Event(String),

@@ -21,7 +21,7 @@ const MINUTES: u32 = 4;
 /// The minute in which a new version is stored while the tick is due.
 const NEW_VERSION_AT: u32 = 2;
 
-/// Mistakes that this test has to find. Without a crash, they do no harm.
+/// Deliberate bugs that this test has to find. Without a crash, they do no harm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mutant {
     None,
@@ -51,7 +51,7 @@ impl Program<'_> {
         let (engine, now) = (Arc::clone(&self.engine), at(*self.minute));
         match self.transactions.write(move |tx| work(&engine, tx, now)).await? {
             Ok(result) => Ok(Some(result)),
-            // That is right when the first, unanswered try took effect.
+            // This is expected if the first try of the transaction committed, but its reply was lost.
             Err(SettleError::Lost) => Ok(None),
             Err(error) => panic!("{error}"),
         }
@@ -65,7 +65,7 @@ impl Program<'_> {
             if [0, NEW_VERSION_AT].contains(self.minute) {
                 self.write(store_version).await?;
             }
-            // This also returns a job whose claim took effect without an answer.
+            // This also returns a job whose claim committed, but got no reply.
             self.write(|_, tx, _| Ok(testing::requeue_running(tx)?)).await?;
             let name = format!("worker/{self:p}/{}", self.minute);
             let claimed = self.write(move |_, tx, now| Ok(claim(tx, &name, now, 9, false, &|_| 9)?.jobs));

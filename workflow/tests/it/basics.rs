@@ -1,4 +1,4 @@
-//! Workflows that go well, and services that do not at once.
+//! Basic runs: documents, parallel steps, retries and unavailable services.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -126,7 +126,7 @@ async fn steps_without_dependencies_run_at_the_same_time() {
         step("d", json!(["a", "b", "c"]))
     ]);
     let id = workflows.begin(steps, json!({})).await;
-    eventually("all three were asked", async || {
+    eventually("all three were called", async || {
         let is_called = |name: &&str| !shop.requests(name).is_empty();
         ["a", "b", "c"].iter().all(is_called).then_some(())
     })
@@ -159,7 +159,7 @@ async fn a_call_is_repeated_under_one_key() {
     let id = workflows.begin(step("never"), json!({})).await;
     workflows.wait_for_failure(&id, "422").await;
     assert_eq!(shop.requests("never").len(), 1);
-    // A person can let it run again. It gets another key, as the service remembers the first answer.
+    // A person can let it run again. It gets another key, as the service remembers the first response.
     assert_eq!(workflows.post(&format!("/workflows/{id}/retry")).await.0, 200);
     workflows.wait(&id, Completed).await;
     let requests = shop.requests("never");
@@ -176,7 +176,7 @@ async fn a_call_waits_for_an_unavailable_service() {
     for _ in 0..100 {
         ids.push(workflows.begin(steps.clone(), json!({})).await);
     }
-    eventually("it was asked several times", async || {
+    eventually("it was called several times", async || {
         (shop.requests("a").len() > 3).then_some(())
     })
     .await;
@@ -198,7 +198,7 @@ async fn an_unavailable_distributor_is_notified_later() {
     workflows
         .begin(json!([{ "id": "a", "service": "shop", "action": "a" }]), json!({}))
         .await;
-    eventually("it was asked", async || {
+    eventually("it was called", async || {
         distributor.requests("distribution/submit").pop()
     })
     .await;

@@ -25,7 +25,7 @@ async fn a_service_can_report_its_result_by_callback() {
             { "id": "b", "service": "shop", "action": "use", "depends_on": ["a"], "parameters": "${steps.a.result.n}" },
         ]);
         let id = workflows.begin(steps, Value::Null).await;
-        let callback = eventually("it was asked", async || {
+        let callback = eventually("it was called", async || {
             let requests = shop.requests("print");
             let call = requests.iter().find(|request| request.key.starts_with(&*id))?;
             call.callback.clone()

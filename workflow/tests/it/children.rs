@@ -46,7 +46,7 @@ async fn a_rejected_parcel_of_the_example_leaves_the_others_flying() {
         .call_with_text(Method::POST, "/workflow-definitions", &example)
         .await;
     shop.reply("deliveries", [Reply::Done(json!({ "id": "book" }))]);
-    // The gateway refuses to cancel a parcel that was picked up.
+    // The gateway rejects the cancellation of a parcel that was picked up.
     shop.reply(
         "deliveries/book",
         [Reply::Held(json!({ "status": "delivered" })), Reply::Status(409)],

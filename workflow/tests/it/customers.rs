@@ -1,4 +1,4 @@
-//! What a customer's key can do in a closed installation.
+//! The rights of a customer's key in a closed installation.
 
 use access::{ADMIN, CUSTOMER, Secret, new_secret};
 use kv_client::testing::FakeKv;

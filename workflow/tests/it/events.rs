@@ -88,7 +88,7 @@ async fn an_end_can_start_another_workflow_but_no_endless_chain() {
     })
     .await;
     assert_eq!(shop.requests("after")[0].body, "test");
-    // What it would start would be there before the follower of a later one.
+    // If the follower's end triggered a workflow, that would exist before the follower of this later workflow completes.
     let last = workflows
         .begin(json!([{ "id": "a", "type": "wait", "for": "1s" }]), Value::Null)
         .await;
@@ -122,7 +122,7 @@ async fn a_person_decides_once() {
     let steps = json!([
         { "id": "look", "service": "shop", "action": "look" },
         { "id": "ask", "type": "human_task" },
-        // One of the steps before it completes in any case. A refusal still has to count.
+        // `look` completes in any case, but a rejection of `ask` must still stop this step.
         { "id": "a", "service": "shop", "action": "a", "depends_on": ["look", "ask"] },
     ]);
     for (decision, status) in [("approve", Completed), ("reject", Failed)] {

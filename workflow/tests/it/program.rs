@@ -76,7 +76,7 @@ impl Workflows {
         self.running = Some(Process::start(self.command(more_flags)).await);
     }
 
-    /// What it says, in one line, when it does not start with these flags.
+    /// The error, as one line, with which the program fails to start with these flags.
     pub(crate) async fn startup_error(&self, more_flags: &[&str]) -> String {
         let ended = self.command(more_flags).kill_on_drop(true).output().await.unwrap();
         assert!(!ended.status.success());

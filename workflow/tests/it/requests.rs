@@ -1,4 +1,4 @@
-//! Nothing in a request is ignored in silence.
+//! Nothing in a request is silently ignored.
 
 use std::time::Duration;
 

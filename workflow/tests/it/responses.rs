@@ -1,4 +1,4 @@
-//! What services return reaches the next step unchanged, and one call's failure stays its own.
+//! A service's response reaches the next step unchanged, and a failing call does not affect other calls.
 
 use reqwest::Method;
 use serde_json::{Value, json};

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-/// A request that it got.
+/// A request that the shop has received.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Request {
     pub(crate) method: String,
@@ -23,22 +23,22 @@ pub(crate) struct Request {
     pub(crate) body: Value,
     /// The body as it was sent.
     pub(crate) text: String,
-    /// Where it may tell the result later.
+    /// The URL at which the shop may report the result later.
     pub(crate) callback: Option<String>,
 }
 
-/// What it does with the next request to a path.
+/// The shop's reply to the next request to a path.
 #[derive(Debug, Clone)]
 pub(crate) enum Reply {
-    /// Does nothing, and says so.
+    /// Responds with this status, without any effect.
     Status(u16),
-    /// Does it, and answers this.
+    /// Takes effect, and responds with this result.
     Done(Value),
-    /// Answers 200 with this content type and body.
+    /// Responds with 200 and this content type and body.
     Bytes(&'static str, Vec<u8>),
-    /// Does it, and answers this after a while.
+    /// Takes effect and responds with this result after a delay.
     Delayed(Duration, Value),
-    /// Does it, and answers this after [`Shop::release`].
+    /// Takes effect and responds with this result after [`Shop::release`].
     Held(Value),
 }
 
@@ -46,7 +46,7 @@ pub(crate) enum Reply {
 struct ShopState {
     requests: Vec<Request>,
     replies: HashMap<String, VecDeque<Reply>>,
-    /// What was done, by idempotency key. None: it is being done.
+    /// The results by idempotency key. `None` while the request is in progress.
     done: BTreeMap<String, Option<Value>>,
 }
 
@@ -76,13 +76,13 @@ impl Shop {
         format!("http://{}/api", self.address)
     }
 
-    /// Chooses the next answers to a path. Without any, everything is done and answered with `{}`.
+    /// Queues the next replies for a path. Without any, every request takes effect and gets `{}`.
     pub(crate) fn reply(&self, path: &str, replies: impl IntoIterator<Item = Reply>) {
         let mut state = self.state.lock().unwrap();
         state.replies.entry(format!("/api/{path}")).or_default().extend(replies);
     }
 
-    /// Answers everybody with 503, or stops doing that.
+    /// Opens or closes the shop. While it is closed, every request gets 503.
     pub(crate) fn open(&self, is_open: bool) {
         self.is_open.send_replace(is_open);
     }
@@ -155,7 +155,7 @@ async fn serve(State(shop): State<Shop>, method: Method, uri: Uri, headers: Head
             let result = result.clone();
             let mut is_released = shop.is_released.subscribe();
             write(None);
-            // It goes on although the client may hang up.
+            // The work continues even if the client disconnects.
             let (state, kept) = (Arc::clone(&shop.state), result.clone());
             let in_progress = tokio::spawn(async move {
                 if let Reply::Delayed(after, _) = reply {

@@ -1,4 +1,4 @@
-//! What was done is taken back when a later step fails.
+//! Completed steps are undone when a later step fails.
 
 use serde_json::{Value, json};
 use test_support::eventually;
@@ -53,10 +53,10 @@ async fn an_effect_that_comes_after_the_timeout_is_undone_too() {
     charge["timeout"] = json!("300ms");
     charge["retry"] = json!({ "max_attempts": 1 });
     let id = workflows.begin(json!([charge]), json!({})).await;
-    eventually("it was asked", async || shop.requests("charge").first().cloned()).await;
-    // It may be too late to cancel it, as the workflow may be turning back already.
+    eventually("it was called", async || shop.requests("charge").first().cloned()).await;
+    // It may be too late to cancel it, as the workflow may be compensating already.
     workflows.post(&format!("/workflows/{id}/cancel")).await;
-    eventually("it was asked again", async || shop.requests("charge").get(1).cloned()).await;
+    eventually("it was called again", async || shop.requests("charge").get(1).cloned()).await;
     shop.release();
     eventually("it has ended", async || {
         workflows.details(&id).await.workflow.completed_at

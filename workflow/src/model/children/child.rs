@@ -78,7 +78,7 @@ impl Machine<'_> {
         self.begin_compensation(WorkflowStatus::Cancelled, "its parent undid it");
     }
 
-    /// Whether compensation would do anything about a step. A child for which it would not stays completed.
+    /// Whether compensation would undo a step. A child without such a step stays completed.
     fn is_undo_due(&mut self, step: usize) -> bool {
         self.can_undo(step) && self.undo_condition_holds(step).unwrap_or(true)
     }
@@ -139,7 +139,7 @@ impl Machine<'_> {
         )
     }
 
-    /// What the parent believes of this workflow before an event. `None` if it waits for a report, or there is no parent.
+    /// This workflow's state as its parent knows it before an event. `None` if the parent waits for a report, or there is no parent.
     pub(in crate::model) fn state_known_to_parent(&self, event: &Event) -> Option<ChildState> {
         let Event::Children(ChildEvent::Ordered(order) | ChildEvent::OrderAbandoned(order, _)) = event else {
             return self.child_state();
@@ -179,7 +179,7 @@ impl Machine<'_> {
         all.take(WARNINGS_MAX).collect()
     }
 
-    /// Tells the parent what it does not know yet.
+    /// Sends the parent a report if the state differs from `known`, or if an open child has a new warning.
     pub(in crate::model) fn report(&mut self, known: Option<&ChildState>) {
         let (Some(parent), Some(standing)) = (&self.state.parent, self.child_state()) else {
             return;

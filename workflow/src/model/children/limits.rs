@@ -9,7 +9,7 @@ use super::tracker::Phase;
 use crate::model::machine::Machine;
 use crate::model::state::State;
 
-/// What the state of a step takes beside its data, roughly, in bytes.
+/// The approximate size of a step's state without its data, in bytes.
 pub(super) const STEP_BYTES: usize = 100;
 /// A workflow's data is rounded down to this, so that most transitions do not lock the count that their tree shares.
 const UNIT_BYTES: usize = 4 * 1024;
@@ -19,13 +19,14 @@ impl State {
         self.parent.is_some() || self.steps.summary(definition).has_children
     }
 
-    /// What this workflow adds to the data of its tree. Its input, and the steps of an item, count for its parent, which stores them.
+    /// The bytes that this workflow adds to the data of its tree. Its input, and the steps of an item, count for its parent, which stores
+    /// them.
     pub(crate) fn tree_bytes(&self, definition: &Definition) -> usize {
         if !self.is_in_tree(definition) {
             return 0;
         }
         let steps = if self.is_item() { 0 } else { self.steps.len() };
-        // A second copy waits for the parent.
+        // The output is stored a second time, for the parent to collect.
         let output = 2 * self.output.to_string().len();
         let bytes = steps * STEP_BYTES + output + self.steps.summary(definition).data_bytes;
         bytes - bytes % UNIT_BYTES

@@ -1,4 +1,4 @@
-//! What parents, children and the engine exchange. The serialized names are stored.
+//! The messages between parents, children and the engine. The serialized names are stored.
 
 use std::ops::Not;
 
@@ -10,7 +10,7 @@ use workflow_api::{StepId, WorkflowId};
 use super::scope::Scope;
 use crate::model::key_prefix::KeyPrefix;
 
-/// What a child knows of the step that started it.
+/// A child's link to the step that started it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ParentLink {
     pub(crate) workflow: WorkflowId,
@@ -40,7 +40,7 @@ impl From<&ParentLink> for Parent {
     }
 }
 
-/// What a parent asks of a child.
+/// A command from a parent to a child.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Order {
     pub(crate) turn: u32,
@@ -61,7 +61,7 @@ pub(crate) enum Action {
     Skip,
 }
 
-/// What a child tells its parent. A later report replaces one that has not arrived.
+/// A child's report of its state to its parent. A later report replaces one that has not arrived.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Report {
     pub(crate) child: WorkflowId,
@@ -108,13 +108,13 @@ pub(crate) enum ChildEvent {
     OrderAbandoned(Order, String),
     /// A report of a child has arrived.
     Reported(Report),
-    /// The answer to [`ChildCommand::StoreScope`]: the number of items, or why they may not start.
+    /// The reply to [`ChildCommand::StoreScope`]: the number of items, or why they may not start.
     ScopeStored(usize, Result<usize, String>),
-    /// The answer to [`ChildCommand::StartWorkflow`]: the child, or why it may not start.
+    /// The reply to [`ChildCommand::StartWorkflow`]: the child, or why it may not start.
     WorkflowStarted(usize, Result<StartedChild, String>),
-    /// The answer to [`ChildCommand::Collect`]: a result for each child in order, null for one that failed.
+    /// The reply to [`ChildCommand::Collect`]: a result for each child in order, null for one that failed.
     Collected(usize, Vec<Json>),
-    /// In place of an answer or a call: a limit of the tree keeps this step from starting.
+    /// A limit of the tree keeps this step from starting. This event replaces the reply to its command, or its call.
     Rejected(usize, String),
     /// The previous event has taken the data of the tree over its limit.
     DataLimitExceeded(String),
@@ -127,7 +127,7 @@ pub(crate) struct StartedChild {
     pub(crate) warnings: Vec<String>,
 }
 
-/// The commands of parents and children. Those with an answer get it within the same transaction.
+/// The commands of parents and children. Those with a reply get it within the same transaction.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum ChildCommand {
     StoreScope {

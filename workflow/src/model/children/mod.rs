@@ -9,8 +9,8 @@
 //!     └ one fails, or the step is cancelled → cancel → undo → failed | cancelled
 //! ```
 //!
-//! - `messages`: what the two exchange; `tracker`: what a step knows of its children; `scope`: what items know of their parent
-//! - `parent`, `child`: the rules of each side; `limits`: what they may hold together
+//! - `messages`: orders and reports; `tracker`: a step's record of its children; `scope`: the parent's values, for items
+//! - `parent`, `child`: the rules of each side; `limits`: the limits that they share
 
 mod child;
 mod limits;

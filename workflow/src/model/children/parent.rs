@@ -58,7 +58,7 @@ impl Machine<'_> {
         self.command(ChildCommand::Order { step, index, order });
     }
 
-    /// Starts a `for_each`. If a retry has left it its children, it keeps their list.
+    /// Starts a `for_each`. If the step still has its children after a retry, their list is not evaluated again.
     pub(in crate::model) fn start_for_each(
         &mut self,
         step: usize,
@@ -268,7 +268,7 @@ impl Machine<'_> {
         self.advance_children(step);
     }
 
-    /// Gives the orders that are due, or ends the stage.
+    /// Sends the orders that are due, or ends the stage.
     pub(super) fn advance_children(&mut self, step: usize) {
         let max_parallel = match &self.definition.steps[step].kind {
             Kind::ForEach(each) => each.max_parallel,
@@ -338,7 +338,7 @@ impl Machine<'_> {
             (Some(results), Kind::ForEach(_)) => self.complete_if_expected(step, Json::Array(results)),
             (Some(mut results), _) => self.complete_if_expected(step, results.pop().unwrap_or_default()),
             (None, _) => {
-                // This gives the step its place among those to undo.
+                // Completing the step gives it a position in the undo order.
                 self.complete(step, Json::Null);
                 self.fail(step, &results_too_large());
             }

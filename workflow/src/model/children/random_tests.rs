@@ -1,4 +1,4 @@
-//! Random families of workflows, whose orders overtake each other and whose members people cancel, retry and skip.
+//! Random trees of workflows, whose orders overtake each other and whose members people cancel, retry and skip.
 //!
 //! No workflow ends before its children, no more items run than allowed, results keep their order, the last item is undone first,
 //! and unless the root completes, everything that was charged is refunded once.
@@ -26,13 +26,13 @@ use crate::model::state::State;
 
 type Checked<T = ()> = Result<T, TestCaseError>;
 
-/// Mistakes of an engine that this test has to find.
+/// Deliberate bugs in the engine, which this test has to find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mutant {
     None,
     /// Results are collected in the order in which the items ended.
     CollectsByEnd,
-    /// Any report is taken for the answer to the latest order.
+    /// Any report is taken for the reply to the latest order.
     IgnoresTurns,
     /// A completed child workflow is only cancelled, which leaves it as it is.
     CancelsInsteadOfUndoing,
@@ -65,7 +65,7 @@ fn steps(tape: &mut Tape<'_>, prefix: &str, has_items: bool, has_workflows: bool
     (0..count).map(step).collect()
 }
 
-/// What waits in the queue for a workflow.
+/// A queued job of a workflow.
 enum Job {
     Call(JobKey),
     Order(Order),
@@ -103,7 +103,7 @@ impl World<'_> {
         while let Some(event) = events.pop_front() {
             self.now = Timestamp::from_millis(self.now.as_millis() + 1);
             let Member { definition, state } = &mut self.members[member];
-            // People also ask for what the state does not allow.
+            // Errors are ignored, because people also send requests that the state does not allow.
             for command in apply(definition, state, event, self.now).unwrap_or_default() {
                 match command {
                     Command::Call(plan) => self.jobs.push((member, Job::Call(plan.job))),

@@ -1,4 +1,4 @@
-//! What the items of a `for_each` can read of their parent. It is taken once, when the step starts.
+//! The parent's values that the items of a `for_each` can read. They are copied once, when the step starts.
 
 use clock::Timestamp;
 use expr::{Json, Values};
@@ -49,13 +49,13 @@ impl Scope {
     }
 }
 
-/// What expressions read as `workflow`.
+/// The value of `workflow` in expressions.
 pub(crate) fn workflow_values(id: &WorkflowId, scheduled_at: Option<Timestamp>) -> Values {
     let scheduled_at = scheduled_at.map(|at| ("scheduled_at", Values::new(&at.to_string())));
     Values::object([("id", Values::new(id))].into_iter().chain(scheduled_at))
 }
 
-/// The values that surround an item. The engine attaches them when it loads one; they are no part of its stored state.
+/// The values that an item gets from its parent. The engine attaches them when it loads one; they are no part of its stored state.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OuterScope(Option<Values>);
 

@@ -1,4 +1,4 @@
-//! What a step knows of its children. It is stored with the step, so the names of its fields are fixed.
+//! A step's record of its children. It is stored with the step, so the names of its fields are fixed.
 
 use std::collections::BTreeMap;
 use std::iter::repeat_n;

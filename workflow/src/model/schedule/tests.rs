@@ -17,7 +17,7 @@ const PATTERNS: [&str; 5] = [
 /// 22:00 UTC before the clocks of Rome go forward and back in 2026.
 const DST_EVES: [i64; 2] = [1_774_735_200_000, 1_792_879_200_000];
 
-/// Mistakes that these tests have to find.
+/// Deliberate bugs that these tests have to find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mutant {
     None,

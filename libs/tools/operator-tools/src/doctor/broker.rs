@@ -38,10 +38,10 @@ struct LbCounters {
     backends: BTreeMap<SocketAddr, IgnoredAny>,
 }
 
-/// The check of a gateway that shows how its last notification fared.
+/// The check of a gateway that shows the outcome of its last notification.
 pub(super) const NOTIFICATIONS_CHECK: &str = "hints";
 
-/// Queries the broker's container, or else the gateways. Each knows only how its own last notification fared.
+/// Queries the broker's container, or else the gateways. Each gateway knows only the outcome of its own last notification.
 pub(super) async fn examine(
     location: Location<'_>,
     running: &[(&str, u16)],

@@ -6,7 +6,7 @@ const NODE_SET_BACK: &str = "nothing is lost, so wipe no node. If the clock is w
     refilled while all others vote; with more, or the only one, wait until that time, or set the clock forward again by that much and \
     let NTP slew it back (docs/operations/operations.md, \"A clock was ahead\")";
 
-/// The remedy, if this code of a kvfront or a kvstore is such a fault.
+/// The remedy, if this error code of a kvfront or a kvstore reports a clock fault.
 pub(super) fn advice(code: &str) -> Option<&'static str> {
     match code {
         CLOCK_SET_BACK => Some(NODE_SET_BACK),

@@ -9,7 +9,7 @@ use crate::gateway::Gateway;
 
 const PATH: &str = "/api/v1/distribution/without-creator";
 
-/// Asks the distributor, or lb if the distributor's port is not published.
+/// Queries the distributor, or lb if the distributor's port is not published.
 pub(super) async fn examine(
     location: Location<'_>,
     running: &[(&str, u16)],

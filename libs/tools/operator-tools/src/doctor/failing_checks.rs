@@ -25,7 +25,7 @@ pub(super) async fn examine(
     let mut findings = Vec::new();
     for ((service, _), ready) in running.iter().zip(join_all(running.iter().map(fetch_ready)).await) {
         for (check, error) in ready.iter().flat_map(Ready::failures) {
-            // That one is reported as the broker's.
+            // The module `broker` reports a gateway's failed notification.
             if (*service, check) != ("gateway", NOTIFICATIONS_CHECK) {
                 findings.push(finding(check, format!("{service}: {check}: {error}")));
             }
@@ -34,7 +34,7 @@ pub(super) async fn examine(
     findings
 }
 
-/// A failure that locks clients out unless somebody acts is ill.
+/// A failure is `Ill` if it will lock clients out unless an operator acts, and otherwise a hint.
 fn finding(check: &str, found: String) -> Finding {
     match check {
         "jwt" => Finding::ill(

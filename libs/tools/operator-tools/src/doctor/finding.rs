@@ -17,13 +17,13 @@ pub enum State {
 /// The result of one check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
-    /// What was checked.
+    /// The subject of the check, such as a service or the disk.
     pub what: String,
     /// Its state.
     pub state: State,
-    /// What was found.
+    /// The observation.
     pub found: String,
-    /// What to do. Empty if there is nothing to do.
+    /// The remedy. Empty if there is nothing to do.
     pub advice: String,
 }
 

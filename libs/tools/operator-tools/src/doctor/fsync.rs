@@ -21,7 +21,7 @@ const SAMPLES: usize = 5;
 const ADVICE: &str = "requests are slow, and nodes may be suspected: move DATA_DIR (or the nodes' volumes) to a faster drive, \
                       or let the demo write less with LOW_RPS=0.05 PEAK_RPS=0.05 DRONE_TICK_SEC=1.5";
 
-/// Judges the slowest running node by its own commits, since its disk may be in a container.
+/// Rates the slowest running node by its own commits, since its disk may be in a container.
 pub(super) async fn of_nodes(
     location: Location<'_>,
     running: &[(&str, u16)],
@@ -38,7 +38,7 @@ pub(super) async fn of_nodes(
     slowest.map(|(mean, name)| finding(mean, &format!("per commit of {name}, on average")))
 }
 
-/// Judges the drive of the data folder by syncing a temporary file. `None` if this user cannot write there.
+/// Rates the drive of the data folder by syncing a temporary file. `None` if this user cannot write there.
 pub(super) fn of_folder(data_dir: &Path) -> Option<Finding> {
     let folder = nearest_existing(data_dir);
     Some(finding(

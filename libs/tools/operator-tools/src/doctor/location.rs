@@ -1,8 +1,8 @@
-//! Where the services are: on one host, or each in a container of the network that `doctor` itself runs in.
+//! The location of the services: on one host, or each in a container of the network that `doctor` itself runs in.
 
 use crate::ports::{self, Port};
 
-/// Where the services are outside Compose, unless the user names a host.
+/// The host of the services outside Compose, unless the user names a host.
 pub(super) const DEFAULT_HOST: &str = "127.0.0.1";
 /// Set to `1` by compose.yml in the containers of the services.
 const IN_COMPOSE: &str = "IN_COMPOSE";
@@ -19,7 +19,7 @@ pub(super) enum Location<'a> {
 }
 
 impl<'a> Location<'a> {
-    /// The host that the user has named, or else the surroundings of this process.
+    /// The host that the user has named, or else Compose inside one of its containers, and the default host outside.
     pub(super) fn of(host: Option<&'a str>) -> Self {
         match host {
             Some(host) => Self::Host(host),
@@ -44,7 +44,7 @@ impl<'a> Location<'a> {
         }
     }
 
-    /// The URL of a service that runs, or else that of lb, which leads to it.
+    /// The URL of a service that runs, or else that of lb, which routes to it.
     pub(super) fn url_or_lb(self, service: &str, running: &[(&str, u16)]) -> Option<String> {
         let find = |wanted: &str| running.iter().find(|(name, _)| *name == wanted);
         let (name, port) = find(service).or_else(|| find("lb"))?;

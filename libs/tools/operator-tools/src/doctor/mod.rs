@@ -85,7 +85,7 @@ async fn examine(args: &Args) -> anyhow::Result<u8> {
     let location = Location::of(is_named.then_some(args.host.as_str()));
     let lb = location.url("lb", location.port(ports::LB, args.port_base.known()?));
     let is_chosen = is_named || location == Location::Compose;
-    // A stopped container has no name, and its lookup can hang.
+    // A stopped container has no DNS name, and the lookup can hang.
     let choose = if location == Location::Compose {
         Target::unresolved
     } else {
@@ -103,7 +103,8 @@ async fn examine(args: &Args) -> anyhow::Result<u8> {
     });
     let (all_containers, project) = (machine::containers(), Project::here());
     findings.extend(project.as_ref().and_then(|project| project.examine(&all_containers)));
-    // Stopped containers publish no ports. This folder's are meant, unless another system responds or was named.
+    // Stopped containers publish no ports. So examine the containers of this folder's project, unless another system responds or the user
+    // has moved the ports.
     let fallback = project.filter(|_| running.is_empty() && !args.port_base.is_moved());
     let containers = match location {
         Location::Host(host) => installation::containers(&all_containers, host, port_base, fallback.as_ref()),
@@ -123,7 +124,7 @@ async fn examine(args: &Args) -> anyhow::Result<u8> {
     findings.extend(probes.unchecked_nodes());
     match location {
         Location::Host(host) => findings.extend(security::open_ports(host, &running).await),
-        // Which ports are published cannot be seen from inside.
+        // A container cannot see which ports are published.
         Location::Compose => findings.extend(services::broker_and_standby_in_compose(scope, &credentials).await),
     }
     if let Some(problem) = broker::examine(location, &running, &containers, &credentials).await {

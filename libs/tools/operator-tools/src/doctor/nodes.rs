@@ -19,7 +19,7 @@ use crate::ring::tolerance::{Tolerance, down_zones, is_absent};
 
 /// The largest clock difference that nodes accept, in milliseconds: the default of `MAX_CLOCK_SKEW_MS`.
 const CLOCK_SKEW_MAX_MS: i64 = 500;
-/// A healthy change waits too, for about a second at the start of each phase.
+/// The delay before a waiting ring change is read again. A healthy change waits too, for about a second at the start of each phase.
 const RECHECK_AFTER: Duration = Duration::from_secs(2);
 pub(super) const SLOW_DISK_ADVICE: &str = "its data is intact, and it catches up by itself: stop what else keeps its drive busy, \
     look for I/O errors in the kernel's log, or move its files to a faster drive";
@@ -137,8 +137,8 @@ fn zones(ring: &ZonedStatus) -> Option<Finding> {
     (!zones.is_empty()).then(|| Finding::ok("ring", found))
 }
 
-/// Whether the kvfront finds no node's clock ahead. A node cannot tell that from late requests, but the kvfront can, because it rejects
-/// the responses of such a clock.
+/// Whether the kvfront finds no node's clock ahead. To a node, requests that arrive late look the same as its own clock being ahead. The
+/// kvfront can distinguish the two, because it rejects the responses of a node whose clock is ahead.
 pub(super) fn has_no_clock_ahead(cluster: &Value) -> bool {
     let is_not_ahead = |node: &Value| node["clock_refusals"] == 0 || node["clock_ahead_ms"].as_i64() <= Some(0);
     cluster["nodes"]
@@ -227,7 +227,7 @@ fn is_full(node: &Value) -> bool {
     node["disk"]["state"] == "full" || MemoryStatus::deserialize(&node["memory"]).is_ok_and(MemoryStatus::is_full)
 }
 
-/// A joining node votes only after it has been admitted, so its standing is no finding.
+/// The node's `standing`, if that needs a finding. A joining node needs none, because it votes only after it has been admitted.
 fn standing_unless_voting(node: &Value, role: NodeRole) -> Option<&str> {
     node["standing"]
         .as_str()
@@ -246,7 +246,7 @@ fn rollback(node: &Value, name: &str) -> Option<Finding> {
     ))
 }
 
-/// Older kvfronts do not report it.
+/// A finding for a node whose disk or link is slow. Older kvfronts do not report that.
 fn slowness(node: &Value, name: &str) -> Option<Finding> {
     let (what, advice) = match node["slow"].as_str().filter(|_| node["state"] != "down")? {
         "disk" => ("disk of", SLOW_DISK_ADVICE),

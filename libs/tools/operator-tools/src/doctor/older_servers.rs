@@ -1,9 +1,10 @@
-//! Servers up to 0.1.2 report some faults only in words. Nothing else in `doctor` decides by the text of our errors.
+//! Servers up to 0.1.2 report some faults only in the error text, without a code. Nothing else in `doctor` decides by the text of our
+//! errors.
 
 use kv_api::internal::check_codes::{CLOCK_AHEAD, CLOCK_SET_BACK, DISK_HANGING, OWN_CLOCK_DIFFERS, OWN_CLOCK_SET_BACK};
 use service::internal::{BROKER_BLOCKED, FAILED};
 
-// These are the words of those releases, whatever today's messages say. The first match counts.
+// These are the texts of those releases, whatever today's messages say. The first match counts.
 
 /// Faults that have had a code since 0.1.2.
 const UP_TO_0_1_1: [(&str, &str); 2] = [

@@ -8,7 +8,7 @@ use super::finding::Finding;
 use super::machine::Container;
 use crate::ports::Port;
 
-/// How long a port may take to answer.
+/// The timeout for connecting to a port.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The service in compose.yml, its port, and the profile that includes it.

@@ -1,4 +1,4 @@
-//! Tells a KV that runs alone from a full system that lacks services.
+//! Distinguishes a KV that runs alone from a full system that lacks services.
 
 use domain::keys::ZONES_CONFIG;
 use serde::de::IgnoredAny;
@@ -18,7 +18,7 @@ pub(super) enum Scope {
 }
 
 impl Scope {
-    /// Explains why services are missed, or are not.
+    /// Explains why the fleet's services are, or are not, reported as missing.
     pub(super) fn finding(self) -> Option<Finding> {
         match self {
             Self::Full => None,

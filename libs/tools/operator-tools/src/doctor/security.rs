@@ -1,4 +1,4 @@
-//! Checks what is open to others, default passwords, readable secrets, and certificates that end soon.
+//! Checks for ports that need no key, default passwords, readable secrets, and certificates that expire soon.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::unix::fs::PermissionsExt as _;
@@ -18,7 +18,7 @@ use super::machine::{self, Container};
 use crate::gateway;
 use crate::secret::SECRET_FILE_NAME;
 
-/// How long a port may take to answer.
+/// The timeout of a request to a port.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Variables with a password that has a default.
 const PASSWORDS: [&str; 3] = ["RABBIT_PASS", "RABBIT_URL", "GRAFANA_PASS"];
@@ -31,7 +31,7 @@ const SECRET_FILES: [&str; 5] = [
     "LB_KEY",
 ];
 
-/// Looks at the files and passwords that the environment, the data folder and the containers have.
+/// Checks the secret files, certificates and passwords of the environment, the data folder and the containers.
 pub(super) fn examine(data_dir: &Path, tls: &TlsArgs, containers: &[Container]) -> Vec<Finding> {
     let named = |variable| {
         std::env::var_os(variable)
@@ -137,7 +137,7 @@ fn default_passwords(containers: &[Container]) -> Vec<Finding> {
         .collect()
 }
 
-/// A finding about the services that other machines can reach, and that answer requests without a key.
+/// A finding about the services that other machines can reach, and that serve requests without a key.
 pub(super) async fn open_ports(host: &str, running: &[(&str, u16)]) -> Option<Finding> {
     let anonymous = gateway::client(&Credentials::default(), PROBE_TIMEOUT);
     let tables = ["tcp", "tcp6"].map(|name| std::fs::read_to_string(format!("/proc/net/{name}")).unwrap_or_default());

@@ -1,8 +1,8 @@
 //! Checks the services: which ones listen, which are ready, and which only wait for another one.
 //!
-//! Each service is asked at its published port, which is the same with compose.yml and with `dronedispatch up`. For
+//! Each service is probed at its published port, which is the same with compose.yml and with `dronedispatch up`. For
 //! ports that containers do not publish, Docker's health checks are used. Inside a container, the others are
-//! asked by name.
+//! probed by name.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,12 +24,12 @@ use super::{clock, nodes, older_servers};
 use crate::gateway;
 use crate::ports::{self, Port};
 
-/// How long a port may take to answer.
+/// The timeout of one probe.
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// RabbitMQ's port in its container.
 const BROKER_PORT: u16 = 5_672;
 
-/// A service and what it needs.
+/// A service and its dependencies.
 struct Service {
     name: &'static str,
     port: Port,
@@ -109,7 +109,7 @@ const SERVICES: [Service; 10] = [
 
 const KVSTORE_ADVICE: &str = "the KV tolerates one node being down; look at its log and its disk (docs/operations/operations.md, \"A node lost its disk\")";
 
-/// The answer of a service.
+/// The result of probing a service's `/ready`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ProbeResult {
     Ready,
@@ -120,7 +120,7 @@ pub(super) enum ProbeResult {
     OtherProgram(String),
     /// Nothing listens at its port.
     NotListening,
-    /// Something listens but does not answer.
+    /// Something listens but does not respond.
     TimedOut,
 }
 
@@ -143,7 +143,7 @@ impl ProbeResult {
     }
 }
 
-/// The answers of all services.
+/// The probe results of all services.
 #[derive(Debug, Default)]
 pub(super) struct Probes {
     results: Vec<(&'static str, u16, ProbeResult)>,
@@ -176,7 +176,7 @@ impl Check {
 }
 
 impl Probes {
-    /// Asks all services.
+    /// Probes all services.
     ///
     /// # Errors
     /// If the host cannot be part of a URL.
@@ -199,13 +199,13 @@ impl Probes {
         })
     }
 
-    /// Adds the installation's containers, which tell about services without a published port.
+    /// Adds the installation's containers, whose status stands in for the probe of a service without a published port.
     pub(super) fn add_containers(&mut self, containers: &[Container]) {
         let services = containers.iter().filter(|container| is_ours(&container.service));
         self.containers.extend(services.cloned());
     }
 
-    /// A hint if kvfront runs but has not told us about its nodes.
+    /// A hint if kvfront runs but has not reported its nodes.
     pub(super) fn unchecked_nodes(&self) -> Option<Finding> {
         let advice = "with SECURE=1, set API_KEY to a key with the roles viewer and metrics";
         let is_unchecked = self.cluster.is_none()
@@ -216,7 +216,7 @@ impl Probes {
         is_unchecked.then(|| Finding::hint("cluster", "the nodes were not checked", advice))
     }
 
-    /// The names and ports of the services that have answered.
+    /// The names and ports of the services that have responded.
     pub(super) fn running(&self) -> Vec<(&'static str, u16)> {
         let running = self.results.iter().filter(|(.., result)| result.is_from_our_service());
         running.map(|(name, port, _)| (*name, *port)).collect()
@@ -250,7 +250,7 @@ impl Probes {
         let running = self.running();
         let is_expected = match &self.cluster {
             Some(cluster) => nodes::has_local(cluster, name, port),
-            // Several nodes on one machine are the usual three.
+            // Without kvfront's status, assume the usual three nodes if more than one runs on this machine.
             None => running.iter().filter(|(name, _)| KVSTORES.contains(name)).count() > 1,
         };
         is_expected
@@ -561,7 +561,7 @@ pub(super) async fn broker_and_standby_in_compose(scope: Scope, credentials: &Cr
 }
 
 async fn probe(client: &http_client::Client, location: Location<'_>, service: &str, port: u16) -> ProbeResult {
-    // A stopped container loses its name. Without a network the look-up then hangs, which must not pass for a hung service.
+    // A stopped container loses its DNS name. Without a network the lookup then hangs, which must not be reported as a hung service.
     if location == Location::Compose && !matches!(timeout(PROBE_TIMEOUT, lookup_host((service, port))).await, Ok(Ok(_)))
     {
         return ProbeResult::NotListening;
@@ -600,7 +600,7 @@ async fn probe(client: &http_client::Client, location: Location<'_>, service: &s
     }
 }
 
-/// `/ready` tells this only to some API keys, but the API's rejections tell everyone.
+/// `/ready` shows this only to some API keys, but the API's rejections show it to every client.
 async fn accepts_only_restore(client: &http_client::Client, base: &str) -> bool {
     let Ok(response) = client.get(format!("{base}/api/v1/health")).send().await else {
         return false;
