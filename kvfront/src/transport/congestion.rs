@@ -65,7 +65,10 @@ impl Transport {
         (comparison, speeds.iter().zip(nodes).map(is_avoided).collect())
     }
 
-    /// Whether the node's refill rules this ballot out. Its rejection would not prove that, as its lost disk may have had a duplicate.
+    /// Whether the node's refill rules this ballot out.
+    ///
+    /// Rule: no accept goes to a node whose refill has a floor at or above its ballot. Otherwise that node's failure would count as a lost
+    /// response, because its lost disk may have accepted a duplicate, and another coordinator's put could hide the outcome.
     pub(crate) fn is_below_refill(&self, node: usize, ballot: Ballot) -> bool {
         self.view(node).lifecycle == Lifecycle::Filling
             && matches!(self.nodes[node].state().standing(), Some(Standing::Filling { above }) if ballot <= above)
