@@ -354,7 +354,7 @@ impl Transport {
 
     /// The highest commit number that a node has reported under this incarnation while it voted, since this kvfront started.
     #[must_use]
-    pub fn commit_reported(&self, node: usize, incarnation: u64) -> Option<u64> {
+    pub fn commit_shown(&self, node: usize, incarnation: u64) -> Option<u64> {
         self.nodes[node].state().commits.highest(incarnation)
     }
 
