@@ -2,7 +2,8 @@
 
 pub use crate::auth::settings::issuer_tls;
 pub use crate::file_budget::FileBudget;
-pub use crate::memory::scale::{hard_limit_bytes, is_small, scaled, scaled_to};
+pub use crate::memory::process::hard_limit_bytes;
+pub use crate::memory::scale::{is_small, scaled, scaled_to};
 pub use crate::tasks::expiry::watch_expiry;
 pub use crate::tasks::metrics::register_health;
 pub use crate::tasks::readiness::{BROKER_BLOCKED, CodedReadiness, FAILED, RESTORE_ONLY_HEADER, fail_check};

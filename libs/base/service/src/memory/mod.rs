@@ -5,7 +5,7 @@
 //!
 //! A nearly empty pool admits anything. So the largest valid request still passes, and a process that is full of other data keeps serving.
 
-mod process;
+pub(crate) mod process;
 pub(crate) mod scale;
 
 use std::sync::Arc;

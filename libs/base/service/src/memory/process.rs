@@ -63,27 +63,29 @@ fn parse_size(text: &str) -> Option<usize> {
 }
 
 pub(super) fn limit_bytes() -> usize {
-    static LIMIT: LazyLock<usize> = LazyLock::new(|| {
-        let configured =
-            configured_limit().inspect_err(|error| tracing::warn!(%error, "ignoring the configured memory limit"));
-        configured
-            .ok()
-            .flatten()
-            .unwrap_or_else(|| system_limit(read, PROCESSES_PER_MACHINE))
-    });
+    static LIMIT: LazyLock<usize> = LazyLock::new(|| limit_among(PROCESSES_PER_MACHINE));
     *LIMIT
+}
+
+/// The memory beyond which this process would be killed: `SERVICE_MEMORY`, or else that of its cgroup, or else of the machine.
+#[must_use]
+pub fn hard_limit_bytes() -> usize {
+    static LIMIT: LazyLock<usize> = LazyLock::new(|| limit_among(1));
+    *LIMIT
+}
+
+/// The configured limit, or else the [`system_limit`].
+fn limit_among(processes: usize) -> usize {
+    let configured =
+        configured_limit().inspect_err(|error| tracing::warn!(%error, "ignoring the configured memory limit"));
+    configured
+        .ok()
+        .flatten()
+        .unwrap_or_else(|| system_limit(read, processes))
 }
 
 fn read(path: &Path) -> Option<String> {
     std::fs::read_to_string(path).ok()
-}
-
-/// Like [`limit_bytes`], but the whole machine if nothing limits the process.
-pub(super) fn hard_limit_bytes() -> usize {
-    configured_limit()
-        .ok()
-        .flatten()
-        .unwrap_or_else(|| system_limit(read, 1))
 }
 
 /// The lowest limit of the process's cgroup and its ancestors, or else its share of a machine with so many `processes`.

@@ -1,5 +1,7 @@
 //! The sizes of caches and buffers in a process with little memory.
 
+use super::process::hard_limit_bytes;
+
 /// The memory in which the full sizes of a server's caches and buffers fit.
 const FULL_SIZES_AT_MIB: usize = 256;
 
@@ -12,18 +14,11 @@ pub fn is_small() -> bool {
 /// The size of a cache or buffer in this process: `full_bytes`, or proportionally less below 256 MiB of memory.
 #[must_use]
 pub fn scaled(full_bytes: usize) -> usize {
-    static LIMIT_BYTES: std::sync::LazyLock<usize> = std::sync::LazyLock::new(hard_limit_bytes);
-    scaled_to(*LIMIT_BYTES, full_bytes)
+    scaled_to(hard_limit_bytes(), full_bytes)
 }
 
 /// Like [`scaled`], for a given limit.
 #[must_use]
 pub fn scaled_to(limit_bytes: usize, full_bytes: usize) -> usize {
     full_bytes / FULL_SIZES_AT_MIB * FULL_SIZES_AT_MIB.min(limit_bytes >> 20)
-}
-
-/// The memory beyond which this process would be killed: `SERVICE_MEMORY`, or else that of its cgroup, or else of the machine.
-#[must_use]
-pub fn hard_limit_bytes() -> usize {
-    super::process::hard_limit_bytes()
 }
