@@ -80,6 +80,23 @@ fn the_issuers_authority_comes_from_the_flag_or_else_the_variable() {
 }
 
 #[test]
+fn jwt_settings_without_secure_are_reported() {
+    let folder = tempfile::tempdir().unwrap();
+    let up = ["up", "--port-base", "0", "--data-dir", folder.path().to_str().unwrap()];
+    // No machine has this address, so the program ends right after its warnings.
+    let up = [&up[..], &["--bind", "192.0.2.1"]].concat();
+    for name in ["ISSUER", "AUDIENCE", "ROLES_CLAIM", "TENANT_CLAIM", "CA_FILE"] {
+        let variable = format!("JWT_{name}");
+        let (_, log, _) = run(program(&up).env(&variable, "some"));
+        assert!(log.contains(&format!("{variable} has no effect")), "{log}");
+        for (value, secure) in [("some", "0"), ("", "")] {
+            let (_, log, _) = run(program(&up).env(&variable, value).env("SECURE", secure));
+            assert!(log.contains("192.0.2.1") && !log.contains("has no effect"), "{log}");
+        }
+    }
+}
+
+#[test]
 fn no_password_is_shown() {
     let url = "amqp://drone:s3cr3t@rabbitmq";
     let (help, ..) = run(program(&["--help"]).env("RABBIT_URL", url).env("RABBIT_PASS", "s3cr3t"));

@@ -88,6 +88,20 @@ impl SecurityArgs {
         }
     }
 
+    /// The name of a JWT setting that has a value.
+    pub(crate) fn first_jwt_setting(&self) -> Option<&'static str> {
+        let has_ca_file = added::read::<IssuerArgs>().is_ok_and(|issuer| issuer.jwt_ca_file.is_some());
+        [
+            ("JWT_ISSUER", self.jwt_issuer.is_some()),
+            ("JWT_AUDIENCE", self.jwt_audience.is_some()),
+            ("JWT_ROLES_CLAIM", !self.jwt_roles_claim.is_empty()),
+            ("JWT_TENANT_CLAIM", self.jwt_tenant_claim.is_some()),
+            ("JWT_CA_FILE", has_ca_file),
+        ]
+        .into_iter()
+        .find_map(|(name, is_set)| is_set.then_some(name))
+    }
+
     fn validate_claims(&self) -> Result<(), SettingError> {
         let roles = self
             .jwt_roles_claim
