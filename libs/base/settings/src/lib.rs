@@ -235,6 +235,9 @@ fn explain(error: &clap::Error, command: &Command, args: &[OsString]) -> String 
         _ => None,
     };
     let called = called(command, args);
+    if let Some(advice) = detached_value(error, called, args) {
+        return advice;
+    }
     // A flag that is unknown here may exist in another command.
     let flag = text(ContextKind::InvalidArg).filter(|_| error.kind() != ErrorKind::UnknownArgument);
     let find = |flag: String| {
@@ -275,6 +278,26 @@ fn explain(error: &clap::Error, command: &Command, args: &[OsString]) -> String 
     format!("{name}: got {got}{why}{about}")
 }
 
+/// The advice for `--secure 1`. A switch may stand alone, so clap takes the `1` for a subcommand or another argument.
+fn detached_value(error: &clap::Error, command: &Command, args: &[OsString]) -> Option<String> {
+    let word = rejected_word(error).filter(|word| switch(word).is_ok())?;
+    let mut before = args.array_windows().filter(|[_, next]| next == word);
+    before.find_map(|[flag, _]| {
+        let long = flag.to_str()?.strip_prefix("--")?;
+        let needs_equals = find_arg(command, long)?.is_require_equals_set();
+        needs_equals.then(|| format!("--{long} takes its value after an equals sign: write --{long}={word}"))
+    })
+}
+
+/// The subcommand or argument that the error is about.
+fn rejected_word(error: &clap::Error) -> Option<&str> {
+    let kinds = [ContextKind::InvalidSubcommand, ContextKind::InvalidArg];
+    match kinds.into_iter().find_map(|kind| error.get(kind))? {
+        ContextValue::String(word) => Some(word),
+        _ => None,
+    }
+}
+
 /// The name in `--name <VALUE>`.
 fn long_name(flag: &str) -> &str {
     flag.trim_start_matches("--")
@@ -311,10 +334,7 @@ fn similar(error: &clap::Error, command: &Command) -> Option<String> {
             .collect(),
         _ => return None,
     };
-    let typed = [ContextKind::InvalidSubcommand, ContextKind::InvalidArg];
-    let Some(ContextValue::String(typed)) = typed.into_iter().find_map(|kind| error.get(kind)) else {
-        return None;
-    };
+    let typed = rejected_word(error)?;
     let letters = typed.trim_start_matches('-').chars().count();
     let distance = |name: &String| strsim::osa_distance(typed, name);
     let nearest = names.into_iter().min_by_key(distance)?;
