@@ -24,6 +24,9 @@ use crate::token::{self, DERIVED, LINK};
 
 const UNKNOWN_KEY: &str = "the key is unknown, revoked or expired";
 
+/// A JWT starts with a JSON object, and this is `{"` and a letter in Base64.
+const JWT_PREFIX: &str = "eyJ";
+
 /// The state with which a server checks credentials under `SECURE=1`.
 pub(crate) struct Authenticator {
     pub(crate) secret: Secret,
@@ -144,8 +147,15 @@ impl Authenticator {
                     expires_at: Some(claims.expires_at),
                 }),
                 Err(JwtError::Invalid(reason)) => Err(unauthorized(&format!("the JWT is not valid: {reason}"))),
-                Err(JwtError::NoKeys) => Err(cannot_check("the keys of JWT_ISSUER are not known")),
+                Err(JwtError::NoKeys) => Err(cannot_check(
+                    "the keys of JWT_ISSUER are not known; the server's log says why",
+                )),
             };
+        }
+        if credential.starts_with(JWT_PREFIX) {
+            return Err(unauthorized(
+                "this server accepts no JWT, because JWT_ISSUER is not set; expected an API key",
+            ));
         }
         let id = token::id_of(credential)
             .ok_or_else(|| unauthorized("the key is incomplete or mistyped; expected dd_ID_SECRET"))?;

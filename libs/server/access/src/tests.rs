@@ -414,6 +414,19 @@ fn a_claim_setting_that_cannot_work_is_rejected() {
 }
 
 #[tokio::test]
+async fn a_jwt_for_a_server_without_an_issuer_says_so() {
+    let kv = FakeKv::start().await;
+    let server = Installation::start(&kv, None).await;
+    let checked = server
+        .access
+        .check(Some("eyJhbGciOiJSUzI1NiJ9.e30.c2ln"), Right::Metrics)
+        .await;
+    let error = checked.unwrap_err();
+    assert_eq!(error.status, 401);
+    assert!(error.detail.contains("JWT_ISSUER is not set"), "{}", error.detail);
+}
+
+#[tokio::test]
 async fn a_key_that_was_made_with_another_secret_says_so() {
     let kv = FakeKv::start().await;
     let [_, key] = Installation::start(&kv, None).await.key(None).await;
