@@ -26,6 +26,14 @@ fn usage_errors_say_what_was_probably_meant() {
             "error: unexpected argument '--drnes' found; a similar argument exists: '--drones' (see --help)\n",
         ),
         (
+            vec!["--secure", "1"],
+            "error: --secure takes its value after an equals sign: write --secure=1\n",
+        ),
+        (
+            vec!["up", "--drones", "0", "--chaos", "0"],
+            "error: --chaos takes its value after an equals sign: write --chaos=0\n",
+        ),
+        (
             vec!["up", "--drones", "10000"],
             "error: DRONE_POOL_MAX (--drones): got \"10000\": a whole number from 0 to 5000 is expected; help: Simulated drones, at most 5000; 0 runs no simulator, for a fleet of real drones\n",
         ),
@@ -80,20 +88,28 @@ fn the_issuers_authority_comes_from_the_flag_or_else_the_variable() {
 }
 
 #[test]
-fn jwt_settings_without_secure_are_reported() {
+fn security_settings_without_an_effect_are_reported() {
     let folder = tempfile::tempdir().unwrap();
     let up = ["up", "--port-base", "0", "--data-dir", folder.path().to_str().unwrap()];
     // No machine has this address, so the program ends right after its warnings.
     let up = [&up[..], &["--bind", "192.0.2.1"]].concat();
-    for name in ["ISSUER", "AUDIENCE", "ROLES_CLAIM", "TENANT_CLAIM", "CA_FILE"] {
-        let variable = format!("JWT_{name}");
-        let (_, log, _) = run(program(&up).env(&variable, "some"));
+    for variable in [
+        "JWT_ISSUER",
+        "JWT_AUDIENCE",
+        "JWT_ROLES_CLAIM",
+        "JWT_TENANT_CLAIM",
+        "JWT_CA_FILE",
+        "SECRET",
+    ] {
+        let (_, log, _) = run(program(&up).env(variable, "some"));
         assert!(log.contains(&format!("{variable} has no effect")), "{log}");
         for (value, secure) in [("some", "0"), ("", "")] {
-            let (_, log, _) = run(program(&up).env(&variable, value).env("SECURE", secure));
+            let (_, log, _) = run(program(&up).env(variable, value).env("SECURE", secure));
             assert!(log.contains("192.0.2.1") && !log.contains("has no effect"), "{log}");
         }
     }
+    let (_, log, _) = run(program(&up).args(["--secure", "--jwt-ca-file", "ca.pem"]));
+    assert!(log.contains("JWT_CA_FILE has no effect without JWT_ISSUER"), "{log}");
 }
 
 #[test]

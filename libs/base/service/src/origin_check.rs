@@ -59,19 +59,12 @@ pub struct DoorArgs {
 }
 
 impl DoorArgs {
-    /// Warns if other machines can reach a server at `ip` without a key, or if its JWT settings have no effect. `SECURE=0` says that the
-    /// user has chosen that.
+    /// Warns if other machines can reach a server at `ip` without a key, unless the user has chosen that. Also warns of a security setting
+    /// that has no effect.
     pub fn warn_if_open(&self, ip: IpAddr) {
-        if self.security.secure.is_some() {
-            return;
-        }
-        if let Some(setting) = self.security.first_jwt_setting() {
-            tracing::warn!(
-                "{setting} has no effect, and requests need no token: SECURE=1 requires one (docs/operations/security.md), SECURE=0 silences this warning"
-            );
-        }
+        self.security.warn_if_unused();
         let ip = self.published.as_ref().map_or(ip, |published| published.ip);
-        if !ip.to_canonical().is_loopback() {
+        if self.security.secure.is_none() && !ip.to_canonical().is_loopback() {
             tracing::warn!(
                 "other machines can reach this server without a key: SECURE=1 requires one (docs/operations/security.md), SECURE=0 silences this warning"
             );

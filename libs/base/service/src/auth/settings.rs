@@ -88,18 +88,26 @@ impl SecurityArgs {
         }
     }
 
-    /// The name of a JWT setting that has a value.
-    pub(crate) fn first_jwt_setting(&self) -> Option<&'static str> {
+    /// Warns of a setting that needs another one. An error would stop installations that earlier releases have started.
+    pub(crate) fn warn_if_unused(&self) {
         let has_ca_file = added::read::<IssuerArgs>().is_ok_and(|issuer| issuer.jwt_ca_file.is_some());
-        [
+        let need_secure = [
             ("JWT_ISSUER", self.jwt_issuer.is_some()),
             ("JWT_AUDIENCE", self.jwt_audience.is_some()),
             ("JWT_ROLES_CLAIM", !self.jwt_roles_claim.is_empty()),
             ("JWT_TENANT_CLAIM", self.jwt_tenant_claim.is_some()),
             ("JWT_CA_FILE", has_ca_file),
-        ]
-        .into_iter()
-        .find_map(|(name, is_set)| is_set.then_some(name))
+            ("SECRET_FILE or SECRET", self.secret.secret.is_some()),
+        ];
+        if self.secure.is_none()
+            && let Some((name, _)) = need_secure.iter().find(|(_, is_set)| *is_set)
+        {
+            tracing::warn!(
+                "{name} has no effect, and requests need no key: SECURE=1 requires one (docs/operations/security.md), SECURE=0 silences this warning"
+            );
+        } else if self.is_on() && has_ca_file && self.jwt_issuer.is_none() {
+            tracing::warn!("JWT_CA_FILE has no effect without JWT_ISSUER and JWT_AUDIENCE");
+        }
     }
 
     fn validate_claims(&self) -> Result<(), SettingError> {

@@ -38,7 +38,7 @@ pub(crate) fn configured_limit() -> Result<Option<usize>, SettingError> {
 fn parse_limit(text: &str) -> Result<usize, &'static str> {
     match parse_size(text) {
         Some(bytes @ (0 | LIMIT_MIN_BYTES..)) => Ok(bytes),
-        _ => Err("a size of at least 6m is expected"),
+        _ => Err("a size of at least 6m is expected, with a unit such as m or g"),
     }
 }
 
