@@ -21,7 +21,7 @@ RUN groupadd --gid 10001 drone && useradd --uid 10001 --gid drone --no-create-ho
 # each container that stores nothing.
 WORKDIR /data
 USER drone
-LABEL org.opencontainers.image.version=0.1.3
+LABEL org.opencontainers.image.version=0.2.0
 STOPSIGNAL SIGTERM
 # Without a command the container is the whole system in one process: `docker run -p 127.0.0.1:8080:8080 …`.
 CMD ["dronedispatch", "up", "--data-dir", "/data", "--bind", "0.0.0.0"]

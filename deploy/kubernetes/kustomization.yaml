@@ -6,7 +6,7 @@ namespace: dronedispatch
 images:
   - name: dronedispatch
     newName: dronedispatch # the image of deploy/Dockerfile in your registry
-    newTag: 0.1.3
+    newTag: 0.2.0
 
 # Settings of all programs: docs/reference/settings.md
 configMapGenerator:

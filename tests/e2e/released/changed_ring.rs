@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{grow, offset_after_ms, unpack};
+use super::{NEW_NODES, grow, offset_after_ms, unpack};
 use crate::installation::Installation;
 use crate::process::dronedispatch;
 use crate::system::turn;
@@ -19,6 +19,8 @@ const WITH_CHECKSUMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/
 const RELEASE_0_1_1: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/0.1.1.tar.gz");
 /// The same with distributor database 16, workflow database 11, and a request for a drone.
 const RELEASE_0_1_2: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/0.1.2.tar.gz");
+/// The same with distributor database 17, workflow database 12, availability zones, and the stop of a deleted drone.
+const RELEASE_0_1_3: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/0.1.3.tar.gz");
 
 fn start(dir: &Path, manifest: &Value, data: &str, flags: &[&str]) -> Installation {
     let (clock, made_at) = (dir.join("clock"), manifest["made_at"].as_f64().expect("a time"));
@@ -69,13 +71,25 @@ async fn the_data_folder_of_0_1_2_opens_and_grows() {
     opens_and_grows(RELEASE_0_1_2).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: a change of the ring"]
+async fn the_data_folder_of_0_1_3_opens_and_grows() {
+    opens_and_grows(RELEASE_0_1_3).await;
+}
+
 async fn opens_and_grows(archive: &str) {
     let _turn = turn().await;
     let (dir, manifest) = unpack(archive);
     let system = start(dir.path(), &manifest, "data", &[]);
     let text = |field: &str| manifest[field].as_str().expect(field);
     system.serves("").await;
-    let _new_nodes = grow(dir.path(), &[], async |words| {
+    let zones = manifest.get("zones").and_then(Value::as_array);
+    let names = match zones {
+        // A ring with zones takes only nodes that have one.
+        Some(zones) => [0, 1].map(|index| format!("{}/new{index}", zones[index].as_str().expect("a zone"))),
+        None => NEW_NODES.map(str::to_owned),
+    };
+    let _new_nodes = grow(dir.path(), names.each_ref().map(String::as_str), &[], async |words| {
         dronedispatch(&[words, &["--url", &system.kv()]].concat()).await
     })
     .await;
@@ -92,6 +106,20 @@ async fn opens_and_grows(archive: &str) {
         let request = get(&system, &format!("/deliveries/{}/assignment", text("open_order"))).await;
         assert_eq!(&request["drone_id"], drone);
     }
+    if let Some(zones) = zones {
+        let ring = system
+            .run(&["ring", "status", "--json", "--url", &system.kv()], "")
+            .await;
+        let ring: Value = serde_json::from_str(&ring.stdout).expect("JSON");
+        assert_eq!(ring["zones"].as_object().expect("zones").len(), zones.len(), "{ring}");
+        for zone in zones {
+            assert!(ring["zones"][zone.as_str().expect("a zone")].is_array(), "{ring}");
+        }
+    }
+    if let Some(drone) = manifest.get("deleted_drone") {
+        let stops = get(&system, "/fleet/out-of-service").await;
+        assert_eq!(&stops["unmarked"][0]["id"], drone, "{stops}");
+    }
     system
         .reaches("", &format!("/api/v1/workflows/{}/status", text("loop")), "running")
         .await;
@@ -99,7 +127,7 @@ async fn opens_and_grows(archive: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn released_backups_restore() {
-    for archive in [STOPPED, KILLED, RELEASE_0_1_1, RELEASE_0_1_2] {
+    for archive in [STOPPED, KILLED, RELEASE_0_1_1, RELEASE_0_1_2, RELEASE_0_1_3] {
         backups_restore(archive).await;
     }
 }

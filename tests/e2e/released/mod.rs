@@ -21,6 +21,8 @@ use crate::system::{body, ok, send, turn};
 
 /// The number is `PRAGMA user_version`.
 pub(crate) const FORMAT_4: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/format-4.tar.gz");
+/// The names of the nodes that join a ring without zones.
+const NEW_NODES: [&str; 2] = ["x", "y"];
 /// Time between the last order in an archive and its opening, in milliseconds.
 const LATER_MS: i64 = 10 * 60 * 1_000;
 /// How long the gateway may take until it serves.
@@ -36,7 +38,7 @@ async fn a_data_folder_of_format_4_opens_completely_and_grows() {
     programs.compare_fences(&manifest).await;
     programs.compare_orders(&manifest).await;
 
-    let _new_nodes = grow(programs.kv.dir.path(), &[], async |words| {
+    let _new_nodes = grow(programs.kv.dir.path(), NEW_NODES, &[], async |words| {
         dronedispatch(&[words, &["--url", &programs.kv.front().url()]].concat()).await
     })
     .await;
@@ -50,6 +52,7 @@ async fn a_data_folder_of_format_4_opens_completely_and_grows() {
 /// Adds two nodes to the ring of the archive in `dir`, with these further settings. `run` runs a command against it.
 async fn grow(
     dir: &Path,
+    names: [&str; 2],
     more_settings: &[(&str, &str)],
     run: impl AsyncFn(&[&str]) -> Result<String, String>,
 ) -> [Process; 2] {
@@ -59,7 +62,7 @@ async fn grow(
         Process::server("kvstore", &[&settings, more_settings].concat())
     };
     let new_nodes = [start("x.db"), start("y.db")];
-    let [x, y] = [("x", &new_nodes[0]), ("y", &new_nodes[1])].map(|(name, store)| format!("{name}={}", store.url()));
+    let [x, y] = [0, 1].map(|index| format!("{}={}", names[index], new_nodes[index].url()));
     run(&["ring", "add", &x, &y]).await.expect("the ring grows");
     new_nodes
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{grow, offset_after_ms, unpack};
+use super::{NEW_NODES, grow, offset_after_ms, unpack};
 use crate::installation::{Installation, Shop, TIMEOUT};
 use crate::process::wait_until;
 use crate::system::turn;
@@ -115,7 +115,7 @@ async fn the_data_folder_opens_completely_and_grows() {
 
     let (secret, url) = (system.file("secret"), system.kv());
     let closed = [("SECURE", "1"), ("SECRET", &*secret), ("KV_URL", &*url)];
-    let _new_nodes = grow(archive.dir.path(), &closed, async |words| {
+    let _new_nodes = grow(archive.dir.path(), NEW_NODES, &closed, async |words| {
         let printed = system.run(&[words, &["--url", &url]].concat(), "").await;
         if printed.is_success {
             Ok(printed.stdout)
