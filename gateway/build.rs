@@ -17,10 +17,7 @@ fn main() -> io::Result<()> {
         |name| format!("({name:?}, include_str!(concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/{DASHBOARD}/\", {name:?})))");
     let entries: Vec<_> = names.iter().map(entry).collect();
     let out = env::var_os("OUT_DIR").expect("Cargo sets OUT_DIR");
-    fs::write(
-        Path::new(&out).join("dashboard_files.rs"),
-        format!("&[{}]", entries.join(",\n")),
-    )
+    fs::write(Path::new(&out).join("dashboard_files.rs"), format!("&[{}]", entries.join(",\n")))
 }
 
 /// The paths of the files below `folder`, which is empty or ends with a slash.

@@ -31,9 +31,6 @@ mod tests {
         assert!(is_on().unwrap());
         assert!(!parse("--auto-assign=0").unwrap().auto_assign);
         let error = parse("--auto-assign=manual").unwrap_err().to_string();
-        assert!(
-            error.starts_with("AUTO_ASSIGN (--auto-assign): got \"manual\": 1 or 0"),
-            "{error}"
-        );
+        assert!(error.starts_with("AUTO_ASSIGN (--auto-assign): got \"manual\": 1 or 0"), "{error}");
     }
 }

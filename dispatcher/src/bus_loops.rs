@@ -62,10 +62,7 @@ impl Source {
 
 /// Notes announced orders.
 pub(crate) async fn consume_orders(source: Source, inbox: Arc<Inbox>, beat: Heartbeat, shutdown: Shutdown) {
-    consume(source, beat, shutdown, |request: DeliveryRequest| {
-        inbox.order(&request.delivery_id)
-    })
-    .await;
+    consume(source, beat, shutdown, |request: DeliveryRequest| inbox.order(&request.delivery_id)).await;
 }
 
 /// Notes drones that have started to move or have arrived.
@@ -199,10 +196,7 @@ mod tests {
             drone_id: drone.map(str::to_owned),
         };
         for (third, count) in [(("c", None), 4), (("a", Some("2")), 2), (("c", Some("1")), 2)] {
-            assert_eq!(
-                unrelated(&[("a", None), ("b", Some("1")), third, ("d", Some("d"))].map(message)),
-                count
-            );
+            assert_eq!(unrelated(&[("a", None), ("b", Some("1")), third, ("d", Some("d"))].map(message)), count);
         }
     }
 }

@@ -41,11 +41,7 @@ struct Queue {
 impl Queue {
     /// `slots` of 0 means any number.
     fn new(slots: u32) -> Self {
-        Self {
-            slots: if slots == 0 { usize::MAX } else { slots as usize },
-            free_at: Vec::new(),
-            sent: 0,
-        }
+        Self { slots: if slots == 0 { usize::MAX } else { slots as usize }, free_at: Vec::new(), sent: 0 }
     }
 
     fn wait_min(&self, arrival_min: f64) -> f64 {
@@ -75,12 +71,7 @@ impl<'a> Chargers<'a> {
     #[must_use]
     pub fn new(drones: &[&'a Drone], zones: &'a ZonesConfig, rules: &'a Rules) -> Self {
         let default = u32::try_from(rules.charger_slots).unwrap_or(u32::MAX);
-        let mut chargers = Self {
-            zones,
-            rules,
-            queues: Vec::new(),
-            charged_at: HashMap::new(),
-        };
+        let mut chargers = Self { zones, rules, queues: Vec::new(), charged_at: HashMap::new() };
         if zones.has_queues(default) {
             let slots = (0..zones.charge_points().len()).map(|index| zones.slots_at(index, default));
             chargers.queues = slots.map(Queue::new).collect();
@@ -210,9 +201,7 @@ impl<'a> Chargers<'a> {
     fn book(&mut self, at: Point, arrival_min: f64, battery_pct: f64) -> f64 {
         let charging_min = self.charging_min(battery_pct);
         let queue = self.queue_mut(at);
-        queue.map_or(arrival_min + charging_min, |queue| {
-            queue.book(arrival_min, charging_min)
-        })
+        queue.map_or(arrival_min + charging_min, |queue| queue.book(arrival_min, charging_min))
     }
 
     fn flight_min(&self, drone: &Drone, at: Point) -> f64 {
@@ -230,11 +219,7 @@ impl<'a> Chargers<'a> {
 
     fn way_km(&self, drone: &Drone, at: Point) -> f64 {
         // A drone within a few metres of the charge point charges where it stands.
-        if drone.pos.is_at_charge(at) {
-            0.0
-        } else {
-            self.zones.way_km(drone.pos, at)
-        }
+        if drone.pos.is_at_charge(at) { 0.0 } else { self.zones.way_km(drone.pos, at) }
     }
 }
 
@@ -255,10 +240,7 @@ mod tests {
     use crate::testing::{drone, rules, zones};
 
     fn with_slots(charger_slots: usize) -> Rules {
-        Rules {
-            charger_slots,
-            ..rules()
-        }
+        Rules { charger_slots, ..rules() }
     }
 
     fn standing(number: u32, battery: f64, since: f64) -> Drone {
@@ -325,9 +307,7 @@ mod tests {
         // Drones sent earlier in the same round are counted.
         let rules = with_slots(1);
         let mut chargers = Chargers::new(&[], &zones, &rules);
-        let goals: Vec<Option<Point>> = (1..=9)
-            .map(|number| chargers.send(&drone(number, near_0, 60.0)))
-            .collect();
+        let goals: Vec<Option<Point>> = (1..=9).map(|number| chargers.send(&drone(number, near_0, 60.0))).collect();
         assert!(goals.contains(&None) && goals.iter().any(Option::is_some), "{goals:?}");
     }
 }

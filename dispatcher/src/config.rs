@@ -215,10 +215,7 @@ impl Config {
     pub fn rules(&self) -> Rules {
         Rules {
             trusts_drones: !self.door.security.is_on(),
-            energy: EnergyModel {
-                battery_per_km: self.battery_per_km,
-                safety_margin_pct: self.safety_margin_pct,
-            },
+            energy: EnergyModel { battery_per_km: self.battery_per_km, safety_margin_pct: self.safety_margin_pct },
             pace: Pace {
                 time_scale: self.time_scale,
                 speed_base_kmh: self.speed_base_kmh,
@@ -234,11 +231,7 @@ impl Config {
             critical_battery_pct: self.critical_battery,
             charger_slots: self.charger_slots as usize,
             full_after_pct: self.full_after,
-            top_up_below_pct: if self.policy.tops_up() {
-                self.top_up_below.min(self.full_after)
-            } else {
-                0.0
-            },
+            top_up_below_pct: if self.policy.tops_up() { self.top_up_below.min(self.full_after) } else { 0.0 },
             early_charge_threshold: self.early_charge_threshold,
             drone_lost_sec: self.drone_lost_sec,
             pending_scan_limit: self.pending_scan_limit,
@@ -272,11 +265,7 @@ impl Program for Config {
         self.traces.validate()?;
         auto_assign::is_on()?;
         if self.reposition && self.policy != Policy::Optimal {
-            return Err(SettingError::new(
-                "REPOSITION (--reposition)",
-                1,
-                "0 unless POLICY is optimal",
-            ));
+            return Err(SettingError::new("REPOSITION (--reposition)", 1, "0 unless POLICY is optimal"));
         }
         if self.full_after <= self.critical_battery {
             let takes = format!("more than CRITICAL_BATTERY ({})", self.critical_battery);
@@ -285,19 +274,11 @@ impl Program for Config {
         let least_sec = LOST_TICKS_MIN * self.drone_tick_sec;
         if self.drone_lost_sec < least_sec {
             let takes = format!("at least {least_sec}, {LOST_TICKS_MIN} times DRONE_TICK_SEC");
-            return Err(SettingError::new(
-                "DRONE_LOST_SEC (--drone-lost-sec)",
-                self.drone_lost_sec,
-                takes,
-            ));
+            return Err(SettingError::new("DRONE_LOST_SEC (--drone-lost-sec)", self.drone_lost_sec, takes));
         }
         if self.pending_scan_limit > kv_api::MAX_SCAN_LIMIT {
             let takes = format!("1 to {}, what the KV returns at once", kv_api::MAX_SCAN_LIMIT);
-            return Err(SettingError::new(
-                "PENDING_SCAN_LIMIT (--pending-scan-limit)",
-                self.pending_scan_limit,
-                takes,
-            ));
+            return Err(SettingError::new("PENDING_SCAN_LIMIT (--pending-scan-limit)", self.pending_scan_limit, takes));
         }
         // A drone's set of missed orders must be able to reach the threshold.
         debug_assert!(self.early_charge_threshold as usize <= FEAS_MISS_SET_MAX);
@@ -317,18 +298,8 @@ mod tests {
     fn defaults_are_the_documented_ones() {
         let config: Config = try_parse_from(["dispatcher"]).unwrap();
         config.validate().unwrap();
-        assert_eq!(
-            (
-                config.assigner_tick_ms,
-                config.pending_scan_limit,
-                config.max_assign_per_round
-            ),
-            (200, 500, 1000)
-        );
-        assert_eq!(
-            (config.drone_pool_max, config.base_active, config.early_charge_threshold),
-            (20, 4, 5)
-        );
+        assert_eq!((config.assigner_tick_ms, config.pending_scan_limit, config.max_assign_per_round), (200, 500, 1000));
+        assert_eq!((config.drone_pool_max, config.base_active, config.early_charge_threshold), (20, 4, 5));
         assert!(!config.autoscale_disabled && config.debug_charge);
         assert_eq!(config.policy, Policy::Optimal);
         let rules = config.rules();
@@ -349,10 +320,7 @@ mod tests {
             (rules.swap_gain_min, 0.5),
             (rules.autoscale.unwrap().scale_ratio, 0.8),
         ];
-        assert!(
-            numbers.iter().all(|(got, wanted)| (got - wanted).abs() < 1e-12),
-            "{numbers:?}"
-        );
+        assert!(numbers.iter().all(|(got, wanted)| (got - wanted).abs() < 1e-12), "{numbers:?}");
     }
 
     #[test]
@@ -362,17 +330,10 @@ mod tests {
             try_parse_from::<Config>(args).unwrap().rules().swaps_max
         };
         assert_eq!(swaps_max(&["--policy", "greedy"]), 0);
-        assert_eq!(
-            (swaps_max(&["--swaps-max", "0"]), swaps_max(&["--swaps-max", "10"])),
-            (0, 10)
-        );
-        let error = try_parse_from::<Config>(["dispatcher", "--swaps-max", "11"])
-            .unwrap_err()
-            .to_string();
+        assert_eq!((swaps_max(&["--swaps-max", "0"]), swaps_max(&["--swaps-max", "10"])), (0, 10));
+        let error = try_parse_from::<Config>(["dispatcher", "--swaps-max", "11"]).unwrap_err().to_string();
         assert!(error.contains("SWAPS_MAX") && error.contains("11"), "{error}");
-        let error = try_parse_from::<Config>(["dispatcher", "--swap-gain-min=-1"])
-            .unwrap_err()
-            .to_string();
+        let error = try_parse_from::<Config>(["dispatcher", "--swap-gain-min=-1"]).unwrap_err().to_string();
         assert!(error.contains("SWAP_GAIN_MIN"), "{error}");
     }
 
@@ -409,24 +370,14 @@ mod tests {
     fn contradictions_are_named() {
         let config: Config = try_parse_from(["dispatcher", "--full-after", "30"]).unwrap();
         let error = config.validate().unwrap_err().to_string();
-        assert!(
-            error.contains("FULL_AFTER") && error.contains("more than CRITICAL_BATTERY (30)"),
-            "{error}"
-        );
+        assert!(error.contains("FULL_AFTER") && error.contains("more than CRITICAL_BATTERY (30)"), "{error}");
         let config: Config =
             try_parse_from(["dispatcher", "--drone-lost-sec", "1", "--drone-tick-sec", "0.375"]).unwrap();
         let error = config.validate().unwrap_err().to_string();
-        assert!(
-            error.contains("DRONE_LOST_SEC") && error.contains("at least 1.125"),
-            "{error}"
-        );
-        let error = try_parse_from::<Config>(["dispatcher", "--charger-slots", "10001"])
-            .unwrap_err()
-            .to_string();
+        assert!(error.contains("DRONE_LOST_SEC") && error.contains("at least 1.125"), "{error}");
+        let error = try_parse_from::<Config>(["dispatcher", "--charger-slots", "10001"]).unwrap_err().to_string();
         assert!(error.contains("CHARGER_SLOTS"), "{error}");
-        let error = try_parse_from::<Config>(["dispatcher", "--near-eps-km", "0"])
-            .unwrap_err()
-            .to_string();
+        let error = try_parse_from::<Config>(["dispatcher", "--near-eps-km", "0"]).unwrap_err().to_string();
         assert!(error.contains("NEAR_EPS_KM") && error.contains("above 0"), "{error}");
     }
 }

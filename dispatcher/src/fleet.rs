@@ -23,11 +23,7 @@ impl DroneChange {
     /// A change of `drone`.
     #[must_use]
     pub fn new(drone: &Drone, change: Change, why: &'static str) -> Self {
-        Self {
-            drone_id: drone.id.clone(),
-            change,
-            why,
-        }
+        Self { drone_id: drone.id.clone(), change, why }
     }
 }
 
@@ -207,9 +203,6 @@ impl Change {
     /// True if the change may free the drone for an order, so that another round should follow at once.
     #[must_use]
     pub const fn frees(&self) -> bool {
-        matches!(
-            self,
-            Self::Wake | Self::Charged { .. } | Self::Release { .. } | Self::Found | Self::Unstrand
-        )
+        matches!(self, Self::Wake | Self::Charged { .. } | Self::Release { .. } | Self::Found | Self::Unstrand)
     }
 }

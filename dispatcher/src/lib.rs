@@ -74,9 +74,7 @@ use crate::notifications::Inbox;
 /// When the settings cannot be used.
 pub fn run_with_rabbit(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running {
     let (url, broker) = (config.rabbit_url.clone(), config.broker.clone());
-    bus::serve_with_rabbit(&url, &broker, config.door.security.clone(), |bus| {
-        run(config, listener, bus, shutdown)
-    })
+    bus::serve_with_rabbit(&url, &broker, config.door.security.clone(), |bus| run(config, listener, bus, shutdown))
 }
 
 /// Runs a dispatcher until `shutdown`: serves `/health`, `/ready` and `/metrics` on `listener`, and dispatches. It keeps no
@@ -103,9 +101,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     let topics = Topics::new(&config);
     let (outbox, messages) = mpsc::channel(OUTBOX_MAX);
     let address = listener.local_addr()?;
-    tasks.spawn("presence", Duration::MAX, |beat, shutdown| {
-        presence::announce(kv.clone(), address, beat, shutdown)
-    });
+    tasks.spawn("presence", Duration::MAX, |beat, shutdown| presence::announce(kv.clone(), address, beat, shutdown));
     let engine = Engine::new(Parts {
         store: Arc::new(kv.clone()),
         clock: Arc::new(SystemClock),
@@ -123,19 +119,12 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     let tick = Duration::from_millis(config.assigner_tick_ms);
     let silence = ROUND_MAX_SILENCE.max(tick * 3);
     let rounds_inbox = Arc::clone(&inbox);
-    tasks.spawn("rounds", silence, move |beat, shutdown| {
-        rounds(engine, rounds_inbox, tick, beat, shutdown)
-    });
+    tasks.spawn("rounds", silence, move |beat, shutdown| rounds(engine, rounds_inbox, tick, beat, shutdown));
     let alive = BEAT_EVERY * 6;
     let (orders_bus, orders_inbox, orders) = (Arc::clone(&bus), Arc::clone(&inbox), topics.orders);
     let orders_tracer = tracer.clone();
     tasks.spawn("delivery_requests", alive, move |beat, shutdown| {
-        consume_orders(
-            Source::new(orders_bus, orders, orders_tracer),
-            orders_inbox,
-            beat,
-            shutdown,
-        )
+        consume_orders(Source::new(orders_bus, orders, orders_tracer), orders_inbox, beat, shutdown)
     });
     let (updates_bus, updates, eps_km) = (Arc::clone(&bus), topics.updates, config.arrive_eps_km);
     tasks.spawn("drone_updates", alive, move |beat, shutdown| {
@@ -188,11 +177,7 @@ async fn rounds(mut engine: Engine, inbox: Arc<Inbox>, tick: Duration, beat: Hea
             break;
         }
         // While the KV is down, notifications do not start a round early.
-        let pause = if again {
-            Duration::ZERO
-        } else {
-            tick.saturating_sub(gap)
-        };
+        let pause = if again { Duration::ZERO } else { tick.saturating_sub(gap) };
         tokio::select! {
             () = shutdown.stopped() => break,
             () = tokio::time::sleep(pause) => {}
@@ -271,10 +256,7 @@ mod tests {
     async fn calls_for(call: Duration, ids: impl Iterator<Item = String>) -> u32 {
         let calls = Arc::new(AtomicU64::new(0));
         let engine = Engine::new(Parts {
-            store: Arc::new(SlowKv {
-                call,
-                calls: Arc::clone(&calls),
-            }),
+            store: Arc::new(SlowKv { call, calls: Arc::clone(&calls) }),
             clock: Arc::new(TestClock(Instant::now())),
             rules: testing::rules(),
             policy: Policy::Greedy,
@@ -308,10 +290,7 @@ mod tests {
         for call_ms in [10, 20, 40] {
             let call = Duration::from_millis(call_ms);
             let busy = (call * calls_in_a_minute(call).await).div_duration_f64(minute);
-            assert!(
-                (0.25..0.35).contains(&busy),
-                "calls of {call_ms} ms: busy for {busy} of the time"
-            );
+            assert!((0.25..0.35).contains(&busy), "calls of {call_ms} ms: busy for {busy} of the time");
         }
         // With a KV this slow, a pause of twice the round would not help, so it is capped.
         let call = Duration::from_secs(2);

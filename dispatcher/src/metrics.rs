@@ -52,9 +52,7 @@ pub struct DispatchMetrics {
 }
 
 /// Bounds of [`DispatchMetrics::assign_seconds`] and [`DispatchMetrics::deliver_seconds`], in seconds.
-const WAIT_BOUNDS_SEC: [f64; 14] = [
-    0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 40.0, 90.0, 180.0, 600.0, 3_600.0,
-];
+const WAIT_BOUNDS_SEC: [f64; 14] = [0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 40.0, 90.0, 180.0, 600.0, 3_600.0];
 
 impl DispatchMetrics {
     /// Registers all of them.

@@ -134,11 +134,7 @@ mod tests {
         };
         assert_eq!(tell(target), 0, "nobody waits for it");
         let watch = |from, id: &str| {
-            let watch = Watch {
-                delivery_id: id.to_owned(),
-                target,
-                from,
-            };
+            let watch = Watch { delivery_id: id.to_owned(), target, from };
             inbox.watch(HashMap::from([("drone-1".to_owned(), watch)]));
         };
         watch(Some(from), "a");

@@ -144,11 +144,7 @@ impl Silence {
             if drone.status == DroneStatus::Lost {
                 return heard.is_back.then_some((Change::Found, "reporting again"));
             }
-            let swap_sec = if is_swapping_battery(drone) {
-                BATTERY_SWAP_SEC
-            } else {
-                0.0
-            };
+            let swap_sec = if is_swapping_battery(drone) { BATTERY_SWAP_SEC } else { 0.0 };
             let limit_sec = limit_sec(drone.status, drone.seen_at.is_some(), lost_sec)?.max(swap_sec);
             let is_lost = self.has_lasted(&drone.id, limit_sec);
             is_lost.then_some((Change::Lose { last: heard.sign? }, "silent for too long"))
@@ -156,11 +152,7 @@ impl Silence {
         drones
             .filter_map(|drone| {
                 let (change, why) = change(drone)?;
-                Some(DroneChange {
-                    drone_id: drone.id.clone(),
-                    change,
-                    why,
-                })
+                Some(DroneChange { drone_id: drone.id.clone(), change, why })
             })
             .collect()
     }
@@ -210,12 +202,7 @@ mod tests {
 
     impl Watched {
         fn new(fleet: Vec<Drone>) -> Self {
-            let mut watched = Self {
-                silence: Silence::default(),
-                fleet,
-                now: 1_000.0,
-                lost_sec: LOST_SEC,
-            };
+            let mut watched = Self { silence: Silence::default(), fleet, now: 1_000.0, lost_sec: LOST_SEC };
             watched.look();
             watched
         }
@@ -225,8 +212,7 @@ mod tests {
                 self.silence.note(drone);
             }
             let fleet = &self.fleet;
-            self.silence
-                .looked(self.now, self.lost_sec, |id| fleet.iter().any(|drone| drone.id == id));
+            self.silence.looked(self.now, self.lost_sec, |id| fleet.iter().any(|drone| drone.id == id));
         }
 
         /// Lets `seconds` pass, with a scan every half second. The drones in `beating` send heartbeats.
@@ -243,17 +229,12 @@ mod tests {
 
         fn planned(&self) -> Vec<(String, &'static str)> {
             let plan = self.silence.plan(self.fleet.iter(), self.lost_sec);
-            plan.into_iter()
-                .map(|change| (change.drone_id, change.change.name()))
-                .collect()
+            plan.into_iter().map(|change| (change.drone_id, change.change.name())).collect()
         }
     }
 
     fn fleet() -> Vec<Drone> {
-        let at = |number| Drone {
-            seen_at: Some(1.0),
-            ..drone(number, Point::new(41.9, 12.5), 80.0)
-        };
+        let at = |number| Drone { seen_at: Some(1.0), ..drone(number, Point::new(41.9, 12.5), 80.0) };
         vec![at(1).take("d").unwrap(), at(2), at(3)]
     }
 
@@ -333,11 +314,7 @@ mod tests {
     #[test]
     fn an_order_does_not_make_the_time_since_the_last_heartbeat_too_long() {
         assert_eq!(lost_after_order(3.0, 9.0, Some(1.0)), Duration::from_secs(3));
-        assert_eq!(
-            lost_after_order(LOST_SEC, 3_600.0, None),
-            Duration::from_secs(30),
-            "a script's drone"
-        );
+        assert_eq!(lost_after_order(LOST_SEC, 3_600.0, None), Duration::from_secs(30), "a script's drone");
     }
 
     #[test]

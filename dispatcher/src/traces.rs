@@ -18,10 +18,7 @@ pub(crate) fn at(record: Delivery, span: &Span) -> Delivery {
     let Some(last) = span.context().span.filter(|_| span.is_recorded()) else {
         return record;
     };
-    Delivery {
-        traceparent: Some(last.traceparent().as_str().to_owned()),
-        ..record
-    }
+    Delivery { traceparent: Some(last.traceparent().as_str().to_owned()), ..record }
 }
 
 /// Records the steps of orders as spans.
@@ -120,18 +117,13 @@ mod tests {
         let kept = Kept::default();
         let number = std::sync::atomic::AtomicU64::new(1);
         let random = move || number.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-        let traces = Traces {
-            tracer: Tracer::new(Box::new(kept.clone()), 1.0, Arc::new(random)),
-            flights: HashMap::new(),
-        };
+        let traces =
+            Traces { tracer: Tracer::new(Box::new(kept.clone()), 1.0, Arc::new(random)), flights: HashMap::new() };
         (traces, kept)
     }
 
     fn ordered() -> Delivery {
-        Delivery {
-            traceparent: Some(PARENT.to_owned()),
-            ..order("d1", Point::new(41.9, 12.5), 1.0)
-        }
+        Delivery { traceparent: Some(PARENT.to_owned()), ..order("d1", Point::new(41.9, 12.5), 1.0) }
     }
 
     #[test]
@@ -142,15 +134,8 @@ mod tests {
         let assigned = at(assigned, &span);
         drop(span);
         let first = kept.lock()[0].clone();
-        assert_eq!(
-            (first.name.as_ref(), first.parent.unwrap().to_string()),
-            ("assign", PARENT[36..52].to_owned())
-        );
-        assert_eq!(
-            context_of(&assigned).span,
-            Some(first.context),
-            "the record names the last span"
-        );
+        assert_eq!((first.name.as_ref(), first.parent.unwrap().to_string()), ("assign", PARENT[36..52].to_owned()));
+        assert_eq!(context_of(&assigned).span, Some(first.context), "the record names the last span");
 
         let step = |traces: &Traces, events: &[DeliveryEvent]| {
             drop(traces.step(&assigned, events));
@@ -163,9 +148,7 @@ mod tests {
         let other = Context::read(Some(PARENT.replace("0af7", "ffff").as_bytes()), None, None);
         traces.flights.insert("drone-1".to_owned(), other);
         assert_eq!(step(&traces, &picked_up), Some(expected));
-        traces
-            .flights
-            .insert("drone-1".to_owned(), Context::read(Some(PARENT.as_bytes()), None, None));
+        traces.flights.insert("drone-1".to_owned(), Context::read(Some(PARENT.as_bytes()), None, None));
         let (_, parent) = step(&traces, &picked_up).unwrap();
         assert_eq!(parent.unwrap().to_string(), PARENT[36..52]);
     }

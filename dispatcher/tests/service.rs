@@ -1,9 +1,6 @@
 //! The whole service over HTTP and the in-process bus: ready, health, metrics, an order announced and assigned.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "helpers of tests may panic as well: that is the report"
-)]
+#![expect(clippy::unwrap_used, reason = "helpers of tests may panic as well: that is the report")]
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,13 +35,7 @@ fn store_order(kv: &FakeKv, id: &str) -> Delivery {
         not_before: None,
     };
     let record = Delivery::new(id.to_owned(), &order, &ZonesConfig::rome(2, 2).unwrap(), 0.0);
-    kv.set(
-        &keys::open(id),
-        &OpenEntry {
-            id: id.to_owned(),
-            timestamp: 0.0,
-        },
-    );
+    kv.set(&keys::open(id), &OpenEntry { id: id.to_owned(), timestamp: 0.0 });
     kv.set(&keys::delivery(id), &record);
     record
 }
@@ -64,12 +55,7 @@ async fn an_announced_order_is_assigned_and_its_status_published() {
     let url = format!("http://{}", listener.local_addr().unwrap());
     // The next periodic round comes after the deadline, so an assignment must be due to the announcement.
     let config: Config = try_parse_from(["dispatcher", "--kv-url", &kv.url, "--assigner-tick-ms", "60000"]).unwrap();
-    let running = tokio::spawn(dispatcher::run(
-        config,
-        listener,
-        Arc::clone(&bus) as Arc<dyn Bus>,
-        shutdown.clone(),
-    ));
+    let running = tokio::spawn(dispatcher::run(config, listener, Arc::clone(&bus) as Arc<dyn Bus>, shutdown.clone()));
     let get = |path: &str| {
         let url = format!("{url}{path}");
         async move { reqwest::get(url).await.unwrap() }
@@ -79,30 +65,19 @@ async fn an_announced_order_is_assigned_and_its_status_published() {
 
     // A message that is no order goes to the dead letters and stops nothing.
     let orders = Topic::work(keys::DELIVERY_REQ_QUEUE);
-    bus.publish(&orders, Bytes::from_static(b"{\"delivery_id\":7}"))
-        .await
-        .unwrap();
+    bus.publish(&orders, Bytes::from_static(b"{\"delivery_id\":7}")).await.unwrap();
     let record = store_order(&kv, "0190-1");
     let body = serde_json::to_vec(&DeliveryRequest::of(&record)).unwrap();
     bus.publish(&orders, body.into()).await.unwrap();
     let message = tokio::time::timeout(DEADLINE, told.next()).await.unwrap().unwrap();
     let status: DeliveryStatusChanged = serde_json::from_slice(&message.body).unwrap();
-    assert_eq!(
-        (status.kind, status.delivery_id.as_str()),
-        (DeliveryEvent::DeliveryAssigned, "0190-1")
-    );
+    assert_eq!((status.kind, status.delivery_id.as_str()), (DeliveryEvent::DeliveryAssigned, "0190-1"));
     message.ack().await;
-    assert_eq!(
-        kv.record::<Delivery>("delivery:0190-1").unwrap().status,
-        DeliveryStatus::Assigned
-    );
+    assert_eq!(kv.record::<Delivery>("delivery:0190-1").unwrap().status, DeliveryStatus::Assigned);
     let dead = bus.subscribe(&orders.dead(), 1).await.next().await.unwrap();
     assert_eq!(&dead.body[..], b"{\"delivery_id\":7}");
     let metrics = get("/metrics").await.text().await.unwrap();
-    assert!(
-        metrics.contains("dispatcher_transitions_total{kind=\"delivery_assigned\"} 1"),
-        "{metrics}"
-    );
+    assert!(metrics.contains("dispatcher_transitions_total{kind=\"delivery_assigned\"} 1"), "{metrics}");
 
     shutdown.stop();
     tokio::time::timeout(DEADLINE, running).await.unwrap().unwrap().unwrap();
@@ -121,13 +96,7 @@ async fn without_announcement_and_after_an_outage_the_sweep_finds_the_order() {
     let config: Config = try_parse_from(["dispatcher", "--kv-url", &kv.url]).unwrap();
     let running = tokio::spawn(dispatcher::run(config, listener, bus, shutdown.clone()));
     until("the outage to show", async || {
-        reqwest::get(&url)
-            .await
-            .unwrap()
-            .text()
-            .await
-            .unwrap()
-            .contains("made to fail by the test")
+        reqwest::get(&url).await.unwrap().text().await.unwrap().contains("made to fail by the test")
     })
     .await;
     store_order(&kv, "0190-1");
@@ -144,8 +113,6 @@ async fn without_announcement_and_after_an_outage_the_sweep_finds_the_order() {
 async fn a_bad_kv_url_is_an_error_at_start() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let config: Config = try_parse_from(["dispatcher", "--kv-url", "ftp://x"]).unwrap();
-    let error = dispatcher::run(config, listener, InProcess::new(), Shutdown::new())
-        .await
-        .unwrap_err();
+    let error = dispatcher::run(config, listener, InProcess::new(), Shutdown::new()).await.unwrap_err();
     assert!(error.to_string().contains("ftp://x"), "{error}");
 }

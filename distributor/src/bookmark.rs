@@ -21,9 +21,7 @@ pub(crate) struct Bookmark(Option<Timestamp>);
 impl Bookmark {
     pub(crate) async fn advance(&mut self, kv: &Kv, to: Timestamp) -> Result<()> {
         if self.0.is_none_or(|stored| stored + STEP <= to) {
-            kv.put(ORDERS_READ, &(to.as_millis() / 1_000))
-                .await
-                .map_err(Error::internal)?;
+            kv.put(ORDERS_READ, &(to.as_millis() / 1_000)).await.map_err(Error::internal)?;
             self.0 = Some(to);
         }
         Ok(())
@@ -32,11 +30,7 @@ impl Bookmark {
 
 /// Reads the bookmark, and logs it if orders beyond it are gone.
 pub(crate) async fn read(kv: &Kv) -> Result<Option<Timestamp>> {
-    let Some(found) = kv
-        .get::<serde_json::Value>(ORDERS_READ)
-        .await
-        .map_err(Error::internal)?
-    else {
+    let Some(found) = kv.get::<serde_json::Value>(ORDERS_READ).await.map_err(Error::internal)? else {
         return Ok(None);
     };
     let from = found.value.as_f64().map(timestamp);

@@ -67,13 +67,7 @@ pub struct Config {
     pub ca_file: Option<PathBuf>,
 
     /// The mail server for destinations with the protocol EMAIL: smtps://user:password@host, or smtp://user:password@host:587 with STARTTLS (?tls=none turns it off). Without it no e-mail is sent
-    #[arg(
-        long,
-        env = "SMTP_URL",
-        value_name = "URL",
-        hide_env_values = true,
-        help_heading = "Channels"
-    )]
+    #[arg(long, env = "SMTP_URL", value_name = "URL", hide_env_values = true, help_heading = "Channels")]
     pub smtp_url: Option<String>,
 
     /// Sender address of e-mails
@@ -88,23 +82,11 @@ pub struct Config {
 
     /// RabbitMQ server, required for destinations with the protocol AMQP; amqp://user:password@host:port/vhost. Users
     /// can publish wherever this account can, so restrict its permissions
-    #[arg(
-        long,
-        env = "AMQP_URL",
-        value_name = "URL",
-        hide_env_values = true,
-        help_heading = "Channels"
-    )]
+    #[arg(long, env = "AMQP_URL", value_name = "URL", hide_env_values = true, help_heading = "Channels")]
     pub amqp_url: Option<String>,
 
     /// Seconds for which a destination's attempts may fail before its owner and the operators are notified
-    #[arg(
-        long,
-        env = "FAILING_AFTER_SEC",
-        default_value_t = 300,
-        value_name = "SECONDS",
-        help_heading = "Channels"
-    )]
+    #[arg(long, env = "FAILING_AFTER_SEC", default_value_t = 300, value_name = "SECONDS", help_heading = "Channels")]
     pub failing_after_sec: u32,
 
     /// File with the objectives that reports compare orders with, as for `dronedispatch slo`
@@ -182,10 +164,7 @@ fn address_or_off(text: &str) -> Result<Option<SocketAddr>, &'static str> {
 impl Config {
     /// The internal addresses that a customer's receivers may have.
     pub(crate) fn customer_rules(&self) -> Rules {
-        Rules {
-            allow_nets: self.allow_nets.clone(),
-            allow_hosts: self.allow_hosts.clone(),
-        }
+        Rules { allow_nets: self.allow_nets.clone(), allow_hosts: self.allow_hosts.clone() }
     }
 
     /// The internal addresses that all other receivers may have.
@@ -237,28 +216,20 @@ mod tests {
     #[test]
     fn defaults_and_bad_values() {
         let config: Config = try_parse_from(["distributor"]).unwrap();
-        assert_eq!(
-            (config.listen.port(), config.allow_nets.len(), config.allow_hosts.len()),
-            (8300, 0, 0)
-        );
+        assert_eq!((config.listen.port(), config.allow_nets.len(), config.allow_hosts.len()), (8300, 0, 0));
         config.validate().unwrap();
         assert!(!config.encrypt_payloads);
         let error = try_parse_from::<Config>(["distributor", "--encrypt-payloads=maybe"]).unwrap_err();
         assert!(error.to_string().contains("ENCRYPT_PAYLOADS"), "{error}");
         let config: Config = try_parse_from(["distributor", "--allow-nets", "127.0.0.0/8,::1/128"]).unwrap();
         assert_eq!(config.allow_nets.len(), 2);
-        let error = try_parse_from::<Config>(["distributor", "--allow-nets", "localhost"])
-            .unwrap_err()
-            .to_string();
+        let error = try_parse_from::<Config>(["distributor", "--allow-nets", "localhost"]).unwrap_err().to_string();
         assert!(error.contains("ALLOW_NETS") && error.contains("localhost"), "{error}");
     }
 
     #[test]
     fn a_destination_may_fail_for_five_minutes() {
-        assert_eq!(
-            try_parse_from::<Config>(["distributor"]).unwrap().failing_after_sec,
-            300
-        );
+        assert_eq!(try_parse_from::<Config>(["distributor"]).unwrap().failing_after_sec, 300);
         let error = try_parse_from::<Config>(["distributor", "--failing-after-sec=5m"]).unwrap_err();
         assert!(error.to_string().contains("FAILING_AFTER_SEC"), "{error}");
     }
@@ -268,15 +239,9 @@ mod tests {
         let parse = |flags: &[&str]| try_parse_from::<Config>([&["distributor"], flags].concat());
         assert_eq!(parse(&[]).unwrap().grpc_listen, None);
         assert_eq!(parse(&["--grpc-listen=off"]).unwrap().grpc_listen, None);
-        assert_eq!(
-            parse(&["--grpc-listen=[::1]:7"]).unwrap().grpc_listen.unwrap().port(),
-            7
-        );
+        assert_eq!(parse(&["--grpc-listen=[::1]:7"]).unwrap().grpc_listen.unwrap().port(), 7);
         let error = parse(&["--grpc-listen=8301"]).unwrap_err().to_string();
-        assert!(
-            error.contains("GRPC_LISTEN") && error.contains("with a port"),
-            "{error}"
-        );
+        assert!(error.contains("GRPC_LISTEN") && error.contains("with a port"), "{error}");
     }
 
     #[test]
@@ -289,18 +254,11 @@ mod tests {
 
     #[test]
     fn customers_get_only_what_the_operator_allows_everybody() {
-        let flags = [
-            "distributor",
-            "--allow-nets=10.1.0.0/16",
-            "--staff-nets=127.0.0.0/8",
-            "--staff-hosts=workflow:8400",
-        ];
+        let flags =
+            ["distributor", "--allow-nets=10.1.0.0/16", "--staff-nets=127.0.0.0/8", "--staff-hosts=workflow:8400"];
         let config: Config = try_parse_from(flags).unwrap();
         let (customer, staff) = (config.customer_rules(), config.staff_rules());
-        assert_eq!(
-            (customer.allow_nets, customer.allow_hosts.len()),
-            (config.allow_nets, 0)
-        );
+        assert_eq!((customer.allow_nets, customer.allow_hosts.len()), (config.allow_nets, 0));
         assert_eq!((staff.allow_nets.len(), staff.allow_hosts), (2, config.staff_hosts));
         let error = try_parse_from::<Config>(["distributor", "--staff-nets=here"]).unwrap_err();
         assert!(error.to_string().contains("STAFF_NETS"), "{error}");

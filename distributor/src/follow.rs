@@ -145,11 +145,7 @@ impl<'a, S: Source> Intake<'a, S> {
     /// Follows the source for ever.
     async fn follow(mut self) {
         let watch = self.follower.kv.watch(S::PREFIX);
-        let mut feed = pin!(
-            unfold(watch, |mut watch| async { Some((watch.next().await, watch)) })
-                .boxed()
-                .peekable()
-        );
+        let mut feed = pin!(unfold(watch, |mut watch| async { Some((watch.next().await, watch)) }).boxed().peekable());
         let (mut is_complete, mut retry_at) = (false, Instant::now());
         loop {
             let waits_since = Instant::now();
@@ -176,12 +172,7 @@ impl<'a, S: Source> Intake<'a, S> {
                 self.catch_up().await;
                 is_complete = true;
             }
-            if let WatchEvent::Change(Change {
-                key,
-                value: Some(value),
-                ..
-            }) = event
-            {
+            if let WatchEvent::Change(Change { key, value: Some(value), .. }) = event {
                 let (mut records, until) = (vec![(key, value)], Instant::now() + GATHER_TIME);
                 while self.follower.storage.store.db.is_shared() && records.len() < PAGE {
                     let is_new = |change: &Change| records.iter().all(|(key, _)| *key != change.key);
@@ -198,8 +189,7 @@ impl<'a, S: Source> Intake<'a, S> {
                 }
             }
             self.report_progress();
-            self.marked
-                .get_or_insert_with(|| (Instant::now(), self.follower.storage.clock.timestamp()));
+            self.marked.get_or_insert_with(|| (Instant::now(), self.follower.storage.clock.timestamp()));
             self.mark_regularly(false).await;
         }
     }
@@ -218,10 +208,9 @@ impl<'a, S: Source> Intake<'a, S> {
         loop {
             match timeout(LAG_SHOWN_AFTER, &mut reading).await {
                 Ok(read) => return read,
-                Err(_) => beat.failed(format!(
-                    "catching up; new events have waited for {} s",
-                    begun.elapsed().as_secs()
-                )),
+                Err(_) => {
+                    beat.failed(format!("catching up; new events have waited for {} s", begun.elapsed().as_secs()))
+                }
             }
         }
     }

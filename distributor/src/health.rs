@@ -44,15 +44,8 @@ pub(crate) async fn check(storage: &Storage, channels: &Channels, id: &Destinati
     })?;
     let (check, configuration, creator) = found.ok_or(Outcome::Done)?;
     // The certificate is a credential, so only the destination's own servers see it.
-    let is_own_server = configuration
-        .distinct_endpoints()
-        .iter()
-        .any(|(_, url)| is_same_server(url, &check.endpoint));
-    let certified = channels
-        .certified_http(&configuration, creator)
-        .ok()
-        .flatten()
-        .filter(|_| is_own_server);
+    let is_own_server = configuration.distinct_endpoints().iter().any(|(_, url)| is_same_server(url, &check.endpoint));
+    let certified = channels.certified_http(&configuration, creator).ok().flatten().filter(|_| is_own_server);
     let request = Request {
         method: Method::GET,
         url: &check.endpoint,
@@ -61,11 +54,7 @@ pub(crate) async fn check(storage: &Storage, channels: &Channels, id: &Destinati
         timeout: Duration::from_secs(check.timeout_seconds.into()),
         reply_max_bytes: SHORT_REPLY_BYTES,
     };
-    let reply = certified
-        .as_ref()
-        .unwrap_or(channels.http_for(creator))
-        .send_for_status(request)
-        .await;
+    let reply = certified.as_ref().unwrap_or(channels.http_for(creator)).send_for_status(request).await;
     Ok(Checked {
         destination: id.clone(),
         is_healthy: reply.is_ok_and(|reply| reply.status.is_success()),
@@ -86,10 +75,6 @@ pub(crate) fn record(cx: &mut Context<'_>, job: &Job, checked: &Checked) -> Resu
 
 /// After a check that crashes the process or cannot be recorded, the health is unknown until the destination is updated.
 pub(crate) fn abandon(cx: &mut Context<'_>, id: &DestinationId, reason: &str) -> Result<()> {
-    tracing::error!(
-        destination = id.as_str(),
-        reason,
-        "health checks are suspended until the destination is updated"
-    );
+    tracing::error!(destination = id.as_str(), reason, "health checks are suspended until the destination is updated");
     Ok(destinations::clear_health(cx.tx, id)?)
 }

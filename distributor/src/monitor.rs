@@ -23,11 +23,7 @@ pub(crate) struct Monitor {
 impl Monitor {
     pub(crate) fn new(storage: Storage, failing_after: Duration, metrics: &Metrics) -> Self {
         let help = "Destinations that have failed for FAILING_AFTER_SEC and are not switched off";
-        Self {
-            storage,
-            failing_after,
-            failing: metrics.register("destinations_failing", help, Gauge::default()),
-        }
+        Self { storage, failing_after, failing: metrics.register("destinations_failing", help, Gauge::default()) }
     }
 
     /// Runs until the stop.

@@ -65,10 +65,7 @@ pub(crate) struct OrderEvents {
 
 impl Default for OrderEvents {
     fn default() -> Self {
-        Self {
-            seen: LruCache::new(REMEMBERED),
-            bookmark: Bookmark::default(),
-        }
+        Self { seen: LruCache::new(REMEMBERED), bookmark: Bookmark::default() }
     }
 }
 
@@ -93,9 +90,7 @@ impl Source for OrderEvents {
         let mut older = db.read(orders::open).await?;
         older.retain(|id| keys::delivery(id) < oldest);
         for ids in older.chunks(PAGE) {
-            let found = kv
-                .get_many(Vec::from_iter(ids.iter().map(|id| keys::delivery(id))))
-                .await;
+            let found = kv.get_many(Vec::from_iter(ids.iter().map(|id| keys::delivery(id)))).await;
             let mut records = Vec::new();
             for (id, found) in ids.iter().cloned().zip(found.map_err(Error::internal)?) {
                 match found.map_err(Error::internal)? {
@@ -119,11 +114,7 @@ impl Source for OrderEvents {
                 continue;
             };
             if self.seen.put(id.to_owned(), last.clone()).as_ref() != Some(&last) {
-                changed.push(Changed {
-                    id: id.to_owned(),
-                    order,
-                    record,
-                });
+                changed.push(Changed { id: id.to_owned(), order, record });
             }
         }
         let changed = Arc::new(changed);
@@ -222,12 +213,7 @@ pub(crate) struct Interest {
 
 impl Interest {
     pub(crate) fn new(db: Database, clock: Clock) -> Self {
-        Self {
-            db,
-            clock,
-            is_there: watch::Sender::new(false),
-            turn: Mutex::default(),
-        }
+        Self { db, clock, is_there: watch::Sender::new(false), turn: Mutex::default() }
     }
 
     pub(crate) fn subscribe(&self) -> watch::Receiver<bool> {
@@ -239,8 +225,7 @@ impl Interest {
         let _turn = self.turn.lock().await;
         let now = self.clock.timestamp();
         let is_there = self.db.read(move |tx| orders::have_subscribers(tx, now)).await? || self.db.is_shared();
-        self.is_there
-            .send_if_modified(|known| std::mem::replace(known, is_there) != is_there);
+        self.is_there.send_if_modified(|known| std::mem::replace(known, is_there) != is_there);
         Ok(())
     }
 }
@@ -265,11 +250,7 @@ mod tests {
             record: serde_json::from_str(record).unwrap(),
         });
         let counts = db.write::<_, Error>(move |tx| {
-            let cx = &mut Context {
-                tx,
-                vault: &vault,
-                now: Timestamp::EPOCH,
-            };
+            let cx = &mut Context { tx, vault: &vault, now: Timestamp::EPOCH };
             let mut take =
                 |changed, time| Ok::<_, Error>((create_events(cx, changed, time)?, orders::open(cx.tx)?.len()));
             Ok([take(&changed[..], Duration::ZERO)?, take(&changed[1..], Duration::MAX)?])

@@ -28,11 +28,7 @@ struct Retry {
 
 impl Postponed {
     pub(crate) fn new(count: Gauge) -> Self {
-        Self {
-            records: BTreeMap::new(),
-            has_overflowed: false,
-            count,
-        }
+        Self { records: BTreeMap::new(), has_overflowed: false, count }
     }
 
     pub(crate) fn contains(&self, key: &str) -> bool {
@@ -77,9 +73,7 @@ impl Postponed {
     pub(crate) fn summary(&self) -> Option<String> {
         let (key, Retry { error, .. }) = self.records.first_key_value()?;
         let count = self.records.len();
-        Some(format!(
-            "the events of {key} cannot be stored ({count} postponed in all): {error}"
-        ))
+        Some(format!("the events of {key} cannot be stored ({count} postponed in all): {error}"))
     }
 }
 

@@ -64,11 +64,7 @@ fn delete_batch(tx: &mut dyn Transaction, now: Timestamp, limit: SizeLimit) -> R
     let attempts = retention::delete_attempts(tx, now - ATTEMPTS, BATCH)?;
     let orders = retention::delete_orders(tx, ORDERS, BATCH)?;
     let alerts = retention::delete_alerts(tx, now - ALERTS, BATCH)?;
-    let events_before = if limit.is_exceeded(tx)? {
-        Timestamp::MAX
-    } else {
-        now - stream::RETENTION
-    };
+    let events_before = if limit.is_exceeded(tx)? { Timestamp::MAX } else { now - stream::RETENTION };
     let events = retention::delete_stream_events(tx, events_before, BATCH)?;
     retention::delete_audit_entries(tx, now - AUDIT_LOG)?;
     let distributions = delete_distributions(tx, now, limit)?;
@@ -98,10 +94,7 @@ fn delete_distributions(tx: &mut dyn Transaction, now: Timestamp, limit: SizeLim
         let deadline = ended.completed_at + tenant::retention(ended.retention_days);
         ((deadline, ended.id.clone()), ended)
     };
-    let mut oldest: BTreeMap<_, _> = retention::oldest_of_each(tx)?
-        .into_iter()
-        .map(by_deadline)
-        .cold_collect();
+    let mut oldest: BTreeMap<_, _> = retention::oldest_of_each(tx)?.into_iter().map(by_deadline).cold_collect();
     let mut deleted = 0;
     while deleted < BATCH
         && let Some(((deadline, _), ended)) = oldest.pop_first()

@@ -46,9 +46,7 @@ pub fn run(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running
 
 async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> anyhow::Result<()> {
     let access = Access::new(Config::NAME, &config.door, KeySource::Required(&config.kv_url))?;
-    let kv = access
-        .kv(&config.kv_url, kv_client::Options::default())
-        .context("KV_URL (--kv-url)")?;
+    let kv = access.kv(&config.kv_url, kv_client::Options::default()).context("KV_URL (--kv-url)")?;
     let settings = Settings {
         name: Config::NAME,
         service: snapshot::Service::Distributor,
@@ -69,11 +67,7 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     let grpc = grpc_server(&config, access.limits(), shutdown.clone()).await?;
     let vault = key_file::open(&config.secrets_key_file, db, config.encrypt_payloads).await;
     let vault = vault.with_context(|| format!("SECRETS_KEY_FILE {:?}", config.secrets_key_file))?;
-    let storage = Storage {
-        store: runtime.store.clone(),
-        vault: Arc::new(vault),
-        clock: runtime.clock.clone(),
-    };
+    let storage = Storage { store: runtime.store.clone(), vault: Arc::new(vault), clock: runtime.clock.clone() };
     let interest = Arc::new(Interest::new(db.clone(), runtime.clock.clone()));
     interest.refresh().await?;
     let tenants = Arc::new(TenantCache::default());
@@ -103,27 +97,14 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
             Gauge::default(),
         ),
     };
-    tasks.spawn("order events", OPTIONAL, |beat, shutdown| {
-        follower.clone().run::<OrderEvents>(beat, shutdown)
-    });
-    tasks.spawn("alert events", OPTIONAL, |beat, shutdown| {
-        follower.run::<AlertEvents>(beat, shutdown)
-    });
+    tasks.spawn("order events", OPTIONAL, |beat, shutdown| follower.clone().run::<OrderEvents>(beat, shutdown));
+    tasks.spawn("alert events", OPTIONAL, |beat, shutdown| follower.run::<AlertEvents>(beat, shutdown));
     let failing_after = Duration::from_secs(config.failing_after_sec.into());
     let monitor = Monitor::new(storage.clone(), failing_after, &runtime.metrics);
-    tasks.spawn("destination health", OPTIONAL, |beat, shutdown| {
-        monitor.run(beat, shutdown)
-    });
-    runtime.spawn_retention(retention::Policy {
-        interest: Arc::clone(&interest),
-        has_traces: false.into(),
-    });
-    tasks.spawn("lists", OPTIONAL, |beat, shutdown| {
-        lists::run(db.clone(), beat, shutdown)
-    });
-    tasks.spawn("tenants", OPTIONAL, |beat, shutdown| {
-        Arc::clone(&tenants).run(db.clone(), beat, shutdown)
-    });
+    tasks.spawn("destination health", OPTIONAL, |beat, shutdown| monitor.run(beat, shutdown));
+    runtime.spawn_retention(retention::Policy { interest: Arc::clone(&interest), has_traces: false.into() });
+    tasks.spawn("lists", OPTIONAL, |beat, shutdown| lists::run(db.clone(), beat, shutdown));
+    tasks.spawn("tenants", OPTIONAL, |beat, shutdown| Arc::clone(&tenants).run(db.clone(), beat, shutdown));
     let admission = Admission::new(Arc::clone(&tenants));
     let streams = Streams::new(db.clone(), Arc::clone(&storage.vault), Arc::clone(&tenants), shutdown);
     let numbering = Arc::clone(&streams);
@@ -151,18 +132,13 @@ async fn grpc_server(config: &Config, limits: Limits, shutdown: Shutdown) -> any
         return Ok(Box::new(|_| Box::pin(async {})));
     };
     let listener = grpc::listen(addr, &config.door).await?;
-    Ok(Box::new(|router| {
-        Box::pin(grpc::serve(listener, router, limits, shutdown))
-    }))
+    Ok(Box::new(|router| Box::pin(grpc::serve(listener, router, limits, shutdown))))
 }
 
 /// The clients for outgoing messages.
 fn channels(config: &Config, shutdown: &Shutdown) -> anyhow::Result<Channels> {
     for server in config.ineffective_hosts() {
-        tracing::warn!(
-            server,
-            "an entry of ALLOW_HOSTS or STAFF_HOSTS has no effect; expected host:port"
-        );
+        tracing::warn!(server, "an entry of ALLOW_HOSTS or STAFF_HOSTS has no effect; expected host:port");
     }
     let ca_file = config.ca_file.as_deref();
     let client = |rules| Outbound::new(rules, ca_file).context("CA_FILE (--ca-file)");

@@ -55,11 +55,7 @@ impl NumberedEvent {
         let message = format!(
             r#"{{"event_id":"{number}","timestamp":"{at}"{position},"data_type":{kind},"report_data":{payload},"routing":{routing},"metadata":{{"source_service":"{SOURCE_SERVICE}"}}}}"#
         );
-        Self {
-            number,
-            message,
-            expires_at: None,
-        }
+        Self { number, message, expires_at: None }
     }
 
     /// Says that the events up to this number are missing.
@@ -148,8 +144,7 @@ impl Streams {
             // Another distributor may have numbered some.
             None => self.db.read(streams::head).await?,
         };
-        self.newest
-            .send_if_modified(|known| std::mem::replace(known, newest) != newest);
+        self.newest.send_if_modified(|known| std::mem::replace(known, newest) != newest);
         Ok(())
     }
 
@@ -159,9 +154,7 @@ impl Streams {
             return Ok(());
         }
         let (owner, until) = (feed.reader.tenant.clone(), now + RETENTION + RENEW_INTERVAL);
-        self.db
-            .write(move |tx| streams::keep_open(tx, &owner, until, now))
-            .await
+        self.db.write(move |tx| streams::keep_open(tx, &owner, until, now)).await
     }
 
     /// Begins to read a feed after this number, or from now on. None if there are too many readers.
@@ -180,9 +173,7 @@ impl Streams {
         self.number().await?;
         let head = *newest.borrow();
         let (owner, subscription) = (feed.reader.tenant.clone(), feed.subscription.clone());
-        let oldest = self
-            .db
-            .read(move |tx| streams::oldest(tx, &owner, subscription.as_ref()));
+        let oldest = self.db.read(move |tx| streams::oldest(tx, &owner, subscription.as_ref()));
         let oldest = oldest.await?.unwrap_or(head + 1);
         let mut waiting = VecDeque::new();
         let at = match after {
@@ -225,15 +216,8 @@ impl Reader {
         loop {
             // The other terms were applied when the event was stored. It can expire later, also while its reader is slow.
             while let Some(event) = self.waiting.pop_front() {
-                let candidate = Candidate {
-                    expires_at: event.expires_at,
-                    ..Candidate::default()
-                };
-                let exit = self
-                    .feed
-                    .subscription
-                    .as_ref()
-                    .map_or(Exit::GeneralStream, |_| Exit::SubscriptionStream);
+                let candidate = Candidate { expires_at: event.expires_at, ..Candidate::default() };
+                let exit = self.feed.subscription.as_ref().map_or(Exit::GeneralStream, |_| Exit::SubscriptionStream);
                 if candidate.admit(exit, clock.timestamp()).is_ok() {
                     return Some(event);
                 }
@@ -255,15 +239,9 @@ impl Reader {
     /// Moves the cursor over the next page. False at the end of the feed.
     async fn read_page(&mut self) -> Result<bool> {
         let (feed, after) = (Arc::clone(&self.feed), self.at);
-        let page = self
-            .streams
-            .db
-            .read(move |tx| streams::page(tx, &feed.reader, feed.subscription.as_ref(), after));
+        let page = self.streams.db.read(move |tx| streams::page(tx, &feed.reader, feed.subscription.as_ref(), after));
         let page = page.await?;
-        self.streams
-            .tenants
-            .settings(&self.feed.reader.tenant)
-            .require_active()?;
+        self.streams.tenants.settings(&self.feed.reader.tenant).require_active()?;
         for row in page {
             self.at = row.position;
             if self.feed.wants(&row.data_type) {
@@ -276,10 +254,7 @@ impl Reader {
                     &row.routing,
                     &payload,
                 );
-                self.waiting.push_back(NumberedEvent {
-                    expires_at: row.expires_at,
-                    ..event
-                });
+                self.waiting.push_back(NumberedEvent { expires_at: row.expires_at, ..event });
             }
         }
         Ok(self.at != after)

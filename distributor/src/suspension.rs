@@ -28,10 +28,6 @@ pub(crate) fn hold(cx: &mut Context<'_>, job: &Job) -> Result<Option<Settled>, S
 pub(crate) fn release(cx: &mut Context<'_>, job: &Job, tenant: &TenantId) -> Result<Settled, SettleError> {
     let is_suspended_again = suspension::lock_tenant(cx.tx, tenant)?;
     let has_more = !is_suspended_again && suspension::release(cx.tx, tenant, RELEASED_MAX, cx.now)? == RELEASED_MAX;
-    let outcome = if has_more {
-        Outcome::Later(cx.now.as_millis())
-    } else {
-        Outcome::Done
-    };
+    let outcome = if has_more { Outcome::Later(cx.now.as_millis()) } else { Outcome::Done };
     settle(cx.tx, job, &outcome, cx.now)
 }

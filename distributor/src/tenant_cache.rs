@@ -32,10 +32,7 @@ impl Loaded {
     /// None if nothing has changed since the version `known`.
     fn read_if_newer(tx: &mut dyn Transaction, known: i64) -> Result<Option<Self>, DbError> {
         // The version is read first, so the rows are at least as new.
-        let mut loaded = Self {
-            version: tenants::version(tx)?,
-            ..Self::default()
-        };
+        let mut loaded = Self { version: tenants::version(tx)?, ..Self::default() };
         if loaded.version <= known {
             return Ok(None);
         }
@@ -43,11 +40,7 @@ impl Loaded {
             loaded.settings.insert(settings.tenant.clone(), Arc::new(settings));
         }
         for row in data_types::versions(tx)? {
-            loaded
-                .data_types
-                .entry(row.owner)
-                .or_default()
-                .insert(row.name, row.version);
+            loaded.data_types.entry(row.owner).or_default().insert(row.name, row.version);
         }
         Ok(Some(loaded))
     }
@@ -69,15 +62,7 @@ impl TenantCache {
     }
 
     pub(crate) fn data_type_names(&self, tenant: &str) -> Vec<String> {
-        self.read(|loaded| {
-            loaded
-                .data_types
-                .get(tenant)
-                .into_iter()
-                .flat_map(BTreeMap::keys)
-                .cloned()
-                .collect()
-        })
+        self.read(|loaded| loaded.data_types.get(tenant).into_iter().flat_map(BTreeMap::keys).cloned().collect())
     }
 
     pub(crate) async fn refresh(&self, db: &Database) -> Result<(), DbError> {

@@ -52,12 +52,7 @@ impl Validation {
         let mut checks = Vec::new();
         for (index, submission) in submissions.iter().enumerate() {
             if let Some(schema) = self.schema(owner, &submission.data_type).await? {
-                checks.push((
-                    field(index),
-                    schema,
-                    submission.data_type.clone(),
-                    submission.payload.clone(),
-                ));
+                checks.push((field(index), schema, submission.data_type.clone(), submission.payload.clone()));
             }
         }
         if checks.is_empty() {
@@ -99,10 +94,7 @@ impl Validation {
     }
 
     async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
-        let permit = Arc::clone(&self.running)
-            .acquire_owned()
-            .await
-            .map_err(Error::internal)?;
+        let permit = Arc::clone(&self.running).acquire_owned().await.map_err(Error::internal)?;
         let done = tokio::task::spawn_blocking(move || {
             // The work goes on if the client disconnects, so it keeps the permit.
             let _permit = permit;

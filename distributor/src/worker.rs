@@ -41,12 +41,7 @@ impl TaskHandler for Worker {
     type Output = Output;
 
     async fn attempt(&self, job: &Job, task: &Task) -> Output {
-        let Self {
-            storage,
-            channels,
-            reports,
-            ..
-        } = self;
+        let Self { storage, channels, reports, .. } = self;
         let output = match task {
             Task::Deliver => Ok(Output::Delivery(delivery::attempt(storage, channels, job).await)),
             Task::Check(id) => health::check(storage, channels, id).await.map(Output::Check),
@@ -64,11 +59,7 @@ impl TaskHandler for Worker {
         output: Option<&Output>,
         now: Timestamp,
     ) -> Result<(Settled, Next), SettleError> {
-        let cx = &mut Context {
-            tx,
-            vault: &self.storage.vault,
-            now,
-        };
+        let cx = &mut Context { tx, vault: &self.storage.vault, now };
         let settled = match output {
             Some(Output::Delivery(attempt)) if attempt.is_suspended() => match suspension::hold(cx, job)? {
                 Some(held) => Ok(held),
@@ -101,11 +92,7 @@ impl TaskHandler for Worker {
         reason: &str,
         now: Timestamp,
     ) -> Result<Settled, SettleError> {
-        let cx = &mut Context {
-            tx,
-            vault: &self.storage.vault,
-            now,
-        };
+        let cx = &mut Context { tx, vault: &self.storage.vault, now };
         // The order of the locks is that of requests: a destination or subscription before its job, a delivery after its job.
         match task {
             Task::Check(id) => health::abandon(cx, id, reason)?,

@@ -27,9 +27,7 @@ impl SystemClock {
     /// The machine's clocks, the steady one starting at 0.
     #[must_use]
     pub fn new() -> Self {
-        Self {
-            started: Instant::now(),
-        }
+        Self { started: Instant::now() }
     }
 }
 
@@ -41,9 +39,6 @@ impl Default for SystemClock {
 
 impl Clock for SystemClock {
     fn now(&self) -> Now {
-        Now {
-            steady_sec: self.started.elapsed().as_secs_f64(),
-            unix_sec: service::clock::unix_sec(),
-        }
+        Now { steady_sec: self.started.elapsed().as_secs_f64(), unix_sec: service::clock::unix_sec() }
     }
 }

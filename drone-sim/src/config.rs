@@ -143,11 +143,7 @@ fn tick(text: &str) -> Result<f64, String> {
         if TICK_RANGE_SEC.contains(&sec) {
             Ok(sec)
         } else {
-            Err(format!(
-                "a number from {} to {} is expected",
-                TICK_RANGE_SEC.start(),
-                TICK_RANGE_SEC.end()
-            ))
+            Err(format!("a number from {} to {} is expected", TICK_RANGE_SEC.start(), TICK_RANGE_SEC.end()))
         }
     })
 }
@@ -162,8 +158,7 @@ impl Config {
     #[must_use]
     pub fn report_sec(&self) -> f64 {
         let is_large = self.drone_pool_max > SMALL_FLEET_MAX;
-        self.drone_report_sec
-            .unwrap_or(if is_large { LARGE_FLEET_REPORT_SEC } else { 0.0 })
+        self.drone_report_sec.unwrap_or(if is_large { LARGE_FLEET_REPORT_SEC } else { 0.0 })
     }
 
     /// The part of the fleet that is flown.
@@ -182,9 +177,7 @@ impl Config {
     #[must_use]
     pub fn flight(&self) -> Flight {
         let model = match self.motion {
-            Motion::Cruise => Model::Cruise {
-                base_km_per_sec: self.speed_base_kmh * self.time_scale / 3_600.0,
-            },
+            Motion::Cruise => Model::Cruise { base_km_per_sec: self.speed_base_kmh * self.time_scale / 3_600.0 },
             Motion::Fraction => Model::Fraction,
         };
         Flight {
@@ -241,13 +234,8 @@ mod tests {
         assert_eq!((config.shard, config.part()), (Shard::WHOLE, Part::whole(20)));
         assert_eq!(config.tick(), Duration::from_millis(50));
         assert_eq!(config.listen.port(), DEFAULT_PORT);
-        let Model::Cruise { base_km_per_sec } = config.flight().model else {
-            panic!("cruise")
-        };
-        assert!(
-            (base_km_per_sec - 0.9333).abs() < 0.001,
-            "120 km/h, 28 times as fast: {base_km_per_sec}"
-        );
+        let Model::Cruise { base_km_per_sec } = config.flight().model else { panic!("cruise") };
+        assert!((base_km_per_sec - 0.9333).abs() < 0.001, "120 km/h, 28 times as fast: {base_km_per_sec}");
     }
 
     #[test]
@@ -283,10 +271,7 @@ mod tests {
         }
         let config: Config = try_parse_from(["drone-sim", "--shard", "1/4", "--drone-pool-max", "3"]).unwrap();
         let error = config.validate().unwrap_err().to_string();
-        assert!(
-            error.contains("SHARD") && error.contains("1/4 with DRONE_POOL_MAX 3"),
-            "{error}"
-        );
+        assert!(error.contains("SHARD") && error.contains("1/4 with DRONE_POOL_MAX 3"), "{error}");
         let config: Config = try_parse_from(["drone-sim", "--kv-url", "ftp://x"]).unwrap();
         assert!(config.validate().unwrap_err().to_string().contains("KV_URL"));
     }

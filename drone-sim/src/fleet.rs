@@ -85,19 +85,14 @@ pub async fn await_city(kv: &Kv, city: &mut Follower, shutdown: &Shutdown) -> Re
 /// When the KV does not respond. The records created so far stay, and a repetition creates the rest.
 pub async fn register(kv: &Kv, numbers: &[u32], zones: &ZonesConfig) -> Result<usize, KvError> {
     let stops = kv.scan_all::<Value>(STOP_PREFIX, MAX_RECORDS).await?.into_good();
-    let stops: HashMap<String, Stop> = stops
-        .filter_map(|found| Stop::of_key(&found.key, &found.value, found.version.0))
-        .collect();
+    let stops: HashMap<String, Stop> =
+        stops.filter_map(|found| Stop::of_key(&found.key, &found.value, found.version.0)).collect();
     let mut created = 0;
     for chunk in numbers.chunks(MAX_BATCH_OPS) {
         let ops = chunk
             .iter()
             .map(|number| Drone::new(*number, zones))
-            .map(|drone| {
-                Stops::new(stops.get(&drone.id), None)
-                    .applied_to(&drone)
-                    .unwrap_or(drone)
-            })
+            .map(|drone| Stops::new(stops.get(&drone.id), None).applied_to(&drone).unwrap_or(drone))
             .map(|drone| op::cas(keys::drone(&drone.id), None, &drone))
             .collect::<Result<_, _>>()?;
         for result in kv.batch(ops, false).await? {
@@ -118,11 +113,7 @@ async fn complete_index(kv: &Kv, numbers: &[u32]) -> Result<(), KvError> {
             // The value is not a list of ids. Its version is still needed to replace it.
             Err(KvError::Decode { .. }) => {
                 let any = kv.get::<Value>(keys::DRONES_INDEX).await?;
-                any.map(|any| kv_client::Versioned {
-                    value: Vec::new(),
-                    version: any.version,
-                    key: any.key,
-                })
+                any.map(|any| kv_client::Versioned { value: Vec::new(), version: any.version, key: any.key })
             }
             Err(error) => return Err(error),
         };
@@ -141,11 +132,7 @@ async fn complete_index(kv: &Kv, numbers: &[u32]) -> Result<(), KvError> {
             return Ok(());
         }
         let expected = found.as_ref().map(|found| &found.version);
-        if kv
-            .cas_version(keys::DRONES_INDEX, expected, &ids, None)
-            .await?
-            .is_done()
-        {
+        if kv.cas_version(keys::DRONES_INDEX, expected, &ids, None).await?.is_done() {
             return Ok(());
         }
     }

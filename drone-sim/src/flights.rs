@@ -45,10 +45,7 @@ impl Flights {
     /// No flights yet.
     #[must_use]
     pub fn new(tracer: Tracer) -> Self {
-        Self {
-            tracer,
-            active: BTreeMap::new(),
-        }
+        Self { tracer, active: BTreeMap::new() }
     }
 
     /// Whether tracing is on.
@@ -98,12 +95,7 @@ impl Flights {
         span.set_with("delivery.id", || way.delivery_id.clone());
         span.set_with("drone.id", || drone.id.clone());
         span.set_with("distance_km", || zones.way_km(drone.pos, way.target));
-        Flight {
-            delivery_id: way.delivery_id,
-            leg: way.leg,
-            target: way.target,
-            span: Some(span),
-        }
+        Flight { delivery_id: way.delivery_id, leg: way.leg, target: way.target, span: Some(span) }
     }
 }
 
@@ -124,20 +116,12 @@ mod tests {
 
     fn names(kept: &Kept) -> Vec<(String, bool)> {
         let spans = kept.lock();
-        spans
-            .iter()
-            .map(|span| (span.name.to_string(), span.error.is_some()))
-            .collect()
+        spans.iter().map(|span| (span.name.to_string(), span.error.is_some())).collect()
     }
 
     fn way(leg: Leg, target: Point) -> Way {
         let parent = b"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
-        Way {
-            delivery_id: "d1".to_owned(),
-            leg,
-            target,
-            context: Context::read(Some(parent), None, None),
-        }
+        Way { delivery_id: "d1".to_owned(), leg, target, context: Context::read(Some(parent), None, None) }
     }
 
     #[test]
@@ -152,10 +136,7 @@ mod tests {
         let (origin, destination) = (Point { lat: 41.9, lon: 12.5 }, Point { lat: 41.95, lon: 12.5 });
         for _ in 0..2 {
             flights.follow([&drone].into_iter(), &zones, |_| Some(way(Leg::ToOrigin, origin)));
-            assert!(
-                flights.arrived(&drone).is_none() && names(&kept).is_empty(),
-                "on its way"
-            );
+            assert!(flights.arrived(&drone).is_none() && names(&kept).is_empty(), "on its way");
         }
         drone.pos = origin;
         let scope = flights.arrived(&drone).expect("it is there");
@@ -166,14 +147,8 @@ mod tests {
         // While it waits for the dispatcher, it reports its position again and again.
         flights.follow([&drone].into_iter(), &zones, |_| Some(way(Leg::ToOrigin, origin)));
         assert!(flights.arrived(&drone).is_none());
-        flights.follow([&drone].into_iter(), &zones, |_| {
-            Some(way(Leg::ToDestination, destination))
-        });
+        flights.follow([&drone].into_iter(), &zones, |_| Some(way(Leg::ToDestination, destination)));
         flights.follow([&drone].into_iter(), &zones, |_| None);
-        assert_eq!(
-            names(&kept).last(),
-            Some(&("fly to destination".to_owned(), true)),
-            "broken off"
-        );
+        assert_eq!(names(&kept).last(), Some(&("fly to destination".to_owned(), true)), "broken off");
     }
 }

@@ -70,10 +70,7 @@ impl Legs {
             .filter_map(|drone| drone.current_delivery.as_deref())
             .collect();
         // A drone may write any id, and one bad key would fail the whole batch.
-        let due: Vec<&str> = due
-            .into_iter()
-            .filter(|id| check_key(&keys::delivery(id)).is_ok())
-            .collect();
+        let due: Vec<&str> = due.into_iter().filter(|id| check_key(&keys::delivery(id)).is_ok()).collect();
         for ids in due.chunks(MAX_BATCH_OPS) {
             let ops = ids.iter().map(|id| op::get(keys::delivery(id))).collect();
             for (id, result) in ids.iter().zip(kv.batch(ops, false).await?) {
@@ -145,7 +142,5 @@ fn context_of(delivery: &Delivery) -> Context {
 
 fn target(delivery: &Delivery) -> Option<Point> {
     // An assigned record without a leg, from an older version, begins with the flight to its origin.
-    delivery
-        .target()
-        .or_else(|| delivery.status.has_drone().then_some(delivery.origin))
+    delivery.target().or_else(|| delivery.status.has_drone().then_some(delivery.origin))
 }

@@ -79,9 +79,7 @@ const BODY_LIMIT_BYTES: usize = 1_024;
 /// When the settings cannot be used.
 pub fn run_with_rabbit(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running {
     let (url, broker) = (config.rabbit_url.clone(), config.broker.clone());
-    bus::serve_with_rabbit(&url, &broker, config.door.security.clone(), |bus| {
-        run(config, listener, bus, shutdown)
-    })
+    bus::serve_with_rabbit(&url, &broker, config.door.security.clone(), |bus| run(config, listener, bus, shutdown))
 }
 
 /// Runs the fleet until `shutdown`. An unreachable KV or bus is not an error.
@@ -96,15 +94,8 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     config.validate()?;
     let access = Access::new(Config::NAME, &config.door, KeySource::Optional(Some(&config.kv_url)))?;
     // No retries of reads: the next tick reads again.
-    let kv = access
-        .kv(
-            &config.kv_url,
-            Options {
-                read_retries: 0,
-                ..Options::default()
-            },
-        )
-        .context("KV_URL (--kv-url)")?;
+    let kv =
+        access.kv(&config.kv_url, Options { read_retries: 0, ..Options::default() }).context("KV_URL (--kv-url)")?;
     let metrics = Metrics::new(Config::NAME);
     let counts = FleetMetrics::new(&metrics);
     let tasks = Tasks::new(shutdown.child());
@@ -162,9 +153,7 @@ impl Ticker {
         let zones = ZonesConfig::clone(&city.snapshot().in_force);
         let part = self.config.part();
         let created = self
-            .retry_until_done(beat, "registration", async || {
-                fleet::register(&kv, part.numbers(), &zones).await
-            })
+            .retry_until_done(beat, "registration", async || fleet::register(&kv, part.numbers(), &zones).await)
             .await;
         let (shard, drones) = (self.config.shard, part.numbers().len());
         tracing::info!(%shard, drones, new = created, "the fleet is registered");
@@ -182,9 +171,7 @@ impl Ticker {
         let mut due_sec = self.clock.now().steady_sec;
         loop {
             let now = self.clock.now();
-            self.metrics
-                .tick_lag_seconds
-                .observe((now.steady_sec - due_sec).max(0.0));
+            self.metrics.tick_lag_seconds.observe((now.steady_sec - due_sec).max(0.0));
             let outcome = simulator.tick(now).await;
             let ended_sec = self.clock.now().steady_sec;
             self.metrics.tick_seconds.observe(ended_sec - now.steady_sec);
@@ -207,9 +194,7 @@ impl Ticker {
             }
             // Continues with the next tick that is still ahead. Late ticks are skipped, so they never pile
             // up.
-            let late = ((self.clock.now().steady_sec - due_sec) / tick.as_secs_f64())
-                .floor()
-                .max(0.0);
+            let late = ((self.clock.now().steady_sec - due_sec) / tick.as_secs_f64()).floor().max(0.0);
             self.metrics.ticks_skipped.inc_by(whole(late));
             due_sec += (late + 1.0) * tick.as_secs_f64();
             let pause_sec = (due_sec - self.clock.now().steady_sec).max(0.0);

@@ -102,10 +102,8 @@ impl FleetMetrics {
                 "Seconds between arrival at a charge point and getting a slot there",
                 Histogram::new(CHARGE_WAIT_BOUNDS_SEC),
             ),
-            report_lag_seconds: metrics.latency(
-                "report_lag_seconds",
-                "Seconds from when a drone's report was due until it was stored",
-            ),
+            report_lag_seconds: metrics
+                .latency("report_lag_seconds", "Seconds from when a drone's report was due until it was stored"),
             reports_late: metrics.register(
                 "reports_late",
                 "Reports stored more than a second, and more than three ticks, after they were due",
@@ -123,8 +121,7 @@ impl FleetMetrics {
     /// Counts a report that was stored `lag_sec` after it was due. It is late beyond the delay that a drone catches up.
     pub(crate) fn record_report(&self, lag_sec: f64, tick_sec: f64) {
         self.report_lag_seconds.observe(lag_sec);
-        self.reports_late
-            .inc_by(u64::from(lag_sec > catch_up_ticks(tick_sec) * tick_sec));
+        self.reports_late.inc_by(u64::from(lag_sec > catch_up_ticks(tick_sec) * tick_sec));
     }
 
     /// Sets how many drones charge, wait for a slot, and are on their way to a charge point.
@@ -138,10 +135,7 @@ impl FleetMetrics {
     pub fn set_drones(&self, statuses: impl Iterator<Item = DroneStatus>) {
         let mut counts = DroneStatus::ALL.map(|status| (status, 0));
         for status in statuses {
-            counts
-                .iter_mut()
-                .filter(|(other, _)| *other == status)
-                .for_each(|(_, count)| *count += 1);
+            counts.iter_mut().filter(|(other, _)| *other == status).for_each(|(_, count)| *count += 1);
         }
         for (status, count) in counts {
             let label = StatusLabel { status: status.name() };

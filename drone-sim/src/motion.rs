@@ -129,10 +129,7 @@ impl Flight {
     /// As [`Self::steer`], with the decision.
     #[must_use]
     pub fn steering(&self, drone: &Drone, order: Option<&Delivery>, zones: &ZonesConfig, now: f64) -> Steering {
-        let energy = EnergyModel {
-            battery_per_km: self.battery_per_km,
-            safety_margin_pct: STEERING_MARGIN_PCT,
-        };
+        let energy = EnergyModel { battery_per_km: self.battery_per_km, safety_margin_pct: STEERING_MARGIN_PCT };
         let rule = match self.model {
             Model::Cruise { base_km_per_sec } => Rule::new(energy, SNAP_KM).cruising(base_km_per_sec),
             Model::Fraction => Rule::new(energy, SNAP_KM),
@@ -140,9 +137,7 @@ impl Flight {
         let decision = rule.decide(drone, order, zones, now);
         let next = order.and_then(|_| decision.apply(drone));
         // Without an order the simulator changes no status, so it takes off only when the record says so.
-        let is_held = drone
-            .trouble()
-            .is_some_and(|trouble| trouble.action == Action::StayOnGround);
+        let is_held = drone.trouble().is_some_and(|trouble| trouble.action == Action::StayOnGround);
         let is_sent = !is_held && (drone.is_sent_to_charge() || drone.wait_at().is_some());
         let may_fly = order.is_some() || is_sent || !drone.is_on_ground(zones);
         Steering {
@@ -182,28 +177,16 @@ impl Flight {
             let (_, to) = way.pieces().find(|(_, to)| *to != from)?;
             (to, self.ticks_for(drone, from.distance_km(to), way.flown_km()))
         } else if self.stand(drone, zones, 1.0).battery > battery {
-            (
-                from,
-                (FULL_PCT - battery).min(CHARGE_STEP_PCT) / self.charge_per_tick_pct,
-            )
+            (from, (FULL_PCT - battery).min(CHARGE_STEP_PCT) / self.charge_per_tick_pct)
         } else {
             return None;
         };
-        Some(Course {
-            from,
-            battery,
-            to,
-            ticks,
-        })
+        Some(Course { from, battery, to, ticks })
     }
 
     /// The ticks needed for the first `km` of a way of `way_km`.
     fn ticks_for(&self, drone: &Drone, km: f64, way_km: f64) -> f64 {
-        let tick_km = self.step_km(
-            drone,
-            way_km,
-            if drone.battery < EMPTY_PCT { RESERVE_SPEED } else { 1.0 },
-        );
+        let tick_km = self.step_km(drone, way_km, if drone.battery < EMPTY_PCT { RESERVE_SPEED } else { 1.0 });
         match self.model {
             Model::Cruise { .. } => km / tick_km,
             Model::Fraction if tick_km >= km => 0.0,
@@ -224,10 +207,9 @@ impl Flight {
             safety_margin_pct: 0.0,
         };
         let new = Drone::new(number_of(&drone.id)?, zones);
-        energy.strands(drone, zones).then(|| Drone {
-            charge_at: None,
-            ..drone.placed(None).moved(new.pos, new.battery, new.at_charge)
-        })
+        energy
+            .strands(drone, zones)
+            .then(|| Drone { charge_at: None, ..drone.placed(None).moved(new.pos, new.battery, new.at_charge) })
     }
 
     fn fly(&self, drone: &Drone, target: Point, zones: &ZonesConfig, ticks: f64) -> Drone {
@@ -244,11 +226,8 @@ impl Flight {
 
     fn stand(&self, drone: &Drone, zones: &ZonesConfig, ticks: f64) -> Drone {
         let at_charge = at_charge(drone, drone.pos, zones);
-        let gain_pct = if at_charge && self.is_charging_allowed(drone, zones) {
-            self.charge_per_tick_pct * ticks
-        } else {
-            0.0
-        };
+        let gain_pct =
+            if at_charge && self.is_charging_allowed(drone, zones) { self.charge_per_tick_pct * ticks } else { 0.0 };
         drone.moved(drone.pos, (drone.battery + gain_pct).min(FULL_PCT), at_charge)
     }
 
@@ -281,9 +260,7 @@ impl Flight {
 /// Whether a drone at `pos` stands at a charge point: any of the zones, or the one this drone was sent to.
 fn at_charge(drone: &Drone, pos: Point, zones: &ZonesConfig) -> bool {
     let sent_to = drone.charge_at.into_iter();
-    sent_to
-        .chain(zones.charge_points())
-        .any(|charge| pos.is_at_charge(charge))
+    sent_to.chain(zones.charge_points()).any(|charge| pos.is_at_charge(charge))
 }
 
 #[cfg(test)]
@@ -320,11 +297,7 @@ mod tests {
     fn drones() -> impl Strategy<Value = Drone> {
         let battery = prop_oneof![Just(0.0), Just(100.0), 0.0..0.1_f64, 0.0..=100.0_f64];
         (1..=3_u32, place(), battery, 0..6_usize, -0.5..1.5_f64).prop_map(|(number, pos, battery, status, speed)| {
-            Drone {
-                status: DroneStatus::ALL[status],
-                speed,
-                ..Drone::new(number, &zones()).moved(pos, battery, false)
-            }
+            Drone { status: DroneStatus::ALL[status], speed, ..Drone::new(number, &zones()).moved(pos, battery, false) }
         })
     }
 
@@ -336,13 +309,7 @@ mod tests {
 
     fn cruise() -> Flight {
         let model = Model::Cruise { base_km_per_sec: 1.0 };
-        Flight {
-            model,
-            tick_sec: 0.5,
-            battery_per_km: 2.0,
-            charge_per_tick_pct: 5.0,
-            charger_slots: 0,
-        }
+        Flight { model, tick_sec: 0.5, battery_per_km: 2.0, charge_per_tick_pct: 5.0, charger_slots: 0 }
     }
 
     fn busy(pos: Point, battery: f64) -> Drone {
@@ -466,10 +433,7 @@ mod tests {
     fn frozen_drones_and_stopped_clocks_change_nothing() {
         let drone = busy(Point::new(41.9, 12.5), 50.0);
         let to = Some(Point::new(41.95, 12.4));
-        let frozen = Drone {
-            freeze_until: Some(100.0),
-            ..drone.clone()
-        };
+        let frozen = Drone { freeze_until: Some(100.0), ..drone.clone() };
         assert_eq!(cruise().step(&frozen, to, &zones(), 1.0, 99.9), None);
         assert!(cruise().step(&frozen, to, &zones(), 1.0, 100.0).is_some());
         for ticks in [0.0, -1.0, f64::NAN] {
@@ -481,23 +445,13 @@ mod tests {
     fn charging_drones_go_where_they_were_sent() {
         let grid = zones();
         let drone = Drone::new(1, &grid).moved(Point::new(41.93, 12.43), 20.0, false);
-        let nearest = Drone {
-            status: DroneStatus::Charging,
-            ..drone.clone()
-        };
+        let nearest = Drone { status: DroneStatus::Charging, ..drone.clone() };
         assert_eq!(target(&nearest, None, &grid), Some(grid.zones[0].charge));
-        let sent = Drone {
-            charge_at: Some(grid.zones[3].charge),
-            ..nearest
-        };
+        let sent = Drone { charge_at: Some(grid.zones[3].charge), ..nearest };
         assert_eq!(target(&sent, None, &grid), Some(grid.zones[3].charge));
         let there = sent.moved(grid.zones[3].charge, 20.0, false);
         assert_eq!(target(&there, None, &grid), None);
-        assert_eq!(
-            target(&drone, Some(grid.zones[3].charge), &grid),
-            None,
-            "an idle drone has nowhere to go"
-        );
+        assert_eq!(target(&drone, Some(grid.zones[3].charge), &grid), None, "an idle drone has nowhere to go");
         // The grid has changed meanwhile. The drone still charges where it was sent.
         let moved_away = ZonesConfig::rome(1, 1).unwrap();
         assert!(cruise().step(&there, None, &moved_away, 1.0, 0.0).unwrap().battery > 20.0);
@@ -506,15 +460,9 @@ mod tests {
     #[test]
     fn with_limited_slots_only_a_drone_with_a_slot_charges() {
         let grid = zones();
-        let flight = Flight {
-            charger_slots: 1,
-            ..cruise()
-        };
+        let flight = Flight { charger_slots: 1, ..cruise() };
         let idle = Drone::new(1, &grid).moved(grid.zones[0].charge, 40.0, true);
-        let in_place = |queue| Drone {
-            charge_queue: queue,
-            ..idle.charge(None).unwrap()
-        };
+        let in_place = |queue| Drone { charge_queue: queue, ..idle.charge(None).unwrap() };
         let gain = |drone: &Drone| {
             let next = flight.step(drone, None, &grid, 1.0, 0.0);
             next.map_or(0.0, |next| next.battery - drone.battery)

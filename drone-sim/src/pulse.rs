@@ -21,10 +21,7 @@ pub(crate) struct Pulse {
 
 impl Pulse {
     pub(crate) fn new(tick_sec: f64) -> Self {
-        Self {
-            tick_sec,
-            written_sec: None,
-        }
+        Self { tick_sec, written_sec: None }
     }
 
     /// The drone that reports early, if that is due: an active one if there is any, because parked drones may be silent.

@@ -70,9 +70,7 @@ impl Roster {
     pub(crate) async fn refresh(&mut self, kv: &Kv, steady_sec: f64) -> Result<(), KvError> {
         self.take_events();
         let is_due = match self.feed {
-            _ if self.events.is_none() => self
-                .gate
-                .is_due_for(|change| is_newer(change, &self.part, &self.drones)),
+            _ if self.events.is_none() => self.gate.is_due_for(|change| is_newer(change, &self.part, &self.drones)),
             Feed::Closed | Feed::Broken => steady_sec - self.scanned_sec >= SCAN_EVERY_SEC,
             Feed::AfterGap => true,
             Feed::Complete => false,
@@ -125,9 +123,7 @@ impl Roster {
             // Records beyond the pool are kept, so the last number of drones counts too.
             self.part.numbers().len().max(self.drones.len())
         };
-        let page = kv
-            .scan_range::<Drone>(keys::DRONE_PREFIX, self.part.range(), expected, MAX_RECORDS)
-            .await?;
+        let page = kv.scan_range::<Drone>(keys::DRONE_PREFIX, self.part.range(), expected, MAX_RECORDS).await?;
         self.drones.clear();
         let mut gone = self.unreadable.clone();
         for item in page.items {

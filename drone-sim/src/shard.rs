@@ -71,9 +71,8 @@ impl Part {
     /// The part of `shard` in a fleet of `pool` drones.
     #[must_use]
     pub fn of(shard: Shard, pool: u32) -> Self {
-        let mut keys: Vec<(String, u32)> = (1..=pool)
-            .map(|number| (keys::drone(&format!("drone-{number}")), number))
-            .collect();
+        let mut keys: Vec<(String, u32)> =
+            (1..=pool).map(|number| (keys::drone(&format!("drone-{number}")), number)).collect();
         // In the KV's order, by bytes.
         keys.sort_unstable();
         let cut = |index: u32| keys.len() * index as usize / shard.count as usize;
@@ -133,9 +132,7 @@ mod tests {
     use super::*;
 
     fn parts(count: u32, pool: u32) -> Vec<Part> {
-        (1..=count)
-            .map(|index| Part::of(Shard { index, count }, pool))
-            .collect()
+        (1..=count).map(|index| Part::of(Shard { index, count }, pool)).collect()
     }
 
     #[test]
@@ -144,20 +141,7 @@ mod tests {
             let shard: Shard = text.parse().unwrap();
             assert_eq!(shard.to_string(), text.trim());
         }
-        for text in [
-            "",
-            "1",
-            "/",
-            "0/1",
-            "2/1",
-            "1/0",
-            "1/65",
-            "-1/2",
-            "1/2/3",
-            "a/b",
-            "1 / 2",
-            "1/4294967297",
-        ] {
+        for text in ["", "1", "/", "0/1", "2/1", "1/0", "1/65", "-1/2", "1/2/3", "a/b", "1 / 2", "1/4294967297"] {
             let error = text.parse::<Shard>().unwrap_err();
             assert!(error.contains("I/N is expected"), "{text:?}: {error}");
         }
@@ -173,9 +157,7 @@ mod tests {
 
     #[test]
     fn parts_are_contiguous_key_ranges() {
-        let [first, second] = &parts(2, 11)[..] else {
-            panic!("two")
-        };
+        let [first, second] = &parts(2, 11)[..] else { panic!("two") };
         // drone-1, -10, -11, -2, -3 | -4 … -9
         assert_eq!(first.numbers(), [1, 2, 3, 10, 11]);
         assert_eq!(first.range().through.as_deref(), Some("drone:drone-3"));

@@ -180,19 +180,13 @@ impl Simulator {
     /// Records trace spans for the flights of traced orders.
     #[must_use]
     pub fn traced(self, tracer: Tracer) -> Self {
-        Self {
-            flights: Flights::new(tracer),
-            ..self
-        }
+        Self { flights: Flights::new(tracer), ..self }
     }
 
     /// Reports for some drone every few seconds, even while none moves.
     #[must_use]
     pub fn with_pulse(self) -> Self {
-        Self {
-            pulse: Some(Pulse::new(self.flight.tick_sec)),
-            ..self
-        }
+        Self { pulse: Some(Pulse::new(self.flight.tick_sec)), ..self }
     }
 
     /// Writes a drone in straight flight only every `report_sec` seconds. An interval of at most a tick changes nothing.
@@ -237,10 +231,7 @@ impl Simulator {
         let due = self.due_drones(now);
         self.read_orders(&due, now).await?;
 
-        let mut report = TickReport {
-            drones: self.roster.drones().len(),
-            ..TickReport::default()
-        };
+        let mut report = TickReport { drones: self.roster.drones().len(), ..TickReport::default() };
         let mut steps: Vec<Step> = due.into_iter().filter_map(|found| self.plan_step(found, now)).collect();
         if steps.is_empty() {
             steps.extend(self.early_report(now).await?);
@@ -270,12 +261,7 @@ impl Simulator {
         }
         self.places = match &mut self.slots {
             Some(slots) => slots.settle(&self.kv, self.roster.records(), &self.zones, now).await?,
-            None => chargers::places(
-                self.roster.drones(),
-                &self.zones,
-                self.flight.charger_slots,
-                now.unix_sec,
-            ),
+            None => chargers::places(self.roster.drones(), &self.zones, self.flight.charger_slots, now.unix_sec),
         };
         self.count_chargers(self.roster.drones());
         Ok(())
@@ -291,11 +277,7 @@ impl Simulator {
                 && self.tracks.get(&drone.id).is_some_and(is_quiet)
                 && self.places.get(&drone.id).map(|place| place.queue) == drone.charge_queue
         };
-        self.roster
-            .records()
-            .filter(|found| !may_wait(found))
-            .cloned()
-            .collect()
+        self.roster.records().filter(|found| !may_wait(found)).cloned().collect()
     }
 
     async fn read_orders(&mut self, due: &[Versioned<Drone>], now: Now) -> Result<(), KvError> {
@@ -306,12 +288,9 @@ impl Simulator {
         let is_busy = |drone: &&Drone| drone.status == DroneStatus::Busy;
         self.legs.keep(self.roster.drones().filter(is_busy));
         let busy: Vec<&Drone> = due.iter().map(|found| &found.value).filter(is_busy).collect();
-        self.legs
-            .read(&self.kv, busy.into_iter(), changed, now.steady_sec)
-            .await?;
+        self.legs.read(&self.kv, busy.into_iter(), changed, now.steady_sec).await?;
         if self.flights.is_on() {
-            self.flights
-                .follow(self.roster.drones(), &self.zones, |drone| self.legs.way(drone));
+            self.flights.follow(self.roster.drones(), &self.zones, |drone| self.legs.way(drone));
         }
         Ok(())
     }
@@ -338,9 +317,7 @@ impl Simulator {
             self.tracks.retain(|id, _| self.roster.get(id).is_some());
         }
         self.metrics.set_drones(self.roster.drones().map(|drone| drone.status));
-        self.metrics
-            .battery_mean_pct
-            .set(mean(self.roster.drones().map(|drone| drone.battery)));
+        self.metrics.battery_mean_pct.set(mean(self.roster.drones().map(|drone| drone.battery)));
         if now.steady_sec - self.registered_sec >= REGISTER_AGAIN_SEC && self.roster.lacks_drones() {
             let made = fleet::register(&self.kv, self.part.numbers(), &self.zones).await?;
             self.registered_sec = now.steady_sec;
@@ -370,9 +347,7 @@ impl Simulator {
             return Progress::Changed(Box::new(self.with_report_times(relocated, now)));
         }
         let (steered, target, decision) = self.apply_mission_rule(drone, now);
-        let course = self
-            .report_sec
-            .and_then(|_| self.flight.course(&steered, target, decision.airspace(&self.zones)));
+        let course = self.report_sec.and_then(|_| self.flight.course(&steered, target, decision.airspace(&self.zones)));
         let schedule = &mut self.track(&drone.id, now).schedule;
         if steered != *drone {
             schedule.make_due(now.steady_sec);
@@ -380,9 +355,7 @@ impl Simulator {
         let Some(ticks) = schedule.ticks(course, now.steady_sec) else {
             return Progress::NotDue;
         };
-        let next = self
-            .flight
-            .step(&steered, target, decision.airspace(&self.zones), ticks, now.unix_sec);
+        let next = self.flight.step(&steered, target, decision.airspace(&self.zones), ticks, now.unix_sec);
         let mut next = next.unwrap_or(steered);
         next.note_parking(drone, &self.zones);
         if next == *drone {
@@ -395,9 +368,7 @@ impl Simulator {
     fn next_course(&self, drone: &Drone, now: Now) -> Option<Course> {
         self.report_sec?;
         let (steered, target, decision) = self.apply_mission_rule(drone, now);
-        self.flight
-            .course(drone, target, decision.airspace(&self.zones))
-            .filter(|_| steered == *drone)
+        self.flight.course(drone, target, decision.airspace(&self.zones)).filter(|_| steered == *drone)
     }
 
     /// The record after the mission rule and the queue at its charger, where the drone flies, and why.
@@ -407,9 +378,7 @@ impl Simulator {
         // A shared slot belongs to one stay of a drone at the point. A drone that was sent elsewhere or came
         // again must take a new slot.
         let place = place.filter(|place| self.slots.is_none() || place.is_of(drone, now.unix_sec));
-        let steering = self
-            .flight
-            .steering(drone, self.legs.order(drone), &self.zones, now.unix_sec);
+        let steering = self.flight.steering(drone, self.legs.order(drone), &self.zones, now.unix_sec);
         let placed = steering
             .diverted
             .unwrap_or_else(|| drone.placed(place.filter(|_| chargers::stands_at_charger(drone, &self.zones))));
@@ -509,11 +478,7 @@ impl Simulator {
         (track.version, track.next_check_sec) = (Some(version.clone()), track.schedule.due_sec());
         self.stored_due_sec.push(due_sec);
         self.publish(&step.to, now);
-        self.roster.put(Versioned {
-            value: step.to,
-            version,
-            key: step.from.key,
-        });
+        self.roster.put(Versioned { value: step.to, version, key: step.from.key });
     }
 
     /// Records a write of unknown outcome.
@@ -549,9 +514,7 @@ impl Simulator {
         let published_sec = track.published_sec;
         // After a restart, the record says when the drone was last seen.
         let seen_sec = published_sec.or_else(|| Some(now.steady_sec - (now.unix_sec - drone.seen_at?).abs()));
-        let heartbeat_sec = track
-            .schedule
-            .next_due_sec(seen_sec.unwrap_or(now.steady_sec), repeat_sec);
+        let heartbeat_sec = track.schedule.next_due_sec(seen_sec.unwrap_or(now.steady_sec), repeat_sec);
         if now.steady_sec >= heartbeat_sec {
             let to = self.with_report_times(drone.clone(), now);
             return Some(Step { from: found, to });
@@ -572,9 +535,7 @@ impl Simulator {
     fn record_slot_wait(&self, step: &Step, now: Now) {
         let had_slot = step.from.value.charge_queue == Some(0);
         if let (Some(0), Some(since), false) = (step.to.charge_queue, step.to.charge_since, had_slot) {
-            self.metrics
-                .charge_wait_seconds
-                .observe((now.unix_sec - since).max(0.0));
+            self.metrics.charge_wait_seconds.observe((now.unix_sec - since).max(0.0));
         }
     }
 
@@ -610,10 +571,7 @@ impl Simulator {
 
     /// The report that the pulse asks for, if one is due.
     async fn early_report(&mut self, now: Now) -> Result<Option<Step>, KvError> {
-        let chosen = self
-            .pulse
-            .as_ref()
-            .and_then(|pulse| pulse.choose(self.roster.drones(), now));
+        let chosen = self.pulse.as_ref().and_then(|pulse| pulse.choose(self.roster.drones(), now));
         let Some(from) = chosen.and_then(|drone| self.roster.get(&drone.id)).cloned() else {
             return Ok(None);
         };
@@ -646,9 +604,5 @@ impl Simulator {
 #[expect(clippy::cast_precision_loss, reason = "a fleet has thousands of drones, not 2^52")]
 fn mean(values: impl ExactSizeIterator<Item = f64>) -> f64 {
     let count = values.len();
-    if count == 0 {
-        0.0
-    } else {
-        values.sum::<f64>() / count as f64
-    }
+    if count == 0 { 0.0 } else { values.sum::<f64>() / count as f64 }
 }

@@ -89,11 +89,7 @@ impl BoardEntry {
     }
 
     fn turn(&self) -> Turn<'_> {
-        Turn {
-            can_wait: self.can_wait,
-            since: self.since,
-            drone: &self.drone,
-        }
+        Turn { can_wait: self.can_wait, since: self.since, drone: &self.drone }
     }
 }
 
@@ -189,10 +185,7 @@ impl Slots {
     pub fn see<'a>(&mut self, fleet: impl Iterator<Item = &'a Versioned<Drone>>, zones: &ZonesConfig, unix_sec: f64) {
         self.locals.clear();
         let mut unknown_writes = std::mem::take(&mut self.unknown_writes);
-        for Versioned {
-            value: drone, version, ..
-        } in fleet
-        {
+        for Versioned { value: drone, version, .. } in fleet {
             if let Some(replaced) = unknown_writes.remove(&drone.id).filter(|replaced| replaced == version) {
                 self.unknown_writes.insert(drone.id.clone(), replaced);
             }
@@ -241,15 +234,8 @@ impl Slots {
     /// the drones of other processes that have left, with their times of arrival.
     pub fn changes(&mut self, boards: &Boards, gone: &[(String, f64)]) -> Vec<Change> {
         self.mark_unrecorded_slots_unknown(boards);
-        let ours = self
-            .locals
-            .values()
-            .filter(|local| local.since.is_some() && !local.needs_no_slot);
-        let keys: BTreeSet<String> = boards
-            .keys()
-            .cloned()
-            .chain(ours.map(|local| local.board.clone()))
-            .collect();
+        let ours = self.locals.values().filter(|local| local.since.is_some() && !local.needs_no_slot);
+        let keys: BTreeSet<String> = boards.keys().cloned().chain(ours.map(|local| local.board.clone())).collect();
         let none = (None, Board::default());
         let mut changes = Vec::new();
         for key in keys {
@@ -263,20 +249,14 @@ impl Slots {
             }
             // From here on the swap may take effect, whatever its reported outcome.
             for before in &board.standing {
-                if !standing
-                    .iter()
-                    .any(|after| after.slot && after.is(&before.drone, before.since))
-                {
+                if !standing.iter().any(|after| after.slot && after.is(&before.drone, before.since)) {
                     self.held.remove(&before.drone);
                 }
             }
             changes.push(Change {
                 key,
                 from: version.clone(),
-                to: Board {
-                    changes: board.changes.wrapping_add(1),
-                    standing,
-                },
+                to: Board { changes: board.changes.wrapping_add(1), standing },
             });
         }
         changes
@@ -288,10 +268,7 @@ impl Slots {
         if std::mem::replace(&mut self.has_read_boards, true) {
             return;
         }
-        let given = boards
-            .values()
-            .flat_map(|(_, board)| &board.standing)
-            .filter(|entry| entry.slot);
+        let given = boards.values().flat_map(|(_, board)| &board.standing).filter(|entry| entry.slot);
         for entry in given {
             if let Some(local) = self.locals.get(&entry.drone).filter(|local| !local.has_slot_in_record) {
                 self.unknown_writes.insert(entry.drone.clone(), local.version.clone());
@@ -304,26 +281,18 @@ impl Slots {
         let mut standing = board.standing.clone();
         standing.retain(|entry| {
             if self.part.holds(&entry.drone) {
-                self.local(key, &entry.drone)
-                    .is_some_and(|local| local.since == Some(entry.since))
+                self.local(key, &entry.drone).is_some_and(|local| local.since == Some(entry.since))
             } else {
                 !gone.iter().any(|(drone, since)| entry.is(drone, *since))
             }
         });
-        for (drone, local) in self
-            .locals
-            .iter()
-            .filter(|(_, local)| local.board == key && !local.needs_no_slot)
-        {
+        for (drone, local) in self.locals.iter().filter(|(_, local)| local.board == key && !local.needs_no_slot) {
             let Some(since) = local.since else { continue };
             match standing.iter_mut().find(|entry| entry.drone == *drone) {
                 Some(entry) => entry.can_wait = local.can_wait,
-                None => standing.push(BoardEntry {
-                    drone: drone.clone(),
-                    since,
-                    can_wait: local.can_wait,
-                    slot: false,
-                }),
+                None => {
+                    standing.push(BoardEntry { drone: drone.clone(), since, can_wait: local.can_wait, slot: false })
+                }
             }
         }
         standing.sort_by(|a, b| a.turn().compare(&b.turn()));
@@ -350,9 +319,7 @@ impl Slots {
 
     /// The local drone `id`, if it stands at the charge point of `key` and needs to charge.
     fn local(&self, key: &str, id: &str) -> Option<&LocalDrone> {
-        self.locals
-            .get(id)
-            .filter(|local| local.board == key && !local.needs_no_slot)
+        self.locals.get(id).filter(|local| local.board == key && !local.needs_no_slot)
     }
 
     /// Records a successful swap.
@@ -378,11 +345,7 @@ impl Slots {
         });
         let place = |(drone, local): (&String, &LocalDrone)| {
             let since = local.since.unwrap_or(unix_sec);
-            let queue = if local.needs_no_slot {
-                0
-            } else {
-                self.queue(drone, local, since, boards)
-            };
+            let queue = if local.needs_no_slot { 0 } else { self.queue(drone, local, since, boards) };
             (drone.clone(), Place { since, queue })
         };
         self.locals.iter().map(place).collect()
@@ -390,15 +353,8 @@ impl Slots {
 
     fn queue(&self, drone: &str, local: &LocalDrone, since: f64, boards: &Boards) -> u32 {
         let standing = boards.get(&local.board).map_or(&[][..], |(_, board)| &board.standing);
-        let turn = Turn {
-            can_wait: local.can_wait,
-            since,
-            drone,
-        };
-        let before = standing
-            .iter()
-            .filter(|entry| entry.turn().compare(&turn).is_lt())
-            .count();
+        let turn = Turn { can_wait: local.can_wait, since, drone };
+        let before = standing.iter().filter(|entry| entry.turn().compare(&turn).is_lt()).count();
         let has_slot = standing.iter().any(|entry| entry.slot && entry.is(drone, since));
         if before < local.slots && has_slot && self.is_held(drone, since) {
             return 0;

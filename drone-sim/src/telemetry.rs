@@ -97,12 +97,7 @@ impl Telemetry {
     /// An empty queue of at most `max` events.
     #[must_use]
     pub fn new(max: usize, metrics: FleetMetrics) -> Arc<Self> {
-        Arc::new(Self {
-            queue: Mutex::default(),
-            max,
-            added: Notify::new(),
-            metrics,
-        })
+        Arc::new(Self { queue: Mutex::default(), max, added: Notify::new(), metrics })
     }
 
     /// Adds an event; drops the oldest when there are too many.
@@ -196,9 +191,7 @@ impl Telemetry {
                 tracing::warn!(waiting = self.len() + again.len(), "cannot publish events; retrying");
             }
             self.requeue(again);
-            shutdown
-                .sleep(backoff.next_delay().mul_f64(rng.random_range(0.5..1.5)))
-                .await;
+            shutdown.sleep(backoff.next_delay().mul_f64(rng.random_range(0.5..1.5))).await;
         }
     }
 
@@ -238,9 +231,7 @@ impl Telemetry {
     }
 
     fn update_gauge(&self, queue: &VecDeque<Event>) {
-        self.metrics
-            .events_waiting
-            .set(i64::try_from(queue.len()).unwrap_or(i64::MAX));
+        self.metrics.events_waiting.set(i64::try_from(queue.len()).unwrap_or(i64::MAX));
     }
 
     fn queue(&self) -> MutexGuard<'_, VecDeque<Event>> {
@@ -324,10 +315,7 @@ mod tests {
     async fn the_newest_events_survive_an_outage_in_order() {
         let metrics = FleetMetrics::new(&Metrics::new("test"));
         let telemetry = Telemetry::new(3, metrics.clone());
-        let bus = Arc::new(Flaky {
-            bus: InProcess::new(),
-            up: AtomicBool::new(false),
-        });
+        let bus = Arc::new(Flaky { bus: InProcess::new(), up: AtomicBool::new(false) });
         let topic = Topic::work("updates");
         let mut subscription = bus.subscribe(&topic, 10).await;
         let shutdown = Shutdown::new();
@@ -349,10 +337,7 @@ mod tests {
         }
         bus.up.store(true, Ordering::SeqCst);
         for number in 3..=5 {
-            let delivery = tokio::time::timeout(Duration::from_secs(10), subscription.next())
-                .await
-                .unwrap()
-                .unwrap();
+            let delivery = tokio::time::timeout(Duration::from_secs(10), subscription.next()).await.unwrap().unwrap();
             let body: DroneUpdate = serde_json::from_slice(&delivery.body).unwrap();
             assert_eq!(body, update(number));
             delivery.ack().await;
@@ -363,9 +348,6 @@ mod tests {
         }
         assert!(telemetry.is_empty());
         shutdown.stop();
-        tokio::time::timeout(Duration::from_secs(5), publisher)
-            .await
-            .unwrap()
-            .unwrap();
+        tokio::time::timeout(Duration::from_secs(5), publisher).await.unwrap().unwrap();
     }
 }

@@ -12,41 +12,17 @@ const ORDERGEN_ABOUT: &str = "Send synthetic orders, like the program of that na
 
 /// How the help groups long lists of commands.
 pub const COMMAND_GROUPS: &[CommandGroup] = &[
-    CommandGroup::new(
-        "dronedispatch",
-        "Run",
-        &["up", "ordergen", "receive", "simulate", "bench"],
-    ),
-    CommandGroup::new(
-        "dronedispatch",
-        "Key-value store",
-        &["kv", "ring", "steps", "check", "new-cluster-id"],
-    ),
-    CommandGroup::new(
-        "dronedispatch",
-        "Deliveries",
-        &["fleet", "city", "webhooks", "workflow"],
-    ),
-    CommandGroup::new(
-        "dronedispatch",
-        "Monitoring",
-        &["top", "alerts", "doctor", "slo", "slo-watch"],
-    ),
+    CommandGroup::new("dronedispatch", "Run", &["up", "ordergen", "receive", "simulate", "bench"]),
+    CommandGroup::new("dronedispatch", "Key-value store", &["kv", "ring", "steps", "check", "new-cluster-id"]),
+    CommandGroup::new("dronedispatch", "Deliveries", &["fleet", "city", "webhooks", "workflow"]),
+    CommandGroup::new("dronedispatch", "Monitoring", &["top", "alerts", "doctor", "slo", "slo-watch"]),
     CommandGroup::new(
         "dronedispatch",
         "Administration",
         &["backup", "restore", "key", "certs", "audit", "completions", "help"],
     ),
-    CommandGroup::new(
-        "dronedispatch kv",
-        "Keys",
-        &["get", "put", "cas", "incr", "del", "scan", "count", "watch"],
-    ),
-    CommandGroup::new(
-        "dronedispatch kv",
-        "Coordination",
-        &["lock", "locks", "elect", "leader", "register"],
-    ),
+    CommandGroup::new("dronedispatch kv", "Keys", &["get", "put", "cas", "incr", "del", "scan", "count", "watch"]),
+    CommandGroup::new("dronedispatch kv", "Coordination", &["lock", "locks", "elect", "leader", "register"]),
     CommandGroup::new("dronedispatch kv", "Other", &["explain", "help"]),
     CommandGroup::new(
         "dronedispatch webhooks",
@@ -64,16 +40,8 @@ pub const COMMAND_GROUPS: &[CommandGroup] = &[
         "Definitions",
         &["check", "schema", "store", "definitions", "triggers"],
     ),
-    CommandGroup::new(
-        "dronedispatch workflow",
-        "Control",
-        &["start", "decide", "cancel", "retry", "skip", "delete"],
-    ),
-    CommandGroup::new(
-        "dronedispatch workflow",
-        "Inspect",
-        &["list", "watch", "status", "step", "items", "approvals"],
-    ),
+    CommandGroup::new("dronedispatch workflow", "Control", &["start", "decide", "cancel", "retry", "skip", "delete"]),
+    CommandGroup::new("dronedispatch workflow", "Inspect", &["list", "watch", "status", "step", "items", "approvals"]),
     CommandGroup::new("dronedispatch workflow", "Other", &["export", "erase", "help"]),
 ];
 

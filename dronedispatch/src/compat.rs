@@ -9,9 +9,6 @@ use crate::chaos::switch::Switch;
 #[doc(hidden)]
 impl From<Arc<Vec<Arc<Switch>>>> for Switches {
     fn from(fixed: Arc<Vec<Arc<Switch>>>) -> Self {
-        Self {
-            fixed: Arc::unwrap_or_clone(fixed),
-            growth: None,
-        }
+        Self { fixed: Arc::unwrap_or_clone(fixed), growth: None }
     }
 }

@@ -134,12 +134,8 @@ fn completions(shell: clap_complete::Shell) -> Vec<u8> {
 
 fn run_up(args: &UpArgs) -> anyhow::Result<()> {
     allocator::disable_huge_pages();
-    let common = CommonArgs {
-        worker_threads: None,
-        log: args.log.clone(),
-        log_format: args.log_format,
-        check_health: false,
-    };
+    let common =
+        CommonArgs { worker_threads: None, log: args.log.clone(), log_format: args.log_format, check_health: false };
     if let Err(error) = service::logging::internal::init_queued(&common, Box::new(status::log_writer())) {
         exit_with(&error.to_string());
     }
@@ -165,14 +161,8 @@ mod tests {
         let plain = parse(&["dronedispatch", "--drones", "7"]);
         assert!(plain.command.is_none());
         assert_eq!(plain.up.drones, 7);
-        let Some(Command::Up(up)) = parse(&["dronedispatch", "up", "--drones", "7"]).command else {
-            panic!("up")
-        };
-        assert_eq!(
-            (up.drones, up.gateways, up.chaos),
-            (7, 3, false),
-            "nothing can be broken by default"
-        );
+        let Some(Command::Up(up)) = parse(&["dronedispatch", "up", "--drones", "7"]).command else { panic!("up") };
+        assert_eq!((up.drones, up.gateways, up.chaos), (7, 3, false), "nothing can be broken by default");
         assert!(parse(&["dronedispatch", "--chaos"]).up.chaos && parse(&["dronedispatch", "--chaos=1"]).up.chaos);
         let bench = parse(&["dronedispatch", "bench", "kv", "--url", "http://127.0.0.1:9000"]).command;
         assert!(matches!(bench, Some(Command::Bench(Bench::Kv(args))) if args.url.is_some()));
@@ -186,11 +176,7 @@ mod tests {
 
     #[test]
     fn completions_know_every_command() {
-        for shell in [
-            clap_complete::Shell::Bash,
-            clap_complete::Shell::Zsh,
-            clap_complete::Shell::Fish,
-        ] {
+        for shell in [clap_complete::Shell::Bash, clap_complete::Shell::Zsh, clap_complete::Shell::Fish] {
             let text = String::from_utf8(completions(shell)).unwrap();
             for command in Cli::command().get_subcommands() {
                 assert!(text.contains(command.get_name()), "{shell}: {}", command.get_name());

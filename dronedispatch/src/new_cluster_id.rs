@@ -26,10 +26,7 @@ pub(crate) fn main(args: &Args) -> anyhow::Result<()> {
     let mut files = BTreeSet::new();
     for path in &args.paths {
         let found = databases_at(path).with_context(|| format!("cannot read {path:?}"))?;
-        ensure!(
-            !found.is_empty(),
-            "{path:?}: no kvstore database; expected a DB_FILE or its folder"
-        );
+        ensure!(!found.is_empty(), "{path:?}: no kvstore database; expected a DB_FILE or its folder");
         files.extend(found);
     }
     // All are opened first, so that a running node leaves the others unchanged.
@@ -38,15 +35,10 @@ pub(crate) fn main(args: &Args) -> anyhow::Result<()> {
     let id = args.id.unwrap_or_else(|| ClusterId::Copied(rand::random()));
     let mut notes = std::io::stderr();
     for (file, node) in files.iter().zip(nodes) {
-        let before = node
-            .set_cluster(id)?
-            .map_or_else(|| "no id".to_owned(), |id| id.to_string());
+        let before = node.set_cluster(id)?.map_or_else(|| "no id".to_owned(), |id| id.to_string());
         writeln!(notes, "{}: {before} -> {id}", file.display())?;
     }
-    writeln!(
-        notes,
-        "If the cluster has further nodes, run this command on them with --id {id}"
-    )?;
+    writeln!(notes, "If the cluster has further nodes, run this command on them with --id {id}")?;
     Ok(writeln!(std::io::stdout(), "{id}")?)
 }
 

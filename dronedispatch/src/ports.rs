@@ -76,11 +76,7 @@ impl Listeners {
 
 fn address(ip: IpAddr, port_base: u16, offset: u16) -> SocketAddr {
     // Base 0 means any free port, for each service.
-    let port = if port_base == 0 {
-        0
-    } else {
-        port_base.saturating_add(offset)
-    };
+    let port = if port_base == 0 { 0 } else { port_base.saturating_add(offset) };
     SocketAddr::new(ip, port)
 }
 
@@ -118,10 +114,7 @@ mod tests {
             return; // no port base puts lb there
         }
         // Other ports may be taken too, but the first error must be helpful in any case.
-        let error = Listeners::open([127, 0, 0, 1].into(), port - ports::LB.offset, 1)
-            .await
-            .unwrap_err()
-            .to_string();
+        let error = Listeners::open([127, 0, 0, 1].into(), port - ports::LB.offset, 1).await.unwrap_err().to_string();
         assert!(error.contains("--port-base") && error.contains("taken"), "{error}");
     }
 
@@ -130,10 +123,7 @@ mod tests {
         for _ in 0..20 {
             let taken = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let port = taken.local_addr().unwrap().port();
-            let Some(base) = port
-                .checked_sub(ports::DISTRIBUTOR.offset)
-                .filter(|base| *base <= 64_000)
-            else {
+            let Some(base) = port.checked_sub(ports::DISTRIBUTOR.offset).filter(|base| *base <= 64_000) else {
                 continue;
             };
             // Another port may be taken by chance.

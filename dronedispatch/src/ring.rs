@@ -69,10 +69,7 @@ impl RingClient {
         };
         let responses = join_all(self.kv_urls.iter().map(ask)).await;
         let number = |response: &anyhow::Result<Reported>| response.as_ref().ok().map(|seen| seen.status.number);
-        let newest = responses
-            .into_iter()
-            .max_by_key(number)
-            .context("there is no kvfront")?;
+        let newest = responses.into_iter().max_by_key(number).context("there is no kvfront")?;
         newest.context("no kvfront reports the ring")
     }
 
@@ -81,11 +78,7 @@ impl RingClient {
     /// # Errors
     /// kvfront's reason, or it did not respond.
     pub async fn change(&self, from: &Reported, nodes: Vec<NodeEntry>) -> anyhow::Result<RingStatus> {
-        let body = RingBody {
-            nodes: Some(nodes),
-            rf: None,
-            if_number: Some(from.status.number),
-        };
+        let body = RingBody { nodes: Some(nodes), rf: None, if_number: Some(from.status.number) };
         let url = format!("{}/ring", from.kv_url);
         read(self.client.request(Method::PUT, url).json(&body)).await
     }

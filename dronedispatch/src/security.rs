@@ -54,28 +54,21 @@ pub(crate) fn access(args: &UpArgs, kv_url: &str) -> anyhow::Result<Access> {
 pub(crate) async fn print_login(args: &UpArgs, access: &Access, lb_url: &str) {
     // Browsers keep the cookie only from their own machine, or over HTTPS.
     let is_local = args.bind.is_loopback() || args.bind.is_unspecified();
-    let page = if is_local {
-        lb_url.to_owned()
-    } else {
-        lb_url.replace("http:", "https:")
-    };
+    let page = if is_local { lb_url.to_owned() } else { lb_url.replace("http:", "https:") };
     match access.login_token().await {
         Ok(None) => return,
         // Browsers do not send what follows `#`, so no proxy logs it.
-        Ok(Some(token)) => status::say(&format!(
-            "  log in     {page}/dashboard#login={token}   (once, within 10 minutes)"
-        )),
+        Ok(Some(token)) => {
+            status::say(&format!("  log in     {page}/dashboard#login={token}   (once, within 10 minutes)"))
+        }
         Err(error) => status::say_error(&format!("cannot create a login link: {}", error.detail)),
     }
     if !is_local && !is_set("LB_CERT") && !access.tls().is_mutual() {
         status::say("             this needs HTTPS: set LB_CERT and LB_KEY, or put a proxy in front");
     }
     let file = args.data_dir.join(SECRET_FILE_NAME);
-    let secret = if is_set("SECRET") || is_set("SECRET_FILE") {
-        String::new()
-    } else {
-        format!("SECRET_FILE={file:?} ")
-    };
+    let secret =
+        if is_set("SECRET") || is_set("SECRET_FILE") { String::new() } else { format!("SECRET_FILE={file:?} ") };
     status::say(&format!(
         "  keys       {secret}dronedispatch key create NAME --role customer --tenant NAME --url {lb_url}"
     ));

@@ -85,11 +85,7 @@ pub fn say(line: &str) {
 
 /// The stream of the banner and the status.
 fn console() -> Box<dyn io::Write + Send> {
-    if *HAS_ACCESS_LOG {
-        Box::new(io::stderr())
-    } else {
-        Box::new(io::stdout())
-    }
+    if *HAS_ACCESS_LOG { Box::new(io::stderr()) } else { Box::new(io::stdout()) }
 }
 
 fn can_show_live() -> bool {
@@ -181,14 +177,7 @@ fn describe_change(ring: &RingStatus) -> Option<String> {
 }
 
 async fn figures(client: &http_client::Client, url: &str) -> Result<Value, http_client::Error> {
-    client
-        .get(url)
-        .timeout(ASK_TIMEOUT)
-        .send()
-        .await?
-        .success()?
-        .json()
-        .await
+    client.get(url).timeout(ASK_TIMEOUT).send().await?.success()?.json().await
 }
 
 /// The line for one answer of `/stats`.
@@ -206,10 +195,7 @@ fn describe(stats: &Value) -> String {
         }
     }
     if let Some(fleet) = stats["fleet"].as_object() {
-        let states: Vec<_> = fleet
-            .iter()
-            .map(|(state, drones)| format!("{drones} {state}"))
-            .collect();
+        let states: Vec<_> = fleet.iter().map(|(state, drones)| format!("{drones} {state}")).collect();
         if !states.is_empty() {
             let _ = write!(line, "  |  drones: {}", states.join(", "));
         }
@@ -254,10 +240,7 @@ mod tests {
             "deliveries": {"pending": 2, "assigned": 1, "in_flight": 3, "delivered": 40, "failed": 1, "cancelled": 0},
             "fleet": {"busy": 4, "idle": 14},
         });
-        assert_eq!(
-            describe(&stats),
-            "orders: 2 waiting, 4 flying, 40 delivered, 1 failed  |  drones: 4 busy, 14 idle"
-        );
+        assert_eq!(describe(&stats), "orders: 2 waiting, 4 flying, 40 delivered, 1 failed  |  drones: 4 busy, 14 idle");
         let line = describe(&json!({"fleet": {"\u{1b}[2J": 1}}));
         assert!(line.ends_with("drones: 1 \\u001b[2J"), "{line}");
         assert_eq!(describe(&json!({})), "orders: 0 waiting, 0 flying, 0 delivered");

@@ -60,19 +60,11 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
     }
     let fourth = kv::open_fourth(args).await?;
     let (lb_url, kv_url) = (url(&listeners.rest.lb)?, url(&listeners.kvfront)?);
-    let stats_url = format!(
-        "{}/stats",
-        url(listeners
-            .rest
-            .gateways
-            .first()
-            .context("at least one gateway is required")?)?
-    );
+    let stats_url =
+        format!("{}/stats", url(listeners.rest.gateways.first().context("at least one gateway is required")?)?);
     let store_urls = listeners.kvstores.iter().map(url).collect::<Result<Vec<_>, _>>()?;
     // Only the services of this process use the second kvfront, so it needs no fixed port.
-    let second_front = chaos::control::open()
-        .await
-        .context("cannot open a port for the second kvfront")?;
+    let second_front = chaos::control::open().await.context("cannot open a port for the second kvfront")?;
     let kv_urls = format!("{kv_url},{}", url(&second_front)?);
     let access = security::access(args, &kv_urls)?;
     let bus_stop = Shutdown::new();
@@ -88,20 +80,12 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
         None => InProcess::with_shutdown(bus_stop.token()),
     };
     let client = Client::new(access.credentials(), Options::new(ASK_TIMEOUT, ASK_TIMEOUT));
-    let mut board = if args.chaos {
-        Some(Switchboard::open().await?)
-    } else {
-        None
-    };
+    let mut board = if args.chaos { Some(Switchboard::open().await?) } else { None };
     let bus = match &mut board {
         Some(board) => board.switched(bus, &bus_stop),
         None => bus,
     };
-    let kv_listeners = KvListeners {
-        stores: listeners.kvstores,
-        fourth,
-        fronts: [listeners.kvfront, second_front],
-    };
+    let kv_listeners = KvListeners { stores: listeners.kvstores, fourth, fronts: [listeners.kvfront, second_front] };
     if let Some(notice) = extras::NOTICE {
         status::say(notice);
     }
@@ -112,13 +96,7 @@ pub async fn up(args: &UpArgs, shutdown: Shutdown) -> anyhow::Result<()> {
 
     let kv_ready = format!("{kv_url}/ready");
     let mut state = until_end(&mut layers, &shutdown, answers(&client, &kv_ready)).await?;
-    let services = Services {
-        kv_url: &kv_urls,
-        lb_url: &lb_url,
-        bus: &bus,
-        bus_stop: &bus_stop,
-        access: &access,
-    };
+    let services = Services { kv_url: &kv_urls, lb_url: &lb_url, bus: &bus, bus_stop: &bus_stop, access: &access };
     if state.is_running() && !args.kv_only && is_half_restored(&client, &kv_url).await {
         state = SystemState::HalfRestored;
     }
@@ -189,9 +167,7 @@ impl Switchboard {
         Ok(Self {
             switches: Vec::new(),
             growth: None,
-            control: Control::open()
-                .await
-                .context("cannot open a port for CHAOS (--chaos)")?,
+            control: Control::open().await.context("cannot open a port for CHAOS (--chaos)")?,
         })
     }
 
@@ -207,13 +183,8 @@ impl Switchboard {
     async fn gated(&self, switch: &Switch, kv_urls: &str, stop: &Shutdown) -> anyhow::Result<String> {
         let mut gated = Vec::new();
         for kv_url in kv_urls.split(',') {
-            let kv = kv_url
-                .trim_start_matches("http://")
-                .parse()
-                .context("invalid address of kvfront")?;
-            let listener = chaos::control::open()
-                .await
-                .context("cannot open a port for CHAOS (--chaos)")?;
+            let kv = kv_url.trim_start_matches("http://").parse().context("invalid address of kvfront")?;
+            let listener = chaos::control::open().await.context("cannot open a port for CHAOS (--chaos)")?;
             gated.push(url(&listener)?);
             tokio::spawn(chaos::gate::keep(listener, kv, switch.outward(), stop.child()));
         }
@@ -229,10 +200,7 @@ impl Switchboard {
 
     fn serve(self) -> Layer {
         let mut layer = Layer::new();
-        let switches = Switches {
-            fixed: self.switches,
-            growth: self.growth,
-        };
+        let switches = Switches { fixed: self.switches, growth: self.growth };
         layer.start("chaos", |stop| Box::pin(self.control.serve(switches, stop)));
         layer
     }
@@ -277,18 +245,9 @@ impl Services<'_> {
         mut board: Option<&mut Switchboard>,
     ) -> anyhow::Result<Vec<Layer>> {
         // Without simulated drones, the real ones must not be limited by their number.
-        let pool = if args.drones == 0 {
-            drone_sim::DRONE_POOL_LIMIT
-        } else {
-            args.drones
-        };
+        let pool = if args.drones == 0 { drone_sim::DRONE_POOL_LIMIT } else { args.drones };
         let drones = || ("--drone-pool-max", OsString::from(pool.to_string()));
-        let gateway_urls = listeners
-            .gateways
-            .iter()
-            .map(url)
-            .collect::<Result<Vec<_>, _>>()?
-            .join(",");
+        let gateway_urls = listeners.gateways.iter().map(url).collect::<Result<Vec<_>, _>>()?.join(",");
 
         let mut workers = Layer::new();
         let names = ("dispatcher".to_owned(), "dispatcher");
@@ -330,15 +289,10 @@ impl Services<'_> {
         }
         let (distributors, mut routes) = self.start_optional(args, listeners.distributor, listeners.workflow)?;
         if let Some(board) = board {
-            board.add_drone(
-                self.access.kv(self.kv_url, kv_client::Options::default())?,
-                self.bus_stop,
-            );
+            board.add_drone(self.access.kv(self.kv_url, kv_client::Options::default())?, self.bus_stop);
             // lb reaches the switches without a gateway. Otherwise nobody could restart a gateway after all were
             // stopped.
-            let listener = chaos::control::open()
-                .await
-                .context("cannot open a port for CHAOS (--chaos)")?;
+            let listener = chaos::control::open().await.context("cannot open a port for CHAOS (--chaos)")?;
             let route = lb::PathRoute::parse(&format!("/chaos={}", url(&listener)?));
             routes.push(route.map_err(anyhow::Error::msg)?);
             let mut config: gateway::Config = settings("gateway", [("--kv-url", OsString::from(self.kv_url))])?;
@@ -347,27 +301,19 @@ impl Services<'_> {
             gateways.start("switches", |stop| gateway::run_switches(config, listener, stop));
         }
         let mut entrance = Layer::new();
-        let mut config: lb::Config = settings(
-            "lb",
-            [("--target-url", gateway_urls.into()), ("--kv-url", self.kv_url.into())],
-        )?;
+        let mut config: lb::Config =
+            settings("lb", [("--target-url", gateway_urls.into()), ("--kv-url", self.kv_url.into())])?;
         config.door = door(args, None);
         // Routes that the user configured take precedence, because the first route for a prefix wins.
         config.routes.extend(routes);
-        let parts = lb::Parts {
-            access_log: Box::new(Above(std::io::stdout())),
-            ..lb::Parts::new(&config)
-        };
+        let parts = lb::Parts { access_log: Box::new(Above(std::io::stdout())), ..lb::Parts::new(&config) };
         entrance.start("lb", |stop| lb::run_with(config, listeners.lb, stop, parts));
 
         let mut orders = Layer::new();
         if args.orders == Orders::Bursty {
             let mut config: ordergen::Config = settings("ordergen", [("--lb-url", self.lb_url.into())])?;
             config.secret = args.door.security.secret.clone();
-            config.client = ClientArgs {
-                api_key: None,
-                tls: args.door.security.tls.clone(),
-            };
+            config.client = ClientArgs { api_key: None, tls: args.door.security.tls.clone() };
             // With TOTAL set the generator ends by itself. The rest must go on.
             orders.start("ordergen", |stop| {
                 Box::pin(async move {
@@ -404,10 +350,8 @@ async fn until_end(
     shutdown: &Shutdown,
     work: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<SystemState> {
-    let ends = layers
-        .iter_mut()
-        .filter(|layer| !layer.running.is_empty())
-        .map(|layer| Box::pin(layer.running.join_next()));
+    let ends =
+        layers.iter_mut().filter(|layer| !layer.running.is_empty()).map(|layer| Box::pin(layer.running.join_next()));
     tokio::select! {
         (ended, ..) = futures_util::future::select_all(ends) => Ok(match ended {
             Some(Ok((name, result))) => SystemState::ServiceEnded(name, result),
@@ -444,28 +388,18 @@ async fn node_urls(ring: Option<&RingClient>, first: Vec<String>) -> Vec<String>
 /// Prints the addresses of the system.
 fn print_addresses(args: &UpArgs, lb_url: &str, kv_url: &str, store_urls: &[String]) {
     let bus = args.rabbit_url.as_ref().map_or("in process", |_| "RabbitMQ");
-    status::say(&format!(
-        "DroneDispatch is up: {} drones, {} gateways, bus {bus}",
-        args.drones, args.gateways
-    ));
+    status::say(&format!("DroneDispatch is up: {} drones, {} gateways, bus {bus}", args.drones, args.gateways));
     status::say(&format!("  dashboard  {lb_url}/dashboard"));
     status::say(&format!("  API        {lb_url}/deliveries"));
     status::say(&format!(
         "  KV         {kv_url}/kv/zones_config   (nodes: {})",
         args.etcd().unwrap_or_else(|| store_urls.join(" "))
     ));
-    let what = if args.etcd().is_some() {
-        "webhooks and workflows; all else is in etcd"
-    } else {
-        "delete it to start over"
-    };
+    let what =
+        if args.etcd().is_some() { "webhooks and workflows; all else is in etcd" } else { "delete it to start over" };
     status::say(&format!("  data       {}   ({what})", args.data_dir.display()));
     if args.chaos {
-        let who = if args.door.security.is_on() {
-            "operators"
-        } else {
-            "anyone with access to the dashboard"
-        };
+        let who = if args.door.security.is_on() { "operators" } else { "anyone with access to the dashboard" };
         status::say(&format!("  CHAOS      {who} can stop, pause and wipe these services"));
     }
 }

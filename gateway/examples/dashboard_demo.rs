@@ -40,9 +40,7 @@ async fn fly(kv: FakeKv, shutdown: Shutdown) {
     let mut fleet: Vec<Drone> = (1..=DRONES).map(|number| Drone::new(number, &zones)).collect();
     for (index, drone) in fleet.iter_mut().enumerate().skip(9) {
         let changed = match index {
-            9 | 10 => drone
-                .charge(None)
-                .map(|drone| drone.moved(drone.pos, 24.0 + f64::from(seed % 30), true)),
+            9 | 10 => drone.charge(None).map(|drone| drone.moved(drone.pos, 24.0 + f64::from(seed % 30), true)),
             11 => drone.retire(),
             12..=14 => drone.retire().and_then(|drone| drone.retired(95.0)),
             _ => Ok(drone.clone()),
@@ -72,9 +70,7 @@ fn step(kv: &FakeKv, zones: &ZonesConfig, drone: &mut Drone, order: &mut Option<
     let current = match order.take() {
         Some(current) => current,
         None => {
-            let fresh = an_order(zones, seed, now)
-                .assign(&drone.id, now)
-                .expect("it is pending");
+            let fresh = an_order(zones, seed, now).assign(&drone.id, now).expect("it is pending");
             *drone = drone.take(&fresh.id).expect("it is idle");
             fresh.first_movement(now).expect("it is assigned")
         }

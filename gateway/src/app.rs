@@ -65,22 +65,12 @@ impl App {
         let attribution = config.tile_attribution.as_deref().unwrap_or_default();
         let pages = Pages::new(config.tiles()?, attribution, access.is_closed())?;
         let slo = Arc::new(config.slo()?);
-        let zones = Arc::new(Zones::new(
-            kv.clone(),
-            config.zones()?,
-            config.battery_per_km,
-            clock.clone(),
-        ));
+        let zones = Arc::new(Zones::new(kv.clone(), config.zones()?, config.battery_per_km, clock.clone()));
         let archive = Archive::new(&config.history, clock.clone())?.map(Arc::new);
         let stats = Arc::new(Stats::new(kv.clone(), clock.clone()));
         let observer = Arc::new(Observer::new(config.drone_silent_sec, zones.clone(), clock.clone()));
         let listing = Arc::new(Listing::new(kv.clone(), archive.clone()));
-        let drones = Arc::new(DroneReader::new(
-            kv.clone(),
-            zones.clone(),
-            observer.clone(),
-            listing.clone(),
-        ));
+        let drones = Arc::new(DroneReader::new(kv.clone(), zones.clone(), observer.clone(), listing.clone()));
         let window = Duration::from_secs_f64(config.stats_window_sec);
         let km_per_min = config.speed_base_kmh * config.time_scale / 60.0;
         let feed = Arc::new(Feed::new(config.events_viewers_max, window, km_per_min, metrics));

@@ -145,23 +145,11 @@ pub struct Config {
     pub lb_status_url: Option<String>,
 
     /// URL of RabbitMQ's management API (http://host:15672), for its queues in GET /cluster; empty omits them
-    #[arg(
-        long,
-        env = "RABBIT_MANAGEMENT_URL",
-        value_name = "URL",
-        hide_env_values = true,
-        help_heading = "Dashboard"
-    )]
+    #[arg(long, env = "RABBIT_MANAGEMENT_URL", value_name = "URL", hide_env_values = true, help_heading = "Dashboard")]
     pub rabbit_management_url: Option<String>,
 
     /// URL of the demo's fault injection API (`CHAOS=1 dronedispatch`); empty disables fault injection
-    #[arg(
-        long,
-        env = "CHAOS_URL",
-        hide_env_values = true,
-        value_name = "URL",
-        help_heading = "Dashboard"
-    )]
+    #[arg(long, env = "CHAOS_URL", hide_env_values = true, value_name = "URL", help_heading = "Dashboard")]
     pub chaos_url: Option<String>,
 
     /// Raster tiles for the dashboard's map, such as `https://HOST/{z}/{x}/{y}.png`; empty shows only the built-in map.
@@ -200,10 +188,7 @@ struct OutOfRange {
 fn grid_side(text: &str) -> Result<u32, OutOfRange> {
     match text.trim().parse() {
         Ok(side) if (1..=MAX_GRID_SIDE).contains(&side) => Ok(side),
-        _ => Err(OutOfRange {
-            least: 1,
-            most: MAX_GRID_SIDE.into(),
-        }),
+        _ => Err(OutOfRange { least: 1, most: MAX_GRID_SIDE.into() }),
     }
 }
 
@@ -225,19 +210,12 @@ fn check_optional_url(setting: &str, url: &str) -> Result<(), SettingError> {
         return Ok(());
     }
     // The URL may contain a password, so the error does not repeat it.
-    Err(SettingError::new(
-        setting,
-        "an invalid URL",
-        "http://host:port, or nothing",
-    ))
+    Err(SettingError::new(setting, "an invalid URL", "http://host:port, or nothing"))
 }
 
 impl Config {
     pub(crate) const fn energy(&self) -> EnergyModel {
-        EnergyModel {
-            battery_per_km: self.battery_per_km,
-            safety_margin_pct: self.safety_margin_pct,
-        }
+        EnergyModel { battery_per_km: self.battery_per_km, safety_margin_pct: self.safety_margin_pct }
     }
 
     /// The grid and the no-fly zones that the settings describe.
@@ -296,10 +274,7 @@ impl Program for Config {
         self.traces.validate()?;
         for (setting, url) in [
             ("LB_STATUS_URL (--lb-status-url)", &self.lb_status_url),
-            (
-                "RABBIT_MANAGEMENT_URL (--rabbit-management-url)",
-                &self.rabbit_management_url,
-            ),
+            ("RABBIT_MANAGEMENT_URL (--rabbit-management-url)", &self.rabbit_management_url),
             ("CHAOS_URL (--chaos-url)", &self.chaos_url),
         ] {
             check_optional_url(setting, url.as_deref().unwrap_or_default())?;
@@ -332,9 +307,7 @@ mod tests {
         let config: Config = try_parse_from(["gateway"]).unwrap();
         assert_eq!((config.grid_rows, config.grid_cols, config.listen.port()), (2, 2, 8000));
         config.validate().unwrap();
-        let error = try_parse_from::<Config>(["gateway", "--grid-rows", "0"])
-            .unwrap_err()
-            .to_string();
+        let error = try_parse_from::<Config>(["gateway", "--grid-rows", "0"]).unwrap_err().to_string();
         assert!(error.contains("GRID_ROWS") && error.contains("1 to 32"), "{error}");
         assert!(config.no_fly.no_fly_zones.is_empty());
         let parsed = |zones: &str| try_parse_from::<Config>(["gateway", "--no-fly-zones", zones]);
@@ -342,30 +315,18 @@ mod tests {
         config_with.validate().unwrap();
         assert_eq!(config_with.zones().unwrap().no_fly.zones()[0].vertices.len(), 3);
         let error = parsed("41.88,12.47 41.88").unwrap_err().to_string();
-        assert!(
-            error.contains("NO_FLY_ZONES") && error.contains("no_fly[0].vertices[1] is \"41.88\""),
-            "{error}"
-        );
+        assert!(error.contains("NO_FLY_ZONES") && error.contains("no_fly[0].vertices[1] is \"41.88\""), "{error}");
         let over_chargers = parsed("41.8,12.4 41.8,12.6 41.95,12.6").unwrap();
         over_chargers.validate().unwrap();
         assert_eq!(over_chargers.zones().unwrap().closed_charge_points().count(), 1);
         // Longitude first, as in GeoJSON.
-        let geojson = parsed("12.47,41.88 12.49,41.88 12.48,41.90")
-            .unwrap()
-            .validate()
-            .unwrap_err();
+        let geojson = parsed("12.47,41.88 12.49,41.88 12.48,41.90").unwrap().validate().unwrap_err();
         let error = geojson.to_string();
-        assert!(
-            error.contains("NO_FLY_ZONES") && error.contains("latitude first"),
-            "{error}"
-        );
+        assert!(error.contains("NO_FLY_ZONES") && error.contains("latitude first"), "{error}");
         let events = (config.events_interval_ms, config.events_viewers_max);
         assert_eq!(events, (100, 4_000));
         assert_eq!(
-            (
-                config.events_heartbeat_sec.to_string(),
-                config.stats_window_sec.to_string()
-            ),
+            (config.events_heartbeat_sec.to_string(), config.stats_window_sec.to_string()),
             ("10".to_owned(), "900".to_owned())
         );
         assert_eq!((config.speed_base_kmh, config.time_scale), (120.0, 28.0));

@@ -75,10 +75,7 @@ pub(crate) struct ZonedDrone {
     zone: Option<String>,
     /// What is wrong with the stored record, whose invalid values are left out. Such a drone counts as silent.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(
-        with = "String",
-        example = "battery: got null; expected a percentage, a number in [0, 100]"
-    )]
+    #[schemars(with = "String", example = "battery: got null; expected a percentage, a number in [0, 100]")]
     telemetry_error: Option<Value>,
     #[serde(flatten)]
     last_report: LastReport,
@@ -93,24 +90,14 @@ impl ZonedDrone {
         record.remove("zone");
         let zone = zone_of(&record, zones);
         let telemetry_error = record.remove(ERROR_FIELD);
-        Self {
-            record,
-            zone,
-            telemetry_error,
-            last_report,
-        }
+        Self { record, zone, telemetry_error, last_report }
     }
 
     /// A drone that has no record, with its stop if it has one.
     pub(crate) fn removed(id: &str, stop: Option<&OutOfService>) -> Self {
         let mut record = Map::from_iter([("id".to_owned(), id.into())]);
         record.extend(stop.map(|stop| ("out_of_service".to_owned(), json!(stop))));
-        Self {
-            record,
-            zone: None,
-            telemetry_error: None,
-            last_report: LastReport::default(),
-        }
+        Self { record, zone: None, telemetry_error: None, last_report: LastReport::default() }
     }
 
     /// Removes the operator's reason for a stop, which only staff may see.
@@ -134,13 +121,7 @@ impl ZonedDrone {
 
 impl DroneReader {
     pub(crate) fn new(kv: Kv, zones: Arc<Zones>, observer: Arc<Observer>, orders: Arc<Listing>) -> Self {
-        Self {
-            kv,
-            zones,
-            observer,
-            orders,
-            list: Coalesced::new(READ_INTERVAL),
-        }
+        Self { kv, zones, observer, orders, list: Coalesced::new(READ_INTERVAL) }
     }
 
     /// `GET /drones`.
@@ -149,9 +130,7 @@ impl DroneReader {
     /// 503.
     pub(crate) async fn list(&self) -> Result<Arc<DroneList>, ApiError> {
         let zones = self.zones.known();
-        self.list
-            .get(|| read(|| all_drones(&self.kv, &zones, &self.observer)))
-            .await
+        self.list.get(|| read(|| all_drones(&self.kv, &zones, &self.observer))).await
     }
 
     /// `GET /drones/{id}`.
@@ -213,10 +192,7 @@ pub(crate) fn no_drone() -> ApiError {
 
 async fn all_drones(kv: &Kv, zones: &ZonesConfig, observer: &Observer) -> Result<Arc<DroneList>, KvError> {
     let page = kv.scan_all::<Map<String, Value>>(DRONE_PREFIX, DRONES_MAX).await?;
-    let mut drones: Vec<_> = page
-        .into_good()
-        .map(|item| ZonedDrone::new(item, zones, observer))
-        .collect();
+    let mut drones: Vec<_> = page.into_good().map(|item| ZonedDrone::new(item, zones, observer)).collect();
     drones.sort_by_cached_key(|drone| {
         let id = drone.text("id").unwrap_or_default();
         (number_of(id).unwrap_or(u32::MAX), id.to_owned())

@@ -55,11 +55,7 @@ impl IdempotencyEntry {
 /// The stored form of a tenant's idempotency key. Other tenants' keys get a prefix that begins with a space. Keys are
 /// trimmed, so those of the tenant `default` cannot collide with them.
 pub(crate) fn of_tenant(tenant: &str, key: &str) -> String {
-    if tenant == DEFAULT_TENANT {
-        key.to_owned()
-    } else {
-        format!(" {tenant} {key}")
-    }
+    if tenant == DEFAULT_TENANT { key.to_owned() } else { format!(" {tenant} {key}") }
 }
 
 /// Tracks whether valid entries from before `SECURE=1` may exist. Only then does a tenant's order need an extra read to look for one.
@@ -72,10 +68,7 @@ pub(crate) struct PreSecureEntries {
 
 impl PreSecureEntries {
     pub(crate) fn new(started_at: f64) -> Self {
-        Self {
-            started_at,
-            are_absent: AtomicBool::new(false),
-        }
+        Self { started_at, are_absent: AtomicBool::new(false) }
     }
 
     pub(crate) fn may_exist(&self, now: f64) -> bool {
@@ -86,16 +79,8 @@ impl PreSecureEntries {
     pub(crate) async fn scan(&self, kv: &Kv, now: f64) {
         let mut after = None;
         loop {
-            if let Ok(page) = kv
-                .scan::<IdempotencyEntry>(IDEM_PREFIX, after.as_deref(), SWEEP_PAGE, false)
-                .await
-            {
-                if page
-                    .items
-                    .iter()
-                    .flatten()
-                    .any(|item| !item.value.is_secure && item.value.is_valid(now))
-                {
+            if let Ok(page) = kv.scan::<IdempotencyEntry>(IDEM_PREFIX, after.as_deref(), SWEEP_PAGE, false).await {
+                if page.items.iter().flatten().any(|item| !item.value.is_secure && item.value.is_valid(now)) {
                     return;
                 }
                 after = page.next;
@@ -139,9 +124,7 @@ pub(crate) async fn sweep(kv: Kv, clock: Clock, beat: Heartbeat, shutdown: Shutd
 /// Sweeps one page. Returns where the next page begins (`None`: at the beginning) and how many entries were
 /// removed.
 async fn sweep_page(kv: &Kv, after: Option<&str>, now_sec: f64) -> Result<(Option<String>, usize), KvError> {
-    let page = kv
-        .scan::<IdempotencyEntry>(IDEM_PREFIX, after, SWEEP_PAGE, false)
-        .await?;
+    let page = kv.scan::<IdempotencyEntry>(IDEM_PREFIX, after, SWEEP_PAGE, false).await?;
     let before_sec = now_sec - (IDEMPOTENCY_KEY_TTL + SWEEP_GRACE).as_secs_f64();
     // Entries that cannot be parsed are kept.
     let expired: Vec<BatchOp> = page
@@ -153,10 +136,7 @@ async fn sweep_page(kv: &Kv, after: Option<&str>, now_sec: f64) -> Result<(Optio
         .map(|item| op::delete_version(item.key, &item.version))
         .collect();
     let removed = expired.len();
-    kv.batch(expired, false)
-        .await?
-        .into_iter()
-        .try_for_each(OpResult::check)?;
+    kv.batch(expired, false).await?.into_iter().try_for_each(OpResult::check)?;
     Ok((page.next, removed))
 }
 
@@ -193,17 +173,10 @@ mod tests {
         assert_eq!(removed, SWEEP_PAGE - 2);
         let (end, removed) = sweep_page(&kv, next.as_deref(), NOW_SEC).await.unwrap();
         assert_eq!((end, removed), (None, 100));
-        assert_eq!(
-            fake.with(|store| store.keys("")),
-            ["idem:000000", "idem:000001", "other"]
-        );
+        assert_eq!(fake.with(|store| store.keys("")), ["idem:000000", "idem:000001", "other"]);
         let batches = fake.count(Call::Batch);
         assert_eq!(sweep_page(&kv, None, NOW_SEC).await.unwrap(), (None, 0));
-        assert_eq!(
-            fake.count(Call::Batch),
-            batches,
-            "a page without expired entries needs no write"
-        );
+        assert_eq!(fake.count(Call::Batch), batches, "a page without expired entries needs no write");
     }
 
     #[tokio::test]

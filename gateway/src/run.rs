@@ -46,9 +46,7 @@ const NEVER: Duration = Duration::MAX;
 /// When a setting cannot be used. An unreachable KV or broker is not an error.
 pub fn run_with_rabbit(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running {
     let (url, broker) = (config.rabbit_url.clone(), config.broker.clone());
-    bus::serve_with_rabbit(&url, &broker, config.door.security.clone(), |bus| {
-        run(config, listener, bus, shutdown)
-    })
+    bus::serve_with_rabbit(&url, &broker, config.door.security.clone(), |bus| run(config, listener, bus, shutdown))
 }
 
 /// Serves until `shutdown`. Then it completes the requests in progress, writes the ids that wait for the index,
@@ -70,12 +68,8 @@ pub fn run_switches(config: Config, listener: TcpListener, shutdown: Shutdown) -
         let tasks = Tasks::new(shutdown.child());
         access.start(&tasks);
         let routes = cluster::chaos_routes(ClusterView::new(&config, access.credentials()), system_clock());
-        let server = Server::new(
-            tasks.clone(),
-            Metrics::new(Config::NAME),
-            cluster::CHAOS_BODY_MAX_BYTES,
-            access.guard(),
-        );
+        let server =
+            Server::new(tasks.clone(), Metrics::new(Config::NAME), cluster::CHAOS_BODY_MAX_BYTES, access.guard());
         serve_router(listener, server.router(routes), access.limits(), shutdown).await;
         tasks.stop().await;
         Ok(())
@@ -86,10 +80,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     if let Some(files) = service::files::raise_limit() {
         tracing::info!(files, viewers = config.events_viewers_max, "open file limit");
     }
-    let options = Options {
-        request_timeout: KV_TIMEOUT,
-        ..Options::default()
-    };
+    let options = Options { request_timeout: KV_TIMEOUT, ..Options::default() };
     let access = Access::new(Config::NAME, &config.door, KeySource::Required(&config.kv_url))?;
     let kv = access.kv(&config.kv_url, options).context("KV_URL (--kv-url)")?;
     // A kvstore would acknowledge orders with a single copy.
@@ -108,13 +99,10 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
         deliveries_index::run(app.kv.clone(), app.orders.index.clone(), beat, drained.clone())
     });
     let statuses = Topic::broadcast(config.delivery_status_queue.clone());
-    let topics = notifications::Topics {
-        requests: Topic::work(config.delivery_req_queue.clone()),
-        statuses: statuses.clone(),
-    };
-    tasks.spawn("hints", NEVER, |beat, _| {
-        notifications::run(bus.clone(), topics, sender, queue, beat, drained.clone())
-    });
+    let topics =
+        notifications::Topics { requests: Topic::work(config.delivery_req_queue.clone()), statuses: statuses.clone() };
+    tasks
+        .spawn("hints", NEVER, |beat, _| notifications::run(bus.clone(), topics, sender, queue, beat, drained.clone()));
 
     tasks.spawn("delivery status", NEVER, |beat, shutdown| {
         let (recent, clock) = (app.overview.recent.clone(), app.clock.clone());
@@ -195,9 +183,7 @@ fn start_monitoring(config: &Config, app: &App, copier: Option<Arc<Copier>>, met
     tasks.spawn("event frames", NEVER, |beat, shutdown| {
         feed::make_frames(app.feed.clone(), clock.clone(), frames, beat, shutdown)
     });
-    tasks.spawn("stats", NEVER, |beat, shutdown| {
-        stats::run(app.stats.clone(), beat, shutdown)
-    });
+    tasks.spawn("stats", NEVER, |beat, shutdown| stats::run(app.stats.clone(), beat, shutdown));
     tasks.spawn("playback", NEVER, |beat, shutdown| {
         let (recording, feed, stats) = (app.recording.clone(), app.feed.clone(), app.stats.clone());
         playback::record(recording, feed, stats, zones.clone(), clock.clone(), beat, shutdown)

@@ -27,9 +27,7 @@ pub(crate) fn routes() -> Routes {
         .description("Changes nothing. The same request always gets the same response.")
         .response::<Trace>(200, "Every step, and the checker's verdict")
         .errors(&[422]);
-    Routes::new()
-        .group(TAG.0, [list, run])
-        .with_state(Arc::new(Semaphore::new(MAX_RUNNING)))
+    Routes::new().group(TAG.0, [list, run]).with_state(Arc::new(Semaphore::new(MAX_RUNNING)))
 }
 
 async fn list() -> Json<Catalog> {
@@ -58,10 +56,7 @@ mod tests {
         let slots = Arc::new(Semaphore::new(1));
         let status = async || {
             let request = serde_json::from_str(r#"{"script":"ann get x"}"#).unwrap();
-            run(State(Arc::clone(&slots)), Json(request))
-                .await
-                .into_response()
-                .status()
+            run(State(Arc::clone(&slots)), Json(request)).await.into_response().status()
         };
         let taken = slots.acquire().await.unwrap();
         assert_eq!(status().await, 503);

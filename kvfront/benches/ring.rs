@@ -19,17 +19,12 @@ fn main() {
     let mut criterion = Criterion::default().configure_from_args();
     let ring = ring();
     // As long as the keys of deliveries: their ids are UUIDs.
-    let keys: Vec<_> = (0..KEYS)
-        .map(|number| Key::data(&format!("delivery:0192f3a4-7b5c-7d6e-8f90-{number:012}")))
-        .collect();
+    let keys: Vec<_> =
+        (0..KEYS).map(|number| Key::data(&format!("delivery:0192f3a4-7b5c-7d6e-8f90-{number:012}"))).collect();
     let mut group = criterion.benchmark_group("ring");
     let mut turn = keys.iter().cycle();
     group.bench_function("preference of a key", |bencher| {
-        bencher.iter(|| {
-            black_box(&ring)
-                .preference(black_box(turn.next().expect("an endless turn")))
-                .quorum()
-        });
+        bencher.iter(|| black_box(&ring).preference(black_box(turn.next().expect("an endless turn"))).quorum());
     });
     group.bench_function("table of three nodes", |bencher| bencher.iter(self::ring));
     group.finish();

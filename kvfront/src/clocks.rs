@@ -69,13 +69,8 @@ impl Clocks {
     #[must_use]
     pub fn new(max_skew_ms: u64, limits: Limits, wall: WallClock) -> Self {
         let coordinator = Coordinator::new(rand::random(), max_skew_ms, limits, rand::random());
-        let state = State {
-            coordinator,
-            jumps: None,
-            wall_ms: 0,
-            status: WallClockStatus::Confirmed,
-            unmerged: HlcTime::ZERO,
-        };
+        let state =
+            State { coordinator, jumps: None, wall_ms: 0, status: WallClockStatus::Confirmed, unmerged: HlcTime::ZERO };
         Self {
             state: Mutex::new(state),
             max_skew_ms,
@@ -182,18 +177,15 @@ impl Clocks {
         let set_back = self.ahead_of_wall_ms().map(|ahead_ms| ClockError::SetBack { ahead_ms });
         let state = self.current();
         match state.status {
-            WallClockStatus::Jumped { projected_ms } => Some(ClockError::Jumped {
-                by_ms: state.wall_ms.wrapping_sub(projected_ms).cast_signed(),
-            }),
+            WallClockStatus::Jumped { projected_ms } => {
+                Some(ClockError::Jumped { by_ms: state.wall_ms.wrapping_sub(projected_ms).cast_signed() })
+            }
             WallClockStatus::Starting | WallClockStatus::Confirmed => set_back,
         }
     }
 
     pub(crate) fn reading(&self) -> Reading {
-        Reading {
-            wall_ms: self.wall_unix_ms(),
-            monotonic_ms: millis(self.created.elapsed()),
-        }
+        Reading { wall_ms: self.wall_unix_ms(), monotonic_ms: millis(self.created.elapsed()) }
     }
 
     /// Records that a majority of the nodes has agreed with the wall clock since `requested_at`.
@@ -229,10 +221,7 @@ impl Clocks {
     fn current(&self) -> MutexGuard<'_, State> {
         let mut state = self.lock();
         let now = self.reading();
-        let status = state
-            .jumps
-            .as_ref()
-            .map_or(WallClockStatus::Confirmed, |jumps| jumps.check(now));
+        let status = state.jumps.as_ref().map_or(WallClockStatus::Confirmed, |jumps| jumps.check(now));
         let is_jump = |status| matches!(status, WallClockStatus::Jumped { .. });
         if is_jump(status) != is_jump(state.status) {
             self.awaits_verdict.send_replace(is_jump(status));

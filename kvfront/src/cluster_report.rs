@@ -218,11 +218,7 @@ pub(crate) enum SlowPart {
 
 impl From<Bottleneck> for SlowPart {
     fn from(bottleneck: Bottleneck) -> Self {
-        if bottleneck == Bottleneck::Disk {
-            Self::Disk
-        } else {
-            Self::Link
-        }
+        if bottleneck == Bottleneck::Disk { Self::Disk } else { Self::Link }
     }
 }
 

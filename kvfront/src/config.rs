@@ -108,23 +108,11 @@ pub struct Config {
     pub tombstone_keep_sec: f64,
 
     /// Consistency of gets and puts without `?consistency=`
-    #[arg(
-        long,
-        env = "DEFAULT_CONSISTENCY",
-        default_value = "quorum",
-        value_enum,
-        value_name = "CONSISTENCY"
-    )]
+    #[arg(long, env = "DEFAULT_CONSISTENCY", default_value = "quorum", value_enum, value_name = "CONSISTENCY")]
     pub default_consistency: DefaultConsistency,
 
     /// Maximum clock skew in milliseconds (1 to 60000). Messages from a clock further ahead are rejected
-    #[arg(
-        long,
-        env = "MAX_CLOCK_SKEW_MS",
-        default_value_t = 500,
-        value_name = "MS",
-        help_heading = "Limits"
-    )]
+    #[arg(long, env = "MAX_CLOCK_SKEW_MS", default_value_t = 500, value_name = "MS", help_heading = "Limits")]
     pub max_clock_skew_ms: u64,
 
     /// Maximum size of a value in bytes of JSON (1 to 4194304). Larger ones get 413
@@ -149,13 +137,7 @@ pub struct Config {
     pub consul_listen: Option<SocketAddr>,
 
     /// Name of the data centre. Requests for another one are rejected
-    #[arg(
-        long,
-        env = "CONSUL_DATACENTER",
-        default_value = "dc1",
-        value_name = "NAME",
-        help_heading = "Consul"
-    )]
+    #[arg(long, env = "CONSUL_DATACENTER", default_value = "dc1", value_name = "NAME", help_heading = "Consul")]
     pub consul_datacenter: String,
 
     /// Minimum TTL of a session in seconds (1 to 86400)
@@ -195,9 +177,7 @@ impl Config {
 
     pub(crate) fn later_nodes(&self) -> Result<Vec<Backend>, RingError> {
         let entries = self.later_nodes.iter().map(|(name, url)| format!("{name}={url}"));
-        entries
-            .map(|entry| Backend::parse(&Backend::with_plain_scheme(&entry, self.has_tls())))
-            .collect()
+        entries.map(|entry| Backend::parse(&Backend::with_plain_scheme(&entry, self.has_tls()))).collect()
     }
 
     /// Whether the nodes are reached over TLS.
@@ -323,21 +303,12 @@ mod tests {
     #[test]
     fn defaults_are_the_documented_ones() {
         let config = parse(&["--backends", "http://a:1,http://b:1,http://c:1"]).unwrap();
-        assert_eq!(
-            (config.rf, config.read_repair, config.max_clock_skew_ms),
-            (2, true, 500)
-        );
+        assert_eq!((config.rf, config.read_repair, config.max_clock_skew_ms), (2, true, 500));
         assert_eq!((config.max_value_bytes, config.listen.port()), (1 << 20, 9000));
         assert_eq!(config.max_watchers, 16_384);
         assert_eq!(config.hint_flush().as_millis(), 2_000);
-        assert_eq!(
-            (config.repair_every().as_secs(), config.repair_keys_per_sec),
-            (60, 2_000)
-        );
-        assert_eq!(
-            (config.collect_every().as_secs(), config.tombstone_keep().as_secs()),
-            (5, 30)
-        );
+        assert_eq!((config.repair_every().as_secs(), config.repair_keys_per_sec), (60, 2_000));
+        assert_eq!((config.collect_every().as_secs(), config.tombstone_keep().as_secs()), (5, 30));
     }
 
     #[test]
@@ -346,38 +317,14 @@ mod tests {
         for (args, parts) in [
             (vec!["--backends", "ftp://a:1"], vec!["BACKENDS", "ftp"]),
             (vec![three[0], three[1], "--max-watchers", "0"], vec!["MAX_WATCHERS"]),
-            (
-                vec![three[0], three[1], "--max-watchers", "1000001"],
-                vec!["MAX_WATCHERS", "1000001", "1000000"],
-            ),
-            (
-                vec![three[0], three[1], "--max-clock-skew-ms", "0"],
-                vec!["MAX_CLOCK_SKEW_MS", "60000"],
-            ),
-            (
-                vec![three[0], three[1], "--max-value-bytes", "9999999"],
-                vec!["MAX_VALUE_BYTES", "4194304"],
-            ),
-            (
-                vec![three[0], three[1], "--read-repair", "maybe"],
-                vec!["READ_REPAIR", "maybe"],
-            ),
-            (
-                vec![three[0], three[1], "--hint-flush-sec", "0"],
-                vec!["HINT_FLUSH_SEC", "above 0"],
-            ),
-            (
-                vec![three[0], three[1], "--tombstone-keep-sec", "90000"],
-                vec!["TOMBSTONE_KEEP_SEC", "86400"],
-            ),
-            (
-                vec![three[0], three[1], "--repair-keys-per-sec", "0"],
-                vec!["REPAIR_KEYS_PER_SEC"],
-            ),
-            (
-                vec![three[0], three[1], "--default-consistency", "all"],
-                vec!["DEFAULT_CONSISTENCY", "quorum"],
-            ),
+            (vec![three[0], three[1], "--max-watchers", "1000001"], vec!["MAX_WATCHERS", "1000001", "1000000"]),
+            (vec![three[0], three[1], "--max-clock-skew-ms", "0"], vec!["MAX_CLOCK_SKEW_MS", "60000"]),
+            (vec![three[0], three[1], "--max-value-bytes", "9999999"], vec!["MAX_VALUE_BYTES", "4194304"]),
+            (vec![three[0], three[1], "--read-repair", "maybe"], vec!["READ_REPAIR", "maybe"]),
+            (vec![three[0], three[1], "--hint-flush-sec", "0"], vec!["HINT_FLUSH_SEC", "above 0"]),
+            (vec![three[0], three[1], "--tombstone-keep-sec", "90000"], vec!["TOMBSTONE_KEEP_SEC", "86400"]),
+            (vec![three[0], three[1], "--repair-keys-per-sec", "0"], vec!["REPAIR_KEYS_PER_SEC"]),
+            (vec![three[0], three[1], "--default-consistency", "all"], vec!["DEFAULT_CONSISTENCY", "quorum"]),
         ] {
             let error = parse(&args).unwrap_err().to_string();
             for part in parts {

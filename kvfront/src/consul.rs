@@ -64,15 +64,7 @@ impl ConsulPort {
     ) {
         let store = Arc::new(EngineStore(Arc::clone(ops)));
         let adapter = Adapter::start(store, self.options, metrics, tasks, shutdown.child());
-        kv_consul::serve(
-            adapter,
-            self.listener,
-            server,
-            access.guard(),
-            access.limits(),
-            shutdown,
-        )
-        .await;
+        kv_consul::serve(adapter, self.listener, server, access.guard(), access.limits(), shutdown).await;
     }
 }
 
@@ -82,10 +74,7 @@ impl EngineStore {
     /// Runs a command on a quorum, whatever `DEFAULT_CONSISTENCY` says.
     async fn run(&self, key: &str, command: Command) -> Result<Answer, OpError> {
         let _slot = self.0.engine.take_slots(1)?;
-        let command = KeyCommand {
-            command,
-            ..KeyCommand::get(Key::data(key))
-        };
+        let command = KeyCommand { command, ..KeyCommand::get(Key::data(key)) };
         Ok(self.0.engine.run(command).await?.into_inner())
     }
 }
@@ -114,10 +103,7 @@ impl Store for EngineStore {
         let write = Command::WriteIf {
             expect: Expect::Version(expected.map(|version| Ballot::from_bytes(version.0))),
             new,
-            ttl_ms: ttl
-                .map(|ttl| kv_api::ttl_ms(ttl.as_secs_f64()))
-                .transpose()
-                .map_err(OpError::from)?,
+            ttl_ms: ttl.map(|ttl| kv_api::ttl_ms(ttl.as_secs_f64())).transpose().map_err(OpError::from)?,
             fence: None,
         };
         match self.run(key, write).await? {
@@ -129,12 +115,7 @@ impl Store for EngineStore {
 
     async fn scan(&self, prefix: &str, after: Option<String>) -> Result<Page, StoreError> {
         let _slots = self.0.engine.admit(PARALLEL_READS).await.map_err(OpError::from)?;
-        let range = ScanRange {
-            space: KeySpace::Data,
-            prefix: prefix.to_owned(),
-            after,
-            reverse: false,
-        };
+        let range = ScanRange { space: KeySpace::Data, prefix: prefix.to_owned(), after, reverse: false };
         let json = self.0.engine.scan(range, MAX_SCAN_LIMIT).await?;
         Ok(parse_page(&json).ok_or_else(|| OpError::Internal("a scan returned an invalid page".to_owned()))?)
     }
@@ -153,24 +134,13 @@ impl Store for EngineStore {
 }
 
 fn versioned((json, ballot): (Arc<str>, Ballot)) -> Versioned {
-    Versioned {
-        json,
-        version: Version(ballot.to_bytes()),
-    }
+    Versioned { json, version: Version(ballot.to_bytes()) }
 }
 
 fn parse_page(json: &[u8]) -> Option<Page> {
     let ScanAnswer { items, next } = serde_json::from_slice(json).ok()?;
-    let parse = |item: Item| {
-        Some((
-            item.key,
-            versioned((item.value.get().into(), item.version?.ballot().ok()?)),
-        ))
-    };
-    Some(Page {
-        items: items.into_iter().map(parse).collect::<Option<_>>()?,
-        next,
-    })
+    let parse = |item: Item| Some((item.key, versioned((item.value.get().into(), item.version?.ballot().ok()?))));
+    Some(Page { items: items.into_iter().map(parse).collect::<Option<_>>()?, next })
 }
 
 impl From<OpError> for StoreError {

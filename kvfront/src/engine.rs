@@ -62,16 +62,11 @@ impl Engine {
     ) -> anyhow::Result<Self> {
         let limits = Limits::default();
         let clocks = Arc::new(Clocks::new(config.max_clock_skew_ms, limits, system_clock()));
-        let running = registry.register(
-            "engine",
-            "1 for the engine that stores the keys",
-            Family::<_, Gauge>::default(),
-        );
+        let running =
+            registry.register("engine", "1 for the engine that stores the keys", Family::<_, Gauge>::default());
         if let Some(target) = config.etcd.target(&config.backends)? {
             running.get_or_create(&[("engine", "etcd")]).set(1);
-            return Ok(Self::Etcd(EtcdEngine::start(
-                target, config, watchers, clocks, registry, tasks,
-            )));
+            return Ok(Self::Etcd(EtcdEngine::start(target, config, watchers, clocks, registry, tasks)));
         }
         running.get_or_create(&[("engine", "kvstore")]).set(1);
         clocks.require_confirmation();
@@ -79,24 +74,14 @@ impl Engine {
         let newest = bootstrap::find(config, &own).await?;
         let metrics = Arc::new(CoordinatorMetrics::new(registry));
         let transport = Transport::start_for(own, newest, &metrics);
-        let coordinator = Coordinator::new(
-            transport,
-            metrics,
-            limits,
-            config.read_repair,
-            config.max_concurrent_ops,
-        );
+        let coordinator = Coordinator::new(transport, metrics, limits, config.read_repair, config.max_concurrent_ops);
         let coordinators = CoordinatorHandle::new(Arc::new(coordinator), config.has_tls());
         Ok(Self::Nodes {
             workers: Workers::start(&coordinators, config, tasks),
             hub: Hub::start(Arc::clone(&coordinators), watchers, config.tombstone_keep(), tasks),
             coordinators,
             scans: Box::new(ScanCache::new(service::memory::limit_bytes(), registry)),
-            memory: Box::new(ReadMemory::new(
-                service::memory::limit_bytes(),
-                config.max_value_bytes,
-                registry,
-            )),
+            memory: Box::new(ReadMemory::new(service::memory::limit_bytes(), config.max_value_bytes, registry)),
         })
     }
 
@@ -202,10 +187,7 @@ impl Engine {
     /// Runs one attempt of a request that has several inside this kvfront. `retry` takes the place of the command's request.
     pub(crate) async fn run_as(&self, command: KeyCommand, retry: Retry) -> Result<CommandResponse, OpError> {
         let deadline = self.begin().await?;
-        let command = KeyCommand {
-            request: None,
-            ..command
-        };
+        let command = KeyCommand { request: None, ..command };
         match self {
             Self::Nodes { coordinators, .. } => coordinators.current().try_run_as(command, retry, deadline).await,
             Self::Etcd(etcd) => etcd.response_of(Box::pin(etcd.run_as(command, retry, deadline)).await?),
@@ -278,9 +260,7 @@ impl Engine {
     pub(crate) async fn scan(&self, range: ScanRange, limit: usize) -> Result<Bytes, OpError> {
         let _reserved = self.memory().reserve_page(&range, self.scan_bytes()).await?;
         match self {
-            Self::Nodes {
-                coordinators, scans, ..
-            } => scan::scan(coordinators, scans, range, limit).await,
+            Self::Nodes { coordinators, scans, .. } => scan::scan(coordinators, scans, range, limit).await,
             Self::Etcd(etcd) => Box::pin(etcd.scan(range, limit)).await.map(Bytes::from),
         }
     }
@@ -289,9 +269,7 @@ impl Engine {
         let bytes = EXPORT_FACTOR * self.scan_bytes();
         let _reserved = self.memory().reserve_page(&range, bytes).await?;
         match self {
-            Self::Nodes {
-                coordinators, scans, ..
-            } => export::page(coordinators, scans, range).await,
+            Self::Nodes { coordinators, scans, .. } => export::page(coordinators, scans, range).await,
             Self::Etcd(etcd) => Box::pin(etcd.export(range)).await,
         }
     }

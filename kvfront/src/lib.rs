@@ -94,10 +94,7 @@ async fn coordinate(config: Config, listener: TcpListener, shutdown: Shutdown) -
         max_value_bytes: config.max_value_bytes,
     });
     let waiters = Waiters::new(Arc::clone(&ops), MAX_LOCK_WAITERS, &metrics, shutdown.child());
-    let api = api::Api {
-        ops: Arc::clone(&ops),
-        waiters,
-    };
+    let api = api::Api { ops: Arc::clone(&ops), waiters };
     let server = api::server(&api, tasks.clone(), metrics.clone(), tracer, &access);
     let routes = api::routes(api, &server, &access);
     access.start(&tasks);

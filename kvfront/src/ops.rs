@@ -88,11 +88,7 @@ impl Ops {
                 linearizable(key, put, attempt)
             }
         };
-        self.engine
-            .run(put)
-            .await?
-            .if_precondition_held()?
-            .for_put(self.engine.rf())
+        self.engine.run(put).await?.if_precondition_held()?.for_put(self.engine.rf())
     }
 
     /// Compare-and-swap: writes a value only if the current one is as expected.
@@ -142,12 +138,8 @@ impl Ops {
         if query.version.is_some() {
             return Err(OpError::Invalid(kv_http::VERSION_AND_PRECONDITION.to_owned()));
         }
-        let delete = Command::WriteIf {
-            expect: Expect::Versions(precondition),
-            new: None,
-            ttl_ms: None,
-            fence: query.fence,
-        };
+        let delete =
+            Command::WriteIf { expect: Expect::Versions(precondition), new: None, ttl_ms: None, fence: query.fence };
         let response = self.engine.run(linearizable(key, delete, attempt)).await?;
         response.if_precondition_held()?.for_delete()
     }
@@ -163,10 +155,7 @@ impl Ops {
         owner: Option<&str>,
         attempt: Option<Attempt>,
     ) -> Result<LockAnswer, OpError> {
-        self.engine
-            .run(acquisition(name, ttl_sec, owner, attempt)?)
-            .await?
-            .for_lock()
+        self.engine.run(acquisition(name, ttl_sec, owner, attempt)?).await?.for_lock()
     }
 
     /// Releases the lock held by `token` or, without a token, one taken without an owner. Returns false if somebody else holds it.
@@ -176,10 +165,7 @@ impl Ops {
     pub async fn release(&self, name: &str, token: Option<&str>, attempt: Option<Attempt>) -> Result<bool, OpError> {
         let key = lock_key(name)?;
         let release = release_command(token)?;
-        self.engine
-            .run(linearizable(key, release, attempt))
-            .await?
-            .for_release()
+        self.engine.run(linearizable(key, release, attempt)).await?.for_release()
     }
 
     /// The command of an operation of a batch, checked like that of its own call.
@@ -234,10 +220,7 @@ impl Ops {
         let key = lock_key(name)?;
         kv_api::check_name("token", token)?;
         let ttl_ms = kv_api::ttl_ms(ttl_sec.unwrap_or(kv_api::DEFAULT_LOCK_TTL_SEC))?;
-        let renew = Command::Renew {
-            token: token.into(),
-            ttl_ms,
-        };
+        let renew = Command::Renew { token: token.into(), ttl_ms };
         self.engine.run(linearizable(key, renew, attempt)).await?.for_lock()
     }
 
@@ -247,9 +230,7 @@ impl Ops {
     /// [`OpError::Named`]: it is not a UUID of version 7, or its time is ahead of this clock by more than the allowed skew.
     pub fn attempt(&self, field: &'static str, name: &str, is_first: bool) -> Result<Attempt, OpError> {
         let wrong = |problem: String| OpError::Named { field, problem };
-        let name: RequestName = name
-            .parse()
-            .map_err(|e: kv_api::ParseRequestNameError| wrong(e.to_string()))?;
+        let name: RequestName = name.parse().map_err(|e: kv_api::ParseRequestNameError| wrong(e.to_string()))?;
         let clocks = self.engine.clocks();
         let (now_ms, max_ms) = (clocks.wall_unix_ms(), clocks.max_skew_ms());
         let ahead_ms = name.first_attempt_unix_ms().saturating_sub(now_ms);
@@ -290,21 +271,12 @@ impl Ops {
 
     fn checked_value(&self, value: &str) -> Result<Arc<str>, OpError> {
         let (bytes, max) = (value.len(), self.max_value_bytes);
-        if bytes > max {
-            Err(OpError::TooLarge { bytes, max })
-        } else {
-            Ok(value.into())
-        }
+        if bytes > max { Err(OpError::TooLarge { bytes, max }) } else { Ok(value.into()) }
     }
 }
 
 fn command(key: Key, command: Command, consistency: Consistency, attempt: Option<Attempt>) -> KeyCommand {
-    KeyCommand {
-        request: attempt.map(|attempt| attempt.request(&command)),
-        key,
-        command,
-        consistency,
-    }
+    KeyCommand { request: attempt.map(|attempt| attempt.request(&command)), key, command, consistency }
 }
 
 fn linearizable(key: Key, change: Command, attempt: Option<Attempt>) -> KeyCommand {
@@ -320,10 +292,7 @@ fn incr_command(body: &IncrRequest) -> Result<Command, OpError> {
 }
 
 fn delete_command(query: &DeleteQuery) -> Result<Command, OpError> {
-    Ok(Command::Delete {
-        version: query.version.as_ref().map(parse_version).transpose()?,
-        fence: query.fence,
-    })
+    Ok(Command::Delete { version: query.version.as_ref().map(parse_version).transpose()?, fence: query.fence })
 }
 
 /// The checked command that takes a lock.
@@ -347,20 +316,14 @@ fn acquire_command(ttl_sec: Option<f64>, owner: Option<&str>, attempt: Option<At
         Some(attempt) => attempt.name.lock_token().into(),
         None => format!("{:032x}", rand::random::<u128>()).into(),
     };
-    Ok(Command::Acquire {
-        token,
-        owner: owner.map(Arc::from),
-        ttl_ms,
-    })
+    Ok(Command::Acquire { token, owner: owner.map(Arc::from), ttl_ms })
 }
 
 fn release_command(token: Option<&str>) -> Result<Command, OpError> {
     if let Some(token) = token {
         kv_api::check_name("token", token)?;
     }
-    Ok(Command::Release {
-        token: token.map(Arc::from),
-    })
+    Ok(Command::Release { token: token.map(Arc::from) })
 }
 
 fn data_key(name: &str) -> Result<Key, OpError> {

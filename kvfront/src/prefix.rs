@@ -110,25 +110,12 @@ pub(crate) struct Interrupted {
 
 /// Deletes the keys that a scan of `range` returns, except the [`RESERVED`] ones.
 pub(crate) async fn delete(engine: &Engine, range: ScanRange) -> Result<DeletePrefixAnswer, Interrupted> {
-    let mut deletion = Deletion {
-        engine,
-        budget: Budget::start(engine),
-        range,
-        deleted: 0,
-    };
+    let mut deletion = Deletion { engine, budget: Budget::start(engine), range, deleted: 0 };
     let ended = deletion.run().await;
     let (deleted, next) = (deletion.deleted, deletion.range.after);
     match ended {
-        Ok(complete) => Ok(DeletePrefixAnswer {
-            ok: true,
-            deleted,
-            complete,
-            next: next.filter(|_| !complete),
-        }),
-        Err(cause) => Err(Interrupted {
-            cause,
-            progress: DeletePrefixFailure { deleted, next },
-        }),
+        Ok(complete) => Ok(DeletePrefixAnswer { ok: true, deleted, complete, next: next.filter(|_| !complete) }),
+        Err(cause) => Err(Interrupted { cause, progress: DeletePrefixFailure { deleted, next } }),
     }
 }
 
@@ -195,18 +182,10 @@ impl Deletion<'_> {
 
 /// A delete with `If-Match: *`. Unlike a plain one, it reports whether there was a value, and keeps the key's history of request ids.
 fn removal(key: &str) -> KeyCommand {
-    let exists = Precondition {
-        one_of: Some(VersionSet::Any),
-        none_of: None,
-    };
+    let exists = Precondition { one_of: Some(VersionSet::Any), none_of: None };
     KeyCommand {
         key: Key::data(key),
-        command: Command::WriteIf {
-            expect: Expect::Versions(exists),
-            new: None,
-            ttl_ms: None,
-            fence: None,
-        },
+        command: Command::WriteIf { expect: Expect::Versions(exists), new: None, ttl_ms: None, fence: None },
         consistency: Consistency::Quorum,
         request: None,
     }
@@ -226,13 +205,8 @@ mod tests {
 
     #[test]
     fn a_step_is_limited_by_keys_and_by_bytes() {
-        let sizes = [STEP_BYTES + 1, STEP_BYTES / 2, STEP_BYTES / 2]
-            .into_iter()
-            .chain([1; STEP_KEYS + 1]);
-        let item = |bytes| Listed {
-            key: "k".to_owned(),
-            value: RawValue::from_string("1".repeat(bytes)).unwrap(),
-        };
+        let sizes = [STEP_BYTES + 1, STEP_BYTES / 2, STEP_BYTES / 2].into_iter().chain([1; STEP_KEYS + 1]);
+        let item = |bytes| Listed { key: "k".to_owned(), value: RawValue::from_string("1".repeat(bytes)).unwrap() };
         let lengths: Vec<_> = steps(sizes.map(item).collect()).iter().map(Vec::len).collect();
         assert_eq!(lengths, [1, 2, STEP_KEYS, 1]);
     }
@@ -241,10 +215,7 @@ mod tests {
     fn skipping_reserved_keys_never_goes_back_or_past_another_key() {
         for inside in ["audit:", "audit:0001", "audit:\u{10FFFF}z"] {
             let moved = past_reserved(inside.to_owned());
-            assert!(
-                *moved >= *inside && *moved > *"audit:z" && *moved < *"audit;",
-                "{moved}"
-            );
+            assert!(*moved >= *inside && *moved > *"audit:z" && *moved < *"audit;", "{moved}");
         }
         assert_eq!(past_reserved("audit".to_owned()), "audit");
     }

@@ -96,9 +96,7 @@ impl Workers {
             change: SharedProgress::new(ring.document()),
             hints_first: HintsFirst::default(),
         };
-        Self {
-            newest: Mutex::new((Arc::clone(ring), Arc::new(reports))),
-        }
+        Self { newest: Mutex::new((Arc::clone(ring), Arc::new(reports))) }
     }
 
     /// The reports, with nodes numbered as this coordinator numbers them.
@@ -161,21 +159,12 @@ impl Workers {
         worker::start(tasks, coordinators, MAX_SILENCE, DiskWatch::new);
         let (reports, every, keep) = (reports_of(), config.collect_every(), config.tombstone_keep());
         worker::start(tasks, coordinators, every + MAX_SILENCE, move |coordinator, beat| {
-            let Reports {
-                collection,
-                hints_first,
-                ..
-            } = &*reports(&coordinator);
+            let Reports { collection, hints_first, .. } = &*reports(&coordinator);
             TombstoneGc::new(coordinator, collection.clone(), hints_first.clone(), every, keep, beat)
         });
         let (reports, every, throttle) = (reports_of(), config.repair_every(), Arc::clone(&shared_throttle));
         worker::start(tasks, coordinators, every + MAX_SILENCE, move |coordinator, beat| {
-            let Reports {
-                repair,
-                change,
-                hints_first,
-                ..
-            } = &*reports(&coordinator);
+            let Reports { repair, change, hints_first, .. } = &*reports(&coordinator);
             AntiEntropy::new(
                 coordinator,
                 repair.clone(),
@@ -189,13 +178,7 @@ impl Workers {
         let (reports, holder) = (reports_of(), Arc::clone(coordinators));
         worker::start(tasks, coordinators, MAX_SILENCE, move |coordinator, beat| {
             let progress = reports(&coordinator).change.clone();
-            Rebalancer::new(
-                coordinator,
-                Arc::clone(&holder),
-                progress,
-                Arc::clone(&shared_throttle),
-                beat,
-            )
+            Rebalancer::new(coordinator, Arc::clone(&holder), progress, Arc::clone(&shared_throttle), beat)
         });
         workers
     }

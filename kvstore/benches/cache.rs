@@ -3,11 +3,7 @@
 //! The cache is private to `kvstore`, so its source file is compiled in here.
 
 #[path = "../src/storage/read/cache.rs"]
-#[expect(
-    dead_code,
-    unreachable_pub,
-    reason = "the rest of it is the store's; what is public there is not here"
-)]
+#[expect(dead_code, unreachable_pub, reason = "the rest of it is the store's; what is public there is not here")]
 mod cache;
 
 use std::hint::black_box;
@@ -30,10 +26,7 @@ const KEYS: usize = 100_000;
 const STEP: usize = 7_919;
 
 fn stored(number: usize) -> (Key, Arc<Stored>) {
-    let ballot = Ballot {
-        time: HlcTime::from_unix_ms(1_800_000_000_000 + number as u64),
-        incarnation: 7,
-    };
+    let ballot = Ballot { time: HlcTime::from_unix_ms(1_800_000_000_000 + number as u64), incarnation: 7 };
     let state = State {
         value: Some(Arc::from("x".repeat(VALUE_BYTES))),
         version: ballot,
@@ -41,27 +34,15 @@ fn stored(number: usize) -> (Key, Arc<Stored>) {
         expires_at_ms: None,
         lineage: Lineage::blind(ballot, RequestId(1 + number as u64)),
     };
-    let record = Record {
-        accepted: ballot,
-        state: Some(state),
-        promised: ballot,
-        floor: Ballot::ZERO,
-        hint_for: None,
-    };
+    let record = Record { accepted: ballot, state: Some(state), promised: ballot, floor: Ballot::ZERO, hint_for: None };
     let commit = number as u64;
-    (
-        Key::data(&format!("bench-{number:08}")),
-        Arc::new(Stored::new(record, commit)),
-    )
+    (Key::data(&format!("bench-{number:08}")), Arc::new(Stored::new(record, commit)))
 }
 
 fn main() {
     let mut criterion = Criterion::default().configure_from_args();
     let records: Vec<_> = (0..KEYS).map(stored).collect();
-    let limits = CacheLimits {
-        items: ITEMS,
-        bytes: usize::MAX,
-    };
+    let limits = CacheLimits { items: ITEMS, bytes: usize::MAX };
     let mut cache = Cache::new(limits);
     for (key, stored) in &records[..ITEMS] {
         cache.put(key.clone(), Arc::clone(stored));

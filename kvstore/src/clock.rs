@@ -17,9 +17,7 @@ pub struct NodeClock {
 
 impl std::fmt::Debug for NodeClock {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("NodeClock")
-            .field("clock", &*self.lock())
-            .finish_non_exhaustive()
+        f.debug_struct("NodeClock").field("clock", &*self.lock()).finish_non_exhaustive()
     }
 }
 
@@ -27,11 +25,7 @@ impl NodeClock {
     /// A clock that stamps `incarnation` into its ballots and resumes above what was stored before.
     #[must_use]
     pub fn new(incarnation: u64, max_skew_ms: u64, resume_above: HlcTime, wall: WallClock) -> Self {
-        Self {
-            wall,
-            max_skew_ms,
-            clock: Arc::new(Mutex::new(Clock::new(incarnation, max_skew_ms, resume_above))),
-        }
+        Self { wall, max_skew_ms, clock: Arc::new(Mutex::new(Clock::new(incarnation, max_skew_ms, resume_above))) }
     }
 
     /// Unix milliseconds of the wall clock.

@@ -89,11 +89,7 @@ impl ClockWatch {
     /// A watch that accepts clocks within `max_skew_ms`, and reports the last sender's offset in `offset_ms`.
     #[must_use]
     pub fn new(max_skew_ms: u64, offset_ms: Gauge) -> Self {
-        Self {
-            max_skew_ms,
-            offset_ms,
-            inner: Mutex::default(),
-        }
+        Self { max_skew_ms, offset_ms, inner: Mutex::default() }
     }
 
     /// Records the clock in a message from the coordinator of this incarnation, received at `now`, when our wall clock read `now_unix_ms`.
@@ -104,11 +100,7 @@ impl ClockWatch {
         let offset_ms = difference_ms(clock.unix_ms(), now_unix_ms);
         self.offset_ms.set(offset_ms);
         let mut inner = self.lock();
-        let fresh = SenderClock {
-            offset_ms,
-            at: now,
-            is_evaluated: false,
-        };
+        let fresh = SenderClock { offset_ms, at: now, is_evaluated: false };
         match inner.senders.get_mut(&sender) {
             // A delay only makes a sender's clock look slower, so the fastest of several messages is the most accurate.
             Some(known) if !known.is_evaluated => {
@@ -132,9 +124,7 @@ impl ClockWatch {
     /// cleared only when a majority agrees with this node's clock, or the senders disagree among themselves.
     pub fn evaluate(&self, now: Instant) -> Option<ClockTrouble> {
         let mut inner = self.lock();
-        inner
-            .senders
-            .retain(|_, known| now.duration_since(known.at) < SENDER_TTL);
+        inner.senders.retain(|_, known| now.duration_since(known.at) < SENDER_TTL);
         if inner.senders.is_empty() {
             return inner.trouble;
         }
@@ -149,10 +139,8 @@ impl ClockWatch {
                 inner.skewed_since = Some((direction, since));
                 // The majority must have kept disagreeing until recently. One old message is not enough.
                 if last.saturating_duration_since(since) >= REPORT_AFTER || inner.trouble.is_some() {
-                    inner.trouble = Some(ClockTrouble {
-                        ahead_ms: offset_ms.saturating_neg(),
-                        max_skew_ms: self.max_skew_ms,
-                    });
+                    inner.trouble =
+                        Some(ClockTrouble { ahead_ms: offset_ms.saturating_neg(), max_skew_ms: self.max_skew_ms });
                 }
             }
         }
@@ -177,25 +165,14 @@ impl ClockWatch {
     fn majority(&self, inner: &Inner) -> Option<(Direction, i64, Instant)> {
         let direction_of = |known: &SenderClock| {
             let too_far = known.offset_ms.unsigned_abs() > self.max_skew_ms;
-            too_far.then_some(if known.offset_ms > 0 {
-                Direction::Ahead
-            } else {
-                Direction::Behind
-            })
+            too_far.then_some(if known.offset_ms > 0 { Direction::Ahead } else { Direction::Behind })
         };
         for direction in [Direction::Ahead, Direction::Behind] {
-            let skewed = || {
-                inner
-                    .senders
-                    .values()
-                    .filter(|known| direction_of(known) == Some(direction))
-            };
+            let skewed = || inner.senders.values().filter(|known| direction_of(known) == Some(direction));
             if skewed().count() * 2 <= inner.senders.len() {
                 continue;
             }
-            let nearest = skewed()
-                .map(|known| known.offset_ms)
-                .min_by_key(|offset| offset.unsigned_abs());
+            let nearest = skewed().map(|known| known.offset_ms).min_by_key(|offset| offset.unsigned_abs());
             let last = skewed().map(|known| known.at).max();
             return Some((direction, nearest?, last?));
         }
@@ -228,10 +205,7 @@ mod tests {
 
     impl Bench {
         fn new() -> Self {
-            Self {
-                watch: ClockWatch::new(MAX_SKEW_MS, Gauge::default()),
-                start: Instant::now(),
-            }
+            Self { watch: ClockWatch::new(MAX_SKEW_MS, Gauge::default()), start: Instant::now() }
         }
 
         fn at(&self, ms: u64) -> Instant {
@@ -264,44 +238,25 @@ mod tests {
     fn skew_against_all_senders_is_reported_until_it_ends() {
         for hour in [3_600_000, -3_600_000] {
             let bench = Bench::new();
-            assert_eq!(
-                bench.record_all(&[hour, hour], 0, 1_750),
-                None,
-                "it may be a few late messages"
-            );
+            assert_eq!(bench.record_all(&[hour, hour], 0, 1_750), None, "it may be a few late messages");
             let verdict = bench.record_all(&[hour, hour], 2_000, 2_500);
             assert_eq!(ahead_ms(verdict), Some(-hour));
             assert_eq!(bench.watch.offset_ms.get(), hour);
-            assert_eq!(
-                ahead_ms(bench.watch.evaluate(bench.at(60_000))),
-                Some(-hour),
-                "silence corrects no clock"
-            );
+            assert_eq!(ahead_ms(bench.watch.evaluate(bench.at(60_000))), Some(-hour), "silence corrects no clock");
             assert_eq!(bench.record_all(&[0, 100], 60_250, 60_250), None);
         }
-        let trouble = ClockTrouble {
-            ahead_ms: -3_600_049,
-            max_skew_ms: 500,
-        };
+        let trouble = ClockTrouble { ahead_ms: -3_600_049, max_skew_ms: 500 };
         let text = "this node's clock is 3600.0 s behind that of its coordinators (at most 500 ms are accepted); set its clock";
         assert_eq!(trouble.to_string(), text);
     }
 
     #[test]
     fn one_skewed_coordinator_is_not_reported_as_local_skew() {
-        for offsets_ms in [
-            vec![3_600_000, 0],
-            vec![3_600_000, -3_600_000],
-            vec![3_600_000, -3_600_000, 0],
-        ] {
+        for offsets_ms in [vec![3_600_000, 0], vec![3_600_000, -3_600_000], vec![3_600_000, -3_600_000, 0]] {
             assert_eq!(Bench::new().record_all(&offsets_ms, 0, 10_000), None, "{offsets_ms:?}");
         }
         let verdict = Bench::new().record_all(&[-3_600_000, -3_600_200, 0], 0, 10_000);
-        assert_eq!(
-            ahead_ms(verdict),
-            Some(3_600_000),
-            "one that shares this machine's clock does not save it"
-        );
+        assert_eq!(ahead_ms(verdict), Some(3_600_000), "one that shares this machine's clock does not save it");
     }
 
     #[test]

@@ -62,13 +62,7 @@ pub struct Config {
 
     /// How far a sender's clock may be ahead of this machine's, milliseconds (at most 60000); messages beyond that are
     /// rejected
-    #[arg(
-        long,
-        env = "MAX_CLOCK_SKEW_MS",
-        default_value_t = 500,
-        value_name = "MS",
-        help_heading = "Limits"
-    )]
+    #[arg(long, env = "MAX_CLOCK_SKEW_MS", default_value_t = 500, value_name = "MS", help_heading = "Limits")]
     pub max_clock_skew_ms: u64,
 
     /// 1 forgets the stored ring at startup and adopts that of the next kvfront (its BACKENDS and RF). Only for
@@ -121,27 +115,15 @@ impl Program for Config {
     fn validate(&self) -> Result<(), SettingError> {
         if self.max_value_bytes == 0 || self.max_value_bytes > MAX_VALUE_BYTES_LIMIT {
             let takes = format!("1 to {MAX_VALUE_BYTES_LIMIT} bytes");
-            return Err(SettingError::new(
-                "MAX_VALUE_BYTES (--max-value-bytes)",
-                self.max_value_bytes,
-                takes,
-            ));
+            return Err(SettingError::new("MAX_VALUE_BYTES (--max-value-bytes)", self.max_value_bytes, takes));
         }
         if (1..MIN_DISK_RESERVE_BYTES).contains(&self.disk_reserve_bytes) {
             let takes = format!("0, or at least {MIN_DISK_RESERVE_BYTES} bytes");
-            return Err(SettingError::new(
-                "DISK_RESERVE_BYTES (--disk-reserve-bytes)",
-                self.disk_reserve_bytes,
-                takes,
-            ));
+            return Err(SettingError::new("DISK_RESERVE_BYTES (--disk-reserve-bytes)", self.disk_reserve_bytes, takes));
         }
         if self.max_clock_skew_ms > MAX_CLOCK_SKEW_LIMIT_MS {
             let takes = format!("0 to {MAX_CLOCK_SKEW_LIMIT_MS} milliseconds");
-            return Err(SettingError::new(
-                "MAX_CLOCK_SKEW_MS (--max-clock-skew-ms)",
-                self.max_clock_skew_ms,
-                takes,
-            ));
+            return Err(SettingError::new("MAX_CLOCK_SKEW_MS (--max-clock-skew-ms)", self.max_clock_skew_ms, takes));
         }
         Ok(())
     }
@@ -157,10 +139,7 @@ mod tests {
     fn defaults_are_the_documented_ones() {
         let config: Config = try_parse_from(["kvstore"]).unwrap();
         assert_eq!(config.db_file, PathBuf::from("/data/kv_store.db"));
-        assert_eq!(
-            (config.max_cache_items, config.max_cache_size_bytes),
-            (10_000, 33_554_432)
-        );
+        assert_eq!((config.max_cache_items, config.max_cache_size_bytes), (10_000, 33_554_432));
         assert_eq!((config.max_value_bytes, config.max_clock_skew_ms), (1_048_576, 500));
         assert_eq!(config.disk_reserve_bytes, 33_554_432);
         assert_eq!(config.listen.to_string(), "0.0.0.0:9000");
@@ -179,13 +158,9 @@ mod tests {
         assert!(rejection_of(["--disk-reserve-bytes", "32"]).contains("DISK_RESERVE_BYTES"));
         let adopt: Config = try_parse_from(["kvstore", "--adopt-ring", "1"]).unwrap();
         assert!(adopt.adopt_ring);
-        let error = try_parse_from::<Config>(["kvstore", "--adopt-ring", "maybe"])
-            .unwrap_err()
-            .to_string();
+        let error = try_parse_from::<Config>(["kvstore", "--adopt-ring", "maybe"]).unwrap_err().to_string();
         assert!(error.contains("ADOPT_RING"), "{error}");
-        let empty = try_parse_from::<Config>(["kvstore", "--db-file", ""])
-            .unwrap_err()
-            .to_string();
+        let empty = try_parse_from::<Config>(["kvstore", "--db-file", ""]).unwrap_err().to_string();
         assert!(empty.contains("DB_FILE"), "{empty}");
     }
 }

@@ -51,10 +51,7 @@ impl Node {
         let access = Access::new("kvstore", &config.door, KeySource::Optional(config.kv_url.as_deref()))?;
         let metrics = Metrics::new("kvstore");
         let options = StoreOptions {
-            cache: CacheLimits {
-                items: config.max_cache_items,
-                bytes: config.max_cache_size_bytes,
-            },
+            cache: CacheLimits { items: config.max_cache_items, bytes: config.max_cache_size_bytes },
             max_clock_skew_ms: config.max_clock_skew_ms,
             wall,
             new_incarnation: rand::random(),
@@ -64,11 +61,8 @@ impl Node {
         // The heap keeps one file open for every few megabytes of records.
         let _most = service::files::raise_limit();
         let store = Store::open_or_rebuild(&config.db_file, &options, config.disk_reserve_bytes)?;
-        let skew_rejections = metrics.register(
-            "skew_refusals",
-            "Messages whose clock was too far ahead",
-            Counter::default(),
-        );
+        let skew_rejections =
+            metrics.register("skew_refusals", "Messages whose clock was too far ahead", Counter::default());
         let ring_rejections = metrics.register(
             "ring_refusals",
             "Messages from another ring (other BACKENDS or RF, or another ring document)",
@@ -90,9 +84,7 @@ impl Node {
             skew_rejections,
             ring_rejections,
             max_value_bytes: config.max_value_bytes,
-            scrub_pause: Duration::try_from_secs_f64(config.scrub_every_sec)
-                .ok()
-                .filter(|pause| !pause.is_zero()),
+            scrub_pause: Duration::try_from_secs_f64(config.scrub_every_sec).ok().filter(|pause| !pause.is_zero()),
             access,
         })
     }

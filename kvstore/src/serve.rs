@@ -58,67 +58,57 @@ impl Node {
 
     fn watch_storage(&self, tasks: &Tasks) {
         let store = self.store.clone();
-        tasks.spawn(
-            "storage",
-            STORAGE_HEARTBEAT_TIMEOUT,
-            move |heartbeat, shutdown| async move {
-                let mut logged = None;
-                loop {
-                    store.check_space();
-                    log_memory(store.memory(), &mut logged);
-                    // Without writes nothing else would notice that the disk has recovered.
-                    let health = match store.trouble() {
-                        None => Ok(()),
-                        Some(Trouble::Failing(_)) => {
-                            store.probe().await.map_err(|error| (DISK_FAILING, error.to_string()))
+        tasks.spawn("storage", STORAGE_HEARTBEAT_TIMEOUT, move |heartbeat, shutdown| async move {
+            let mut logged = None;
+            loop {
+                store.check_space();
+                log_memory(store.memory(), &mut logged);
+                // Without writes nothing else would notice that the disk has recovered.
+                let health = match store.trouble() {
+                    None => Ok(()),
+                    Some(Trouble::Failing(_)) => store.probe().await.map_err(|error| (DISK_FAILING, error.to_string())),
+                    Some(hanging @ Trouble::Hanging(_)) => Err((DISK_HANGING, hanging.to_string())),
+                };
+                match health {
+                    Ok(()) => {
+                        // Damage shows as the check's error, but the node stays ready: it has to be reachable to be repaired.
+                        heartbeat.ok();
+                        let damage = store.damage();
+                        if damage.salvaged {
+                            fail_check(&heartbeat, DAMAGED, SALVAGED.to_owned());
+                        } else if damage.keys > 0 {
+                            let message = format!("damaged keys that are not restored yet: {}", damage.keys);
+                            fail_check(&heartbeat, DAMAGED, message);
                         }
-                        Some(hanging @ Trouble::Hanging(_)) => Err((DISK_HANGING, hanging.to_string())),
-                    };
-                    match health {
-                        Ok(()) => {
-                            // Damage shows as the check's error, but the node stays ready: it has to be reachable to be repaired.
-                            heartbeat.ok();
-                            let damage = store.damage();
-                            if damage.salvaged {
-                                fail_check(&heartbeat, DAMAGED, SALVAGED.to_owned());
-                            } else if damage.keys > 0 {
-                                let message = format!("damaged keys that are not restored yet: {}", damage.keys);
-                                fail_check(&heartbeat, DAMAGED, message);
-                            }
-                        }
-                        Err((code, message)) => fail_check(&heartbeat, code, message),
                     }
-                    if !shutdown.sleep(until_next_check()).await {
-                        return;
-                    }
+                    Err((code, message)) => fail_check(&heartbeat, code, message),
                 }
-            },
-        );
+                if !shutdown.sleep(until_next_check()).await {
+                    return;
+                }
+            }
+        });
     }
 
     fn watch_clock(&self, tasks: &Tasks) {
         let (watch, clock) = (Arc::clone(&self.clock_watch), self.store.clock().clone());
-        tasks.spawn(
-            "clock",
-            CLOCK_HEARTBEAT_TIMEOUT,
-            move |heartbeat, shutdown| async move {
-                loop {
-                    match (clock.set_back(), watch.evaluate(Instant::now())) {
-                        (None, None) => heartbeat.ok(),
-                        (None, Some(trouble)) => fail_check(&heartbeat, trouble.code(), trouble.to_string()),
-                        // The wall clock may be what is wrong, which the watch is about to report.
-                        (Some(_), None) if watch.is_disputed() => heartbeat.ok(),
-                        (Some(set_back), None) => fail_check(&heartbeat, CLOCK_SET_BACK, set_back.to_string()),
-                        (Some(set_back), Some(trouble)) => {
-                            fail_check(&heartbeat, CLOCK_SET_BACK, format!("{set_back}; {trouble}"))
-                        }
-                    }
-                    if !shutdown.sleep(until_next_check()).await {
-                        return;
+        tasks.spawn("clock", CLOCK_HEARTBEAT_TIMEOUT, move |heartbeat, shutdown| async move {
+            loop {
+                match (clock.set_back(), watch.evaluate(Instant::now())) {
+                    (None, None) => heartbeat.ok(),
+                    (None, Some(trouble)) => fail_check(&heartbeat, trouble.code(), trouble.to_string()),
+                    // The wall clock may be what is wrong, which the watch is about to report.
+                    (Some(_), None) if watch.is_disputed() => heartbeat.ok(),
+                    (Some(set_back), None) => fail_check(&heartbeat, CLOCK_SET_BACK, set_back.to_string()),
+                    (Some(set_back), Some(trouble)) => {
+                        fail_check(&heartbeat, CLOCK_SET_BACK, format!("{set_back}; {trouble}"))
                     }
                 }
-            },
-        );
+                if !shutdown.sleep(until_next_check()).await {
+                    return;
+                }
+            }
+        });
     }
 }
 

@@ -15,11 +15,8 @@ pub(crate) const fn epoch(number: u64) -> Epoch {
 
 /// A ring of these nodes.
 pub(crate) fn layout(names: &[&str]) -> Layout {
-    let member = |name: &&str| Member {
-        name: (*name).into(),
-        url: format!("http://{name}:9000").into(),
-        seat: (*name).into(),
-    };
+    let member =
+        |name: &&str| Member { name: (*name).into(), url: format!("http://{name}:9000").into(), seat: (*name).into() };
     let nodes = names.iter().map(member).collect();
     Layout { nodes, rf: 1 }
 }

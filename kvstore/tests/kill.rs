@@ -64,10 +64,7 @@ async fn what_was_acknowledged_survives_kill_9() {
                 })
             })
             .collect();
-        while acknowledged
-            .iter()
-            .any(|number| number.load(Ordering::SeqCst) < round * WRITES_BEFORE_KILL)
-        {
+        while acknowledged.iter().any(|number| number.load(Ordering::SeqCst) < round * WRITES_BEFORE_KILL) {
             assert!(writers.iter().all(|writer| !writer.is_finished()), "a writer gave up");
             tokio::task::yield_now().await;
         }
@@ -78,14 +75,8 @@ async fn what_was_acknowledged_survives_kill_9() {
         }
         let running = start(&db_file).await;
         for (writer, acknowledged) in acknowledged.iter().enumerate() {
-            let response = client
-                .get(format!("{}/kv/w{writer}", running.url))
-                .send()
-                .await
-                .unwrap();
-            let found = response.json::<serde_json::Value>().await.unwrap()["value"]["data"]
-                .as_u64()
-                .unwrap();
+            let response = client.get(format!("{}/kv/w{writer}", running.url)).send().await.unwrap();
+            let found = response.json::<serde_json::Value>().await.unwrap()["value"]["data"].as_u64().unwrap();
             let acknowledged = acknowledged.load(Ordering::SeqCst);
             assert!(
                 (acknowledged..=acknowledged + 1).contains(&found),
@@ -100,9 +91,7 @@ async fn what_was_acknowledged_survives_kill_9() {
 async fn call<T: DeserializeOwned>(running: &Process, path: &str, message: &impl Serialize) -> T {
     let client = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).build();
     let body = postcard::to_vec(message).expect("messages can be encoded");
-    let post = client
-        .expect("nothing of it is unusual")
-        .post(format!("{}{path}", running.url));
+    let post = client.expect("nothing of it is unusual").post(format!("{}{path}", running.url));
     let response = post.body(body).send().await.expect("the node responds");
     let status = response.status();
     let body = response.bytes().await.expect("the answer is whole");
@@ -116,12 +105,7 @@ fn now() -> HlcTime {
 }
 
 async fn call_node(running: &Process, request: NodeRequest) -> NodeStatus {
-    let message = NodeEnvelope {
-        clock: now(),
-        sender: 1,
-        epoch: Epoch(7),
-        request,
-    };
+    let message = NodeEnvelope { clock: now(), sender: 1, epoch: Epoch(7), request };
     let reply: NodeEnvelopeReply = call(running, "/internal/node", &message).await;
     assert!(reply.done, "{reply:?}");
     reply.status
@@ -133,26 +117,13 @@ async fn the_membership_state_survives_kill_9() {
     let db_file = dir.path().join("kv.db");
     let running = start(&db_file).await;
     let incarnation = call_node(&running, NodeRequest::Status).await.incarnation;
-    let peers = vec![Peer {
-        name: "http://other:9000".into(),
-        generation: 3,
-        incarnation: 4,
-        commit: 5,
-    }];
+    let peers = vec![Peer { name: "http://other:9000".into(), generation: 3, incarnation: 4, commit: 5 }];
     call_node(&running, NodeRequest::Remember { peers }).await;
     let admitted = call_node(&running, NodeRequest::Admit { incarnation, commit: 0 }).await;
     assert_eq!((admitted.standing, admitted.peers.len()), (Standing::Voting, 1));
-    let promised = Ballot {
-        time: now(),
-        incarnation: 9,
-    };
+    let promised = Ballot { time: now(), incarnation: 9 };
     let read_after = async |running: &Process, request: Request| {
-        let envelope = Envelope {
-            clock: now(),
-            sender: 1,
-            epoch: Epoch(7),
-            requests: vec![(Key::data("a"), request)],
-        };
+        let envelope = Envelope { clock: now(), sender: 1, epoch: Epoch(7), requests: vec![(Key::data("a"), request)] };
         let reply: EnvelopeReply = call(running, "/internal/exchange", &envelope).await;
         reply.replies.into_iter().next().unwrap()
     };
@@ -162,31 +133,18 @@ async fn the_membership_state_survives_kill_9() {
     running.kill().await;
     let running = start(&db_file).await;
     let found = call_node(&running, NodeRequest::Status).await;
-    let expected = NodeStatus {
-        standing: Standing::Returned,
-        commit: 1,
-        ..admitted
-    };
+    let expected = NodeStatus { standing: Standing::Returned, commit: 1, ..admitted };
     assert_eq!(found, expected);
     let reply = read_after(&running, Request::Read).await;
-    assert!(
-        matches!(reply, Reply::Failed { .. }),
-        "nobody has compared its disk yet: {reply:?}"
-    );
+    assert!(matches!(reply, Reply::Failed { .. }), "nobody has compared its disk yet: {reply:?}");
     call_node(&running, NodeRequest::Admit { incarnation, commit: 0 }).await;
     let reply = read_after(&running, Request::Read).await;
-    assert!(
-        matches!(&reply, Reply::Holds(held) if held.promised == promised),
-        "{reply:?}"
-    );
+    assert!(matches!(&reply, Reply::Holds(held) if held.promised == promised), "{reply:?}");
     let refill = NodeRequest::Refill {
         incarnation,
         if_commit_below: None,
         generation: 2,
-        above: Ballot {
-            time: now(),
-            incarnation: 0,
-        },
+        above: Ballot { time: now(), incarnation: 0 },
     };
     let filling = call_node(&running, refill).await;
 
@@ -198,12 +156,7 @@ async fn the_membership_state_survives_kill_9() {
 }
 
 async fn call_ring(running: &Process, adoption: Option<Adoption>) -> RingReply {
-    let message = RingRequest {
-        clock: now(),
-        sender: 1,
-        epoch: epoch(3),
-        adoption,
-    };
+    let message = RingRequest { clock: now(), sender: 1, epoch: epoch(3), adoption };
     call(running, "/internal/ring", &message).await
 }
 
@@ -212,10 +165,7 @@ async fn copy_to(running: &Process, records: u64) -> (Vec<Key>, Ballot) {
     let incarnation = call_node(running, NodeRequest::Status).await.incarnation;
     call_node(running, NodeRequest::Admit { incarnation, commit: 0 }).await;
     call_ring(running, Some(adoption(2, Stage::Copying, &[]))).await;
-    let ballot = Ballot {
-        time: now(),
-        incarnation: 9,
-    };
+    let ballot = Ballot { time: now(), incarnation: 9 };
     let state = State {
         value: Some("1".repeat(256).into()),
         version: ballot,
@@ -270,12 +220,7 @@ async fn a_sweep_survives_kill_9() {
         let seen = reply.records;
         reply = call_ring(&running, None).await;
         assert!(reply.records <= seen, "{} records after {seen}", reply.records);
-        let roots = HashRequest {
-            clock: now(),
-            sender: 1,
-            epoch: epoch(3),
-            partitions: None,
-        };
+        let roots = HashRequest { clock: now(), sender: 1, epoch: epoch(3), partitions: None };
         let roots: HashReply = call(&running, "/internal/hashes", &roots).await;
         assert!(roots.hashes == tree.roots(), "with {kills_left} kills left");
     }
@@ -317,14 +262,8 @@ async fn speed_of_copies_adoption_and_sweep() {
         }
     }
     let (ended_after, dropped) = (began.elapsed(), taken.len());
-    println!(
-        "dropped {dropped} after {dropped_after:?}, ended after {ended_after:?}: {} bytes",
-        bytes()
-    );
+    println!("dropped {dropped} after {dropped_after:?}, ended after {ended_after:?}: {} bytes", bytes());
     puts.sort();
     let [median, p99, most] = [50, 99, 100].map(|percent| puts[(puts.len() - 1) * percent / 100]);
-    println!(
-        "{} puts meanwhile: median {median:?}, p99 {p99:?}, at most {most:?}",
-        puts.len()
-    );
+    println!("{} puts meanwhile: median {median:?}, p99 {p99:?}, at most {most:?}", puts.len());
 }

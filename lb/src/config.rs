@@ -55,13 +55,7 @@ pub struct Config {
     pub lb_resolve_ttl_sec: f64,
 
     /// Load balancing policy
-    #[arg(
-        long,
-        env = "LB_POLICY",
-        default_value = "round_robin",
-        value_enum,
-        value_name = "POLICY"
-    )]
+    #[arg(long, env = "LB_POLICY", default_value = "round_robin", value_enum, value_name = "POLICY")]
     pub lb_policy: Policy,
 
     /// The timeouts.
@@ -112,23 +106,11 @@ pub struct Config {
     pub traces: TraceArgs,
 
     /// Public certificate chain (PEM); enables HTTPS on the same port. Reloaded when the file changes
-    #[arg(
-        long,
-        env = "LB_CERT",
-        requires = "lb_key",
-        value_name = "FILE",
-        help_heading = "Security"
-    )]
+    #[arg(long, env = "LB_CERT", requires = "lb_key", value_name = "FILE", help_heading = "Security")]
     pub lb_cert: Option<PathBuf>,
 
     /// The private key of LB_CERT (PEM)
-    #[arg(
-        long,
-        env = "LB_KEY",
-        requires = "lb_cert",
-        value_name = "FILE",
-        help_heading = "Security"
-    )]
+    #[arg(long, env = "LB_KEY", requires = "lb_cert", value_name = "FILE", help_heading = "Security")]
     pub lb_key: Option<PathBuf>,
 
     /// URL of kvfront, to look up stored API keys with SECURE=1. Without it, only derived keys can read this server's
@@ -211,10 +193,7 @@ impl Config {
             return Err(SettingError::new(
                 "LB_REPLAY_MEMORY_BYTES (--lb-replay-memory-bytes)",
                 limits.lb_replay_memory_bytes,
-                format!(
-                    "at least LB_REPLAY_BODY_BYTES, which is {}",
-                    limits.lb_replay_body_bytes
-                ),
+                format!("at least LB_REPLAY_BODY_BYTES, which is {}", limits.lb_replay_body_bytes),
             ));
         }
         Ok(())
@@ -269,17 +248,12 @@ mod tests {
     #[test]
     fn trusted_proxies_are_addresses_and_networks() {
         let config = |list: &str| try_parse_from::<Config>(["lb", "--trusted-proxies", list]);
-        let networks = config("10.0.0.0/8, 192.0.2.1,2001:db8::/32,::1")
-            .unwrap()
-            .trusted_proxies;
+        let networks = config("10.0.0.0/8, 192.0.2.1,2001:db8::/32,::1").unwrap().trusted_proxies;
         let shown: Vec<_> = networks.iter().map(IpNet::to_string).collect();
         assert_eq!(shown, ["10.0.0.0/8", "192.0.2.1/32", "2001:db8::/32", "::1/128"]);
         for bad in ["10.0.0.0/33", "proxy", "10.0.0.0/8,,10.0.0.1", "10.0.0"] {
             let error = config(bad).unwrap_err().to_string();
-            assert!(
-                error.contains("TRUSTED_PROXIES") && error.contains("network"),
-                "{error}"
-            );
+            assert!(error.contains("TRUSTED_PROXIES") && error.contains("network"), "{error}");
         }
         assert!(try_parse_from::<Config>(["lb"]).unwrap().trusted_proxies.is_empty());
     }
@@ -296,13 +270,8 @@ mod tests {
 
     #[test]
     fn a_bad_target_names_the_variable() {
-        let error = try_parse_from::<Config>(["lb", "--target-url", "ftp://x"])
-            .unwrap_err()
-            .to_string();
-        assert!(
-            error.contains("TARGET_URL") && error.contains("http://host:port"),
-            "{error}"
-        );
+        let error = try_parse_from::<Config>(["lb", "--target-url", "ftp://x"]).unwrap_err().to_string();
+        assert!(error.contains("TARGET_URL") && error.contains("http://host:port"), "{error}");
     }
 
     #[test]
@@ -315,10 +284,7 @@ mod tests {
         ] {
             let config: Config = try_parse_from(["lb", flag, value]).unwrap();
             let error = config.validate().unwrap_err().to_string();
-            assert!(
-                error.contains(name) && (error.contains("; expected ") || error.contains("; help: ")),
-                "{error}"
-            );
+            assert!(error.contains(name) && (error.contains("; expected ") || error.contains("; help: ")), "{error}");
         }
         for flag in [
             "--lb-keep-alive-sec",

@@ -100,17 +100,9 @@ pub(crate) enum ProxyError {
     Unreachable { backend: Server, reason: String },
     /// The connection broke after the request had been sent.
     #[error("the exchange with {backend} failed: {reason}")]
-    ConnectionLost {
-        backend: Server,
-        reason: String,
-        outcome_unknown: bool,
-    },
+    ConnectionLost { backend: Server, reason: String, outcome_unknown: bool },
     #[error("{backend} did not start its response within {waited_sec} s")]
-    Timeout {
-        backend: Server,
-        waited_sec: f64,
-        outcome_unknown: bool,
-    },
+    Timeout { backend: Server, waited_sec: f64, outcome_unknown: bool },
 }
 
 impl ProxyError {
@@ -160,12 +152,9 @@ impl ProxyError {
     pub(crate) fn body(&self) -> Value {
         let error = ApiError::new(self.status(), self.to_string());
         match self {
-            Self::ConnectionLost {
-                outcome_unknown: true, ..
+            Self::ConnectionLost { outcome_unknown: true, .. } | Self::Timeout { outcome_unknown: true, .. } => {
+                error.with_unknown_outcome().body()
             }
-            | Self::Timeout {
-                outcome_unknown: true, ..
-            } => error.with_unknown_outcome().body(),
             _ => error.body(),
         }
     }
@@ -185,33 +174,19 @@ mod tests {
 
     #[test]
     fn rate_limit_responses_are_the_documented_ones() {
-        let error = |scope| {
-            ProxyError::RateLimited(Rejection {
-                scope,
-                retry_after_sec: 3,
-                burst: 10,
-                full_after_sec: 12,
-            })
-        };
+        let error =
+            |scope| ProxyError::RateLimited(Rejection { scope, retry_after_sec: 3, burst: 10, full_after_sec: 12 });
         assert_eq!(error(Scope::Global).body(), json!({"detail": "rate limit (global)"}));
         assert_eq!(error(Scope::Client).body(), json!({"detail": "rate limit (client)"}));
         assert_eq!(error(Scope::Client).status(), 429);
-        let headers = [
-            ("retry-after", 3),
-            ("ratelimit-limit", 10),
-            ("ratelimit-remaining", 0),
-            ("ratelimit-reset", 12),
-        ];
+        let headers =
+            [("retry-after", 3), ("ratelimit-limit", 10), ("ratelimit-remaining", 0), ("ratelimit-reset", 12)];
         assert_eq!(error(Scope::Client).headers(), headers);
     }
 
     #[test]
     fn the_body_reports_an_unknown_outcome() {
-        let error = ProxyError::Timeout {
-            backend: gateway(),
-            waited_sec: 30.0,
-            outcome_unknown: true,
-        };
+        let error = ProxyError::Timeout { backend: gateway(), waited_sec: 30.0, outcome_unknown: true };
         assert_eq!(error.status(), 504);
         assert_eq!(error.body()["outcome"], "unknown");
         assert!(error.to_string().contains("127.0.0.1:8000") && error.to_string().contains("30 s"));
@@ -242,28 +217,16 @@ mod tests {
             ProxyError::TooManyConnections(1),
             ProxyError::NoBackend(reason.clone()),
             ProxyError::RequestBody(BodyError::TooLarge(1)),
-            ProxyError::Unreachable {
-                backend: gateway(),
-                reason,
-            },
-            ProxyError::Timeout {
-                backend: gateway(),
-                waited_sec: 30.0,
-                outcome_unknown: true,
-            },
+            ProxyError::Unreachable { backend: gateway(), reason },
+            ProxyError::Timeout { backend: gateway(), waited_sec: 30.0, outcome_unknown: true },
         ] {
             let status = error.status().as_str().to_owned();
             let responses = &document["paths"]["/deliveries"]["post"]["responses"];
-            let name = responses[&status]["$ref"]
-                .as_str()
-                .unwrap_or_else(|| panic!("{status}: {error}"));
+            let name = responses[&status]["$ref"].as_str().unwrap_or_else(|| panic!("{status}: {error}"));
             let response = document.pointer(name.trim_start_matches('#')).unwrap();
             for (header, _) in error.headers() {
                 let mut described = response["headers"].as_object().unwrap().keys();
-                assert!(
-                    described.any(|name| name.eq_ignore_ascii_case(header)),
-                    "{status}: {header}"
-                );
+                assert!(described.any(|name| name.eq_ignore_ascii_case(header)), "{status}: {header}");
             }
         }
     }

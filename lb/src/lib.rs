@@ -133,11 +133,7 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
         .context("cannot start the access log")?;
     let tasks = Tasks::new(shutdown.child());
     let tracer = config.traces.start(Config::NAME, &registry, &tasks)?;
-    let access = Access::new(
-        Config::NAME,
-        &config.door,
-        KeySource::Optional(config.kv_url.as_deref()),
-    )?;
+    let access = Access::new(Config::NAME, &config.door, KeySource::Optional(config.kv_url.as_deref()))?;
     access.start(&tasks);
     service::internal::register_health(&registry, &tasks);
     let entrance = config.entrance(access.tls().clone())?;
@@ -147,11 +143,7 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
         service::internal::watch_expiry(&tasks, "public certificate expiry", expiry);
         access::watch_files(&tasks, "public certificate", move || entrance.error());
     }
-    let backends = Arc::new(Backends::new(
-        BackendSettings::from(&config),
-        parts.seed,
-        Arc::clone(&metrics),
-    ));
+    let backends = Arc::new(Backends::new(BackendSettings::from(&config), parts.seed, Arc::clone(&metrics)));
     let ttl = limits::seconds(config.lb_resolve_ttl_sec);
     let others = start_routes(&config, parts.seed, ttl, &parts.resolver, &tasks);
     tasks.spawn("resolve", RESOLVE_MAX_SILENCE.max(ttl * 3), {
@@ -206,9 +198,7 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
     let workers = config.common.worker_threads.map_or(processors, NonZeroUsize::get);
     let served = worker::serve(&shared, listener, workers, &shutdown).await;
     tasks.stop().await;
-    tokio::task::spawn_blocking(move || log.close())
-        .await
-        .context("cannot flush the access log")?;
+    tokio::task::spawn_blocking(move || log.close()).await.context("cannot flush the access log")?;
     served.context("cannot start the workers")
 }
 
@@ -230,15 +220,7 @@ fn start_routes(
         });
         let target = route.target.to_string();
         let (prefix, route) = (route.prefix.clone(), Some(Arc::new(route.clone())));
-        (
-            prefix,
-            Service {
-                backends,
-                target,
-                route,
-                expected_service: ExpectedService::new(Responder::Routed),
-            },
-        )
+        (prefix, Service { backends, target, route, expected_service: ExpectedService::new(Responder::Routed) })
     };
     config.routes.iter().map(start).collect()
 }

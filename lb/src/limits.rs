@@ -103,10 +103,7 @@ pub(crate) const SILENCE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) const CLIENTS_MAX: usize = 65_536;
 
 /// Invalid API keys that a client may send: thirty a minute.
-pub(crate) const WRONG_KEYS: Limit = Limit {
-    rate_per_sec: 0.5,
-    burst: 30.0,
-};
+pub(crate) const WRONG_KEYS: Limit = Limit { rate_per_sec: 0.5, burst: 30.0 };
 
 /// Bytes of lines that wait to be written to the access log. Further lines are dropped and counted.
 pub(crate) const ACCESS_QUEUE_MAX_BYTES: usize = 4 * 1024 * 1024;

@@ -96,13 +96,10 @@ impl Shared {
             return Err(ProxyError::RateLimited(Rejection { scope, ..rejection }));
         }
         if (200..300).contains(&status) {
-            self.limiter
-                .count_success(Kind::of(&entry.method, &entry.path), entry.client, now);
+            self.limiter.count_success(Kind::of(&entry.method, &entry.path), entry.client, now);
         }
         let max = self.limits.streams;
-        is_stream
-            .then(|| Permit::take(&self.streams, max).ok_or(ProxyError::TooManyStreams(max)))
-            .transpose()
+        is_stream.then(|| Permit::take(&self.streams, max).ok_or(ProxyError::TooManyStreams(max))).transpose()
     }
 }
 

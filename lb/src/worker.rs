@@ -97,19 +97,11 @@ async fn accept(listener: &TcpListener, slots: &Arc<Semaphore>, shared: &Shared)
     if permit.is_err() {
         shared.metrics.connections_rejected.inc();
     }
-    Ok(AcceptedConnection {
-        stream: stream.into_std()?,
-        peer,
-        slot,
-        permit,
-    })
+    Ok(AcceptedConnection { stream: stream.into_std()?, peer, slot, permit })
 }
 
 fn assign_to_worker(handles: &[WorkerHandle], accepted: AcceptedConnection) {
-    let Some(worker) = handles
-        .iter()
-        .min_by_key(|worker| worker.connections.load(Ordering::Relaxed))
-    else {
+    let Some(worker) = handles.iter().min_by_key(|worker| worker.connections.load(Ordering::Relaxed)) else {
         return;
     };
     worker.connections.fetch_add(1, Ordering::Relaxed);
@@ -124,23 +116,17 @@ fn start(number: usize, shared: Arc<Shared>, shutdown: Shutdown) -> io::Result<W
     let connections = Arc::new(AtomicUsize::new(0));
     let (ends, ended) = oneshot::channel();
     let count = Arc::clone(&connections);
-    std::thread::Builder::new()
-        .name(format!("lb-{number}"))
-        .spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread()
-                .enable_all()
-                .build_local(tokio::runtime::LocalOptions::default());
-            match runtime {
-                Ok(runtime) => runtime.block_on(work(shared, receiver, count, shutdown)),
-                Err(error) => tracing::error!(%error, "cannot start a worker's runtime"),
-            }
-            let _ = ends.send(());
-        })?;
-    Ok(WorkerHandle {
-        sender,
-        connections,
-        ended,
-    })
+    std::thread::Builder::new().name(format!("lb-{number}")).spawn(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build_local(tokio::runtime::LocalOptions::default());
+        match runtime {
+            Ok(runtime) => runtime.block_on(work(shared, receiver, count, shutdown)),
+            Err(error) => tracing::error!(%error, "cannot start a worker's runtime"),
+        }
+        let _ = ends.send(());
+    })?;
+    Ok(WorkerHandle { sender, connections, ended })
 }
 
 async fn work(
@@ -184,10 +170,7 @@ async fn work(
     while let Ok(accepted) = receiver.try_recv() {
         begin(&worker, accepted, &connections);
     }
-    for (phase, timeout) in [
-        (Phase::Stopping, worker.shared.timeouts.grace),
-        (Phase::Aborting, ABORT_TIMEOUT),
-    ] {
+    for (phase, timeout) in [(Phase::Stopping, worker.shared.timeouts.grace), (Phase::Aborting, ABORT_TIMEOUT)] {
         worker.clock.enter(phase);
         let over = Instant::now() + timeout;
         while connections.load(Ordering::Relaxed) > 0 && Instant::now() < over {
@@ -209,12 +192,7 @@ impl Drop for ConnectionGuard {
 
 fn begin(worker: &Rc<Worker>, accepted: AcceptedConnection, connections: &Arc<AtomicUsize>) {
     let (worker, counted) = (Rc::clone(worker), ConnectionGuard(Arc::clone(connections)));
-    let AcceptedConnection {
-        stream,
-        peer,
-        slot,
-        permit,
-    } = accepted;
+    let AcceptedConnection { stream, peer, slot, permit } = accepted;
     tokio::task::spawn_local(async move {
         match TcpStream::from_std(stream) {
             Ok(stream) => connection::serve(worker, stream, peer.ip(), permit.as_ref().err().copied()).await,

@@ -39,10 +39,7 @@ async fn start_lb(gateway: SocketAddr) -> Process {
     Process::start(command).await
 }
 
-#[expect(
-    clippy::print_stdout,
-    reason = "whoever reads the test's output should know what it showed"
-)]
+#[expect(clippy::print_stdout, reason = "whoever reads the test's output should know what it showed")]
 /// How many connections of each kind the limit of open files allows.
 fn crowd() -> (usize, usize) {
     let allowed = service::files::raise_limit().unwrap_or(u64::MAX);
@@ -68,11 +65,7 @@ async fn connect(to: SocketAddr, number: usize) -> TcpStream {
 async fn read_response(stream: &mut TcpStream) -> String {
     let mut text = Vec::new();
     while !text.ends_with(b"\r\n\r\nok") {
-        assert_ne!(
-            stream.read_buf(&mut text).await.unwrap(),
-            0,
-            "closed by the load balancer"
-        );
+        assert_ne!(stream.read_buf(&mut text).await.unwrap(), 0, "closed by the load balancer");
     }
     String::from_utf8(text).unwrap()
 }
@@ -102,17 +95,10 @@ async fn others_are_served_beside_many_idle_and_slow_connections() {
         request(&mut stream).await;
         stream
     });
-    let mut idle: Vec<_> = within(
-        "idle connections, each with a response",
-        idle.buffer_unordered(64).collect(),
-    )
-    .await;
+    let mut idle: Vec<_> = within("idle connections, each with a response", idle.buffer_unordered(64).collect()).await;
     let slow = stream::iter(0..slow_count).map(|number| async move {
         let mut stream = connect(addr, idle_count + number).await;
-        stream
-            .write_all(b"GET / HTTP/1.1\r\nHost: x\r\nX-Slow: ")
-            .await
-            .unwrap();
+        stream.write_all(b"GET / HTTP/1.1\r\nHost: x\r\nX-Slow: ").await.unwrap();
         stream
     });
     let mut slow: Vec<_> = within("slow connections", slow.buffer_unordered(64).collect()).await;
@@ -133,10 +119,6 @@ async fn others_are_served_beside_many_idle_and_slow_connections() {
     }
     for stream in &mut slow {
         stream.write_all(b"\r\n\r\n").await.unwrap();
-        assert!(
-            within("the response on a slow connection", read_response(stream))
-                .await
-                .starts_with("HTTP/1.1 200 ")
-        );
+        assert!(within("the response on a slow connection", read_response(stream)).await.starts_with("HTTP/1.1 200 "));
     }
 }

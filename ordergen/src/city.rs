@@ -36,12 +36,7 @@ impl CityReader {
     /// A reader of `url`, and what it will know.
     pub(crate) fn new(client: Client, url: String) -> (Self, KnownCity) {
         let (known, city) = watch::channel(None);
-        let reader = Self {
-            client,
-            url,
-            etag: None,
-            known,
-        };
+        let reader = Self { client, url, etag: None, known };
         (reader, city)
     }
 
@@ -53,10 +48,7 @@ impl CityReader {
             Some(Ok(Err(error))) => error,
             Some(Err(elapsed)) => elapsed.into(),
         };
-        tracing::warn!(
-            url = self.url,
-            "the city is unknown, so orders are for Rome until it is read: {error:#}"
-        );
+        tracing::warn!(url = self.url, "the city is unknown, so orders are for Rome until it is read: {error:#}");
     }
 
     async fn read_with_retries(&mut self, pauses: Pauses) -> anyhow::Result<()> {

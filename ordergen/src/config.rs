@@ -205,11 +205,7 @@ fn steady_rate(text: &str) -> Result<f64, String> {
 }
 
 fn at_most(rate: f64, most: f64) -> Result<f64, String> {
-    if rate <= most {
-        Ok(rate)
-    } else {
-        Err(format!("a rate of at most {most} a second is expected"))
-    }
+    if rate <= most { Ok(rate) } else { Err(format!("a rate of at most {most} a second is expected")) }
 }
 
 fn concurrency(text: &str) -> Result<usize, String> {
@@ -248,36 +244,19 @@ mod tests {
         assert_eq!(seconds.map(|sec| format!("{sec}")), ["30", "10", "20", "60"]);
         assert_eq!((config.total, config.seed), (0, None));
         assert!(!config.is_measured() && !config.track && !config.verify && !config.json);
-        assert_eq!(
-            (config.concurrency, config.track_timeout_sec.to_string().as_str()),
-            (256, "600")
-        );
+        assert_eq!((config.concurrency, config.track_timeout_sec.to_string().as_str()), (256, "600"));
     }
 
     #[test]
     fn switches_are_flags_and_values() {
-        let flags = [
-            "ordergen",
-            "--rate",
-            "50",
-            "--duration",
-            "3",
-            "--track",
-            "--verify=1",
-            "--json",
-        ];
+        let flags = ["ordergen", "--rate", "50", "--duration", "3", "--track", "--verify=1", "--json"];
         let config: Config = try_parse_from(flags).unwrap();
         assert!(config.is_measured() && config.track && config.verify && config.json);
     }
 
     #[test]
     fn the_banners_address_and_durations_with_units_are_accepted() {
-        let flags = [
-            "ordergen",
-            "--lb-url=http://a:8080/deliveries",
-            "--duration=1m",
-            "--peak-sec=500ms",
-        ];
+        let flags = ["ordergen", "--lb-url=http://a:8080/deliveries", "--duration=1m", "--peak-sec=500ms"];
         let config: Config = try_parse_from(flags).unwrap();
         assert_eq!(config.lb_url.as_str(), "http://a:8080/");
         assert_eq!((config.duration_sec, Some(config.peak_sec)), (Some(60.0), Some(0.5)));
@@ -300,10 +279,7 @@ mod tests {
             (&["--concurrency", "0"], "CONCURRENCY"),
             (&["--concurrency", "10001"], "CONCURRENCY"),
             (&["--track-timeout-sec", "0"], "TRACK_TIMEOUT_SEC"),
-            (
-                &["--no-fly-zones", "12.47,41.89 12.49,41.89 12.48,41.91"],
-                "latitude first",
-            ),
+            (&["--no-fly-zones", "12.47,41.89 12.49,41.89 12.48,41.91"], "latitude first"),
             (&["--verify", "maybe"], "VERIFY"),
         ] {
             // With an equals sign, a negative number does not look like a flag.

@@ -43,10 +43,7 @@ pub struct Pauses {
 
 impl Default for Pauses {
     fn default() -> Self {
-        Self {
-            first: Duration::from_millis(200),
-            max: Duration::from_secs(5),
-        }
+        Self { first: Duration::from_millis(200), max: Duration::from_secs(5) }
     }
 }
 
@@ -119,13 +116,8 @@ impl OrderSender {
     /// Sends `order` until it is accepted, refused, out of attempts or time, or the run is stopped.
     /// The last order of a wave announces the next one, so that the dashboard can explain the pause.
     pub(crate) async fn deliver(&self, order: &NewOrder, key: &str, next_wave: Option<Instant>) -> SubmitResult {
-        let mut result = SubmitResult {
-            outcome: Outcome::Unfinished,
-            retries: 0,
-            limited: 0,
-            id: None,
-            rejection: None,
-        };
+        let mut result =
+            SubmitResult { outcome: Outcome::Unfinished, retries: 0, limited: 0, id: None, rejection: None };
         tokio::select! {
             () = self.attempts(order, key, next_wave, &mut result) => {}
             () = until(self.limit.responses) => {
@@ -161,8 +153,7 @@ impl OrderSender {
                 return;
             }
         }
-        self.errors
-            .note("given up", &format!("{key}: not accepted in {ATTEMPTS_MAX} attempts"));
+        self.errors.note("given up", &format!("{key}: not accepted in {ATTEMPTS_MAX} attempts"));
         result.outcome = Outcome::Failed;
     }
 
@@ -180,10 +171,7 @@ impl OrderSender {
                     _ => "broken off",
                 };
                 self.errors.note(class, &error.to_string());
-                return Attempt::Again {
-                    asked: None,
-                    limited: false,
-                };
+                return Attempt::Again { asked: None, limited: false };
             }
         };
         let status = answer.status();
@@ -205,10 +193,7 @@ impl OrderSender {
             StatusCode::TOO_MANY_REQUESTS
             | StatusCode::BAD_GATEWAY
             | StatusCode::SERVICE_UNAVAILABLE
-            | StatusCode::GATEWAY_TIMEOUT => Attempt::Again {
-                asked,
-                limited: status == StatusCode::TOO_MANY_REQUESTS,
-            },
+            | StatusCode::GATEWAY_TIMEOUT => Attempt::Again { asked, limited: status == StatusCode::TOO_MANY_REQUESTS },
             _ => Attempt::Rejected(Rejection { status, detail }),
         }
     }

@@ -43,13 +43,7 @@ impl Times {
 
     pub(crate) fn percentiles(&self) -> Percentiles {
         let at = |quantile| (!self.0.is_empty()).then(|| seconds(self.0.value_at_quantile(quantile)));
-        Percentiles {
-            count: self.0.len(),
-            p50_sec: at(0.5),
-            p95_sec: at(0.95),
-            p99_sec: at(0.99),
-            max_sec: at(1.0),
-        }
+        Percentiles { count: self.0.len(), p50_sec: at(0.5), p95_sec: at(0.95), p99_sec: at(0.99), max_sec: at(1.0) }
     }
 }
 
@@ -76,10 +70,7 @@ mod tests {
         let of = times.percentiles();
         let near = |value: Option<f64>, sec: f64| (value.unwrap() / sec - 1.0).abs() < 0.004;
         assert_eq!(of.count, 1_001);
-        assert!(
-            near(of.p50_sec, 0.5) && near(of.p95_sec, 0.95) && near(of.p99_sec, 0.991),
-            "{of:?}"
-        );
+        assert!(near(of.p50_sec, 0.5) && near(of.p95_sec, 0.95) && near(of.p99_sec, 0.991), "{of:?}");
         assert!(near(of.max_sec, LONGEST.as_secs_f64()), "{of:?}");
     }
 }

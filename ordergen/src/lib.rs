@@ -110,11 +110,7 @@ pub async fn run_and_report(config: Config, shutdown: Shutdown) -> anyhow::Resul
     }
     surveyed?;
     // The cycle may run for weeks. There, orders that were given up are part of the demonstration.
-    let lost = if config.is_measured() {
-        report.lost()
-    } else {
-        report.not_once()
-    };
+    let lost = if config.is_measured() { report.lost() } else { report.not_once() };
     if lost > 0 {
         bail!("{lost} orders were lost: they were never accepted, or do not exist exactly once");
     }
@@ -302,11 +298,7 @@ impl Run {
                 "the rate was missed: {skipped} orders were not sent, as earlier ones had no response"
             );
         } else if self.lag > (took / 10).clamp(LAG_TOLERATED.0, LAG_TOLERATED.1) {
-            tracing::warn!(
-                concurrency,
-                "the rate was missed: orders were sent up to {:.1?} late",
-                self.lag
-            );
+            tracing::warn!(concurrency, "the rate was missed: orders were sent up to {:.1?} late", self.lag);
         }
     }
 
@@ -331,11 +323,7 @@ impl Run {
             return;
         }
         let errors = self.sender.errors.take();
-        let Phase {
-            name,
-            length_sec,
-            rate_per_sec,
-        } = phase;
+        let Phase { name, length_sec, rate_per_sec } = phase;
         let summary = self.summary;
         tracing::info!("{name} for {length_sec} s at {rate_per_sec} orders/s; so far {summary}{errors}");
     }
@@ -349,9 +337,7 @@ impl Run {
         }
         if self.in_flight.len() >= self.concurrency {
             self.summary.skipped += 1;
-            self.sender
-                .errors
-                .note("skipped", &format!("{} orders are under way", self.concurrency));
+            self.sender.errors.note("skipped", &format!("{} orders are under way", self.concurrency));
             return;
         }
         let Some((order, key)) = self.plan.order() else {
@@ -365,12 +351,7 @@ impl Run {
         self.in_flight.spawn(async move {
             let sent = Instant::now();
             let delivered = sender.deliver(&order, &key, next_wave).await;
-            FinishedOrder {
-                delivered,
-                content: content_of(&order),
-                response: due.elapsed(),
-                service: sent.elapsed(),
-            }
+            FinishedOrder { delivered, content: content_of(&order), response: due.elapsed(), service: sent.elapsed() }
         });
     }
 
@@ -392,19 +373,11 @@ impl Run {
             _ => return None,
         };
         let url = hide_passwords(self.sender.url.as_str());
-        Some(anyhow::anyhow!(
-            "POST {url}: got {status} ({detail:?}); expected {expected}"
-        ))
+        Some(anyhow::anyhow!("POST {url}: got {status} ({detail:?}); expected {expected}"))
     }
 
     fn note(&mut self, done: Result<FinishedOrder, tokio::task::JoinError>) {
-        let Ok(FinishedOrder {
-            delivered,
-            content,
-            response,
-            service,
-        }) = done
-        else {
+        let Ok(FinishedOrder { delivered, content, response, service }) = done else {
             // The order's task was aborted or panicked.
             self.summary.unfinished += 1;
             return;
@@ -453,9 +426,7 @@ impl Run {
             let deadline = Instant::now() + Duration::from_secs_f64(config.track_timeout_sec);
             survey.deadline = Some(deadline);
             let (progress, all) = (&mut self.progress, self.summary.accepted);
-            let tracked = survey
-                .track(&self.ledger, deadline, |open| progress.open(open, all))
-                .await;
+            let tracked = survey.track(&self.ledger, deadline, |open| progress.open(open, all)).await;
             report.tracked = Some(tracked.context("TRACK (--track)")?);
         }
         Ok(())

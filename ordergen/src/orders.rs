@@ -52,29 +52,15 @@ impl Orders {
     }
 
     pub(crate) fn order(&mut self) -> NewOrder {
-        let now = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default()
-            .as_secs_f64();
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
         self.in_force.take_if(|(since, _)| (now - *since).abs() >= IN_FORCE_SEC);
         let (_, city) = self.in_force.get_or_insert_with(|| (now, self.city.in_force(now)));
-        let places = Places {
-            city,
-            no_fly: &self.no_fly,
-        };
+        let places = Places { city, no_fly: &self.no_fly };
         let (origin, destination) = places.trip(&mut self.rng);
         let weight_kg = self.rng.random_range(self.weight_min_kg..=self.weight_max_kg);
         // Weights are rounded to 10 g, which is enough on a map. Rounding must not exceed the limits.
         let weight = ((weight_kg * 100.0).round() / 100.0).clamp(self.weight_min_kg, self.weight_max_kg);
-        NewOrder {
-            reference: None,
-            origin,
-            destination,
-            weight,
-            priority: None,
-            deadline: None,
-            not_before: None,
-        }
+        NewOrder { reference: None, origin, destination, weight, priority: None, deadline: None, not_before: None }
     }
 }
 

@@ -91,11 +91,7 @@ impl Report {
         }
         let (took_sec, per_sec) = (self.took.as_secs_f64(), self.per_sec());
         let _ = writeln!(out, "in {took_sec:.1} s, {per_sec:.1} accepted per second\n");
-        let _ = writeln!(
-            out,
-            "{:<14} {:>9} {:>9} {:>9} {:>9} {:>9}",
-            "", "count", "p50", "p95", "p99", "max"
-        );
+        let _ = writeln!(out, "{:<14} {:>9} {:>9} {:>9} {:>9} {:>9}", "", "count", "p50", "p95", "p99", "max");
         let _ = row(&mut out, "response, ms", &self.response, 1_000.0);
         let _ = row(&mut out, "service, ms", &self.service, 1_000.0);
         if let Some(tracked) = &self.tracked {
@@ -105,12 +101,7 @@ impl Report {
             let _ = writeln!(out, "{open} still open, {otherwise} cancelled or failed");
         }
         if let Some(found) = &self.verified {
-            let Verified {
-                accepted,
-                missing,
-                doubled,
-                examples,
-            } = found;
+            let Verified { accepted, missing, doubled, examples } = found;
             let _ = match (missing, doubled) {
                 (0, 0) => writeln!(out, "verified: each of {accepted} accepted orders exists exactly once"),
                 _ => writeln!(
@@ -142,33 +133,16 @@ mod tests {
     #[test]
     fn what_is_lost_is_what_was_given_up_or_is_not_there_once() {
         let mut report = Report {
-            summary: Summary {
-                accepted: 98,
-                repeated: 3,
-                failed: 2,
-                limited: 7,
-                ..Summary::default()
-            },
+            summary: Summary { accepted: 98, repeated: 3, failed: 2, limited: 7, ..Summary::default() },
             took: Duration::from_secs(49),
             ..Report::default()
         };
         assert_eq!((report.lost(), report.per_sec().to_string().as_str()), (2, "2"));
-        report.verified = Some(Verified {
-            accepted: 98,
-            missing: 1,
-            doubled: 4,
-            examples: vec!["id-1".to_owned()],
-        });
+        report.verified = Some(Verified { accepted: 98, missing: 1, doubled: 4, examples: vec!["id-1".to_owned()] });
         let json = report.to_json();
         let count = |name: &str| json[name].as_u64().unwrap();
-        assert_eq!(
-            ["sent", "created", "duplicates", "refused", "failed", "lost"].map(count),
-            [100, 95, 3, 7, 2, 7]
-        );
-        assert_eq!(
-            (&json["tracked"], &json["verified"]["missing"]),
-            (&Value::Null, &json!(1))
-        );
+        assert_eq!(["sent", "created", "duplicates", "refused", "failed", "lost"].map(count), [100, 95, 3, 7, 2, 7]);
+        assert_eq!((&json["tracked"], &json["verified"]["missing"]), (&Value::Null, &json!(1)));
         let table = report.table();
         assert!(table.contains("NOT verified") && table.contains("id-1"), "{table}");
         assert!(table.contains("response, ms           0         -"), "{table}");

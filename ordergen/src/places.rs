@@ -55,12 +55,7 @@ impl Places<'_> {
         // The default city takes every pair, so that a seed gives the same orders in every release.
         let is_default = self.city.bounds == ROME && self.city.chargers.is_empty() && self.city.area.is_empty();
         let km = |(charge, _)| mission_km(charge, origin, destination, self.city);
-        is_default
-            || self
-                .city
-                .nearest_charge(origin)
-                .map(km)
-                .is_some_and(|km| km <= MISSION_MAX_KM)
+        is_default || self.city.nearest_charge(origin).map(km).is_some_and(|km| km <= MISSION_MAX_KM)
     }
 
     /// The rectangle that both places are drawn from.
@@ -76,10 +71,7 @@ impl Places<'_> {
         let plane = Plane::around(charge);
         let (east_km, north_km) = plane.km(charge);
         let corner = plane.point((east_km + AROUND_KM, north_km + AROUND_KM));
-        let (lat, lon) = (
-            (corner.lat - charge.lat).abs(),
-            (lon_near(corner.lon, charge.lon) - charge.lon).abs(),
-        );
+        let (lat, lon) = ((corner.lat - charge.lat).abs(), (lon_near(corner.lon, charge.lon) - charge.lon).abs());
         Bounds {
             lat_min: charge.lat - lat,
             lat_max: charge.lat + lat,
@@ -107,15 +99,8 @@ mod tests {
 
     fn trips(corners: &[(f64, f64)], chargers: &[(f64, f64)], no_fly: &str) -> (ZonesConfig, Vec<(Point, Point)>) {
         let point = |(lat, lon): &(f64, f64)| Point::new(*lat, *lon);
-        let area = vec![Outline {
-            vertices: corners.iter().map(point).collect(),
-            holes: vec![],
-        }];
-        let charger = |at| Charger {
-            name: None,
-            pos: point(at),
-            slots: None,
-        };
+        let area = vec![Outline { vertices: corners.iter().map(point).collect(), holes: vec![] }];
+        let charger = |at| Charger { name: None, pos: point(at), slots: None };
         let city = City {
             name: None,
             bounds: bounds_of(&area).unwrap(),
@@ -124,10 +109,7 @@ mod tests {
             no_fly: no_fly.parse().unwrap(),
         };
         let city = city.with_grid(2, 2).unwrap();
-        let places = Places {
-            city: &city,
-            no_fly: &NoFly::default(),
-        };
+        let places = Places { city: &city, no_fly: &NoFly::default() };
         let mut rng = StdRng::seed_from_u64(1);
         let trips = (0..300).map(|_| places.trip(&mut rng)).collect();
         (city, trips)

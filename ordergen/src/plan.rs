@@ -62,10 +62,7 @@ impl Plan {
         };
         let until = config.duration_sec.map(Duration::from_secs_f64);
         let timing = match (config.rate, &recorded) {
-            (Some(rate_per_sec), _) => Timing::Steady {
-                rate_per_sec,
-                number: 0,
-            },
+            (Some(rate_per_sec), _) => Timing::Steady { rate_per_sec, number: 0 },
             (None, Some(_)) => Timing::Recorded,
             (None, None) => Timing::Cycle(Schedule::new(config)),
         };
@@ -77,14 +74,7 @@ impl Plan {
                     .outside(config.no_fly.no_fly_zones.clone()),
             )),
         };
-        Ok(Self {
-            timing,
-            source,
-            city: None,
-            until,
-            is_cut: false,
-            len,
-        })
+        Ok(Self { timing, source, city: None, until, is_cut: false, len })
     }
 
     /// The number of orders, if it is known.
@@ -113,9 +103,7 @@ impl Plan {
         };
         let step = match &mut self.timing {
             Timing::Cycle(schedule) => schedule.step(),
-            Timing::Steady { rate_per_sec, number } => Step::Order {
-                at: due(*number, *rate_per_sec),
-            },
+            Timing::Steady { rate_per_sec, number } => Step::Order { at: due(*number, *rate_per_sec) },
             Timing::Recorded => Step::Order { at: next_recorded?.at },
         };
         let (Step::Begin { at, .. } | Step::Order { at }) = step;
@@ -134,9 +122,7 @@ impl Plan {
         let Timing::Cycle(schedule) = &self.timing else {
             return None;
         };
-        schedule
-            .next_wave()
-            .filter(|at| self.until.is_none_or(|until| *at < until))
+        schedule.next_wave().filter(|at| self.until.is_none_or(|until| *at < until))
     }
 
     /// Makes random orders follow `city`.
@@ -182,10 +168,7 @@ fn len(config: &Config, recorded: Option<&[RecordedOrder]>) -> Option<u64> {
         clippy::cast_sign_loss,
         reason = "rate and duration are positive; what is beyond the range is capped"
     )]
-    let by_rate = config
-        .rate
-        .zip(config.duration_sec)
-        .map(|(rate, sec)| (rate * sec).ceil() as u64);
+    let by_rate = config.rate.zip(config.duration_sec).map(|(rate, sec)| (rate * sec).ceil() as u64);
     let total = (config.total > 0).then_some(config.total);
     [in_file, by_rate, total].into_iter().flatten().min()
 }
@@ -225,16 +208,7 @@ mod tests {
     #[test]
     fn the_cycle_ends_only_when_told_to() {
         // One a second in the peak, from the first second on.
-        let flags = [
-            "--low-rps",
-            "0",
-            "--peak-rps",
-            "1",
-            "--low1-sec",
-            "1",
-            "--duration",
-            "5.5",
-        ];
+        let flags = ["--low-rps", "0", "--peak-rps", "1", "--low1-sec", "1", "--duration", "5.5"];
         let due = all(&mut plan(&flags));
         assert_eq!(due.len(), 5);
     }

@@ -21,11 +21,7 @@ pub(crate) struct Progress {
 impl Progress {
     /// Creates a bar for `all` orders, if their number is known. It is drawn only if `wanted`.
     pub(crate) fn new(wanted: bool, all: Option<u64>) -> Self {
-        Self {
-            is_shown: wanted && io::stderr().is_terminal(),
-            all,
-            drawn: None,
-        }
+        Self { is_shown: wanted && io::stderr().is_terminal(), all, drawn: None }
     }
 
     pub(crate) fn sent(&mut self, summary: &Summary) {
@@ -58,10 +54,7 @@ impl Progress {
 fn sent_line(summary: &Summary, all: Option<u64>) -> String {
     let Summary { accepted, failed, .. } = *summary;
     match all {
-        Some(all) => format!(
-            "{} {accepted} of {all} orders accepted, {failed} failed",
-            bar(accepted + failed, all)
-        ),
+        Some(all) => format!("{} {accepted} of {all} orders accepted, {failed} failed", bar(accepted + failed, all)),
         None => format!("{accepted} orders accepted, {failed} failed"),
     }
 }
@@ -83,10 +76,7 @@ mod tests {
         assert_eq!(bar(30, 60), format!("[{}{}]  50 %", "#".repeat(15), "-".repeat(15)));
         assert_eq!(bar(99, 60), format!("[{}] 100 %", "#".repeat(WIDTH)));
         assert_eq!(bar(0, 0), format!("[{}]   0 %", "-".repeat(WIDTH)));
-        let summary = Summary {
-            accepted: 6,
-            ..Summary::default()
-        };
+        let summary = Summary { accepted: 6, ..Summary::default() };
         assert!(sent_line(&summary, Some(10)).ends_with("60 % 6 of 10 orders accepted, 0 failed"));
         assert_eq!(sent_line(&summary, None), "6 orders accepted, 0 failed");
     }

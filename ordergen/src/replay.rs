@@ -54,11 +54,7 @@ pub(crate) fn read(path: &Path, needed: bool) -> anyhow::Result<(Vec<RecordedOrd
     let what = || format!("REPLAY (--replay): {}", path.display());
     let file = if path == Path::new("-") {
         // Ctrl-C could not interrupt the read.
-        ensure!(
-            !io::stdin().is_terminal(),
-            "{}: standard input is a terminal; expected a pipe or a file",
-            what()
-        );
+        ensure!(!io::stdin().is_terminal(), "{}: standard input is a terminal; expected a pipe or a file", what());
         io::stdin().as_fd().try_clone_to_owned().map(File::from)
     } else {
         File::open(path)
@@ -70,18 +66,11 @@ pub(crate) fn read(path: &Path, needed: bool) -> anyhow::Result<(Vec<RecordedOrd
     let wanted = if needed { &FIELDS[..] } else { &FIELDS[TIMES.len()..] };
     let mut notes = order_file::read(&bytes, wanted, |line, value| {
         if timed.len() == ORDERS_MAX {
-            return Err(BadLine::new(
-                line,
-                "order",
-                "one more",
-                format!("at most {ORDERS_MAX} orders"),
-            ));
+            return Err(BadLine::new(line, "order", "one more", format!("at most {ORDERS_MAX} orders")));
         }
         let (sec, mut order, key) = parse(line, value, needed)?;
         // As in the API, a bad reference does not reject its order. One with undecodable letters could not be searched for.
-        order
-            .reference
-            .take_if(|reference| reference.contains(char::REPLACEMENT_CHARACTER));
+        order.reference.take_if(|reference| reference.contains(char::REPLACEMENT_CHARACTER));
         if order.reference.is_none() && value.get("reference").is_some_and(|given| given != "") {
             first_bad_reference.get_or_insert(line);
         }
@@ -108,12 +97,9 @@ pub(crate) fn read(path: &Path, needed: bool) -> anyhow::Result<(Vec<RecordedOrd
 fn parse(line: u64, value: &Value, needed: bool) -> Result<(f64, NewOrder, Option<String>), BadLine> {
     let order = NewOrder::parse(value).map_err(|error| match (error.field, &error.problem) {
         // The API asks for an object here, which a table cannot have.
-        (end @ ("origin" | "destination"), Problem::Missing) => BadLine::new(
-            line,
-            format!("{end}.lat"),
-            "missing",
-            format!("{end}_lat and {end}_lon in degrees"),
-        ),
+        (end @ ("origin" | "destination"), Problem::Missing) => {
+            BadLine::new(line, format!("{end}.lat"), "missing", format!("{end}_lat and {end}_lon in degrees"))
+        }
         (field, problem) => BadLine::new(line, field, &problem.to_string(), error.expected),
     })?;
     let (name, given) = (TIMES.iter().find_map(|name| Some((*name, value.get(name)?))))
@@ -172,17 +158,11 @@ mod tests {
 
     #[test]
     fn orders_come_by_their_time() {
-        let lines = [
-            r#"{"timestamp":1800000002.5,ORDER}"#,
-            "",
-            r#"{"timestamp":1800000000.0,ORDER,"idempotency_key":"k"}"#,
-        ];
+        let lines =
+            [r#"{"timestamp":1800000002.5,ORDER}"#, "", r#"{"timestamp":1800000000.0,ORDER,"idempotency_key":"k"}"#];
         let (orders, notes) = read(file(&lines).path(), true).unwrap();
         assert_eq!(notes, Notes::default());
-        let seen: Vec<_> = orders
-            .iter()
-            .map(|order| (order.at.as_secs_f64(), order.key.as_deref()))
-            .collect();
+        let seen: Vec<_> = orders.iter().map(|order| (order.at.as_secs_f64(), order.key.as_deref())).collect();
         assert_eq!(seen, [(0.0, Some("k")), (2.5, None)]);
         assert_eq!(read(file(&["{ORDER}", "{ORDER}"]).path(), false).unwrap().0.len(), 2);
     }
@@ -199,10 +179,7 @@ mod tests {
         let sparse = file(&["%PDF-"]);
         sparse.as_file().set_len(order_file::FILE_MAX_BYTES as u64 + 1).unwrap();
         let error = format!("{:#}", read(sparse.path(), true).unwrap_err());
-        assert!(
-            error.contains("536870913 bytes") && error.contains("512 MiB"),
-            "{error}"
-        );
+        assert!(error.contains("536870913 bytes") && error.contains("512 MiB"), "{error}");
     }
 
     #[test]
@@ -213,9 +190,8 @@ mod tests {
             "0;41,88;12,41;41,93;12,52;8,5;;Café",
         ];
         let (orders, notes) = read(file(&lines).path(), true).unwrap();
-        let seen: Vec<_> = (orders.iter())
-            .map(|order| (order.at.as_secs_f64(), order.order.weight, order.key.as_deref()))
-            .collect();
+        let seen: Vec<_> =
+            (orders.iter()).map(|order| (order.at.as_secs_f64(), order.order.weight, order.key.as_deref())).collect();
         assert_eq!(seen, [(0.0, 8.5, None), (0.5, 2.5, Some("k1"))]);
         assert_eq!(notes.to_string(), "not used: \"Kunde\"");
     }
@@ -227,10 +203,7 @@ mod tests {
             .map(|reference| format!("{reference};41,9;12,5;41,8;12,4;1"));
         let header = "Reference;origin_lat;origin_lon;destination_lat;destination_lon;weight";
         let (orders, notes) = read(file(&[header, &rows.join("\n")]).path(), false).unwrap();
-        let references: Vec<_> = orders
-            .into_iter()
-            .map(|one| one.order.reference.unwrap_or_default())
-            .collect();
+        let references: Vec<_> = orders.into_iter().map(|one| one.order.reference.unwrap_or_default()).collect();
         assert_eq!(references, ["1.50", "007", "=1+1", "#1042", "", "", ""]);
         assert!(notes.to_string().contains("first in line 8"), "{notes}");
     }
@@ -249,10 +222,7 @@ mod tests {
             (vec![r#"{"at_sec":0,"weight":1}"#], "origin"),
             (vec![r#"{"at_sec":0,ORDER,"idempotency_key":7}"#], "idempotency_key"),
             // As milliseconds, these times would put a quarter of an hour between orders of the same second.
-            (
-                vec![r#"{"timestamp":1797722279839,ORDER}"#],
-                "line 1, timestamp: 1797722279839; expected seconds",
-            ),
+            (vec![r#"{"timestamp":1797722279839,ORDER}"#], "line 1, timestamp: 1797722279839; expected seconds"),
         ] {
             let error = format!("{:#}", read(file(&lines).path(), true).unwrap_err());
             assert!(error.contains("REPLAY") && error.contains(named), "{error}");

@@ -40,11 +40,7 @@ impl Summary {
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} accepted, {} of them repeated, {} failed",
-            self.accepted, self.repeated, self.failed
-        )?;
+        write!(f, "{} accepted, {} of them repeated, {} failed", self.accepted, self.repeated, self.failed)?;
         for (count, what) in [
             (self.skipped, "skipped"),
             (self.unfinished, "unfinished"),
@@ -76,26 +72,15 @@ impl Errors {
         };
         drop(classes);
         if first {
-            tracing::warn!(
-                class,
-                detail,
-                "an attempt failed; further failures of this kind are only counted"
-            );
+            tracing::warn!(class, detail, "an attempt failed; further failures of this kind are only counted");
         }
     }
 
     /// The errors so far, such as `, errors: 503 × 2, connect × 7`, or an empty text. Counting starts again.
     pub(crate) fn take(&self) -> String {
         let classes = std::mem::take(&mut *self.lock());
-        let list: Vec<String> = classes
-            .iter()
-            .map(|(class, count)| format!("{class} × {count}"))
-            .collect();
-        if list.is_empty() {
-            String::new()
-        } else {
-            format!(", errors: {}", list.join(", "))
-        }
+        let list: Vec<String> = classes.iter().map(|(class, count)| format!("{class} × {count}")).collect();
+        if list.is_empty() { String::new() } else { format!(", errors: {}", list.join(", ")) }
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, u64>> {
@@ -121,16 +106,9 @@ mod tests {
 
     #[test]
     fn the_summary_leaves_out_what_did_not_happen() {
-        let mut summary = Summary {
-            accepted: 20,
-            repeated: 1,
-            ..Summary::default()
-        };
+        let mut summary = Summary { accepted: 20, repeated: 1, ..Summary::default() };
         assert_eq!(summary.to_string(), "20 accepted, 1 of them repeated, 0 failed");
         summary.retries = 3;
-        assert_eq!(
-            summary.to_string(),
-            "20 accepted, 1 of them repeated, 0 failed, 3 retries"
-        );
+        assert_eq!(summary.to_string(), "20 accepted, 1 of them repeated, 0 failed, 3 retries");
     }
 }

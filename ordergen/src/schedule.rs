@@ -48,11 +48,7 @@ pub(crate) struct Schedule {
 
 impl Schedule {
     pub(crate) fn new(config: &Config) -> Self {
-        let phase = |name, length_sec, rate_per_sec| Phase {
-            name,
-            length_sec,
-            rate_per_sec,
-        };
+        let phase = |name, length_sec, rate_per_sec| Phase { name, length_sec, rate_per_sec };
         Self {
             phases: [
                 phase("low", config.low1_sec, config.low_rps),
@@ -82,10 +78,7 @@ impl Schedule {
         let phase = self.phases[self.next];
         self.next = (self.next + 1) % self.phases.len();
         self.present = Some(phase);
-        Step::Begin {
-            at: seconds(self.began_sec),
-            phase,
-        }
+        Step::Begin { at: seconds(self.began_sec), phase }
     }
 
     /// When the next order is due, if a phase without orders comes first.
@@ -117,10 +110,7 @@ mod tests {
 
     fn config(values: [f64; 6]) -> Config {
         let names = ["low-rps", "peak-rps", "low1-sec", "peak-sec", "low2-sec", "silent-sec"];
-        let flags = names
-            .iter()
-            .zip(values)
-            .map(|(name, value)| format!("--{name}={value}"));
+        let flags = names.iter().zip(values).map(|(name, value)| format!("--{name}={value}"));
         try_parse_from(std::iter::once("ordergen".to_owned()).chain(flags)).unwrap()
     }
 
@@ -175,17 +165,7 @@ mod tests {
                 begins.push((phase.name, at.as_secs()));
             }
         }
-        assert_eq!(
-            begins,
-            [
-                ("low", 0),
-                ("peak", 2),
-                ("low", 2),
-                ("silent", 2),
-                ("low", 5),
-                ("peak", 7)
-            ]
-        );
+        assert_eq!(begins, [("low", 0), ("peak", 2), ("low", 2), ("silent", 2), ("low", 5), ("peak", 7)]);
     }
 
     proptest! {

@@ -129,13 +129,7 @@ impl Ledger {
 
 /// A hash of the order's content. Equal numbers mean equal content.
 pub(crate) fn content_of(order: &NewOrder) -> u64 {
-    let numbers = [
-        order.origin.lat,
-        order.origin.lon,
-        order.destination.lat,
-        order.destination.lon,
-        order.weight,
-    ];
+    let numbers = [order.origin.lat, order.origin.lon, order.destination.lat, order.destination.lon, order.weight];
     let mut hasher = DefaultHasher::new();
     // Adding zero turns -0.0 into 0.0.
     numbers.map(|number| (number + 0.0).to_bits()).hash(&mut hasher);
@@ -157,10 +151,7 @@ impl Survey<'_> {
     /// # Errors
     /// When the list cannot be read.
     pub(crate) async fn verify(&self, ledger: &Ledger) -> anyhow::Result<Verified> {
-        let mut verified = Verified {
-            accepted: ledger.accepted.len() as u64,
-            ..Verified::default()
-        };
+        let mut verified = Verified { accepted: ledger.accepted.len() as u64, ..Verified::default() };
         let Some(since_ms) = ledger.since_ms() else {
             return Ok(verified);
         };
@@ -255,19 +246,13 @@ impl Survey<'_> {
             if let Some(after) = &after {
                 url.query_pairs_mut().append_pair("after", after);
             }
-            let too_late = self
-                .deadline
-                .map(|deadline| deadline.max(Instant::now()) + LATE_PAGE_TIMEOUT);
+            let too_late = self.deadline.map(|deadline| deadline.max(Instant::now()) + LATE_PAGE_TIMEOUT);
             let page = tokio::select! {
                 page = self.page(url) => page?,
                 () = until(too_late) => bail!("{} was not answered by the end of the run", self.url),
             };
             let mut reached = None;
-            for record in page
-                .items
-                .into_iter()
-                .filter_map(|item| serde_json::from_value(item).ok())
-            {
+            for record in page.items.into_iter().filter_map(|item| serde_json::from_value(item).ok()) {
                 let record: Record = record;
                 show(&record);
                 reached = ms_of(&record.id);
@@ -337,10 +322,7 @@ mod tests {
             deadline: None,
             not_before: None,
         };
-        assert_eq!(
-            content_of(&order(1.0, None)),
-            content_of(&order(1.0, Some(Priority::Normal)))
-        );
+        assert_eq!(content_of(&order(1.0, None)), content_of(&order(1.0, Some(Priority::Normal))));
         assert_ne!(content_of(&order(1.0, None)), content_of(&order(1.5, None)));
         assert_eq!(ms_of("01a1fcdb-cf0a-747f-8ff7-325d53dafb5d"), Some(0x01a1_fcdb_cf0a));
         assert_eq!(ms_of("none"), None);

@@ -20,10 +20,7 @@ impl TimeLimit {
     /// For a program that has `begun` at one time, and sends its first order at `start`.
     pub(crate) fn new(begun: Instant, start: Instant, duration: Option<Duration>) -> Self {
         let after = |overtime| begun.checked_add(duration?.checked_add(overtime)?);
-        Self {
-            sending: after((start - begun + OVERTIME) / 2),
-            responses: after(OVERTIME),
-        }
+        Self { sending: after((start - begun + OVERTIME) / 2), responses: after(OVERTIME) }
     }
 }
 

@@ -50,14 +50,8 @@ struct Server {
 
 impl Server {
     async fn start(takes: Duration, deed: fn(usize) -> Deed) -> (SocketAddr, Self) {
-        let server = Self {
-            inner: Arc::default(),
-            deed,
-            takes,
-        };
-        let router = Router::new()
-            .route("/deliveries", get(list).post(order))
-            .with_state(server.clone());
+        let server = Self { inner: Arc::default(), deed, takes };
+        let router = Router::new().route("/deliveries", get(list).post(order)).with_state(server.clone());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         tokio::spawn(async move { axum::serve(listener, router).await });
@@ -72,20 +66,11 @@ impl Inner {
         let number = self.made;
         self.made += 1;
         let ms = now.as_millis();
-        let id = format!(
-            "{:08x}-{:04x}-7{:03x}-8000-{:012x}",
-            ms >> 16,
-            ms & 0xffff,
-            number & 0xfff,
-            number
-        );
+        let id = format!("{:08x}-{:04x}-7{:03x}-8000-{:012x}", ms >> 16, ms & 0xffff, number & 0xfff, number);
         let at = now.as_secs_f64();
         let mut record = order.clone();
         let fields = json!({"id": id, "status": "delivered", "timestamp": at, "assigned_at": at + 2.0, "delivered_at": at + 10.0});
-        record
-            .as_object_mut()
-            .unwrap()
-            .extend(fields.as_object().unwrap().clone());
+        record.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
         self.records.push(record);
         id
     }
@@ -122,10 +107,8 @@ async fn list(State(server): State<Server>, Query(query): Query<HashMap<String, 
     let mut newest: Vec<Value> = inner.records.clone();
     newest.sort_by_key(|record| std::cmp::Reverse(id_of(record)));
     let after = query.get("after");
-    let mut page: Vec<Value> = newest
-        .into_iter()
-        .filter(|record| after.is_none_or(|after| id_of(record) < *after))
-        .collect();
+    let mut page: Vec<Value> =
+        newest.into_iter().filter(|record| after.is_none_or(|after| id_of(record) < *after)).collect();
     let more = page.len() > 7;
     page.truncate(7);
     let next = page.last().map(id_of).filter(|_| more);
@@ -140,29 +123,16 @@ fn config(addr: SocketAddr, flags: &[&str]) -> Config {
 }
 
 async fn run(config: &Config) -> Report {
-    let pauses = Pauses {
-        first: Duration::from_millis(2),
-        max: Duration::from_millis(10),
-    };
-    tokio::time::timeout(PATIENCE, measure(config, Shutdown::new(), pauses))
-        .await
-        .unwrap()
-        .unwrap()
+    let pauses = Pauses { first: Duration::from_millis(2), max: Duration::from_millis(10) };
+    tokio::time::timeout(PATIENCE, measure(config, Shutdown::new(), pauses)).await.unwrap().unwrap()
 }
 
 #[tokio::test]
 async fn response_times_count_from_when_an_order_was_due() {
     let (addr, _) = Server::start(Duration::from_millis(20), |_| Deed::Keep).await;
     // Fifty orders are due within 50 ms, on one connection that needs a second for them.
-    let report = run(&config(
-        addr,
-        &["--rate", "1000", "--duration", "0.05", "--concurrency", "1"],
-    ))
-    .await;
-    assert_eq!(
-        (report.summary.created(), report.summary.skipped, report.lost()),
-        (50, 0, 0)
-    );
+    let report = run(&config(addr, &["--rate", "1000", "--duration", "0.05", "--concurrency", "1"])).await;
+    assert_eq!((report.summary.created(), report.summary.skipped, report.lost()), (50, 0, 0));
     let response = report.response;
     assert_eq!(response.count, 50);
     assert!(response.max_sec.unwrap() >= 0.9, "{response:?}");
@@ -190,11 +160,7 @@ async fn verified_is_what_is_there_exactly_once() {
     let report = run(&config(addr, &flags)).await;
     let found = report.verified.clone().unwrap();
     assert_eq!((found.accepted, found.missing, found.doubled), (40, 0, 0));
-    assert_eq!(
-        server.inner.lock().unwrap().attempts,
-        40,
-        "no order more than asked for"
-    );
+    assert_eq!(server.inner.lock().unwrap().attempts, 40, "no order more than asked for");
 
     let (addr, _) = Server::start(Duration::ZERO, |number| match number {
         3 | 4 => Deed::Lose,
@@ -204,10 +170,7 @@ async fn verified_is_what_is_there_exactly_once() {
     .await;
     let report = run(&config(addr, &flags)).await;
     let found = report.verified.clone().unwrap();
-    assert_eq!(
-        (found.accepted, found.missing, found.doubled, found.examples.len()),
-        (40, 2, 1, 3)
-    );
+    assert_eq!((found.accepted, found.missing, found.doubled, found.examples.len()), (40, 2, 1, 3));
     assert_eq!(report.lost(), 3);
     let error = run_and_report(config(addr, &flags), Shutdown::new()).await;
     assert!(error.is_ok(), "the misdeeds are behind it: {error:?}");
@@ -216,12 +179,9 @@ async fn verified_is_what_is_there_exactly_once() {
 #[tokio::test]
 async fn a_loss_is_an_error_of_the_program() {
     let (addr, _) = Server::start(Duration::ZERO, |_| Deed::Lose).await;
-    let error = run_and_report(
-        config(addr, &["--rate", "500", "--total", "4", "--verify"]),
-        Shutdown::new(),
-    )
-    .await
-    .unwrap_err();
+    let error = run_and_report(config(addr, &["--rate", "500", "--total", "4", "--verify"]), Shutdown::new())
+        .await
+        .unwrap_err();
     assert!(error.to_string().starts_with("4 orders were lost"), "{error}");
 }
 
@@ -236,24 +196,14 @@ async fn a_file_is_replayed_with_its_keys_and_tracked() {
         writeln!(file, "{line}").unwrap();
     }
     let path = file.path().to_str().unwrap();
-    let report = run(&config(
-        addr,
-        &["--replay", path, "--duration", "5", "--track", "--verify"],
-    ))
-    .await;
+    let report = run(&config(addr, &["--replay", path, "--duration", "5", "--track", "--verify"])).await;
     let summary = report.summary;
     assert_eq!((summary.sent(), summary.created(), summary.repeated), (3, 2, 1));
     assert_eq!(server.inner.lock().unwrap().keys.len(), 2);
     let tracked = report.tracked.clone().unwrap();
-    assert_eq!(
-        (tracked.assigned.count, tracked.delivered.count, tracked.open),
-        (2, 2, 0)
-    );
+    assert_eq!((tracked.assigned.count, tracked.delivered.count, tracked.open), (2, 2, 0));
     let near = |value: Option<f64>, sec: f64| (value.unwrap() - sec).abs() < 0.05;
-    assert!(
-        near(tracked.assigned.p50_sec, 2.0) && near(tracked.delivered.p99_sec, 10.0),
-        "{tracked:?}"
-    );
+    assert!(near(tracked.assigned.p50_sec, 2.0) && near(tracked.delivered.p99_sec, 10.0), "{tracked:?}");
     // Equal orders under two keys are two orders, and none of them a double.
     assert_eq!(report.verified.unwrap().doubled, 0);
 }
@@ -291,19 +241,10 @@ async fn closed_outputs_change_neither_the_run_nor_its_exit_code() {
 async fn unsent_orders_and_a_lost_report_are_reported() {
     let (addr, _) = Server::start(Duration::ZERO, |_| Deed::Keep).await;
     let mut file = tempfile::NamedTempFile::new().unwrap();
-    writeln!(
-        file,
-        "time,origin_lat,origin_lon,destination_lat,destination_lon,weight"
-    )
-    .unwrap();
+    writeln!(file, "time,origin_lat,origin_lon,destination_lat,destination_lon,weight").unwrap();
     writeln!(file, "0,41.9,12.5,41.8,12.4,1\n60,41.9,12.5,41.8,12.4,2").unwrap();
     let output = std::process::Command::new(env!("CARGO_BIN_EXE_ordergen"))
-        .args([
-            &format!("--lb-url=http://{addr}"),
-            "--duration=0.1",
-            "--json",
-            "--replay",
-        ])
+        .args([&format!("--lb-url=http://{addr}"), "--duration=0.1", "--json", "--replay"])
         .arg(file.path())
         .stdout(std::fs::File::create("/dev/full").unwrap())
         .output()
@@ -316,26 +257,14 @@ async fn unsent_orders_and_a_lost_report_are_reported() {
 
 #[tokio::test(start_paused = true)]
 async fn a_run_ends_within_half_a_minute_after_its_duration_whatever_lb_does() {
-    let (frozen, missing) = (
-        TcpListener::bind("127.0.0.1:0").await.unwrap(),
-        test_support::ClosedPort::new(),
-    );
+    let (frozen, missing) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), test_support::ClosedPort::new());
     for addr in [frozen.local_addr().unwrap(), missing.addr] {
-        for (flags, planned) in [
-            (&["--rate=100", "--concurrency=8", "--verify"][..], 500),
-            (&["--low-rps=1"], 5),
-        ] {
+        for (flags, planned) in [(&["--rate=100", "--concurrency=8", "--verify"][..], 500), (&["--low-rps=1"], 5)] {
             let begun = tokio::time::Instant::now();
             let config = config(addr, &[flags, &["--duration=5"]].concat());
-            let summary = measure(&config, Shutdown::new(), Pauses::default())
-                .await
-                .unwrap()
-                .summary;
+            let summary = measure(&config, Shutdown::new(), Pauses::default()).await.unwrap().summary;
             assert!(begun.elapsed() <= Duration::from_secs(35), "{:?}", begun.elapsed());
-            assert!(
-                summary.failed > 0 && summary.failed + summary.skipped == planned,
-                "{summary}"
-            );
+            assert!(summary.failed > 0 && summary.failed + summary.skipped == planned, "{summary}");
         }
     }
 }

@@ -62,39 +62,18 @@ where
 fn config(addr: SocketAddr, flags: &[&str]) -> Config {
     let url = format!("http://{addr}/");
     // 200 orders a second without a pause.
-    let fast = [
-        "ordergen",
-        "--lb-url",
-        &url,
-        "--low-rps",
-        "200",
-        "--peak-rps",
-        "200",
-        "--silent-sec",
-        "0",
-    ];
+    let fast = ["ordergen", "--lb-url", &url, "--low-rps", "200", "--peak-rps", "200", "--silent-sec", "0"];
     try_parse_from([&fast, flags].concat()).unwrap()
 }
 
 async fn run(config: &Config) -> Summary {
-    let pauses = Pauses {
-        first: Duration::from_millis(2),
-        max: Duration::from_millis(10),
-    };
-    tokio::time::timeout(PATIENCE, generate(config, Shutdown::new(), pauses))
-        .await
-        .unwrap()
-        .unwrap()
+    let pauses = Pauses { first: Duration::from_millis(2), max: Duration::from_millis(10) };
+    tokio::time::timeout(PATIENCE, generate(config, Shutdown::new(), pauses)).await.unwrap().unwrap()
 }
 
 #[tokio::test]
 async fn the_first_order_is_already_for_the_city_of_the_system() {
-    let bern = Bounds {
-        lat_min: 46.9,
-        lat_max: 47.0,
-        lon_min: 7.35,
-        lon_max: 7.55,
-    };
+    let bern = Bounds { lat_min: 46.9, lat_max: 47.0, lon_min: 7.35, lon_max: 7.55 };
     let reads = Arc::new(Mutex::new(0));
     let zones = get(move || async move {
         let mut reads = reads.lock().unwrap();
@@ -117,27 +96,17 @@ async fn total_is_exact_and_a_seed_repeats_the_orders() {
     for _ in 0..2 {
         let (addr, book) = server(|_| StatusCode::CREATED.into_response()).await;
         let summary = run(&config(addr, &["--total", "25", "--seed", "7"])).await;
-        let expected = Summary {
-            accepted: 25,
-            ..Summary::default()
-        };
+        let expected = Summary { accepted: 25, ..Summary::default() };
         assert_eq!(summary, expected);
-        let mut orders: Vec<String> = book
-            .lock()
-            .unwrap()
-            .values()
-            .map(|(order, _)| serde_json::to_string(order).unwrap())
-            .collect();
+        let mut orders: Vec<String> =
+            book.lock().unwrap().values().map(|(order, _)| serde_json::to_string(order).unwrap()).collect();
         orders.sort();
         runs.push((orders, book));
     }
     assert_eq!(runs[0].0.len(), 25);
     assert_eq!(runs[0].0, runs[1].0, "the same orders");
     let second = runs[1].1.lock().unwrap();
-    assert!(
-        runs[0].1.lock().unwrap().keys().all(|key| !second.contains_key(key)),
-        "but not the same keys"
-    );
+    assert!(runs[0].1.lock().unwrap().keys().all(|key| !second.contains_key(key)), "but not the same keys");
 }
 
 #[tokio::test]
@@ -150,10 +119,7 @@ async fn orders_are_repeated_with_their_key_until_accepted() {
     })
     .await;
     let summary = run(&config(addr, &["--total", "5"])).await;
-    assert_eq!(
-        (summary.accepted, summary.repeated, summary.failed, summary.retries),
-        (5, 5, 0, 10)
-    );
+    assert_eq!((summary.accepted, summary.repeated, summary.failed, summary.retries), (5, 5, 0, 10));
     assert!(book.lock().unwrap().values().all(|(_, attempts)| *attempts == 3));
     assert_eq!(book.lock().unwrap().len(), 5, "no order more than asked for");
 }
@@ -166,11 +132,7 @@ async fn refused_orders_are_not_repeated_and_do_not_count() {
         let mut count = count.lock().unwrap();
         *count += 1;
         if *count <= 3 {
-            (
-                StatusCode::UNPROCESSABLE_ENTITY,
-                [("content-type", "application/json")],
-                "{\"detail\":\"weight: got 0\"}",
-            )
+            (StatusCode::UNPROCESSABLE_ENTITY, [("content-type", "application/json")], "{\"detail\":\"weight: got 0\"}")
                 .into_response()
         } else {
             StatusCode::CREATED.into_response()
@@ -207,10 +169,7 @@ async fn a_rate_limit_is_obeyed() {
     let started = Instant::now();
     let summary = run(&config(addr, &["--total", "1"])).await;
     assert_eq!((summary.accepted, summary.retries), (1, 1));
-    assert!(
-        started.elapsed() >= Duration::from_secs(1),
-        "not before the second is over"
-    );
+    assert!(started.elapsed() >= Duration::from_secs(1), "not before the second is over");
 }
 
 #[tokio::test]
@@ -227,14 +186,8 @@ async fn attempts_are_bounded() {
         }
         stop.stop();
     });
-    let quick = Pauses {
-        first: Duration::from_millis(1),
-        max: Duration::from_millis(2),
-    };
-    let summary = tokio::time::timeout(PATIENCE, generate(&config(addr, &[]), shutdown, quick))
-        .await
-        .unwrap()
-        .unwrap();
+    let quick = Pauses { first: Duration::from_millis(1), max: Duration::from_millis(2) };
+    let summary = tokio::time::timeout(PATIENCE, generate(&config(addr, &[]), shutdown, quick)).await.unwrap().unwrap();
     assert!(summary.failed >= 1 && summary.accepted == 0, "{summary}");
     assert!(book.lock().unwrap().values().all(|(_, attempts)| *attempts <= 12));
 }
@@ -248,10 +201,7 @@ async fn a_server_that_hangs_up_is_tried_again_and_the_stop_is_prompt() {
     let running = tokio::spawn(async move { generate(&config, shutdown, Pauses::default()).await });
     let mut posts = 0;
     while posts < 3 {
-        let (mut stream, _) = tokio::time::timeout(PATIENCE, listener.accept())
-            .await
-            .unwrap()
-            .unwrap();
+        let (mut stream, _) = tokio::time::timeout(PATIENCE, listener.accept()).await.unwrap().unwrap();
         // The others are reads of the city.
         posts += usize::from(stream.read_u8().await.unwrap() == b'P');
     }

@@ -17,22 +17,16 @@ use crate::system::{busy_turn, client, ok, order};
 
 /// The default of `SERVICE_MEMORY` in `compose.yml`.
 fn limit_mib() -> u64 {
-    let (_, rest) = include_str!("../../compose.yml")
-        .split_once("mem_limit: ${SERVICE_MEMORY:-")
-        .expect("a limit");
-    rest.split_once("m}")
-        .and_then(|(mib, _)| mib.parse().ok())
-        .expect("MiB")
+    let (_, rest) = include_str!("../../compose.yml").split_once("mem_limit: ${SERVICE_MEMORY:-").expect("a limit");
+    rest.split_once("m}").and_then(|(mib, _)| mib.parse().ok()).expect("MiB")
 }
 
 /// Sends the same request on so many connections. Each holds back its last byte until all have sent the rest, so the requests overlap on
 /// a machine of any speed. Returns the responses.
 async fn burst(server: &Process, clients: usize, call: &str, body: &Value) -> Vec<String> {
     let (addr, body) = (server.url().replace("http://", ""), body.to_string());
-    let request = format!(
-        "{call} HTTP/1.1\r\nhost: {addr}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
-        body.len()
-    );
+    let request =
+        format!("{call} HTTP/1.1\r\nhost: {addr}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());
     let (most, last) = request.as_bytes().split_at(request.len() - 1);
     let sockets = join_all((0..clients).map(async |_| {
         let mut socket = TcpStream::connect(&addr).await.expect("a connection");
@@ -41,10 +35,7 @@ async fn burst(server: &Process, clients: usize, call: &str, body: &Value) -> Ve
         socket
     }))
     .await;
-    assert!(
-        ok(client().get(format!("{}/metrics", server.url()))).await,
-        "{call}: no metrics during the burst"
-    );
+    assert!(ok(client().get(format!("{}/metrics", server.url()))).await, "{call}: no metrics during the burst");
     join_all(sockets.into_iter().map(async |mut socket| {
         let mut response = String::new();
         let _ = socket.write_all(last).await;
@@ -59,10 +50,7 @@ async fn check(name: &str, server: &Process, call: &str, small: &Value, large: &
     let has_database = ["kvstore", "workflow", "distributor"].contains(&name);
     let usual_clients = if has_database { 300 } else { 3_000 };
     let mut rejected = 0;
-    for (clients, body) in [
-        (setting("BURST_CLIENTS", usual_clients), small),
-        (setting("BURST_UPLOADS", 600), large),
-    ] {
+    for (clients, body) in [(setting("BURST_CLIENTS", usual_clients), small), (setting("BURST_UPLOADS", 600), large)] {
         let responses = tokio::time::timeout(HUNG_AFTER * 3, burst(server, clients, call, body)).await;
         let mut statuses = BTreeMap::<String, usize>::new();
         for response in responses.expect("all get a response") {
@@ -70,14 +58,8 @@ async fn check(name: &str, server: &Process, call: &str, small: &Value, large: &
             assert!(!["none", "404", "500", "502"].contains(&status), "{name}: {response:?}");
             if response.contains(OVERLOADED_DETAIL) {
                 let is_certain = status == "503" && !response.contains("\"outcome\"");
-                assert!(
-                    is_certain && response.contains("retry-after: 1\r\n"),
-                    "{name}: {response}"
-                );
-                assert!(
-                    name == "lb" || response.contains(OVERLOADED_HEADER),
-                    "{name}: {response}"
-                );
+                assert!(is_certain && response.contains("retry-after: 1\r\n"), "{name}: {response}");
+                assert!(name == "lb" || response.contains(OVERLOADED_HEADER), "{name}: {response}");
                 rejected += 1;
                 status = "overloaded";
             }
@@ -111,15 +93,9 @@ async fn every_server_stays_within_its_memory_limit_while_the_kv_is_stalled() {
     };
     // The broker never responds, and the gateway works without it.
     let broker = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let gateway = start(
-        "gateway",
-        &[("RABBIT_URL", &format!("amqp://{}/%2f", broker.local_addr().unwrap()))],
-    );
+    let gateway = start("gateway", &[("RABBIT_URL", &format!("amqp://{}/%2f", broker.local_addr().unwrap()))]);
     // A slow machine must not look like an unreachable gateway.
-    let lb = start(
-        "lb",
-        &[("TARGET_URL", &gateway.url()), ("LB_CONNECT_TIMEOUT_MS", "30000")],
-    );
+    let lb = start("lb", &[("TARGET_URL", &gateway.url()), ("LB_CONNECT_TIMEOUT_MS", "30000")]);
     let [kvstore, distributor, workflow] = ["kvstore", "distributor", "workflow"].map(|name| start(name, &[]));
     let takes_orders = async || ok(kv.http.post(format!("{}/deliveries", lb.url())).json(&order(0))).await;
     wait_until(HUNG_AFTER, "an order is accepted", takes_orders).await;
@@ -133,14 +109,7 @@ async fn every_server_stays_within_its_memory_limit_while_the_kv_is_stalled() {
     let event = |text: &str| json!({"event": "paid", "key": "1", "data": {"text": text}});
     check("workflow", &workflow, "POST /api/v1/events", &event(""), &event(&text)).await;
     let report = |text: &str| json!({"data_type": "fleet_report", "payload": {"text": text}});
-    check(
-        "distributor",
-        &distributor,
-        "POST /api/v1/distribution/submit",
-        &report(""),
-        &report(&text),
-    )
-    .await;
+    check("distributor", &distributor, "POST /api/v1/distribution/submit", &report(""), &report(&text)).await;
     for (name, server) in [("gateway", &gateway), ("kvfront", kv.front())] {
         let peak_mib = server.peak_memory_kib() / 1_024;
         assert!(peak_mib < limit_mib(), "{name} took {peak_mib} MiB behind lb");

@@ -31,19 +31,14 @@ pub(crate) struct Layout {
 impl Layout {
     /// Nodes that are known by their URLs.
     pub(crate) fn unnamed(dir: TempDir) -> Self {
-        Self {
-            names: None,
-            ..Self::named(dir, ["0", "1", "2"], "NAME.db")
-        }
+        Self { names: None, ..Self::named(dir, ["0", "1", "2"], "NAME.db") }
     }
 
     /// Nodes with names, so that a key has the same homes in each run. `database` is a path from `dir`, in which `NAME` stands for the
     /// node's name. The file may exist.
     pub(crate) fn named(dir: TempDir, names: [&'static str; 3], database: &str) -> Self {
         Self {
-            stores: names
-                .map(|name| kvstore(&dir.path().join(database.replace("NAME", name))))
-                .into(),
+            stores: names.map(|name| kvstore(&dir.path().join(database.replace("NAME", name)))).into(),
             fronts: vec![Launch::new("kvfront", &[])],
             link: None,
             absent: None,
@@ -77,13 +72,7 @@ impl Layout {
             fronts.push(front.server());
             proxies.push(own_proxies);
         }
-        Cluster {
-            stores,
-            fronts,
-            proxies,
-            http: client(),
-            dir: self.dir,
-        }
+        Cluster { stores, fronts, proxies, http: client(), dir: self.dir }
     }
 }
 
@@ -149,10 +138,7 @@ impl Cluster {
     }
 
     pub(crate) async fn wait_for_vote(&self, node: usize) {
-        wait_until(HUNG_AFTER, &format!("kvstore {node} votes"), async || {
-            self.votes(node).await
-        })
-        .await;
+        wait_until(HUNG_AFTER, &format!("kvstore {node} votes"), async || self.votes(node).await).await;
     }
 
     pub(crate) async fn wait_for_all_votes(&self) {
@@ -184,12 +170,7 @@ impl Cluster {
     }
 
     pub(crate) async fn put(&self, key: &str, value: &Value) -> Response {
-        send(
-            self.http
-                .put(self.url(&format!("/kv/{key}")))
-                .json(&json!({ "value": value })),
-        )
-        .await
+        send(self.http.put(self.url(&format!("/kv/{key}"))).json(&json!({ "value": value }))).await
     }
 
     pub(crate) async fn cas(&self, body: &Value) -> Response {

@@ -14,16 +14,11 @@ async fn a_bad_order_is_rejected_with_its_field_or_fails_with_a_reason() {
     let system = System::start(Options::fast()).await;
     let post = async |text: String| {
         let response = send(system.http.post(system.url("/deliveries")).body(text)).await;
-        (
-            response.status().as_u16(),
-            body(response).await["detail"].as_str().expect("detail").to_owned(),
-        )
+        (response.status().as_u16(), body(response).await["detail"].as_str().expect("detail").to_owned())
     };
     let with = |field: &str, value: Value| {
         let mut order = order(1);
-        let (place, name) = field
-            .split_once('.')
-            .map_or((None, field), |(place, name)| (Some(place), name));
+        let (place, name) = field.split_once('.').map_or((None, field), |(place, name)| (Some(place), name));
         match place {
             Some(place) => order[place][name] = value,
             None => order[name] = value,
@@ -41,11 +36,7 @@ async fn a_bad_order_is_rejected_with_its_field_or_fails_with_a_reason() {
         (with("origin", json!([1, 2])), 422, "origin"),
         (json!({ "weight": 1 }).to_string(), 422, "origin"),
         (with("weight", json!(1)).replace(":1", ":NaN"), 400, "JSON"),
-        (
-            with("weight", json!(1)).replace("\"weight\":1", "\"weight\":1e999"),
-            422,
-            "weight",
-        ),
+        (with("weight", json!(1)).replace("\"weight\":1", "\"weight\":1e999"), 422, "weight"),
     ];
     for (text, status, names) in cases {
         let (got, detail) = post(text.clone()).await;
@@ -60,10 +51,7 @@ async fn a_bad_order_is_rejected_with_its_field_or_fails_with_a_reason() {
     // The order is accepted, but it fails with a reason instead of waiting for ever.
     let paris = json!({ "lat": 48.8566, "lon": 2.3522 });
     let far = json!({ "origin": { "lat": 41.801, "lon": 12.371 }, "destination": { "lat": 41.979, "lon": 12.599 }, "weight": 1 });
-    for (order, reason) in [(
-        json!({ "origin": paris, "destination": paris, "weight": 1 }),
-        "out_of_area",
-    )] {
+    for (order, reason) in [(json!({ "origin": paris, "destination": paris, "weight": 1 }), "out_of_area")] {
         let response = system.order(&order, None).await;
         assert_eq!(response.status(), 201);
         let id = id_of(response).await;
@@ -81,11 +69,7 @@ async fn a_bad_order_is_rejected_with_its_field_or_fails_with_a_reason() {
 async fn an_order_farther_than_any_drone_can_fly_fails_with_its_reason() {
     let _turn = turn().await;
     // At eight percent of battery per kilometre, no drone can cross the town.
-    let system = System::start(Options {
-        settings: vec![("BATTERY_PER_KM", "8")],
-        ..Options::default()
-    })
-    .await;
+    let system = System::start(Options { settings: vec![("BATTERY_PER_KM", "8")], ..Options::default() }).await;
     let far = json!({ "origin": { "lat": 41.801, "lon": 12.371 }, "destination": { "lat": 41.979, "lon": 12.599 }, "weight": 1 });
     let id = id_of(system.order(&far, None).await).await;
     wait_until(Duration::from_secs(10), "the order has failed", async || {
@@ -128,9 +112,6 @@ async fn assert_bad_requests_are_rejected(kv: &Cluster) {
     assert_rejected(kv.http.get(kv.url("/nowhere")), 404, "").await;
     let odd = "a/b:c%d ü";
     let path = kv.url("/kv/a%2Fb%3Ac%25d%20%C3%BC");
-    assert_eq!(
-        send(kv.http.put(&path).json(&json!({ "value": 1 }))).await.status(),
-        200
-    );
+    assert_eq!(send(kv.http.put(&path).json(&json!({ "value": 1 }))).await.status(), 200);
     assert_eq!(body(send(kv.http.get(&path)).await).await["key"], odd);
 }

@@ -32,9 +32,7 @@ fn blocks(page: &str, language: &str) -> Vec<String> {
     let begin = format!("```{language}\n");
     let page = read(page);
     let after = page.split(&begin).skip(1);
-    after
-        .map(|text| text.split("```").next().unwrap_or_default().to_owned())
-        .collect()
+    after.map(|text| text.split("```").next().unwrap_or_default().to_owned()).collect()
 }
 
 /// An example program, with kvfront's address as its last argument.
@@ -63,10 +61,7 @@ fn the_manual_quotes_the_examples_unchanged() {
         let (blocks, program) = (blocks(page, language), read(example));
         assert!(!blocks.is_empty(), "docs/{page} shows nothing of {example}");
         for block in blocks {
-            assert!(
-                program.contains(&block),
-                "docs/{example} no longer contains what docs/{page} shows:\n{block}"
-            );
+            assert!(program.contains(&block), "docs/{example} no longer contains what docs/{page} shows:\n{block}");
         }
     }
 }
@@ -122,12 +117,7 @@ impl ExampleFleet {
         .await;
         let mut drone = example(&["python3"], "drone.py", &["my-drone"], &kv);
         let drone = drone.stdout(Stdio::null()).spawn();
-        Self {
-            kv,
-            gateway,
-            _dispatcher: dispatcher,
-            _drone: drone.expect("this test needs python3"),
-        }
+        Self { kv, gateway, _dispatcher: dispatcher, _drone: drone.expect("this test needs python3") }
     }
 
     /// Orders a flight that starts beside the drone's charge point, and waits until the drone has delivered it and has charged again.
@@ -166,11 +156,7 @@ async fn the_example_drone_delivers_beside_a_simulated_one() {
     let _turn = turn().await;
     let fleet = ExampleFleet::start().await;
     let url = fleet.kv.front().url();
-    let settings = [
-        ("KV_URL", url.as_str()),
-        ("RABBIT_URL", NO_BROKER),
-        ("DRONE_POOL_MAX", "1"),
-    ];
+    let settings = [("KV_URL", url.as_str()), ("RABBIT_URL", NO_BROKER), ("DRONE_POOL_MAX", "1")];
     let _simulated = Process::server("drone-sim", &settings);
     wait_until(Duration::from_secs(30), "both drones exist", async || {
         let drones = send(fleet.kv.http.get(format!("{}/drones", fleet.gateway.url()))).await;

@@ -22,13 +22,7 @@ struct Stream {
 
 impl Stream {
     fn new(system: &System) -> Self {
-        Self {
-            http: crate::system::client(),
-            lb: system.lb.url(),
-            next: 0,
-            ids: Vec::new(),
-            slowest: Duration::ZERO,
-        }
+        Self { http: crate::system::client(), lb: system.lb.url(), next: 0, ids: Vec::new(), slowest: Duration::ZERO }
     }
 
     /// Sends an order at every interval `every`, for the time `lasting`. A slow machine takes longer, and sends as many.
@@ -57,18 +51,14 @@ async fn a_kvstore_killed_under_load_loses_no_order() {
         system.kv.stores[victim].kill();
         stream.send(every, Duration::from_secs(2)).await;
         system.kv.stores[victim].start_again();
-        wait_until(
-            Duration::from_secs(5),
-            "the restarted node has the writes that it missed",
-            async || {
-                for id in &stream.ids {
-                    if system.kv.holders(&format!("delivery:{id}")).await != 2 {
-                        return false;
-                    }
+        wait_until(Duration::from_secs(5), "the restarted node has the writes that it missed", async || {
+            for id in &stream.ids {
+                if system.kv.holders(&format!("delivery:{id}")).await != 2 {
+                    return false;
                 }
-                true
-            },
-        )
+            }
+            true
+        })
         .await;
     }
     speed::check_time("the slowest order", stream.slowest, REQUEST_WITHIN);
@@ -87,20 +77,8 @@ async fn everything_killed_at_once_loses_no_acknowledged_order() {
     let mut system = System::start(Options::default()).await;
     let mut stream = Stream::new(&system);
     stream.send(Duration::from_millis(200), Duration::from_secs(2)).await;
-    let System {
-        kv,
-        gateways,
-        dispatcher,
-        drones,
-        lb,
-        ..
-    } = &mut system;
-    let mut everything: Vec<_> = kv
-        .stores
-        .iter_mut()
-        .chain([&mut kv.fronts[0]])
-        .chain(gateways)
-        .collect();
+    let System { kv, gateways, dispatcher, drones, lb, .. } = &mut system;
+    let mut everything: Vec<_> = kv.stores.iter_mut().chain([&mut kv.fronts[0]]).chain(gateways).collect();
     everything.extend([dispatcher, lb]);
     everything.extend(drones);
     for process in &mut everything {
@@ -119,10 +97,7 @@ async fn everything_killed_at_once_loses_no_acknowledged_order() {
 async fn orders_are_delivered_during_and_after_an_outage_of_rabbitmq() {
     let _turn = turn().await;
     let mut broker = broker().await;
-    let options = Options {
-        rabbit_url: Some(broker.url.clone()),
-        ..Options::fast()
-    };
+    let options = Options { rabbit_url: Some(broker.url.clone()), ..Options::fast() };
     let system = System::start(options).await;
     let mut stream = Stream::new(&system);
     stream.send(Duration::from_secs(1), Duration::from_secs(3)).await;
@@ -132,25 +107,16 @@ async fn orders_are_delivered_during_and_after_an_outage_of_rabbitmq() {
     // Orders are accepted, assigned and delivered without a broker.
     let first = stream.ids[before].clone();
     system.all_delivered(&[first], Duration::from_secs(90)).await;
-    let broker = tokio::task::spawn_blocking(move || broker.start_again().map(|()| broker))
-        .await
-        .expect("no panic");
+    let broker = tokio::task::spawn_blocking(move || broker.start_again().map(|()| broker)).await.expect("no panic");
     let _broker = broker.expect("the broker starts again");
     stream.send(Duration::from_secs(1), Duration::from_secs(2)).await;
     let metrics = format!("{}/metrics", system.drones[0].url());
-    wait_until(
-        Duration::from_secs(40),
-        "drone-sim is connected to the broker again",
-        async || {
-            let Ok(response) = system.http.get(&metrics).send().await else {
-                return false;
-            };
-            response
-                .text()
-                .await
-                .is_ok_and(|text| text.contains("drone_sim_bus_connected 1"))
-        },
-    )
+    wait_until(Duration::from_secs(40), "drone-sim is connected to the broker again", async || {
+        let Ok(response) = system.http.get(&metrics).send().await else {
+            return false;
+        };
+        response.text().await.is_ok_and(|text| text.contains("drone_sim_bus_connected 1"))
+    })
     .await;
     system.all_delivered(&stream.ids, Duration::from_secs(150)).await;
 }
@@ -179,28 +145,12 @@ async fn every_program_exits_soon_after_sigterm() {
     assert_eq!(system.order(&order(1), None).await.status(), 201);
     let lb_url = system.lb.url();
     let mut generator = Process::worker("ordergen", &[("LB_URL", &lb_url), ("LOW_RPS", "5")]);
-    wait_until(
-        Duration::from_secs(20),
-        "the order generator's orders are accepted",
-        async || {
-            let response = system
-                .http
-                .get(system.url("/deliveries?limit=100"))
-                .send()
-                .await
-                .expect("a response");
-            body(response).await["count"].as_u64() > Some(5)
-        },
-    )
+    wait_until(Duration::from_secs(20), "the order generator's orders are accepted", async || {
+        let response = system.http.get(system.url("/deliveries?limit=100")).send().await.expect("a response");
+        body(response).await["count"].as_u64() > Some(5)
+    })
     .await;
-    let System {
-        kv,
-        gateways,
-        dispatcher,
-        drones,
-        lb,
-        ..
-    } = &mut system;
+    let System { kv, gateways, dispatcher, drones, lb, .. } = &mut system;
     let mut everything = vec![&mut generator, lb];
     everything.extend(gateways);
     everything.extend([dispatcher, &mut kv.fronts[0]]);

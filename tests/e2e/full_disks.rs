@@ -42,9 +42,7 @@ impl SmallDisks {
         let disks = NAMES.map(|name| mounts.join(name));
         for disk in &disks {
             std::fs::create_dir(disk).expect("a new folder");
-            run(Command::new("mount")
-                .args(["-t", "tmpfs", "-o", &format!("size={disk_bytes}"), "tmpfs"])
-                .arg(disk));
+            run(Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={disk_bytes}"), "tmpfs"]).arg(disk));
         }
         let mut layout = Layout::named(temp_dir(), NAMES, &format!("{}/NAME/kv.db", mounts.display()));
         layout.fronts[0].set(&[("RF", rf)]);
@@ -57,11 +55,7 @@ impl SmallDisks {
     /// Takes the last byte of the first `disks`, as another program would.
     fn fill_from_outside(&self, disks: usize) {
         for disk in &self.disks[..disks] {
-            let mut file = File::options()
-                .create(true)
-                .append(true)
-                .open(disk.join("other"))
-                .expect("a file");
+            let mut file = File::options().create(true).append(true).open(disk.join("other")).expect("a file");
             let written = io::copy(&mut io::repeat(1).take(self.disk_bytes), &mut file);
             assert_eq!(written.expect_err("it does not fit").kind(), io::ErrorKind::StorageFull);
         }
@@ -85,10 +79,7 @@ impl SmallDisks {
             let is_success = sent.status().is_success();
             response = body(sent).await;
             let detail = response["detail"].to_string();
-            assert!(
-                !detail.contains("is full") && !detail.contains("No space"),
-                "{path}: {detail}"
-            );
+            assert!(!detail.contains("is full") && !detail.contains("No space"), "{path}: {detail}");
             is_success && response["ok"] != false && response["complete"] != false
         })
         .await;
@@ -102,29 +93,19 @@ impl SmallDisks {
     /// Acquires a lock, and returns the path that renews it.
     async fn lock(&self) -> String {
         let lock = self.post("/lock/acquire/leader?ttl_sec=600").await;
-        format!(
-            "/lock/renew/leader?ttl_sec=600&token={}",
-            lock["token"].as_str().expect("a token")
-        )
+        format!("/lock/renew/leader?ttl_sec=600&token={}", lock["token"].as_str().expect("a token"))
     }
 
     async fn put(&self, n: usize) {
-        self.request_with_retries(Method::PUT, &format!("/kv/{}", key(n)), Some(value(n)))
-            .await;
+        self.request_with_retries(Method::PUT, &format!("/kv/{}", key(n)), Some(value(n))).await;
     }
 
     async fn assert_growth_is_rejected(&self) {
-        wait_until(HUNG_AFTER, "all disks are full", async || {
-            self.nodes_in("full").await == 3
-        })
-        .await;
+        wait_until(HUNG_AFTER, "all disks are full", async || self.nodes_in("full").await == 3).await;
         let response = self.kv.put("new", &json!(1)).await;
         assert_eq!(response.status(), 503);
         let error = body(response).await.to_string();
-        assert!(
-            error.contains("the disk is full on") && error.contains("nothing was changed"),
-            "{error}"
-        );
+        assert!(error.contains("the disk is full on") && error.contains("nothing was changed"), "{error}");
         let retried = dronedispatch(&["kv", "put", "new", "1", "--url", &self.kv.front().url()])
             .await
             .expect_err("the disks are full");
@@ -139,10 +120,7 @@ impl SmallDisks {
 
     async fn assert_only_even_keys(&self, written: usize) {
         for n in 0..written {
-            assert!(
-                self.kv.get(&key(n)).await == n.is_multiple_of(2).then(|| value(n)),
-                "key {n}"
-            );
+            assert!(self.kv.get(&key(n)).await == n.is_multiple_of(2).then(|| value(n)), "key {n}");
         }
     }
 }
@@ -170,21 +148,17 @@ async fn deleting_keys_ends_a_full_disk() {
     };
     let renewal = setup.lock().await;
     let mut written = 0;
-    wait_until(
-        HUNG_AFTER,
-        "writes fill the disks, and the status shows it",
-        async || {
-            loop {
-                match body(setup.kv.put(&key(written), &value(written)).await).await {
-                    response if response["ok"] == true => written += 1,
-                    error if error.to_string().contains("disk is full") => break,
-                    _ => return false,
-                }
+    wait_until(HUNG_AFTER, "writes fill the disks, and the status shows it", async || {
+        loop {
+            match body(setup.kv.put(&key(written), &value(written)).await).await {
+                response if response["ok"] == true => written += 1,
+                error if error.to_string().contains("disk is full") => break,
+                _ => return false,
             }
-            let status = dronedispatch(&["ring", "status", "--url", &setup.kv.front().url()]).await;
-            status.is_ok_and(|status| status.contains("DISK FULL"))
-        },
-    )
+        }
+        let status = dronedispatch(&["ring", "status", "--url", &setup.kv.front().url()]).await;
+        status.is_ok_and(|status| status.contains("DISK FULL"))
+    })
     .await;
     assert!(written * VALUE_BYTES > 4 << 20, "only {written} values fit");
 
@@ -194,10 +168,7 @@ async fn deleting_keys_ends_a_full_disk() {
     // An overwrite is no growth.
     setup.put(0).await;
     setup.delete_odd_keys().await;
-    wait_until(HUNG_AFTER, "the space is free", async || {
-        setup.nodes_in("ok").await == 3
-    })
-    .await;
+    wait_until(HUNG_AFTER, "the space is free", async || setup.nodes_in("ok").await == 3).await;
     for n in written..written + written / 8 {
         setup.put(n).await;
     }
@@ -239,10 +210,7 @@ async fn another_program_fills_the_disks() {
     for disk in &setup.disks {
         std::fs::remove_file(disk.join("other")).unwrap();
     }
-    wait_until(HUNG_AFTER, "the nodes recover", async || {
-        setup.nodes_in("ok").await == 3
-    })
-    .await;
+    wait_until(HUNG_AFTER, "the nodes recover", async || setup.nodes_in("ok").await == 3).await;
     setup.put(written).await;
 }
 
@@ -256,10 +224,7 @@ async fn spares_keep_the_writes_of_a_full_node() {
     wait_until(HUNG_AFTER, "a is full", async || setup.nodes_in("full").await == 1).await;
     let keys: Vec<_> = (0..20).map(key).collect();
     for key in &keys {
-        wait_until(HUNG_AFTER, key, async || {
-            setup.kv.put(key, &json!(1)).await.status() == 200
-        })
-        .await;
+        wait_until(HUNG_AFTER, key, async || setup.kv.put(key, &json!(1)).await.status() == 200).await;
     }
     wait_until(HUNG_AFTER, "hints wait, and stay out of the reserve", async || {
         let (waiting, mut on_a) = (setup.kv.status().await["hints_waiting"].as_u64(), 0);
@@ -270,21 +235,14 @@ async fn spares_keep_the_writes_of_a_full_node() {
     })
     .await;
     std::fs::remove_file(setup.disks[0].join("other")).unwrap();
-    wait_until(HUNG_AFTER, "the hints are handed off", async || {
-        setup.kv.status().await["hints_waiting"] == 0
-    })
-    .await;
+    wait_until(HUNG_AFTER, "the hints are handed off", async || setup.kv.status().await["hints_waiting"] == 0).await;
 }
 
 #[tokio::test]
 #[ignore = "needs a mount namespace"]
 async fn long_keys_leave_room_for_the_checkpoint_that_frees_the_log() {
-    let Some(mut setup) = SmallDisks::start(
-        "long_keys_leave_room_for_the_checkpoint_that_frees_the_log",
-        8 << 20,
-        "3",
-    )
-    .await
+    let Some(mut setup) =
+        SmallDisks::start("long_keys_leave_room_for_the_checkpoint_that_frees_the_log", 8 << 20, "3").await
     else {
         return;
     };
@@ -297,19 +255,12 @@ async fn long_keys_leave_room_for_the_checkpoint_that_frees_the_log() {
             op["key"] = format!("{:01000}", 60 * round + n).into();
             op
         });
-        send(
-            http.post(format!("{url}/kv/batch"))
-                .json(&json!({"ops": Value::from_iter(ops)})),
-        )
-        .await;
+        send(http.post(format!("{url}/kv/batch")).json(&json!({"ops": Value::from_iter(ops)}))).await;
     };
     batch(json!({"op": "put", "value": 1}), 0).await;
     setup.fill_from_outside(1);
     for round in 1..8 {
         batch(json!({"op": "delete"}), round).await;
     }
-    wait_until(HUNG_AFTER, "a key is deleted", async || {
-        ok(http.delete(format!("{url}/kv/{:01000}", 0))).await
-    })
-    .await;
+    wait_until(HUNG_AFTER, "a key is deleted", async || ok(http.delete(format!("{url}/kv/{:01000}", 0))).await).await;
 }

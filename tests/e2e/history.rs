@@ -19,10 +19,7 @@ fn id(n: u32) -> String {
 }
 
 fn rows(url: &str) -> u32 {
-    let output = Command::new("psql")
-        .args([url, "-Atc", "SELECT count(*) FROM deliveries"])
-        .output()
-        .expect("psql");
+    let output = Command::new("psql").args([url, "-Atc", "SELECT count(*) FROM deliveries"]).output().expect("psql");
     String::from_utf8_lossy(&output.stdout).trim().parse().unwrap_or(0)
 }
 
@@ -43,57 +40,32 @@ async fn each_order_moves_to_one_row_and_the_api_still_returns_it() {
     let server = postgresql();
     let (cluster, url) = (Cluster::start().await, server.new_database());
     let (kv, http) = (cluster.client(), &cluster.http);
-    let plain = Process::server(
-        "gateway",
-        &[("KV_URL", &cluster.front().url()), ("RABBIT_URL", "amqp://127.0.0.1:1")],
-    );
+    let plain = Process::server("gateway", &[("KV_URL", &cluster.front().url()), ("RABBIT_URL", "amqp://127.0.0.1:1")]);
     let place = async |gateway: &Process, key| {
-        send(
-            http.post(format!("{}/deliveries", gateway.url()))
-                .header("Idempotency-Key", key)
-                .json(&order(1)),
-        )
-        .await
+        send(http.post(format!("{}/deliveries", gateway.url())).header("Idempotency-Key", key).json(&order(1))).await
     };
     let cancel = async |gateway: &Process, id: &str| {
-        send(http.delete(format!("{}/deliveries/{id}", gateway.url())))
-            .await
-            .status()
+        send(http.delete(format!("{}/deliveries/{id}", gateway.url()))).await.status()
     };
     let real = body(place(&plain, "real").await).await;
     let old = |id: &str, note: &str| {
         let mut record = real.clone();
         let end = json!({"id": id, "status": "delivered", "timestamp": 1.7e9, "delivered_at": 1_700_000_060.123_456_7, "note": note});
-        record
-            .as_object_mut()
-            .expect("a record")
-            .extend(end.as_object().cloned().expect("fields"));
+        record.as_object_mut().expect("a record").extend(end.as_object().cloned().expect("fields"));
         record
     };
     let note = "'); -- \\u0000 ü";
-    let ids: Vec<_> = (1..ORDERS)
-        .map(id)
-        .chain([real["id"].as_str().expect("an id").to_owned()])
-        .collect();
+    let ids: Vec<_> = (1..ORDERS).map(id).chain([real["id"].as_str().expect("an id").to_owned()]).collect();
     for ids in ids.chunks(250) {
-        let puts = || {
-            ids.iter()
-                .map(|id| op::put(format!("delivery:{id}"), &old(id, note)).expect("JSON"))
-                .collect()
-        };
+        let puts = || ids.iter().map(|id| op::put(format!("delivery:{id}"), &old(id, note)).expect("JSON")).collect();
         wait_until(WITHIN, "the orders are written", async || {
-            kv.batch(puts(), false)
-                .await
-                .is_ok_and(|all| all.iter().all(OpResult::is_done))
+            kv.batch(puts(), false).await.is_ok_and(|all| all.iter().all(OpResult::is_done))
         })
         .await;
     }
     let unstorable = format!("delivery:{}", id(0));
     kv.put(&unstorable, &old(&id(0), "\0")).await.expect("a put");
-    wait_until(WITHIN, "all are counted", async || {
-        counts(&plain).await["delivered"] == ORDERS + 1
-    })
-    .await;
+    wait_until(WITHIN, "all are counted", async || counts(&plain).await["delivered"] == ORDERS + 1).await;
     let before = counts(&plain).await;
 
     let mut gateway = plain.another_with(&[("ARCHIVE_URL", &url), ("KEEP_DELIVERED_HOURS", "26")]);
@@ -123,40 +95,20 @@ async fn each_order_moves_to_one_row_and_the_api_still_returns_it() {
         assert_eq!(delivery(http, &gateway.url(), id).await, old(id, note));
     }
     let repeated = place(&gateway, "real").await;
-    assert_eq!(
-        (repeated.status().as_u16(), body(repeated).await["status"].as_str()),
-        (200, Some("delivered"))
-    );
-    for (id, status) in [
-        (id(1), 409),
-        (id(ORDERS), 404),
-        (id(10).to_uppercase(), 404),
-        ("'".to_owned(), 404),
-    ] {
+    assert_eq!((repeated.status().as_u16(), body(repeated).await["status"].as_str()), (200, Some("delivered")));
+    for (id, status) in [(id(1), 409), (id(ORDERS), 404), (id(10).to_uppercase(), 404), ("'".to_owned(), 404)] {
         assert_eq!(cancel(&gateway, &id).await, status, "{id}");
     }
 
     // A recent order is copied at once, and stays in the KV.
-    let recent = body(place(&gateway, "young").await).await["id"]
-        .as_str()
-        .expect("an id")
-        .to_owned();
+    let recent = body(place(&gateway, "young").await).await["id"].as_str().expect("an id").to_owned();
     assert_eq!(cancel(&gateway, &recent).await, 200);
     wait_until(WITHIN, "the order is archived", async || rows(&url) == ORDERS + 1).await;
 
     // Without its database a gateway accepts orders, deletes nothing, and does not deny old ones.
     drop(gateway);
     kv.put(&unstorable, &old(&id(0), note)).await.expect("a put");
-    let alone = plain.another_with(&[
-        ("ARCHIVE_URL", &format!("{url}_missing")),
-        ("KEEP_DELIVERED_HOURS", "26"),
-    ]);
-    assert_eq!(
-        (
-            place(&alone, "alone").await.status().as_u16(),
-            cancel(&alone, &id(1)).await.as_u16()
-        ),
-        (201, 503)
-    );
+    let alone = plain.another_with(&[("ARCHIVE_URL", &format!("{url}_missing")), ("KEEP_DELIVERED_HOURS", "26")]);
+    assert_eq!((place(&alone, "alone").await.status().as_u16(), cancel(&alone, &id(1)).await.as_u16()), (201, 503));
     assert!(cluster.get(&unstorable).await.is_some() && cluster.get(&format!("delivery:{recent}")).await.is_some());
 }

@@ -67,10 +67,7 @@ impl Installation {
         let mut installation = Self {
             child: KillOnDrop(child),
             data: data.to_owned(),
-            settings: settings
-                .iter()
-                .map(|&(name, value)| (name.into(), value.into()))
-                .collect(),
+            settings: settings.iter().map(|&(name, value)| (name.into(), value.into())).collect(),
             banner: Vec::new(),
             lines,
             http: client_builder().timeout(TIMEOUT).build().expect("a client"),
@@ -90,10 +87,7 @@ impl Installation {
 
     /// The scheme, host and port in the banner's line that begins with `label`.
     fn address(&self, label: &str) -> Option<String> {
-        let mut lines = self
-            .banner
-            .iter()
-            .filter_map(|line| line.trim_start().strip_prefix(label));
+        let mut lines = self.banner.iter().filter_map(|line| line.trim_start().strip_prefix(label));
         let url = lines.find_map(|rest| reqwest::Url::parse(rest.split_whitespace().next()?).ok())?;
         Some(url.origin().ascii_serialization())
     }
@@ -116,11 +110,7 @@ impl Installation {
     /// Runs `backup` or `restore` against it, with `input` in a pipe.
     pub(crate) async fn transfer(&self, words: &[&str], input: &str) -> Printed {
         let mut flags = vec![format!("--url={}", self.kv())];
-        for (label, flag) in [
-            ("dashboard ", "lb"),
-            ("distributor ", "distributor"),
-            ("workflow ", "workflow"),
-        ] {
+        for (label, flag) in [("dashboard ", "lb"), ("distributor ", "distributor"), ("workflow ", "workflow")] {
             flags.extend(self.address(label).map(|url| format!("--{flag}-url={url}")));
         }
         let flags: Vec<_> = flags.iter().map(String::as_str).collect();
@@ -210,10 +200,7 @@ impl Installation {
     /// Waits until the gateways and both services accept an administrator's key.
     pub(crate) async fn serves(&self, admin: &str) {
         for line in ["GET /stats", "GET /api/v1/destinations/list", "GET /api/v1/workflows"] {
-            wait_until(TIMEOUT, line, async || {
-                self.request(admin, line, &Value::Null).await.0 == 200
-            })
-            .await;
+            wait_until(TIMEOUT, line, async || self.request(admin, line, &Value::Null).await.0 == 200).await;
         }
     }
 
@@ -295,14 +282,7 @@ impl Shop {
 
     /// Waits for a matching request.
     pub(crate) async fn receives(&self, what: &str, matches: impl Fn(&Received) -> bool) -> Received {
-        let find = || {
-            self.received
-                .lock()
-                .expect("no panic")
-                .iter()
-                .find(|request| matches(request))
-                .cloned()
-        };
+        let find = || self.received.lock().expect("no panic").iter().find(|request| matches(request)).cloned();
         wait_until(TIMEOUT, what, async || find().is_some()).await;
         find().expect("it was found before")
     }

@@ -22,23 +22,13 @@ async fn exactly_two_of_three_nodes_hold_a_key() {
     for n in 0..20 {
         let key = format!("two-of-three:{n}");
         let response = body(kv.put(&key, &json!({ "n": n })).await).await;
-        assert_eq!(
-            (&response["ok"], &response["rf"]),
-            (&json!(true), &json!(2)),
-            "{response}"
-        );
-        wait_until(HANDED_OVER_WITHIN, "there are exactly two copies", async || {
-            kv.holders(&key).await == 2
-        })
-        .await;
+        assert_eq!((&response["ok"], &response["rf"]), (&json!(true), &json!(2)), "{response}");
+        wait_until(HANDED_OVER_WITHIN, "there are exactly two copies", async || kv.holders(&key).await == 2).await;
         for copy in kv.copies(&key).await.into_iter().flatten() {
             assert_eq!(copy, json!({ "n": n }));
         }
     }
-    assert_eq!(
-        body(send(kv.http.get(kv.url("/health"))).await).await,
-        json!({"status": "ok", "backends": 3, "rf": 2})
-    );
+    assert_eq!(body(send(kv.http.get(kv.url("/health"))).await).await, json!({"status": "ok", "backends": 3, "rf": 2}));
 }
 
 #[tokio::test]
@@ -57,14 +47,9 @@ async fn exactly_one_of_two_concurrent_cas_succeeds() {
         let wins = [&a, &b].iter().filter(|response| response["ok"] == true).count();
         assert_eq!(wins, 1, "round {round}: {a} {b}");
         let (winner, loser) = if a["ok"] == true { ("a", &b) } else { ("b", &a) };
-        assert_eq!(
-            loser["current"],
-            json!({ "round": round + 1, "by": winner }),
-            "the loser gets the current value"
-        );
-        let reset = kv
-            .cas(&json!({ "key": "race", "old": { "by": winner, "round": round + 1 }, "new": round + 1 }))
-            .await;
+        assert_eq!(loser["current"], json!({ "round": round + 1, "by": winner }), "the loser gets the current value");
+        let reset =
+            kv.cas(&json!({ "key": "race", "old": { "by": winner, "round": round + 1 }, "new": round + 1 })).await;
         assert_eq!(body(reset).await["ok"], true);
     }
 }
@@ -82,21 +67,11 @@ async fn a_lock_has_one_holder_expires_and_is_released_only_by_its_holder() {
     assert_eq!(call("/lock/release/door").await["ok"], true);
     let owned = call("/lock/acquire/door?ttl_sec=30&owner=me").await;
     assert_eq!(owned["ok"], true);
-    assert!(
-        owned["fence"].as_u64() > first["fence"].as_u64(),
-        "fences grow: {first} {owned}"
-    );
-    assert_eq!(
-        call("/lock/release/door").await["ok"],
-        false,
-        "a lock with an owner needs its token"
-    );
+    assert!(owned["fence"].as_u64() > first["fence"].as_u64(), "fences grow: {first} {owned}");
+    assert_eq!(call("/lock/release/door").await["ok"], false, "a lock with an owner needs its token");
     assert_eq!(call("/lock/release/door?token=guess").await["ok"], false);
     let token = owned["token"].as_str().expect("a token");
-    assert_eq!(
-        call(&format!("/lock/renew/door?token={token}&ttl_sec=30")).await["ok"],
-        true
-    );
+    assert_eq!(call(&format!("/lock/renew/door?token={token}&ttl_sec=30")).await["ok"], true);
     assert_eq!(call(&format!("/lock/release/door?token={token}")).await["ok"], true);
     assert_eq!(call("/lock/release/door").await["ok"], true, "nothing was held");
 
@@ -107,18 +82,12 @@ async fn a_lock_has_one_holder_expires_and_is_released_only_by_its_holder() {
     wait_until(Duration::from_secs(4), "the lock expires", async || {
         let age = responded_at.elapsed();
         let again = call("/lock/acquire/short?ttl_sec=2").await;
-        assert!(
-            again["ok"] != false || age < Duration::from_secs(4),
-            "it is still held after {age:?}"
-        );
+        assert!(again["ok"] != false || age < Duration::from_secs(4), "it is still held after {age:?}");
         again["ok"] == true
     })
     .await;
     let freed = requested_at.elapsed();
-    assert!(
-        freed > Duration::from_millis(1_500),
-        "after {freed:?}: it was not held for its time to live"
-    );
+    assert!(freed > Duration::from_millis(1_500), "after {freed:?}: it was not held for its time to live");
     assert_eq!(kv.get("door").await, None, "locks are not reachable through /kv");
 }
 
@@ -197,17 +166,10 @@ async fn writes_succeed_without_a_killed_node_and_reach_it_after_its_restart() {
         assert_eq!(kv.get(&format!("while-away:{n}")).await, Some(json!(n)));
     }
     kv.stores[2].kill();
-    let no_quorum = kv
-        .http
-        .get(kv.url("/kv/before"))
-        .send()
-        .await
-        .expect("a response, not a timeout");
+    let no_quorum = kv.http.get(kv.url("/kv/before")).send().await.expect("a response, not a timeout");
     assert_eq!(no_quorum.status(), 503, "one of three is no quorum");
     assert!(
-        body(no_quorum).await["detail"]
-            .as_str()
-            .is_some_and(|detail| detail.contains('3')),
+        body(no_quorum).await["detail"].as_str().is_some_and(|detail| detail.contains('3')),
         "the error names the number of nodes"
     );
 }
@@ -240,10 +202,7 @@ async fn ring_add_explains_a_node_that_is_only_in_backends() {
     let add =
         async |front: &Process| dronedispatch(&["ring", "add", &new.url(), "--no-wait", "--url", &front.url()]).await;
     let error = add(&edited).await.unwrap_err();
-    assert!(
-        error.contains("restart the kvfronts with the former BACKENDS"),
-        "{error}"
-    );
+    assert!(error.contains("restart the kvfronts with the former BACKENDS"), "{error}");
     drop(edited);
     add(kv.front()).await.unwrap();
 }

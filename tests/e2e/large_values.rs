@@ -105,21 +105,10 @@ async fn a_full_batch_writes_once(kv: &Cluster) {
     check_peak(kv, "a batch");
     let (counted, gets) = batch["results"].as_array().unwrap().split_last().unwrap();
     let (read, rest): (Vec<_>, Vec<_>) = gets.iter().partition(|result| result["status"] == 200);
-    assert!(
-        !read.is_empty()
-            && read
-                .iter()
-                .all(|result| result["value"].as_str().unwrap().len() == VALUE_BYTES)
-    );
-    assert!(
-        rest.iter()
-            .all(|result| result["status"] == 503 && result["outcome"].is_null())
-    );
+    assert!(!read.is_empty() && read.iter().all(|result| result["value"].as_str().unwrap().len() == VALUE_BYTES));
+    assert!(rest.iter().all(|result| result["status"] == 503 && result["outcome"].is_null()));
     // A slow machine may time out, but a write never fails for the size of the response.
-    assert!(
-        counted["value"] == 1 || counted["status"] == 503 && !counted.to_string().contains("no room"),
-        "{counted}"
-    );
+    assert!(counted["value"] == 1 || counted["status"] == 503 && !counted.to_string().contains("no room"), "{counted}");
 }
 
 /// One response has room for two values.
@@ -129,10 +118,7 @@ async fn the_client_reads_what_was_left_out(kv: &mut Cluster) {
     wait_until(HUNG_AFTER, "a batch reports the values that it left out", async || {
         let results = client.batch((0..5).map(key).map(op::get).collect(), false).await;
         results.is_ok_and(|results| {
-            matches!(
-                results[..],
-                [OpResult::Got(_), .., OpResult::Failed(KvError::Unavailable { .. })]
-            )
+            matches!(results[..], [OpResult::Got(_), .., OpResult::Failed(KvError::Unavailable { .. })])
         })
     })
     .await;
@@ -156,11 +142,7 @@ async fn check(settings: &[(&str, &str)]) {
     kv.fronts[0] = kv.front().another();
     kv.ready().await;
     a_full_batch_writes_once(&kv).await;
-    for (clients, path) in [
-        (600, "/kv/large:0"),
-        (30, "/kv?prefix=large:"),
-        (30, "/export?prefix=large:"),
-    ] {
+    for (clients, path) in [(600, "/kv/large:0"), (30, "/kv?prefix=large:"), (30, "/export?prefix=large:")] {
         drop(join_all((0..clients).map(|_| open(&kv, path))).await);
         check_peak(&kv, path);
     }

@@ -19,11 +19,8 @@ use crate::system::{Options, System, body, id_of, turn};
 const ZONES: &str = "41.83,12.475 41.83,12.495 41.95,12.495 41.95,12.475; \
     41.88,12.505 41.88,12.535 41.92,12.535 41.92,12.53 41.89,12.53 41.89,12.51 41.92,12.51 41.92,12.505";
 /// Start and destination of each order: across the wall, out of the cup through its bottom, and into the cup across the wall.
-const CROSSING: [[(f64, f64); 2]; 3] = [
-    [(41.89, 12.46), (41.89, 12.50)],
-    [(41.90, 12.52), (41.87, 12.52)],
-    [(41.90, 12.46), (41.90, 12.52)],
-];
+const CROSSING: [[(f64, f64); 2]; 3] =
+    [[(41.89, 12.46), (41.89, 12.50)], [(41.90, 12.52), (41.87, 12.52)], [(41.90, 12.46), (41.90, 12.52)]];
 /// Time limit for the orders.
 const DELIVERED_WITHIN: Duration = Duration::from_secs(90);
 
@@ -94,10 +91,7 @@ async fn no_drone_flies_over_a_zone_and_orders_across_it_arrive() {
     for [from, to] in CROSSING.map(|ends| ends.map(|(lat, lon)| Point::new(lat, lon))) {
         // Drones move in short steps here, so one that took the straight route would be seen inside a zone.
         let is_inside = |step: u32| no_fly.zone_of(from.move_fraction(to, f64::from(step) / 10.0)).is_some();
-        assert!(
-            (1..10).filter(|step| is_inside(*step)).count() >= 2,
-            "{from:?} to {to:?}"
-        );
+        assert!((1..10).filter(|step| is_inside(*step)).count() >= 2, "{from:?} to {to:?}");
     }
     let system = System::start(Options {
         settings: vec![("NO_FLY_ZONES", ZONES), ("DRONE_TICK_SEC", "0.1")],
@@ -109,10 +103,7 @@ async fn no_drone_flies_over_a_zone_and_orders_across_it_arrive() {
     let kv = Kv::new(&system.kv.front().url(), kv_client::Options::default()).expect("a URL");
     let watcher = PositionWatcher::start(&kv, &no_fly);
     // The watch only reports changes after it has begun.
-    wait_until(Duration::from_secs(20), "drones are seen", async || {
-        watcher.seen().count > 0
-    })
-    .await;
+    wait_until(Duration::from_secs(20), "drones are seen", async || watcher.seen().count > 0).await;
 
     let inside = (41.89, 12.48);
     let outside = (41.85, 12.45);

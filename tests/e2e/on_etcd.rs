@@ -19,15 +19,7 @@ async fn up_delivers_without_one_member_and_with_a_paused_kvfront() {
     let (data, http) = (tempfile::tempdir().expect("a folder"), client());
     let up = Installation::start(data.path(), &["--chaos", "--backends", &etcd.backends()], &FAST_FLIGHTS);
     etcd.members[0].kill();
-    assert_eq!(
-        send(
-            http.post(format!("{}/chaos/kvfront/pause", up.lb()))
-                .header("X-Chaos", "1")
-        )
-        .await
-        .status(),
-        200
-    );
+    assert_eq!(send(http.post(format!("{}/chaos/kvfront/pause", up.lb())).header("X-Chaos", "1")).await.status(), 200);
     let accepted = place_new(&http, &up.lb(), &order(3), "one").await;
     let id = accepted["id"].as_str().expect("an id").to_owned();
     all_delivered(&http, &up.lb(), &[id], WITHIN).await;
@@ -74,10 +66,7 @@ async fn kvfront_connects_with_a_client_certificate_and_rejects_clock_skew() {
     assert_eq!(kv.put("k", &json!(1)).await.status(), 200);
     std::fs::write(&clock, "60000").expect("a file");
     wait_until(WITHIN, "the clock is rejected", async || {
-        body(send(kv.http.get(kv.url("/kv/k"))).await)
-            .await
-            .to_string()
-            .contains("clock skew")
+        body(send(kv.http.get(kv.url("/kv/k"))).await).await.to_string().contains("clock skew")
     })
     .await;
 }
@@ -97,10 +86,7 @@ async fn old_tombstones_leave_nothing_behind_but_fences() {
         ("TEST_CLOCK_OFFSET_FILE", &clock.path().display().to_string()),
     ])
     .await;
-    for path in (0..100)
-        .map(|n| format!("/kv/{n}"))
-        .chain(["/kv/fenced?fence=3".to_owned()])
-    {
+    for path in (0..100).map(|n| format!("/kv/{n}")).chain(["/kv/fenced?fence=3".to_owned()]) {
         assert_eq!(send(kv.http.delete(kv.url(&path))).await.status(), 200);
     }
     std::fs::write(&clock, "40000").expect("a file");
@@ -110,8 +96,5 @@ async fn old_tombstones_leave_nothing_behind_but_fences() {
             .is_ok_and(|text| text.contains("\"count\":4}"))
     };
     wait_until(WITHIN, "four keys are left", is_clean).await;
-    assert_eq!(
-        body(send(kv.http.delete(kv.url("/kv/fenced?fence=2"))).await).await["fence_seen"],
-        3
-    );
+    assert_eq!(body(send(kv.http.delete(kv.url("/kv/fenced?fence=2"))).await).await["fence_seen"], 3);
 }

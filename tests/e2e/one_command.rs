@@ -60,22 +60,13 @@ async fn twenty_orders_at_one_a_second_are_all_delivered_and_state_survives() {
 
     let again = Installation::start(data.path(), &[], &[]);
     for id in &ids {
-        assert_eq!(
-            delivery(&http, &again.lb(), id).await["status"],
-            "delivered",
-            "state survives a restart"
-        );
+        assert_eq!(delivery(&http, &again.lb(), id).await["status"], "delivered", "state survives a restart");
     }
-    let second = Command::new(program("dronedispatch"))
-        .args(["--port-base", "0", "--data-dir"])
-        .arg(data.path())
-        .output();
+    let second =
+        Command::new(program("dronedispatch")).args(["--port-base", "0", "--data-dir"]).arg(data.path()).output();
     let second = second.expect("it runs");
     let error = String::from_utf8_lossy(&second.stderr).into_owned();
-    assert!(
-        !second.status.success() && error.contains("--data-dir"),
-        "a second process on the same folder: {error}"
-    );
+    assert!(!second.status.success() && error.contains("--data-dir"), "a second process on the same folder: {error}");
     again.stop_promptly();
 }
 
@@ -116,10 +107,7 @@ async fn a_receiver_gets_a_webhook_for_each_step_of_an_order() {
     assert!(receiver.wait().expect("it ends").success());
     let list = send(http.get(format!("{}/api/v1/destinations/list", up.lb()))).await;
     let list: Value = list.json().await.expect("JSON");
-    assert_eq!(
-        list["destinations"][0]["status"], "deprecated",
-        "the destination is retired"
-    );
+    assert_eq!(list["destinations"][0]["status"], "deprecated", "the destination is retired");
     up.stop_promptly();
 }
 
@@ -127,13 +115,7 @@ async fn a_receiver_gets_a_webhook_for_each_step_of_an_order() {
 async fn a_closed_data_folder_stays_closed_unless_it_is_opened_on_purpose() {
     let _turn = turn().await;
     let data = tempfile::tempdir().expect("a temporary folder");
-    for (flag, status) in [
-        (None, 200),
-        (Some("--secure"), 401),
-        (None, 401),
-        (Some("--secure=0"), 200),
-        (None, 401),
-    ] {
+    for (flag, status) in [(None, 200), (Some("--secure"), 401), (None, 401), (Some("--secure=0"), 200), (None, 401)] {
         let up = Installation::start(data.path(), flag.as_slice(), &[]);
         let response = send(client().get(format!("{}/deliveries", up.lb()))).await;
         assert_eq!(response.status(), status, "{flag:?}");
@@ -142,10 +124,7 @@ async fn a_closed_data_folder_stays_closed_unless_it_is_opened_on_purpose() {
     let startup_error = async |name: &str, flags: [&str; 2], path: &Path| {
         let mut command = tokio::process::Command::new(program(name));
         let run = command.args(flags).arg(path).kill_on_drop(true).output();
-        let output = tokio::time::timeout(HUNG_AFTER, run)
-            .await
-            .expect("it ends")
-            .expect("it runs");
+        let output = tokio::time::timeout(HUNG_AFTER, run).await.expect("it ends").expect("it runs");
         assert!(!output.status.success());
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
@@ -194,10 +173,7 @@ async fn the_order_generator_keeps_drones_busy() {
         if delivered > 0 {
             break delivered;
         }
-        assert!(
-            begun.elapsed() < Duration::from_secs(60),
-            "nothing delivered within 60 s: {list}"
-        );
+        assert!(begun.elapsed() < Duration::from_secs(60), "nothing delivered within 60 s: {list}");
         tokio::time::sleep(Duration::from_millis(200)).await;
     };
     println!("{delivered} delivered {:?} after it was up", begun.elapsed());
@@ -215,10 +191,8 @@ async fn the_error_for_a_port_in_use_names_its_service_and_the_flag() {
     let taken = taken.expect("a free port");
     let base = taken.local_addr().expect("bound").port().to_string();
     let data = tempfile::tempdir().expect("a temporary folder");
-    let output = Command::new(program("dronedispatch"))
-        .args(["--port-base", &base, "--data-dir"])
-        .arg(data.path())
-        .output();
+    let output =
+        Command::new(program("dronedispatch")).args(["--port-base", &base, "--data-dir"]).arg(data.path()).output();
     let output = output.expect("it runs");
     let error = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(!output.status.success());
@@ -239,9 +213,7 @@ async fn a_demo_without_orders_rarely_scans() {
             let lines = metrics
                 .lines()
                 .filter(|line| line.starts_with("kvfront_http_requests_total{method=\"GET\"") && line.contains(route));
-            lines
-                .filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok())
-                .sum::<u64>()
+            lines.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum::<u64>()
         })
     };
     // The gets that detect outages serve as the clock. Loops that skip nothing make more scans than gets.

@@ -46,10 +46,7 @@ const TREND_MAX_KIB: i64 = 3 * 1_024;
 async fn excess_requests_are_rejected_at_once_and_leak_no_memory() {
     let _turn = busy_turn().await;
     // The allocator returns free memory at once. Otherwise a late return could hide a leak.
-    let settings = [
-        ("MAX_CONCURRENT_OPS", MAX_CONCURRENT_OPS),
-        ("MIMALLOC_PURGE_DELAY", "0"),
-    ];
+    let settings = [("MAX_CONCURRENT_OPS", MAX_CONCURRENT_OPS), ("MIMALLOC_PURGE_DELAY", "0")];
     let kv = Cluster::start_with(&settings).await;
     let mut held_kib = Vec::new();
     for _ in 0..=WAVES {
@@ -110,10 +107,7 @@ async fn a_rejection_arrives_before_the_responses_to_admitted_requests() {
         store.signal("STOP");
     }
     // Not all of them fit. Those that do wait for the nodes.
-    let batches = (0..)
-        .map(|n| next_call(&kv, n))
-        .filter(|(what, _)| *what == "batch")
-        .take(4);
+    let batches = (0..).map(|n| next_call(&kv, n)).filter(|(what, _)| *what == "batch").take(4);
     let (first, ..) = select_all(batches.map(|(what, request)| Box::pin(call(what, request)))).await;
     assert!(first.is_rejected() && first.violation().is_none(), "{first:?}");
 }
@@ -202,12 +196,7 @@ impl Wave {
     }
 
     fn times(&self, is_selected: impl Fn(&CallResult) -> bool) -> Vec<Duration> {
-        let mut times: Vec<_> = self
-            .0
-            .iter()
-            .filter(|result| is_selected(result))
-            .map(|result| result.took)
-            .collect();
+        let mut times: Vec<_> = self.0.iter().filter(|result| is_selected(result)).map(|result| result.took).collect();
         times.sort();
         times
     }
@@ -231,35 +220,21 @@ impl Wave {
         speed::check_time("the slowest call", slowest, RESPONSE_WITHIN);
         let rejected = self.times(CallResult::is_rejected).len();
         for what in ["get", "put", "cas", "batch", "scan"] {
-            let done = self
-                .0
-                .iter()
-                .filter(|result| result.what == what && result.status == StatusCode::OK);
+            let done = self.0.iter().filter(|result| result.what == what && result.status == StatusCode::OK);
             report(&format!("{what}: {} done", done.count()));
         }
         let done = self.times(|result| result.status == StatusCode::OK).len();
-        report(&format!(
-            "{done} done, {rejected} rejected at once, {unknown} unknown, of {}",
-            self.0.len()
-        ));
-        assert!(
-            done > 0 && rejected > 0,
-            "{done} done, {rejected} rejected of {}",
-            self.0.len()
-        );
+        report(&format!("{done} done, {rejected} rejected at once, {unknown} unknown, of {}", self.0.len()));
+        assert!(done > 0 && rejected > 0, "{done} done, {rejected} rejected of {}", self.0.len());
     }
 
     /// Rejected calls do not wait in a queue: the fastest rejections arrive before most successful responses. This cannot be required of
     /// most rejections. All clients run on this machine, so the time of a response mainly depends on when its client gets to read it.
     fn check_rejected_early(&self) {
-        let (rejected, done) = (
-            self.times(CallResult::is_rejected),
-            self.times(|result| result.status == StatusCode::OK),
-        );
+        let (rejected, done) =
+            (self.times(CallResult::is_rejected), self.times(|result| result.status == StatusCode::OK));
         let (rejected, done) = (rejected[rejected.len() / 10], done[done.len() / 2]);
-        report(&format!(
-            "a tenth of the rejections took {rejected:?}, half of the responses {done:?}"
-        ));
+        report(&format!("a tenth of the rejections took {rejected:?}, half of the responses {done:?}"));
         speed::check_time("a tenth of the rejections", rejected, done);
     }
 }
@@ -271,11 +246,7 @@ fn next_call(kv: &Cluster, n: usize) -> (&'static str, RequestBuilder) {
     let http = &kv.http;
     match n % 5 {
         0 => ("get", http.get(kv.url(&format!("/kv/{}", key(n))))),
-        1 => (
-            "put",
-            http.put(kv.url(&format!("/kv/{}", key(n))))
-                .json(&json!({ "value": value })),
-        ),
+        1 => ("put", http.put(kv.url(&format!("/kv/{}", key(n)))).json(&json!({ "value": value }))),
         2 => {
             let cas = json!({ "key": key(n), "version": null, "new": value });
             ("cas", http.post(kv.url("/kv/cas")).json(&cas))
@@ -297,13 +268,7 @@ async fn call(what: &'static str, request: RequestBuilder) -> CallResult {
     let retry_after = response.headers().get(RETRY_AFTER);
     let retry_after = retry_after.and_then(|after| after.to_str().ok()).map(str::to_owned);
     let body = body(response).await;
-    CallResult {
-        what,
-        status,
-        retry_after,
-        body,
-        took: begun.elapsed(),
-    }
+    CallResult { what, status, retry_after, body, took: begun.elapsed() }
 }
 
 /// Normal calls succeed quickly at the first attempt, and all queues become empty.

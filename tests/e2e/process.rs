@@ -47,18 +47,14 @@ pub(crate) async fn dronedispatch(words: &[&str]) -> Result<String, String> {
 /// A number from the environment.
 pub(crate) fn setting<T: FromStr>(name: &str, default: T) -> T {
     match std::env::var(name) {
-        Ok(text) => text
-            .parse()
-            .unwrap_or_else(|_| panic!("{name}={text:?} is not a number")),
+        Ok(text) => text.parse().unwrap_or_else(|_| panic!("{name}={text:?} is not a number")),
         Err(_) => default,
     }
 }
 
 /// Sends a signal by its name, and returns whether that worked. It uses the shell's `kill`, because small systems have no such program.
 pub(crate) fn signal(pid: u32, name: &str) -> bool {
-    let output = Command::new("sh")
-        .args(["-c", &format!("kill -s {name} {pid}")])
-        .output();
+    let output = Command::new("sh").args(["-c", &format!("kill -s {name} {pid}")]).output();
     output.is_ok_and(|output| output.status.success())
 }
 
@@ -112,18 +108,14 @@ pub(crate) struct Launch {
 
 impl Launch {
     pub(crate) fn new(program: &str, settings: &[(&str, &str)]) -> Self {
-        let mut launch = Self {
-            program: program.to_owned(),
-            settings: BTreeMap::new(),
-        };
+        let mut launch = Self { program: program.to_owned(), settings: BTreeMap::new() };
         launch.set(settings);
         launch
     }
 
     /// Adds settings. If one is given twice, the last value counts.
     pub(crate) fn set(&mut self, settings: &[(&str, &str)]) {
-        self.settings
-            .extend(settings.iter().map(|&(name, value)| (name.into(), value.into())));
+        self.settings.extend(settings.iter().map(|&(name, value)| (name.into(), value.into())));
     }
 
     /// Starts a server on a free port and waits until it reports the port.
@@ -185,13 +177,7 @@ impl Process {
     }
 
     fn start(launch: Launch, listen: Option<&str>) -> Self {
-        Self {
-            child: launch.spawn(listen),
-            launch,
-            addr: None,
-            reserved: None,
-            more_addresses: None,
-        }
+        Self { child: launch.spawn(listen), launch, addr: None, reserved: None, more_addresses: None }
     }
 
     /// Base URL of a server.
@@ -201,16 +187,8 @@ impl Process {
 
     /// Waits until a server reports one more port, and returns its URL.
     pub(crate) fn next_url(&self) -> String {
-        let more_addresses = self
-            .more_addresses
-            .as_ref()
-            .expect("a server")
-            .lock()
-            .expect("not poisoned");
-        format!(
-            "http://{}",
-            more_addresses.recv_timeout(HUNG_AFTER).expect("a further port")
-        )
+        let more_addresses = self.more_addresses.as_ref().expect("a server").lock().expect("not poisoned");
+        format!("http://{}", more_addresses.recv_timeout(HUNG_AFTER).expect("a further port"))
     }
 
     /// Sends SIGKILL, so the program cannot clean up or flush.
@@ -340,10 +318,7 @@ impl Deadline {
     const STEP_MAX: Duration = Duration::from_secs(10);
 
     pub(crate) fn new(within: Duration) -> Self {
-        Self {
-            left: within,
-            checked_at: Instant::now(),
-        }
+        Self { left: within, checked_at: Instant::now() }
     }
 
     /// The time that counts since the last check.

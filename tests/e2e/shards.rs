@@ -33,9 +33,7 @@ async fn drone_count(system: &System, process: &Process) -> f64 {
     };
     let text = response.text().await.unwrap_or_default();
     let values = text.lines().filter(|line| line.starts_with("drone_sim_drones{"));
-    values
-        .filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok())
-        .sum()
+    values.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum()
 }
 
 /// All drones in the KV, by id.
@@ -79,9 +77,7 @@ async fn moving_shards(system: &System, ids: &mut Vec<String>) -> [bool; 2] {
 /// Adds an order if the first shard has few left.
 async fn keep_flying(system: &System, ids: &mut Vec<String>) {
     let fleet = fleet(system).await;
-    let busy = fleet
-        .iter()
-        .filter(|(id, drone)| !is_in_second_shard(id) && drone["status"] == "busy");
+    let busy = fleet.iter().filter(|(id, drone)| !is_in_second_shard(id) && drone["status"] == "busy");
     if busy.count() < 4 {
         ids.extend(place(system, 1).await);
     }
@@ -153,40 +149,26 @@ async fn two_shards_fly_and_a_killed_one_resumes() {
     let drones = delivered_by(&system, &ids).await;
     assert_eq!(drones.len(), ids.len(), "no drone was lost");
     let by_second_shard = drones.iter().filter(|id| is_in_second_shard(id)).count();
-    assert!(
-        (1..drones.len()).contains(&by_second_shard),
-        "drones of both shards deliver: {drones:?}"
-    );
+    assert!((1..drones.len()).contains(&by_second_shard), "drones of both shards deliver: {drones:?}");
 
     // One half of the fleet dies in flight.
     let mut ids = place(&system, ORDERS).await;
     wait_until(Duration::from_secs(30), "its drones have orders", async || {
-        second_shard_drones(&system, |drone| drone["status"] == "busy")
-            .await
-            .len()
-            > 1
+        second_shard_drones(&system, |drone| drone["status"] == "busy").await.len() > 1
     })
     .await;
     system.drones[1].kill();
     wait_until(Duration::from_secs(60), "its drones are lost", async || {
         keep_flying(&system, &mut ids).await;
-        !second_shard_drones(&system, |drone| drone["status"] == "lost")
-            .await
-            .is_empty()
+        !second_shard_drones(&system, |drone| drone["status"] == "lost").await.is_empty()
     })
     .await;
-    assert_eq!(
-        moving_shards(&system, &mut ids).await,
-        [true, false],
-        "the others fly, its drones stand still"
-    );
+    assert_eq!(moving_shards(&system, &mut ids).await, [true, false], "the others fly, its drones stand still");
 
     // It continues where it was.
     system.drones[1].start_again();
     wait_until(Duration::from_secs(30), "its drones are back", async || {
-        second_shard_drones(&system, |drone| drone["status"] == "lost")
-            .await
-            .is_empty()
+        second_shard_drones(&system, |drone| drone["status"] == "lost").await.is_empty()
     })
     .await;
     ids.extend(place(&system, ORDERS).await);

@@ -72,10 +72,7 @@ pub(crate) fn client_builder() -> reqwest::ClientBuilder {
 
 /// A client that gives up only on a program that hangs.
 pub(crate) fn client() -> Client {
-    client_builder()
-        .timeout(HUNG_AFTER)
-        .build()
-        .expect("a client without TLS cannot fail")
+    client_builder().timeout(HUNG_AFTER).build().expect("a client without TLS cannot fail")
 }
 
 /// Differences from the default system.
@@ -92,10 +89,7 @@ pub(crate) struct Options<'a> {
 impl Options<'_> {
     /// The default system with [`FAST_FLIGHTS`].
     pub(crate) fn fast() -> Self {
-        Self {
-            settings: FAST_FLIGHTS.to_vec(),
-            ..Self::default()
-        }
+        Self { settings: FAST_FLIGHTS.to_vec(), ..Self::default() }
     }
 }
 
@@ -115,9 +109,7 @@ impl System {
         let kv = Cluster::start_with(&options.settings).await;
         let kv_url = kv.front().url();
         // A local port that nobody listens on.
-        let rabbit = options
-            .rabbit_url
-            .unwrap_or_else(|| "amqp://guest:guest@127.0.0.1:1/%2f".to_owned());
+        let rabbit = options.rabbit_url.unwrap_or_else(|| "amqp://guest:guest@127.0.0.1:1/%2f".to_owned());
         let mut settings = vec![
             ("KV_URL", kv_url.as_str()),
             ("RABBIT_URL", rabbit.as_str()),
@@ -134,11 +126,7 @@ impl System {
         let gateways: Vec<_> = (0..3).map(|_| Process::server("gateway", &settings)).collect();
         let dispatcher = Process::server("dispatcher", &settings);
         let shards = (1..=options.shards).map(|index| format!("{index}/{}", options.shards));
-        let shards = if options.shards == 0 {
-            vec!["1/1".to_owned()]
-        } else {
-            shards.collect()
-        };
+        let shards = if options.shards == 0 { vec!["1/1".to_owned()] } else { shards.collect() };
         let start_shard =
             |shard: &String| Process::server("drone-sim", &[&settings[..], &[("SHARD", shard.as_str())]].concat());
         let drones: Vec<_> = shards.iter().map(start_shard).collect();
@@ -147,24 +135,15 @@ impl System {
         let mut lb_settings = vec![("TARGET_URL", urls.as_str()), ("LB_RESOLVE_TTL_SEC", "1")];
         lb_settings.extend(options.settings);
         let lb = Process::server("lb", &lb_settings);
-        let system = Self {
-            kv,
-            gateways,
-            dispatcher,
-            drones,
-            lb,
-            http: client(),
-        };
+        let system = Self { kv, gateways, dispatcher, drones, lb, http: client() };
         system.ready().await;
         system
     }
 
     /// Waits until requests pass through lb to the KV and the fleet exists.
     pub(crate) async fn ready(&self) {
-        wait_until(READY_WITHIN, "lb, gateways and KV respond", async || {
-            ok(self.http.get(self.url("/zones"))).await
-        })
-        .await;
+        wait_until(READY_WITHIN, "lb, gateways and KV respond", async || ok(self.http.get(self.url("/zones"))).await)
+            .await;
         wait_until(READY_WITHIN, "all drones exist", async || {
             let Ok(response) = self.http.get(self.url("/drones")).send().await else {
                 return false;
@@ -203,27 +182,16 @@ impl System {
 
 /// How many requests lb has sent to a second gateway.
 pub(crate) async fn lb_retries(http: &Client, lb: &str) -> u64 {
-    let text = send(http.get(format!("{lb}/metrics")))
-        .await
-        .text()
-        .await
-        .expect("text");
+    let text = send(http.get(format!("{lb}/metrics"))).await.text().await.expect("text");
     let count = text.lines().find_map(|line| line.strip_prefix("lb_retries_total "));
-    count
-        .and_then(|count| count.parse().ok())
-        .expect("lb counts its retries")
+    count.and_then(|count| count.parse().ok()).expect("lb counts its retries")
 }
 
 /// Posts an order with a new key, once, and returns its record. The response must be 201, unless lb has repeated the request because its
 /// gateway was silent for 3 s: the second gateway may then find the order, and respond with 200.
 pub(crate) async fn place_new(http: &Client, lb: &str, order: &Value, key: &str) -> Value {
     let retries = lb_retries(http, lb).await;
-    let response = send(
-        http.post(format!("{lb}/deliveries"))
-            .json(order)
-            .header("Idempotency-Key", key),
-    )
-    .await;
+    let response = send(http.post(format!("{lb}/deliveries")).json(order).header("Idempotency-Key", key)).await;
     let (status, record) = (response.status(), body(response).await);
     let was_repeated = status == 200 && lb_retries(http, lb).await > retries;
     assert!(status == 201 || was_repeated, "order {key}: {status} {record}");
@@ -267,10 +235,7 @@ pub(crate) async fn send(request: RequestBuilder) -> Response {
 }
 
 pub(crate) async fn ok(request: RequestBuilder) -> bool {
-    request
-        .send()
-        .await
-        .is_ok_and(|response| response.status().is_success())
+    request.send().await.is_ok_and(|response| response.status().is_success())
 }
 
 /// The JSON body of a response.

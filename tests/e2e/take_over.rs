@@ -82,20 +82,14 @@ impl Customers {
                 }
             }
         });
-        Self {
-            ids,
-            placed: Vec::new(),
-            checked: Vec::new(),
-            ordering,
-        }
+        Self { ids, placed: Vec::new(), checked: Vec::new(), ordering }
     }
 
     /// Waits until this many more orders are accepted.
     async fn accepted(&mut self, more: usize) {
         for _ in 0..more {
             let id = tokio::time::timeout(HUNG_AFTER, self.ids.recv()).await;
-            self.placed
-                .push(id.expect("orders keep coming in").expect("all are accepted"));
+            self.placed.push(id.expect("orders keep coming in").expect("all are accepted"));
         }
     }
 
@@ -128,12 +122,7 @@ impl Trap {
         let url = format!("http://{}", listener.local_addr().expect("it is bound"));
         let (sender, caught) = mpsc::channel(1);
         let is_set = Arc::new(AtomicBool::new(false));
-        let relay = Relay {
-            kv,
-            is_set: Arc::clone(&is_set),
-            is_triggered: Arc::default(),
-            sender,
-        };
+        let relay = Relay { kv, is_set: Arc::clone(&is_set), is_triggered: Arc::default(), sender };
         let accepting = tokio::spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
@@ -141,12 +130,7 @@ impl Trap {
                 connections.spawn(async move { relay.carry(stream).await });
             }
         });
-        Self {
-            url,
-            is_set,
-            caught,
-            accepting,
-        }
+        Self { url, is_set, caught, accepting }
     }
 
     /// Sets the trap, and waits for the request that it stops. Returns its body.
@@ -240,18 +224,11 @@ async fn kill_another(system: &System, customers: &mut Customers, left: LeftBehi
         let caught = trap.catch().await;
         // The locks last a second. The other dispatcher must not take over before the test has prepared the state.
         system.dispatcher.signal("STOP");
-        let id = caught["ops"][1]["new"]["id"]
-            .as_str()
-            .expect("an order has an id")
-            .to_owned();
+        let id = caught["ops"][1]["new"]["id"].as_str().expect("an order has an id").to_owned();
         if left == LeftBehind::HalfAssigned {
             claim_drone(system, caught["ops"][0].clone()).await;
         }
-        let record = system
-            .kv
-            .get(&format!("delivery:{id}"))
-            .await
-            .expect("the order exists");
+        let record = system.kv.get(&format!("delivery:{id}")).await.expect("the order exists");
         assert_eq!(record["status"], "pending", "it had not been assigned: {record}");
         customers.placed.push(id);
         system.dispatcher.signal("CONT");
@@ -287,13 +264,7 @@ async fn claim_drone(system: &System, mut cas: Value) {
 /// Waits until this dispatcher has assigned an order.
 async fn wait_for_an_assignment(system: &System, dispatcher: &Process) {
     wait_until(HUNG_AFTER, "the second dispatcher assigns orders, too", async || {
-        metric(
-            system,
-            dispatcher,
-            "dispatcher_transitions_total{kind=\"delivery_assigned\"}",
-        )
-        .await
-            > 0.0
+        metric(system, dispatcher, "dispatcher_transitions_total{kind=\"delivery_assigned\"}").await > 0.0
     })
     .await;
 }

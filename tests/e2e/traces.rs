@@ -95,12 +95,7 @@ impl Collector {
     }
 
     fn trace(&self, id: &str) -> BTreeMap<String, Span> {
-        self.0
-            .lock()
-            .expect("not poisoned")
-            .get(id)
-            .cloned()
-            .unwrap_or_default()
+        self.0.lock().expect("not poisoned").get(id).cloned().unwrap_or_default()
     }
 }
 
@@ -145,15 +140,10 @@ async fn an_order_is_one_trace_from_lb_to_delivered() {
     let ids = [own["id"].as_str().expect("an id").to_owned(), caller_order_id.clone()];
     system.all_delivered(&ids, Duration::from_secs(90)).await;
 
-    for (id, trace_id, from_caller) in [
-        (&ids[0], own_trace.as_str(), false),
-        (&ids[1], &CALLER_TRACEPARENT[3..35], true),
-    ] {
-        let first = if from_caller {
-            Some(CALLER_TRACEPARENT[36..52].to_owned())
-        } else {
-            None
-        };
+    for (id, trace_id, from_caller) in
+        [(&ids[0], own_trace.as_str(), false), (&ids[1], &CALLER_TRACEPARENT[3..35], true)]
+    {
+        let first = if from_caller { Some(CALLER_TRACEPARENT[36..52].to_owned()) } else { None };
         let complete_trace = || {
             let mut trace = collector.trace(trace_id);
             let delivered = trace.values().any(|span| span.name == "delivered");
@@ -164,12 +154,8 @@ async fn an_order_is_one_trace_from_lb_to_delivered() {
             let linked = trace.values().all(|span| path_to_root(&trace, span).is_some());
             (delivered && linked).then_some(trace)
         };
-        wait_until(
-            SPANS_WITHIN,
-            "the trace is complete, with every parent span",
-            async || complete_trace().is_some(),
-        )
-        .await;
+        wait_until(SPANS_WITHIN, "the trace is complete, with every parent span", async || complete_trace().is_some())
+            .await;
         let trace = complete_trace().expect("it was complete before");
         let roots: Vec<_> = trace.values().filter(|span| span.parent.is_none()).collect();
         assert_eq!(roots.len(), 1, "one span begins it: {roots:#?}");
@@ -178,10 +164,7 @@ async fn an_order_is_one_trace_from_lb_to_delivered() {
         let delivered = trace.values().find(|span| span.name == "delivered").expect("seen");
         assert_eq!(delivered.attributes["delivery.id"], json!({ "stringValue": id }));
         let path = path_to_root(&trace, delivered).expect("linked");
-        let steps: Vec<_> = path
-            .iter()
-            .map(|span| (span.service.as_str(), span.name.as_str()))
-            .collect();
+        let steps: Vec<_> = path.iter().map(|span| (span.service.as_str(), span.name.as_str())).collect();
         let mut wanted = [
             ("dispatcher", "delivered"),
             ("dispatcher", "picked up"),
@@ -197,10 +180,7 @@ async fn an_order_is_one_trace_from_lb_to_delivered() {
         }
         assert_eq!(wanted.next(), None, "in this order: {steps:#?}");
 
-        let seen: BTreeSet<_> = trace
-            .values()
-            .map(|span| (span.service.as_str(), span.name.as_str()))
-            .collect();
+        let seen: BTreeSet<_> = trace.values().map(|span| (span.service.as_str(), span.name.as_str())).collect();
         for wanted in [
             ("gateway", "kv POST"),
             ("kvfront", "POST /kv/batch"),

@@ -40,30 +40,19 @@ async fn send_with_retries(http: &Client, url: &str, number: u32) -> Accepted {
     let mut last = String::new();
     while begun.elapsed() < ORDER_WITHIN {
         let request = http.post(url).json(&order(number));
-        match request
-            .header("Idempotency-Key", format!("twice-{number}"))
-            .send()
-            .await
-        {
+        match request.header("Idempotency-Key", format!("twice-{number}")).send().await {
             Ok(response) if response.status().is_success() => {
                 let is_first = response.status() == 201;
                 // A gateway may die in the middle of the body.
                 if let Ok(record) = response.json::<Value>().await
                     && let Some(id) = record["id"].as_str()
                 {
-                    return Accepted {
-                        id: id.to_owned(),
-                        is_first,
-                    };
+                    return Accepted { id: id.to_owned(), is_first };
                 }
             }
             Ok(response) => {
                 let status = response.status();
-                assert!(
-                    matches!(status.as_u16(), 502..=504),
-                    "order {number}: {status} {}",
-                    body(response).await
-                );
+                assert!(matches!(status.as_u16(), 502..=504), "order {number}: {status} {}", body(response).await);
                 last = status.to_string();
             }
             Err(error) => last = error.to_string(),
@@ -81,11 +70,7 @@ async fn sender(http: Client, url: String, next: &AtomicU32, orders: u32) -> BTr
         if number >= orders {
             return ids;
         }
-        let (one, two) = join(
-            send_with_retries(&http, &url, number),
-            send_with_retries(&http, &url, number),
-        )
-        .await;
+        let (one, two) = join(send_with_retries(&http, &url, number), send_with_retries(&http, &url, number)).await;
         assert_eq!(one.id, two.id, "order {number} has two ids");
         assert!(!(one.is_first && two.is_first), "order {number} was created twice");
         ids.insert(number, one.id);
@@ -164,10 +149,7 @@ async fn every_order_sent_twice_exists_once() {
     let wanted: BTreeMap<String, u32> = ids.values().map(|id| (id.clone(), 1)).collect();
     assert_eq!(wanted.len(), orders as usize, "each order has an id of its own");
     let lost: Vec<_> = wanted.keys().filter(|id| !documents.contains_key(*id)).collect();
-    let more: Vec<_> = documents
-        .iter()
-        .filter(|(id, n)| **n > 1 || !wanted.contains_key(*id))
-        .collect();
+    let more: Vec<_> = documents.iter().filter(|(id, n)| **n > 1 || !wanted.contains_key(*id)).collect();
     assert!(lost.is_empty() && more.is_empty(), "lost: {lost:?}, too many: {more:?}");
     println!(
         "{orders} orders sent twice by {SENDERS} senders in {took:.1?}, {killed} gateways killed: {} documents",

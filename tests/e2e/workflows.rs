@@ -26,15 +26,10 @@ impl Shell {
         let mut command = Command::new(program("dronedispatch"));
         command.args(args).args(["--url", &self.lb]).stdin(Stdio::null());
         let run = command.kill_on_drop(true).output();
-        let Output { status, stdout, stderr } = tokio::time::timeout(DONE_WITHIN, run)
-            .await
-            .expect("it ends")
-            .expect("it starts");
+        let Output { status, stdout, stderr } =
+            tokio::time::timeout(DONE_WITHIN, run).await.expect("it ends").expect("it starts");
         let text = String::from_utf8_lossy(&stdout).into_owned() + &String::from_utf8_lossy(&stderr);
-        (
-            status.code(),
-            text.replace(&format!("using the API at {:?}\n", self.lb), ""),
-        )
+        (status.code(), text.replace(&format!("using the API at {:?}\n", self.lb), ""))
     }
 
     async fn start(&self, example: &str, input: &Value, flags: &[&str]) -> (Option<i32>, String) {
@@ -77,10 +72,7 @@ async fn the_examples_deliver_wait_for_approval_and_refund() {
     assert_eq!(code, Some(0), "{output}");
     assert!(output.ends_with("completed\n"), "{output}");
     let flown = orders("delivered").await;
-    let legs: Vec<_> = flown
-        .iter()
-        .map(|order| (&order["origin"], &order["destination"]))
-        .collect();
+    let legs: Vec<_> = flown.iter().map(|order| (&order["origin"], &order["destination"])).collect();
     assert_eq!(legs, [(&via, &to), (&from, &via)], "the newest comes first");
     assert!(
         flown[1]["delivered_at"].as_f64() <= flown[0]["timestamp"].as_f64(),
@@ -96,9 +88,7 @@ async fn the_examples_deliver_wait_for_approval_and_refund() {
     let id = id.trim();
     wait_until(DONE_WITHIN, "an approval is requested", async || {
         let (_, output) = shell.run(&["workflow", "status", id]).await;
-        output
-            .lines()
-            .any(|line| line.starts_with("approval") && line.contains("running"))
+        output.lines().any(|line| line.starts_with("approval") && line.contains("running"))
     })
     .await;
     let (code, output) = shell.run(&["workflow", "decide", id, "approval", "approve"]).await;
@@ -121,21 +111,13 @@ async fn the_examples_deliver_wait_for_approval_and_refund() {
     let (code, output) = shell.start("paid-delivery.json", &input, &[]).await;
     assert_eq!(code, Some(1), "{output}");
     let (charge, refund) = (line().await, line().await);
-    assert!(
-        charge.starts_with("POST /charges") && charge.contains(r#""amount":12"#),
-        "{charge}"
-    );
+    assert!(charge.starts_with("POST /charges") && charge.contains(r#""amount":12"#), "{charge}");
     assert!(refund.starts_with("DELETE /charges/1"), "{refund}");
     assert!(signal(payments.id().expect("it runs"), "INT"));
     assert!(payments.wait().await.expect("it ends").success());
     let services = body(send(http.get(format!("{}/api/v1/services", up.lb()))).await).await;
     assert!(!services.to_string().contains("payments"), "{services}");
-    for path in [
-        "metrics/performance",
-        "metrics",
-        "workflows/slow",
-        "workflows?status=stuck",
-    ] {
+    for path in ["metrics/performance", "metrics", "workflows/slow", "workflows?status=stuck"] {
         let response = send(http.get(format!("{}/api/v1/{path}", up.lb()))).await;
         assert_eq!(response.status(), 200, "{path}");
     }
@@ -146,18 +128,10 @@ async fn the_examples_deliver_wait_for_approval_and_refund() {
 async fn five_parcels_are_checked_stored_approved_and_delivered() {
     let _turn = turn().await;
     let data = tempfile::tempdir().expect("a temporary folder");
-    let (file, input) = (
-        format!("{EXAMPLES}/five-parcels.yaml"),
-        format!("@{EXAMPLES}/five-parcels.input.yaml"),
-    );
+    let (file, input) = (format!("{EXAMPLES}/five-parcels.yaml"), format!("@{EXAMPLES}/five-parcels.input.yaml"));
     let text = std::fs::read_to_string(&file).expect("the example");
-    let typos = [
-        ("> input.limit", "> input.limt"),
-        ("depends_on: [order]", "depend_on: [order]"),
-    ];
-    let mistyped = typos
-        .iter()
-        .fold(text.clone(), |text, (right, wrong)| text.replace(right, wrong));
+    let typos = [("> input.limit", "> input.limt"), ("depends_on: [order]", "depend_on: [order]")];
+    let mistyped = typos.iter().fold(text.clone(), |text, (right, wrong)| text.replace(right, wrong));
     let first_try = data.path().join("first-try.yaml");
     std::fs::write(&first_try, mistyped).expect("a file");
     let first_try = first_try.to_str().expect("UTF-8");
@@ -166,35 +140,22 @@ async fn five_parcels_are_checked_stored_approved_and_delivered() {
         format!("{first_try}:{}:", index + 1)
     });
     let findings = [&*first, &second, "limit", "depends_on"];
-    let offline = Shell {
-        lb: "http://127.0.0.1:0".to_owned(),
-    };
+    let offline = Shell { lb: "http://127.0.0.1:0".to_owned() };
     assert_shows(&offline.workflow(1, &["check", first_try]).await, &findings);
-    offline
-        .workflow(0, &["check", "--strict", &file, "--input", &input])
-        .await;
+    offline.workflow(0, &["check", "--strict", &file, "--input", &input]).await;
 
     let up = Installation::start(&data.path().join("data"), &[], &FAST_FLIGHTS);
     let shell = Shell { lb: up.lb() };
     assert_shows(&shell.workflow(2, &["store", first_try]).await, &findings);
-    assert_shows(
-        &shell.workflow(0, &["store", "--draft", &file]).await,
-        &["version 1 is draft"],
-    );
+    assert_shows(&shell.workflow(0, &["store", "--draft", &file]).await, &["version 1 is draft"]);
     let start = ["start", "--definition", "five-parcels", "--input", &input, "--detach"];
     shell.workflow(2, &start).await;
-    shell
-        .workflow(0, &["definitions", "activate", "five-parcels", "1"])
-        .await;
+    shell.workflow(0, &["definitions", "activate", "five-parcels", "1"]).await;
     assert_shows(&shell.workflow(0, &["definitions"]).await, &["five-parcels", "active"]);
-    let plan = shell
-        .workflow(0, &["start", &file, "--input", &input, "--dry-run"])
-        .await;
+    let plan = shell.workflow(0, &["start", &file, "--input", &input, "--dry-run"]).await;
     assert_shows(&plan, &["\"limit\":5", "nothing was started"]);
     assert_eq!(shell.workflow(0, &["list"]).await, "");
-    let id = shell
-        .workflow(0, &[&start[..], &["--data-subject", "c-1"]].concat())
-        .await;
+    let id = shell.workflow(0, &[&start[..], &["--data-subject", "c-1"]].concat()).await;
     let id = id.trim();
 
     let question = "Fly the printer of order A-1042? It weighs 6 kg.";
@@ -207,10 +168,7 @@ async fn five_parcels_are_checked_stored_approved_and_delivered() {
     assert_eq!(commands.len(), 1, "{approvals}");
     let status = shell.workflow(0, &["status", id]).await;
     assert_shows(&status, &["parcels[2].approve", question, commands[0]]);
-    let words: Vec<_> = commands[0]
-        .split_whitespace()
-        .skip_while(|word| *word != "decide")
-        .collect();
+    let words: Vec<_> = commands[0].split_whitespace().skip_while(|word| *word != "decide").collect();
     shell.workflow(0, &words).await;
     assert_shows(&shell.workflow(0, &["watch", id]).await, &["5 of 5 completed"]);
     let delivered = send(client().get(format!("{}/deliveries?status=delivered", up.lb()))).await;
@@ -243,10 +201,9 @@ async fn loops_through_the_distributor_and_through_orders_end() {
 
     let ping = json!({ "data_type": "ping", "payload": {} });
     let order = json!({ "origin": point(41.89, 12.49), "destination": point(41.90, 12.48), "weight": 1 });
-    for (event, service, action, parameters) in [
-        ("ping", "distributor", "distribution/submit", ping),
-        ("delivery_pending", "gateway", "deliveries", order),
-    ] {
+    for (event, service, action, parameters) in
+        [("ping", "distributor", "distribution/submit", ping), ("delivery_pending", "gateway", "deliveries", order)]
+    {
         let step = json!({ "id": "again", "service": service, "action": action, "parameters": parameters });
         let document = json!({ "id": event, "trigger": { "event": event }, "steps": [step] });
         post("/workflow-definitions", document).await;

@@ -19,9 +19,7 @@ impl CallbackTokens {
         SystemRandom::new()
             .fill(&mut random)
             .map_err(|_| DbError::Unexpected("the system's random number generator failed".to_owned()))?;
-        let secret = db
-            .write(move |tx| secrets::get_or_insert(tx, "callbacks", &hex(&random)))
-            .await?;
+        let secret = db.write(move |tx| secrets::get_or_insert(tx, "callbacks", &hex(&random))).await?;
         let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
         Ok(Self { key })
     }
@@ -40,9 +38,7 @@ impl CallbackTokens {
     /// Whether a token belongs to a call. It compares in constant time.
     pub(crate) fn is_valid(&self, call: &str, token: &str) -> bool {
         let digits = (0..token.len()).step_by(2);
-        let token: Option<Vec<u8>> = digits
-            .map(|at| u8::from_str_radix(token.get(at..at + 2)?, 16).ok())
-            .collect();
+        let token: Option<Vec<u8>> = digits.map(|at| u8::from_str_radix(token.get(at..at + 2)?, 16).ok()).collect();
         token.is_some_and(|token| hmac::verify(&self.key, call.as_bytes(), &token).is_ok())
     }
 }

@@ -106,19 +106,11 @@ impl Config {
             };
             let parts = text.trim().split_once('=');
             let (name, url) = parts.ok_or_else(|| reject(&"NAME=http://HOST:PORT is expected"))?;
-            let endpoint = Endpoint {
-                url: url.to_owned(),
-                token_env: None,
-            };
+            let endpoint = Endpoint { url: url.to_owned(), token_env: None };
             check_service(name, &endpoint).map_err(|error| reject(&error))?;
             Ok((name.into(), endpoint))
         };
-        self.services
-            .iter()
-            .rev()
-            .filter(|text| !text.trim().is_empty())
-            .map(read)
-            .collect()
+        self.services.iter().rev().filter(|text| !text.trim().is_empty()).map(read).collect()
     }
 }
 

@@ -35,13 +35,7 @@ pub struct ServerArgs {
     pub db_user: Option<String>,
 
     /// The password of DB_USER
-    #[arg(
-        long,
-        env = "DB_PASSWORD",
-        value_name = "PASSWORD",
-        hide_env_values = true,
-        help_heading = "Storage"
-    )]
+    #[arg(long, env = "DB_PASSWORD", value_name = "PASSWORD", hide_env_values = true, help_heading = "Storage")]
     pub db_password: Option<String>,
 }
 
@@ -61,17 +55,11 @@ impl ServerArgs {
             (None, None) => (Location::File(file.to_owned()), "DB_HOST is not set".to_owned()),
             // Switching to an empty server would abandon the workflows in the file.
             (None, Some(_)) if file.metadata().is_ok_and(|file| file.len() > 0) => {
-                let reason = format!(
-                    "the SQLite database {} exists; move it away to use PostgreSQL",
-                    file.display()
-                );
+                let reason = format!("the SQLite database {} exists; move it away to use PostgreSQL", file.display());
                 (Location::File(file.to_owned()), reason)
             }
             (None, Some(host)) => {
-                return Ok(DatabaseChoice {
-                    location: Location::Parts(self.url(host)?),
-                    warning: None,
-                });
+                return Ok(DatabaseChoice { location: Location::Parts(self.url(host)?), warning: None });
             }
         };
         let ignored = self.given().join(", ");
@@ -88,9 +76,7 @@ impl ServerArgs {
             ("DB_USER", &self.db_user),
             ("DB_PASSWORD", &self.db_password),
         ];
-        all.into_iter()
-            .filter_map(|(name, value)| value.as_ref().map(|_| name))
-            .collect()
+        all.into_iter().filter_map(|(name, value)| value.as_ref().map(|_| name)).collect()
     }
 
     fn url(&self, host: &str) -> Result<String, SettingError> {
@@ -99,11 +85,7 @@ impl ServerArgs {
             Ok(address) => format!("[{address}]"),
             Err(_) if host.contains([':', '@', ' ']) => {
                 let takes = "a host name or an address; the port belongs in DB_PORT, and a URL in DATABASE_URL";
-                return Err(SettingError::new(
-                    "DB_HOST (--db-host)",
-                    format_args!("{host:?}"),
-                    takes,
-                ));
+                return Err(SettingError::new("DB_HOST (--db-host)", format_args!("{host:?}"), takes));
             }
             Err(_) => encoded(host),
         };
@@ -114,21 +96,11 @@ impl ServerArgs {
             })?,
         };
         let Some(user) = &self.db_user else {
-            return Err(SettingError::new(
-                "DB_USER (--db-user)",
-                "nothing",
-                "the name of a user on DB_HOST",
-            ));
+            return Err(SettingError::new("DB_USER (--db-user)", "nothing", "the name of a user on DB_HOST"));
         };
-        let password = self
-            .db_password
-            .as_deref()
-            .map(|password| format!(":{}", encoded(password)));
+        let password = self.db_password.as_deref().map(|password| format!(":{}", encoded(password)));
         let (user, name) = (encoded(user), encoded(self.db_name.as_ref().unwrap_or(user)));
-        Ok(format!(
-            "postgres://{user}{}@{host}:{port}/{name}",
-            password.unwrap_or_default()
-        ))
+        Ok(format!("postgres://{user}{}@{host}:{port}/{name}", password.unwrap_or_default()))
     }
 }
 
@@ -150,20 +122,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("workflow.db");
         for (flags, url) in [
-            (
-                "--db-host=postgres --db-user=zenia",
-                "postgres://zenia@postgres:5432/zenia",
-            ),
+            ("--db-host=postgres --db-user=zenia", "postgres://zenia@postgres:5432/zenia"),
             (
                 "--db-host=::1 --db-port=6432 --db-name=a/b --db-user=me@corp --db-password=p@ss:/?#%",
                 "postgres://me%40corp:p%40ss%3A%2F%3F%23%25@[::1]:6432/a%2Fb",
             ),
         ] {
             let choice = chosen(&file, flags).unwrap();
-            assert_eq!(
-                (choice.location, choice.warning),
-                (Location::Parts(url.to_owned()), None)
-            );
+            assert_eq!((choice.location, choice.warning), (Location::Parts(url.to_owned()), None));
         }
         for (flags, variable) in [
             ("--db-host=postgres", "DB_USER"),
@@ -187,16 +153,8 @@ mod tests {
                 Location::File(file.path().to_owned()),
                 "DB_HOST, DB_PASSWORD: ignored, because the SQLite",
             ),
-            (
-                "--db-host=a --database-url=postgres://a/b",
-                url,
-                "DB_HOST: ignored, because DATABASE_URL",
-            ),
-            (
-                "--db-port=tcp://db:5432",
-                Location::File(file.path().to_owned()),
-                "DB_PORT: ignored, because DB_HOST",
-            ),
+            ("--db-host=a --database-url=postgres://a/b", url, "DB_HOST: ignored, because DATABASE_URL"),
+            ("--db-port=tcp://db:5432", Location::File(file.path().to_owned()), "DB_PORT: ignored, because DB_HOST"),
         ] {
             let choice = chosen(file.path(), flags).unwrap();
             assert_eq!(choice.location, location);

@@ -34,11 +34,8 @@ impl WorkflowMetrics {
             // A counter that begins at 0 shows its first increase.
             drop(completed.get_or_create(&[("status", status.name())]));
         }
-        let triggers: Family<_, Counter> = metrics.register(
-            "triggers",
-            "Events and ticks of definitions, by outcome",
-            Family::default(),
-        );
+        let triggers: Family<_, Counter> =
+            metrics.register("triggers", "Events and ticks of definitions, by outcome", Family::default());
         for outcome in TriggerOutcome::ALL {
             drop(triggers.get_or_create(&[("outcome", outcome.name())]));
         }
@@ -64,11 +61,7 @@ impl WorkflowMetrics {
         if state.ended_at != Some(now) || state.is_item() {
             return;
         }
-        let failures = state
-            .steps
-            .iter()
-            .filter(|step| step.status == StepStatus::Failed)
-            .count();
+        let failures = state.steps.iter().filter(|step| step.status == StepStatus::Failed).count();
         let (metrics, status, took) = (Arc::clone(self), state.status, now.since(state.started_at));
         tx.on_commit(move || {
             metrics.completed.get_or_create(&[("status", status.name())]).inc();

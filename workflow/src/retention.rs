@@ -47,11 +47,8 @@ impl Retention for WorkflowRetention {
         }
         let is_full = limit.is_exceeded(tx)?;
         // Every end of a workflow is an event, so in a full database those have to go early too.
-        let (ended_before, ends_before) = if is_full {
-            (Timestamp::MAX, now - END_EVENT_LIFETIME_MIN)
-        } else {
-            (now - self.keep, Timestamp::EPOCH)
-        };
+        let (ended_before, ends_before) =
+            if is_full { (Timestamp::MAX, now - END_EVENT_LIFETIME_MIN) } else { (now - self.keep, Timestamp::EPOCH) };
         let deleted = retention::delete_workflows(tx, ended_before)?;
         let mut has_more = delete_events(tx, now, ends_before, true)?;
         if is_full && deleted == 0 && !has_more {
@@ -84,11 +81,7 @@ fn delete_events(
     let mut has_deleted = false;
     for kept in retention::kept_events(tx)? {
         let needed_since = kept.needed_since.map_or(now, |since| since - CLOCK_SKEW_MAX);
-        let keep_since = if keeps_needed {
-            needed_since.max(now - EVENT_LIFETIME_MAX)
-        } else {
-            now
-        };
+        let keep_since = if keeps_needed { needed_since.max(now - EVENT_LIFETIME_MAX) } else { now };
         let (before, ends_before) = (keep_since.min(now - EVENT_LIFETIME), keep_since.min(ends_before));
         if kept.oldest_at >= before.max(ends_before) {
             continue;

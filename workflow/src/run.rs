@@ -78,29 +78,13 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     };
     runtime.spawn_worker("calls", SealedJobs(worker), CONCURRENCY);
     let keep = Duration::from_hours(24) * config.keep_days;
-    runtime.spawn_retention(WorkflowRetention {
-        keep,
-        engine: Arc::clone(&engine),
-    });
+    runtime.spawn_retention(WorkflowRetention { keep, engine: Arc::clone(&engine) });
 
-    let publisher = Publisher {
-        store: runtime.store.clone(),
-        engine: Arc::clone(&engine),
-        clock: runtime.clock.clone(),
-    };
-    runtime
-        .tasks
-        .spawn("progress", OPTIONAL, |beat, shutdown| publisher.run(beat, shutdown));
+    let publisher =
+        Publisher { store: runtime.store.clone(), engine: Arc::clone(&engine), clock: runtime.clock.clone() };
+    runtime.tasks.spawn("progress", OPTIONAL, |beat, shutdown| publisher.run(beat, shutdown));
 
-    let app = App {
-        store: runtime.store.clone(),
-        engine,
-        client,
-        tokens,
-        clock: runtime.clock.clone(),
-    };
-    runtime
-        .serve(api::routes().with_state(Arc::new(app)), BODY_MAX_BYTES, &access)
-        .await;
+    let app = App { store: runtime.store.clone(), engine, client, tokens, clock: runtime.clock.clone() };
+    runtime.serve(api::routes().with_state(Arc::new(app)), BODY_MAX_BYTES, &access).await;
     Ok(())
 }

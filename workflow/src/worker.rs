@@ -59,13 +59,7 @@ pub(crate) struct Attempt {
 
 impl From<AttemptResult> for Attempt {
     fn from(result: AttemptResult) -> Self {
-        Self {
-            result,
-            reply: None,
-            server_error: None,
-            is_foreign_rejection: false,
-            timing: None,
-        }
+        Self { result, reply: None, server_error: None, is_foreign_rejection: false, timing: None }
     }
 }
 
@@ -103,10 +97,7 @@ impl TaskHandler for Worker {
                 let (started_at, begun) = (self.clock.timestamp(), Instant::now());
                 if late_calls::needs_check(job, &call.plan, started_at) {
                     let id = call.workflow.clone();
-                    let may_stop = self
-                        .client
-                        .db()
-                        .read(move |tx| store::deadlines::may_stop(tx, &id, started_at));
+                    let may_stop = self.client.db().read(move |tx| store::deadlines::may_stop(tx, &id, started_at));
                     match may_stop.await {
                         Ok(false) => {}
                         Ok(true) => return None,
@@ -153,10 +144,7 @@ impl TaskHandler for Worker {
                 return Ok((settled, Next::default()));
             }
             Task::Tick(task) => {
-                return Ok((
-                    schedules::tick(&self.engine, tx, job, task, None, now)?,
-                    Next::default(),
-                ));
+                return Ok((schedules::tick(&self.engine, tx, job, task, None, now)?, Next::default()));
             }
             Task::Start(task) => {
                 let settled = settle(tx, job, &Outcome::Done, now)?;
@@ -185,10 +173,7 @@ impl TaskHandler for Worker {
     ) -> Result<Settled, SettleError> {
         let error = reason.to_owned();
         let dead = Outcome::Dead { error };
-        let abandoned = |job| Event::JobAbandoned {
-            job,
-            reason: reason.to_owned(),
-        };
+        let abandoned = |job| Event::JobAbandoned { job, reason: reason.to_owned() };
         let (workflow, events) = match task {
             Task::Notify(_) | Task::Publish(_) => {
                 let settled = settle(tx, job, &dead, now)?;
@@ -239,9 +224,7 @@ impl Worker {
         let key = call.idempotency_key(&job.id, job.run);
         let mut headers = HeaderMap::new();
         for (name, value) in &request.headers {
-            let header = HeaderName::try_from(name)
-                .ok()
-                .zip(HeaderValue::from_bytes(value.as_bytes()).ok());
+            let header = HeaderName::try_from(name).ok().zip(HeaderValue::from_bytes(value.as_bytes()).ok());
             let (name, value) =
                 header.ok_or_else(|| AttemptResult::Rejected(format!("the header {name:?} is invalid")))?;
             headers.insert(name, value);
@@ -274,11 +257,7 @@ impl Worker {
         let may_hide_effect = Meaning::of(&method, reply.status).may_hide_effect;
         let is_rejected = matches!(result, AttemptResult::Rejected(_));
         let may_have_unreported_effect = (may_hide_effect || is_rejected)
-            && !self
-                .client
-                .find(&call.owner, &request.service)
-                .await
-                .is_ok_and(|found| found.is_some_and(is_internal));
+            && !self.client.find(&call.owner, &request.service).await.is_ok_and(|found| found.is_some_and(is_internal));
         Ok(Attempt {
             server_error: (may_have_unreported_effect && may_hide_effect).then_some(reply.status.as_u16()),
             is_foreign_rejection: may_have_unreported_effect && is_rejected,
@@ -302,20 +281,13 @@ impl Worker {
     /// Sends the starts and steps of a batch, without those whose workflow has been deleted.
     async fn publish(&self, job: &Job, owner: &TenantId) -> AttemptResult {
         let (engine, batch) = (Arc::clone(&self.engine), job.id.clone());
-        let events = self
-            .client
-            .db()
-            .read(move |tx| store::progress::events(tx, &engine.vault, &batch));
+        let events = self.client.db().read(move |tx| store::progress::events(tx, &engine.vault, &batch));
         let message = match events.await {
             Ok(events) if events.is_empty() => return AttemptResult::Done(Json::Null),
             Ok(events) => Json::from_serialize(&ProgressBatch { events }).map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
         };
-        let task = message.map(|message| NotifyTask {
-            owner: owner.clone(),
-            message,
-            chain: Chain::default(),
-        });
+        let task = message.map(|message| NotifyTask { owner: owner.clone(), message, chain: Chain::default() });
         match task {
             Ok(task) => self.notify(job, "distribution/workflow-progress", &task).await,
             Err(error) => AttemptResult::Failed(error),
@@ -358,25 +330,15 @@ impl Worker {
         let is_done = matches!(attempt.result, AttemptResult::Done(_)) && call.plan.job.purpose != Purpose::Poll;
         let done = is_done.then(|| settle(tx, job, &Outcome::Done, now)).transpose()?;
         let Some(workflow) = timeline::lock_after_root(&self.engine, tx, &call.workflow, now)? else {
-            return Ok((
-                done.map_or_else(|| settle(tx, job, &Outcome::Done, now), Ok)?,
-                Next::default(),
-            ));
+            return Ok((done.map_or_else(|| settle(tx, job, &Outcome::Done, now), Ok)?, Next::default()));
         };
-        let due_jobs = Next {
-            id: None,
-            has_others: workflow.had_due_jobs,
-        };
+        let due_jobs = Next { id: None, has_others: workflow.had_due_jobs };
         // An overdue timer may have cancelled a poll. Settling the deleted job would fail, and roll the cancellation back.
         if workflow.had_due_jobs && done.is_none() && store::timeline::find(tx, job)?.is_none() {
             return Ok((Settled::Done, due_jobs));
         }
         let (key, state, result) = (call.plan.job, &workflow.row.state, &attempt.result);
-        let history = History {
-            failures: job.failures,
-            runs: job.run,
-            interrupted_at: job.interrupted_at(),
-        };
+        let history = History { failures: job.failures, runs: job.run, interrupted_at: job.interrupted_at() };
         if *result == AttemptResult::Expired
             && let Some(again) = last_polls::extend(tx, job, &call.plan, now)?
         {
@@ -405,11 +367,8 @@ impl Worker {
         // A poll gets the same warnings each time, and must not rewrite the workflow for them.
         let (mut events, step) = (decision.events, &state.steps[key.step]);
         let warnings = |reply| responses::warnings(reply, &call.plan.request.service, key.purpose);
-        let new_warnings = attempt
-            .reply
-            .iter()
-            .flat_map(warnings)
-            .filter(|text| step.run == key.run && step.takes_warning(text));
+        let new_warnings =
+            attempt.reply.iter().flat_map(warnings).filter(|text| step.run == key.run && step.takes_warning(text));
         events.extend(new_warnings.map(|text| Event::StepWarned(key.step, text)));
         let has_undo =
             key.purpose == Purpose::Call && workflow.definition.steps[key.step].kind.compensation().is_some();
@@ -448,11 +407,7 @@ fn call_outcome(next: NextAttempt) -> Outcome {
         NextAttempt::None => Outcome::Done,
         NextAttempt::At(at) => Outcome::Later(at.as_millis()),
         NextAttempt::WhenAvailable { error, retry_after } => Outcome::Unavailable { error, retry_after },
-        NextAttempt::After { error, pause } => Outcome::Failed {
-            error,
-            repeats_max: None,
-            pause: Some(pause),
-        },
+        NextAttempt::After { error, pause } => Outcome::Failed { error, repeats_max: None, pause: Some(pause) },
         NextAttempt::Manual { error } => Outcome::Dead { error },
     }
 }
@@ -468,27 +423,19 @@ fn notify_outcome(job: &Job, result: &AttemptResult) -> Outcome {
             Outcome::Done
         }
         AttemptResult::Expired => {
-            tracing::error!(
-                job = job.id,
-                "a notification expired before the distributor accepted it"
-            );
+            tracing::error!(job = job.id, "a notification expired before the distributor accepted it");
             Outcome::Done
         }
-        AttemptResult::Unavailable { error, retry_after, .. } => Outcome::Unavailable {
-            error: error.clone(),
-            retry_after: *retry_after,
-        },
+        AttemptResult::Unavailable { error, retry_after, .. } => {
+            Outcome::Unavailable { error: error.clone(), retry_after: *retry_after }
+        }
         // The distributor never redirects, so something else has responded.
         AttemptResult::Redirected(error)
         | AttemptResult::NothingToUndo(error)
         | AttemptResult::MaybeRejected(error)
         | AttemptResult::Conflict(error)
         | AttemptResult::Failed(error)
-        | AttemptResult::Unclear(error) => Outcome::Failed {
-            error: error.clone(),
-            repeats_max: None,
-            pause: None,
-        },
+        | AttemptResult::Unclear(error) => Outcome::Failed { error: error.clone(), repeats_max: None, pause: None },
     }
 }
 

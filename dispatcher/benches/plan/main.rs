@@ -25,23 +25,14 @@ const PLANS: usize = 7;
 fn rules(looked_at: usize, swaps_max: u32) -> Rules {
     let config = service::settings::try_parse_from::<Config>(["dispatcher", "--drone-tick-sec", "0.375"]);
     let config = config.expect("every other setting has a default");
-    Rules {
-        swaps_max,
-        pending_scan_limit: looked_at,
-        autoscale: None,
-        debug_charge: false,
-        ..config.rules()
-    }
+    Rules { swaps_max, pending_scan_limit: looked_at, autoscale: None, debug_charge: false, ..config.rules() }
 }
 
 /// Point number `number` of a sequence that fills the city evenly: multiples of irrational numbers.
 fn place(number: usize) -> Point {
     #[expect(clippy::cast_precision_loss, reason = "some ten thousands")]
     let spread = |step: f64| (number as f64 * step).fract();
-    Point::new(
-        41.80 + 0.18 * spread(0.754_877_666),
-        12.37 + 0.23 * spread(0.569_840_291),
-    )
+    Point::new(41.80 + 0.18 * spread(0.754_877_666), 12.37 + 0.23 * spread(0.569_840_291))
 }
 
 /// Measures one case: `waiting` pending orders and `fleet` drones. Of the drones, `fetching` fly to a pick-up and `loaded` carry a parcel.
@@ -76,9 +67,7 @@ fn case(name: &str, waiting: usize, fleet: usize, (fetching, loaded): (usize, us
     let orders: Vec<Delivery> = (flown.len()..flown.len() + waiting).map(order).collect();
     let pairs: Vec<(&Drone, &Delivery)> = drones.iter().zip(&flown).collect();
     let flights: HashMap<&str, &Delivery> = pairs.iter().map(|(drone, order)| (drone.id.as_str(), *order)).collect();
-    let swappable = pairs
-        .iter()
-        .filter(|(drone, order)| may_be_taken_back(order, drone, 1.0, rules));
+    let swappable = pairs.iter().filter(|(drone, order)| may_be_taken_back(order, drone, 1.0, rules));
     let snapshot = Snapshot {
         now: 1.0,
         zones: &zones,
@@ -104,11 +93,7 @@ fn case(name: &str, waiting: usize, fleet: usize, (fetching, loaded): (usize, us
         plan.assignments.len(),
         plan.promised.len(),
         plan.taken_back.len(),
-        if plan.fell_back.is_some() {
-            ", greedy decided"
-        } else {
-            ""
-        },
+        if plan.fell_back.is_some() { ", greedy decided" } else { "" },
     );
 }
 
@@ -122,64 +107,16 @@ fn main() {
 fn without_zones() {
     let (usual, all) = (500, 10_000);
     println!("{:<64}{:>8}{:>8}", "", "least", "median");
-    case(
-        "18 drones, 6 on the way to a pick-up, 30 orders wait",
-        30,
-        18,
-        (6, 9),
-        &rules(usual, 3),
-    );
+    case("18 drones, 6 on the way to a pick-up, 30 orders wait", 30, 18, (6, 9), &rules(usual, 3));
     for (name, swaps_max) in [("", 3), (", no swaps", 0)] {
         let of = |text: &str| format!("{text}{name}");
         let flying = (400, 500);
-        case(
-            &of("1,000 drones, 400 on the way, nobody waits"),
-            0,
-            1_000,
-            flying,
-            &rules(usual, swaps_max),
-        );
-        case(
-            &of("1,000 drones, 400 on the way, 20 wait"),
-            20,
-            1_000,
-            flying,
-            &rules(usual, swaps_max),
-        );
+        case(&of("1,000 drones, 400 on the way, nobody waits"), 0, 1_000, flying, &rules(usual, swaps_max));
+        case(&of("1,000 drones, 400 on the way, 20 wait"), 20, 1_000, flying, &rules(usual, swaps_max));
     }
-    case(
-        "2,000 drones, 10,000 wait, as far as they are looked at",
-        10_000,
-        2_000,
-        (0, 0),
-        &rules(usual, 3),
-    );
-    case(
-        "2,000 drones, 10,000 wait, all looked at",
-        10_000,
-        2_000,
-        (0, 0),
-        &rules(all, 3),
-    );
-    case(
-        "10,000 drones, 10,000 wait, as far as they are looked at",
-        10_000,
-        10_000,
-        (0, 0),
-        &rules(usual, 3),
-    );
-    case(
-        "10,000 drones, 10,000 wait, all looked at",
-        10_000,
-        10_000,
-        (0, 0),
-        &rules(all, 3),
-    );
-    case(
-        "10,000 drones, 4,000 on the way, 6,000 wait, all looked at",
-        6_000,
-        10_000,
-        (4_000, 4_000),
-        &rules(all, 3),
-    );
+    case("2,000 drones, 10,000 wait, as far as they are looked at", 10_000, 2_000, (0, 0), &rules(usual, 3));
+    case("2,000 drones, 10,000 wait, all looked at", 10_000, 2_000, (0, 0), &rules(all, 3));
+    case("10,000 drones, 10,000 wait, as far as they are looked at", 10_000, 10_000, (0, 0), &rules(usual, 3));
+    case("10,000 drones, 10,000 wait, all looked at", 10_000, 10_000, (0, 0), &rules(all, 3));
+    case("10,000 drones, 4,000 on the way, 6,000 wait, all looked at", 6_000, 10_000, (4_000, 4_000), &rules(all, 3));
 }

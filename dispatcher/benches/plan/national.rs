@@ -24,12 +24,7 @@ const ROUNDS: u32 = 16;
 const ROUNDS_PER_OUTLOOK: u32 = 8;
 const STEP_KM: f64 = 0.01;
 
-const COUNTRY: Bounds = Bounds {
-    lat_min: 40.9,
-    lat_max: 42.88,
-    lon_min: 10.37,
-    lon_max: 14.6,
-};
+const COUNTRY: Bounds = Bounds { lat_min: 40.9, lat_max: 42.88, lon_min: 10.37, lon_max: 14.6 };
 
 /// `SplitMix64`: the same numbers on every machine.
 struct Random(u64);
@@ -43,10 +38,7 @@ impl Random {
     }
 
     fn place(&mut self, area: &Bounds) -> Point {
-        Point::new(
-            self.between(area.lat_min, area.lat_max),
-            self.between(area.lon_min, area.lon_max),
-        )
+        Point::new(self.between(area.lat_min, area.lat_max), self.between(area.lon_min, area.lon_max))
     }
 }
 
@@ -107,9 +99,8 @@ impl Fleet {
                 break at;
             }
         };
-        let mut drones: Vec<Drone> = (1..=load.drones)
-            .map(|number| Drone::new(number, city).moved(place(None), 90.0, false))
-            .collect();
+        let mut drones: Vec<Drone> =
+            (1..=load.drones).map(|number| Drone::new(number, city).moved(place(None), 90.0, false)).collect();
         let mut order = |number: usize, near: Option<Point>| {
             let origin = place(near);
             let new = NewOrder {
@@ -134,19 +125,13 @@ impl Fleet {
             *drone = drone.take(&record.id).expect("it is idle");
             flown.push(record);
         }
-        let waiting = (0..load.waiting)
-            .map(|number| order(flown.len() + number, None))
-            .collect();
+        let waiting = (0..load.waiting).map(|number| order(flown.len() + number, None)).collect();
         Self { drones, flown, waiting }
     }
 
     fn fly(&mut self, city: &ZonesConfig) {
         for (drone, order) in self.drones.iter_mut().zip(&self.flown) {
-            let goal = if order.leg == Some(Leg::ToDestination) {
-                order.destination
-            } else {
-                order.origin
-            };
+            let goal = if order.leg == Some(Leg::ToDestination) { order.destination } else { order.origin };
             drone.pos = city.way(drone.pos, goal).after(STEP_KM).0;
         }
     }
@@ -197,41 +182,19 @@ pub(crate) fn run(rules: &Rules) {
         ZonesConfig { no_fly, ..city.clone() }
     };
     let began = Instant::now();
-    with_zones(&cities[1])
-        .check()
-        .expect("the zones keep off the charge points");
-    println!(
-        "\n{ZONES} zones of {CORNERS_PER_ZONE} corners load in {:.0} ms",
-        began.elapsed().as_secs_f64() * 1e3
-    );
-    println!(
-        "{:<48}{:>10}{:>10}{:>8}{:>14}",
-        "ms per round", "no zones", "zones", "ratio", "first round"
-    );
+    with_zones(&cities[1]).check().expect("the zones keep off the charge points");
+    println!("\n{ZONES} zones of {CORNERS_PER_ZONE} corners load in {:.0} ms", began.elapsed().as_secs_f64() * 1e3);
+    println!("{:<48}{:>10}{:>10}{:>8}{:>14}", "ms per round", "no zones", "zones", "ratio", "first round");
     for (name, city) in ["city", "country"].into_iter().zip(&cities) {
-        for (drones, fetching, loaded, waiting) in [
-            (18, 6, 9, 30),
-            (200, 60, 100, 50),
-            (1_000, 400, 500, 20),
-            (2_000, 0, 0, 10_000),
-        ] {
-            let fleet = Fleet::new(
-                Load {
-                    drones,
-                    fetching,
-                    loaded,
-                    waiting,
-                },
-                &with_zones(city),
-            );
+        for (drones, fetching, loaded, waiting) in
+            [(18, 6, 9, 30), (200, 60, 100, 50), (1_000, 400, 500, 20), (2_000, 0, 0, 10_000)]
+        {
+            let fleet = Fleet::new(Load { drones, fetching, loaded, waiting }, &with_zones(city));
             let (_, plain_ms) = fleet.clone().rounds_ms(city, rules);
             // Loaded again, so that the first round finds nothing cached.
             let (first_ms, zones_ms) = fleet.rounds_ms(&with_zones(city), rules);
             let case = format!("{name}: {drones} drones, {} fly, {waiting} wait", fetching + loaded);
-            println!(
-                "{case:<48}{plain_ms:>10.2}{zones_ms:>10.2}{:>8.1}{first_ms:>14.1}",
-                zones_ms / plain_ms
-            );
+            println!("{case:<48}{plain_ms:>10.2}{zones_ms:>10.2}{:>8.1}{first_ms:>14.1}", zones_ms / plain_ms);
         }
     }
 }

@@ -52,10 +52,7 @@ impl World {
         .gated(&kv.client());
         let mut world = Self { kv, engine, ticks };
         // One round alone may come before the next scan is due.
-        until("rounds scan nothing", async || {
-            world.round().await + world.round().await == 0
-        })
-        .await;
+        until("rounds scan nothing", async || world.round().await + world.round().await == 0).await;
         world
     }
 
@@ -75,10 +72,7 @@ impl World {
 async fn a_late_record_and_a_stop_that_affects_it_need_no_event() {
     let mut world = World::at_rest().await;
     world.kv.set(&keys::open("a"), &json!({}));
-    until("the entry is seen", async || {
-        world.round().await > 0 && world.engine.refresh.has_orphans()
-    })
-    .await;
+    until("the entry is seen", async || world.round().await > 0 && world.engine.refresh.has_orphans()).await;
     world.kv.set(&keys::delivery("a"), &testing::order("a", PLACE, 1.0));
     world.round().await;
     assert!(world.engine.has_queued("a"));
@@ -91,15 +85,9 @@ async fn a_late_record_and_a_stop_that_affects_it_need_no_event() {
 #[tokio::test]
 async fn a_drone_becomes_overdue_without_a_scan() {
     let mut world = World::at_rest().await;
-    let drone = Drone {
-        seen_at: Some(0.0),
-        ..testing::drone(1, PLACE, 100.0)
-    };
+    let drone = Drone { seen_at: Some(0.0), ..testing::drone(1, PLACE, 100.0) };
     world.kv.set(&keys::drone(&drone.id), &drone);
-    until("it is known", async || {
-        world.round().await == 0 && !world.engine.state.mirror.drones.is_empty()
-    })
-    .await;
+    until("it is known", async || world.round().await == 0 && !world.engine.state.mirror.drones.is_empty()).await;
     world.ticks.0.fetch_add(100, Ordering::Relaxed);
     world.round().await;
     assert!(world.engine.state.watchdog.is_overdue(&drone));

@@ -44,22 +44,12 @@ impl<'a> Forecast<'a> {
 
     /// The drone as it is.
     pub(crate) const fn now(drone: &'a Drone) -> Self {
-        Self {
-            record: drone,
-            at: drone.pos,
-            free_in_min: 0.0,
-            battery_pct: drone.battery,
-            charge_start: None,
-        }
+        Self { record: drone, at: drone.pos, free_in_min: 0.0, battery_pct: drone.battery, charge_start: None }
     }
 
     /// The drone at its charger with a full battery, however long that takes.
     pub(crate) fn fully_charged(drone: &'a Drone, zones: &ZonesConfig) -> Self {
-        Self {
-            at: drone.charge_target(zones),
-            battery_pct: FULL_PCT,
-            ..Self::now(drone)
-        }
+        Self { at: drone.charge_target(zones), battery_pct: FULL_PCT, ..Self::now(drone) }
     }
 
     /// `None` for a drone that gets no orders: parked, retiring, lost, about to be sent to charge, or in contradiction with its order, which is
@@ -113,18 +103,13 @@ impl<'a> Forecast<'a> {
 
     /// The minutes of the charge with which it becomes free.
     pub(crate) fn charging_min(&self) -> f64 {
-        self.charge_start
-            .map_or(0.0, |(start_min, _)| self.free_in_min - start_min)
+        self.charge_start.map_or(0.0, |(start_min, _)| self.free_in_min - start_min)
     }
 
     /// The battery that it needs to take `order`.
     fn needed_pct(&self, order: &Delivery, zones: &ZonesConfig, rules: &Rules) -> f64 {
         let km = mission_km(self.at, order.origin, order.destination, zones);
-        if km.is_finite() {
-            rules.energy.needed_pct(km).max(rules.critical_battery_pct.next_up())
-        } else {
-            km
-        }
+        if km.is_finite() { rules.energy.needed_pct(km).max(rules.critical_battery_pct.next_up()) } else { km }
     }
 
     pub(crate) fn has_battery_for(&self, order: &Delivery, zones: &ZonesConfig, rules: &Rules) -> bool {
@@ -139,10 +124,7 @@ impl<'a> Forecast<'a> {
             rules.energy.can_fly_from(*at, order.origin, order.destination, zones) && reaches(FULL_PCT, base, *at)
         };
         let start = Some(base).filter(is_start).or_else(|| {
-            let mut others: Vec<_> = zones
-                .open_charge_points()
-                .map(|at| (base.distance_km(at), at))
-                .collect();
+            let mut others: Vec<_> = zones.open_charge_points().map(|at| (base.distance_km(at), at)).collect();
             others.retain(|(km, _)| rules.energy.feasible(FULL_PCT, *km));
             others.sort_by(|a, b| a.0.total_cmp(&b.0));
             others.into_iter().map(|(_, at)| at).find(is_start)
@@ -161,14 +143,10 @@ impl<'a> Forecast<'a> {
         let zones = snapshot.zones;
         let ready = self.has_battery_for(order, zones, rules).then(|| self.clone());
         let Some(mut next) = ready.or_else(|| self.charged_for(order, zones, rules)) else {
-            return Self {
-                free_in_min: f64::INFINITY,
-                ..self.clone()
-            };
+            return Self { free_in_min: f64::INFINITY, ..self.clone() };
         };
-        if let Some((_, start_pct)) = next
-            .charge_start
-            .filter(|(_, pct)| rules.pools_classes && *pct < next.battery_pct)
+        if let Some((_, start_pct)) =
+            next.charge_start.filter(|(_, pct)| rules.pools_classes && *pct < next.battery_pct)
         {
             let enough_pct = next.needed_pct(order, zones, rules).max(start_pct);
             let left_min = next.charging_min() * (next.battery_pct - enough_pct) / (next.battery_pct - start_pct);

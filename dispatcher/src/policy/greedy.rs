@@ -48,17 +48,14 @@ pub(super) fn plan<'a>(snapshot: &Snapshot<'a>, rules: &Rules) -> Plan<'a> {
             if !is_better(&score(drone, order, straight_km, snapshot.zones, rules)) {
                 return None;
             }
-            let found = fitness(drone, order, snapshot.now, snapshot.zones, rules)
-                .ok()
-                .filter(is_better);
+            let found = fitness(drone, order, snapshot.now, snapshot.zones, rules).ok().filter(is_better);
             best_score = found.or(best_score);
             found
         });
         match best {
-            Some(drone) => plan.assignments.push(Assignment {
-                delivery_id: order.id.clone(),
-                drone_id: drone.id.clone(),
-            }),
+            Some(drone) => {
+                plan.assignments.push(Assignment { delivery_id: order.id.clone(), drone_id: drone.id.clone() })
+            }
             None => plan.unserved.push(order),
         }
     }

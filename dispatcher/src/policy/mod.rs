@@ -55,10 +55,7 @@ pub struct Assignment {
 
 impl Assignment {
     pub(crate) fn of((order, drone): (&Delivery, &Drone)) -> Self {
-        Self {
-            delivery_id: order.id.clone(),
-            drone_id: drone.id.clone(),
-        }
+        Self { delivery_id: order.id.clone(), drone_id: drone.id.clone() }
     }
 }
 
@@ -85,19 +82,13 @@ pub struct Plan<'a> {
 impl<'a> Plan<'a> {
     /// The pairs that are assigned or promised.
     pub(crate) fn pairs(&self) -> impl Iterator<Item = &Assignment> {
-        self.assignments
-            .iter()
-            .chain(self.promised.iter().map(|promise| &promise.pair))
+        self.assignments.iter().chain(self.promised.iter().map(|promise| &promise.pair))
     }
 
     /// The waiting orders without any drone, most urgent first. Unlike `unserved`, this includes those beyond the policy's limits.
     pub(crate) fn unplanned(&self, snapshot: &Snapshot<'a>, rules: &Rules) -> Vec<&'a Delivery> {
         let planned: HashSet<&String> = self.pairs().map(|pair| &pair.delivery_id).collect();
-        let orders = snapshot
-            .pending
-            .iter()
-            .copied()
-            .filter(|order| !planned.contains(&order.id));
+        let orders = snapshot.pending.iter().copied().filter(|order| !planned.contains(&order.id));
         urgency::ranked(orders, snapshot.now, snapshot.zones, rules)
     }
 
@@ -259,10 +250,7 @@ mod tests {
         let zones = zones();
         let snapshot = snapshot(&zones, orders, drones);
         let plan = Policy::Greedy.plan(&snapshot, &rules());
-        plan.assignments
-            .into_iter()
-            .map(|pair| (pair.delivery_id, pair.drone_id))
-            .collect()
+        plan.assignments.into_iter().map(|pair| (pair.delivery_id, pair.drone_id)).collect()
     }
 
     fn pair(delivery: &str, drone: &str) -> (String, String) {
@@ -275,15 +263,9 @@ mod tests {
     fn the_nearest_ring_wins_then_the_emptier_battery() {
         let near = drone(1, Point::new(41.901, 12.50), 60.0);
         let far = drone(4, Point::new(41.93, 12.50), 50.0);
-        assert_eq!(
-            choose(&[far.clone(), near.clone()], &[order("a", ORIGIN, 1.0)]),
-            [pair("a", "drone-1")]
-        );
+        assert_eq!(choose(&[far.clone(), near.clone()], &[order("a", ORIGIN, 1.0)]), [pair("a", "drone-1")]);
         let same_ring = drone(7, Point::new(41.9011, 12.50), 55.0);
-        assert_eq!(
-            choose(&[near, far, same_ring], &[order("a", ORIGIN, 1.0)]),
-            [pair("a", "drone-7")]
-        );
+        assert_eq!(choose(&[near, far, same_ring], &[order("a", ORIGIN, 1.0)]), [pair("a", "drone-7")]);
     }
 
     #[test]
@@ -292,19 +274,12 @@ mod tests {
         let origin = Point::new(41.90, 12.4855);
         let west = drone(1, Point::new(41.90, 12.4845), 50.0);
         let east = drone(4, Point::new(41.90, 12.4865), 90.0);
-        assert_eq!(
-            choose(&[west, east], &[order("a", origin, 1.0)]),
-            [pair("a", "drone-4")]
-        );
+        assert_eq!(choose(&[west, east], &[order("a", origin, 1.0)]), [pair("a", "drone-4")]);
     }
 
     #[test]
     fn only_the_class_and_oldest_first() {
-        let orders = [
-            order("a", ORIGIN, 1.0),
-            order("b", ORIGIN, 5.0),
-            order("c", ORIGIN, 1.0),
-        ];
+        let orders = [order("a", ORIGIN, 1.0), order("b", ORIGIN, 5.0), order("c", ORIGIN, 1.0)];
         let fleet = [drone(1, ORIGIN, 90.0), drone(3, ORIGIN, 90.0)];
         assert_eq!(choose(&fleet, &orders), [pair("a", "drone-1")]);
     }
@@ -318,15 +293,9 @@ mod tests {
             fitness(drone, &order, now, &zones, &rules).map(|_| ())
         };
         assert_eq!(fit(&drone(2, ORIGIN, 90.0), 0.0), Err(Unfit::Class));
-        assert_eq!(
-            fit(&drone(1, ORIGIN, 90.0).take("x").unwrap(), 0.0),
-            Err(Unfit::NotIdle)
-        );
+        assert_eq!(fit(&drone(1, ORIGIN, 90.0).take("x").unwrap(), 0.0), Err(Unfit::NotIdle));
         assert_eq!(fit(&drone(1, ORIGIN, 30.0), 0.0), Err(Unfit::Critical));
-        assert_eq!(
-            fit(&drone(1, Point::new(41.80, 12.37), 45.0), 0.0),
-            Err(Unfit::Infeasible)
-        );
+        assert_eq!(fit(&drone(1, Point::new(41.80, 12.37), 45.0), 0.0), Err(Unfit::Infeasible));
         // 20 km and more away, but full: only after the grace.
         let far = drone(1, Point::new(41.74, 12.37), 100.0);
         assert_eq!(fit(&far, 29.0), Err(Unfit::TooFar));

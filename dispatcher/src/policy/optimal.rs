@@ -79,10 +79,7 @@ fn plan_within<'a>(snapshot: &Snapshot<'a>, rules: &Rules, limit: u64) -> Plan<'
         Err(_) if !snapshot.swappable.is_empty() => decide(snapshot, &[], rules, limit),
         whole => whole,
     };
-    decided.unwrap_or_else(|stopped| Plan {
-        fell_back: Some(stopped),
-        ..greedy::plan(snapshot, rules)
-    })
+    decided.unwrap_or_else(|stopped| Plan { fell_back: Some(stopped), ..greedy::plan(snapshot, rules) })
 }
 
 fn decide<'a>(
@@ -112,9 +109,7 @@ fn solve<'a>(city: &City<'a>, rules: &Rules, limit: u64) -> Result<Plan<'a>, Sto
         pairs: &costs,
         demand: &demand,
     };
-    let policy = Optimal {
-        settings: settings(rules),
-    };
+    let policy = Optimal { settings: settings(rules) };
     let decided = policy.plan_within(&seen, limit)?;
     Ok(city.translate(&decided, rules))
 }
@@ -151,12 +146,7 @@ struct City<'a> {
 impl<'a> City<'a> {
     fn new(snapshot: &Snapshot<'a>, swappable: &[&'a Delivery], rules: &Rules) -> Self {
         let chargers = Chargers::new(&snapshot.drones, snapshot.zones, rules);
-        Self::with_fleet(
-            snapshot,
-            swappable,
-            Forecast::of_fleet(snapshot, &chargers, rules),
-            rules,
-        )
+        Self::with_fleet(snapshot, swappable, Forecast::of_fleet(snapshot, &chargers, rules), rules)
     }
 
     fn with_fleet(
@@ -166,10 +156,8 @@ impl<'a> City<'a> {
         rules: &Rules,
     ) -> Self {
         let plane = Plane::new(&snapshot.zones.bounds);
-        let mut open: Vec<(&'a Delivery, f64, Option<usize>)> = most_urgent(snapshot, rules)
-            .into_iter()
-            .map(|(record, weight)| (record, weight, None))
-            .collect();
+        let mut open: Vec<(&'a Delivery, f64, Option<usize>)> =
+            most_urgent(snapshot, rules).into_iter().map(|(record, weight)| (record, weight, None)).collect();
         if !swappable.is_empty() {
             open.extend(flown(swappable, snapshot, &mut fleet, rules));
             open.sort_by(|a, b| a.0.id.cmp(&b.0.id));
@@ -217,14 +205,7 @@ impl<'a> City<'a> {
                 heading,
             })
             .collect();
-        Self {
-            now: snapshot.now,
-            zones: snapshot.zones,
-            waiting,
-            fleet,
-            orders,
-            drones,
-        }
+        Self { now: snapshot.now, zones: snapshot.zones, waiting, fleet, orders, drones }
     }
 
     /// The plan in the dispatcher's terms.
@@ -298,9 +279,8 @@ fn flown<'a>(
     fleet: &mut Vec<Forecast<'a>>,
     rules: &Rules,
 ) -> Vec<(&'a Delivery, f64, Option<usize>)> {
-    let places: HashMap<&str, usize> = (fleet.iter().enumerate())
-        .map(|(place, ahead)| (ahead.record.id.as_str(), place))
-        .collect();
+    let places: HashMap<&str, usize> =
+        (fleet.iter().enumerate()).map(|(place, ahead)| (ahead.record.id.as_str(), place)).collect();
     let mut found = Vec::new();
     // An order that zones have cut off stays with its drone, which holds.
     let has_way = |order: &&&Delivery| {
@@ -311,20 +291,13 @@ fn flown<'a>(
         let id = order.drone_id.as_deref().unwrap_or_default();
         // A drone that is held up has no forecast, but its order can still move to a better one.
         let current_drone = places.get(id).copied().or_else(|| {
-            let drone = snapshot
-                .drones
-                .iter()
-                .find(|drone| drone.id == id && drone.is_frozen(snapshot.now))?;
+            let drone = snapshot.drones.iter().find(|drone| drone.id == id && drone.is_frozen(snapshot.now))?;
             fleet.push(Forecast::now(drone));
             Some(fleet.len() - 1)
         });
         if let Some(current_drone) = current_drone {
             fleet[current_drone] = Forecast::now(fleet[current_drone].record);
-            found.push((
-                order,
-                weight(order, snapshot.now, snapshot.zones, rules),
-                Some(current_drone),
-            ));
+            found.push((order, weight(order, snapshot.now, snapshot.zones, rules), Some(current_drone)));
         }
     }
     found
@@ -333,10 +306,7 @@ fn flown<'a>(
 /// The orders that take part, oldest first, with their weights. Each class has at most `PENDING_SCAN_LIMIT`, chosen by highest weight and
 /// then by age.
 fn most_urgent<'a>(snapshot: &Snapshot<'a>, rules: &Rules) -> Vec<(&'a Delivery, f64)> {
-    let weighed = snapshot
-        .pending
-        .iter()
-        .map(|&order| (order, weight(order, snapshot.now, snapshot.zones, rules)));
+    let weighed = snapshot.pending.iter().map(|&order| (order, weight(order, snapshot.now, snapshot.zones, rules)));
     let mut orders: Vec<(usize, (&Delivery, f64))> = weighed.enumerate().collect();
     // A stable sort: among equals the oldest stays first.
     orders.sort_by(|a, b| b.1.1.total_cmp(&a.1.1));
@@ -394,28 +364,15 @@ impl Costs<'_> {
         }
         // A drone on its way to the order was fit when it took it, and needs less battery with every km.
         if !is_kept {
-            check(
-                drone.battery_pct,
-                pickup_km,
-                order.loaded_and_home_km,
-                order.waited_sec,
-                rules,
-            )?;
+            check(drone.battery_pct, pickup_km, order.loaded_and_home_km, order.waited_sec, rules)?;
         }
         let km_per_min = rules.pace.km_per_min(kind);
         let class_min = class_steps(order.kind, kind) * CLASS_STEP_KM / km_per_min;
         let flown_km = pickup_km + order.loaded_and_home_km - order.home_km;
         let left_pct = drone.battery_pct - flown_km * rules.energy.battery_per_km;
-        let charger_min = if left_pct <= rules.critical_battery_pct {
-            CHARGER_SHARE * order.home_km / km_per_min
-        } else {
-            0.0
-        };
-        let distrust_min = if drone.is_free() {
-            0.0
-        } else {
-            DISTRUST * rules.pace.minutes(order.waited_sec)
-        };
+        let charger_min =
+            if left_pct <= rules.critical_battery_pct { CHARGER_SHARE * order.home_km / km_per_min } else { 0.0 };
+        let distrust_min = if drone.is_free() { 0.0 } else { DISTRUST * rules.pace.minutes(order.waited_sec) };
         let pickup_min = drone.free_in_min + pickup_km / km_per_min;
         let delivered_at = self.city.now + rules.pace.clock_sec(drone.free_in_min + flown_km / km_per_min);
         let is_late = order.record.deadline.is_some_and(|deadline| delivered_at > deadline);
@@ -426,10 +383,7 @@ impl Costs<'_> {
         // The policy assumes a straight line, so the detour is added here.
         let detour_km = pickup_km - straight_km;
         let detour_min = detour_km / km_per_min;
-        Ok(Charge {
-            extra_min: class_min + charger_min + distrust_min + urgency_min + detour_min,
-            detour_km,
-        })
+        Ok(Charge { extra_min: class_min + charger_min + distrust_min + urgency_min + detour_min, detour_km })
     }
 
     fn of_pair(
@@ -441,8 +395,7 @@ impl Costs<'_> {
         let order = self.city.waiting.get(usize::try_from(order.id).ok()?)?;
         let place = usize::try_from(drone.id).ok()?;
         let drone = self.city.fleet.get(place)?;
-        self.charge(order, drone, order.current_drone == Some(place), pickup)
-            .ok()
+        self.charge(order, drone, order.current_drone == Some(place), pickup).ok()
     }
 }
 

@@ -45,26 +45,18 @@ pub(crate) fn improve<'a>(
     rules: &Rules,
 ) -> Vec<Assignment> {
     let assigned: HashSet<&String> = plan.assignments.iter().map(|pair| &pair.delivery_id).collect();
-    let mut waiting = (snapshot.pending.iter().copied())
-        .filter(|order| !assigned.contains(&order.id))
-        .peekable();
+    let mut waiting = (snapshot.pending.iter().copied()).filter(|order| !assigned.contains(&order.id)).peekable();
     let mut drones = drones.peekable();
     if limit == 0 || waiting.peek().is_none() || drones.peek().is_none() {
         return Vec::new();
     }
-    let (mut spare, promised) = (
-        SpareDrones::new(drones.map(Forecast::now)),
-        promised_drones(snapshot, plan, rules),
-    );
+    let (mut spare, promised) = (SpareDrones::new(drones.map(Forecast::now)), promised_drones(snapshot, plan, rules));
     let pair = |order: &'a Delivery| {
         let planned_min = promised.get(order.id.as_str()).cloned().map(|mut drone| {
             drone.fly(order.origin, snapshot.zones, rules);
             drone.free_in_min
         });
-        Some(Assignment::of((
-            order,
-            spare.take(order, planned_min, snapshot, rules)?,
-        )))
+        Some(Assignment::of((order, spare.take(order, planned_min, snapshot, rules)?)))
     };
     let waiting = urgency::ranked(waiting, snapshot.now, snapshot.zones, rules);
     waiting.into_iter().filter_map(pair).take(limit).collect()
@@ -76,11 +68,7 @@ pub(crate) fn promised_drones<'a>(
     plan: &'a Plan<'_>,
     rules: &Rules,
 ) -> HashMap<&'a str, Forecast<'a>> {
-    let promises: HashMap<_, _> = plan
-        .promised
-        .iter()
-        .map(|promise| (&promise.pair.drone_id, promise))
-        .collect();
+    let promises: HashMap<_, _> = plan.promised.iter().map(|promise| (&promise.pair.drone_id, promise)).collect();
     // A promise already includes the time in a queue.
     let no_queues = Chargers::new(&[], snapshot.zones, rules);
     let forecast = |&drone: &&'a Drone| {
@@ -127,16 +115,8 @@ impl<'a> SpareDrones<'a> {
         let mut clusters = BTreeMap::new();
         for drone in drones {
             let (kind, at) = (drone.record.kind, Cartesian::of(drone.at));
-            let empty = Cluster {
-                kind,
-                centre: at,
-                radius_km: 0.0,
-                fullest_pct: 0.0,
-                drones: Vec::new(),
-            };
-            let cluster = clusters
-                .entry((kind, at.0.map(|km| (km / CLUSTER_KM) as i32)))
-                .or_insert(empty);
+            let empty = Cluster { kind, centre: at, radius_km: 0.0, fullest_pct: 0.0, drones: Vec::new() };
+            let cluster = clusters.entry((kind, at.0.map(|km| (km / CLUSTER_KM) as i32))).or_insert(empty);
             cluster.radius_km = cluster.radius_km.max(cluster.centre.chord_km(at));
             cluster.fullest_pct = cluster.fullest_pct.max(drone.battery_pct);
             cluster.drones.push((at, drone));
@@ -172,11 +152,7 @@ impl<'a> SpareDrones<'a> {
             {
                 candidates.extend(cluster.drones.iter().enumerate().filter_map(|(index, (at, drone))| {
                     // The bits of non-negative floats sort like the numbers.
-                    Some(Reverse((
-                        bound(drone.battery_pct, at.chord_km(*origin))?.to_bits(),
-                        number,
-                        index,
-                    )))
+                    Some(Reverse((bound(drone.battery_pct, at.chord_km(*origin))?.to_bits(), number, index)))
                 }));
             }
         }

@@ -36,11 +36,7 @@ pub(crate) fn deadline_weight(order: &Delivery, now: f64, zones: &ZonesConfig, r
     let share = order.deadline.map_or(0.0, |deadline| {
         let loaded_km = zones.way_km(order.origin, order.destination);
         let slack_min = rules.pace.minutes(deadline - now) - loaded_km / rules.pace.km_per_min(order.drone_type());
-        if slack_min < 0.0 {
-            0.0
-        } else {
-            (1.0 - slack_min / DEADLINE_AHEAD_MIN).max(0.0)
-        }
+        if slack_min < 0.0 { 0.0 } else { (1.0 - slack_min / DEADLINE_AHEAD_MIN).max(0.0) }
     });
     DEADLINE_WEIGHT * share
 }
@@ -52,10 +48,7 @@ pub(crate) fn ranked<'a>(
     zones: &ZonesConfig,
     rules: &Rules,
 ) -> Vec<&'a Delivery> {
-    let mut weighed: Vec<_> = orders
-        .into_iter()
-        .map(|order| (weight(order, now, zones, rules), order))
-        .collect();
+    let mut weighed: Vec<_> = orders.into_iter().map(|order| (weight(order, now, zones, rules), order)).collect();
     weighed.sort_by(|a, b| b.0.total_cmp(&a.0));
     weighed.into_iter().map(|(_, order)| order).collect()
 }

@@ -31,10 +31,7 @@ impl State {
                     continue;
                 }
                 if !reach::is_within_reach(&change.change, &stored.record, &self.zones, &self.parts.rules) {
-                    tracing::debug!(
-                        drone = change.drone_id,
-                        "battery no longer sufficient for the planned change"
-                    );
+                    tracing::debug!(drone = change.drone_id, "battery no longer sufficient for the planned change");
                     continue;
                 }
                 match change.change.apply(&stored.record) {
@@ -104,14 +101,7 @@ impl State {
             | Change::Missed { .. }
                 if self.parts.rules.debug_charge =>
             {
-                tracing::info!(
-                    drone,
-                    what,
-                    why,
-                    battery = next.battery,
-                    feas_miss = next.feas_miss,
-                    "charging"
-                );
+                tracing::info!(drone, what, why, battery = next.battery, feas_miss = next.feas_miss, "charging");
             }
             _ => tracing::debug!(drone, what, why, "drone changed"),
         }

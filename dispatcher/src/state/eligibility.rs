@@ -45,9 +45,7 @@ impl State {
             && (drone.keeps_parcel()
                 || drone.is_sheltering()
                 || self.awaits_relocation(drone, now)
-                || drone
-                    .trouble()
-                    .is_some_and(|trouble| trouble.action == Action::StayOnGround)
+                || drone.trouble().is_some_and(|trouble| trouble.action == Action::StayOnGround)
                 || mission::is_in_closed_airspace(drone.pos, &self.zones, now))
     }
 
@@ -66,22 +64,12 @@ impl State {
     /// The ids of the drones that the next plan leaves out.
     pub(crate) fn excluded_drones(&self, now: f64) -> HashSet<&str> {
         let drones = self.mirror.drones.values().map(|stored| &stored.record);
-        let unreliable: Vec<&Drone> = drones
-            .filter(|drone| drone.status.is_active() && self.is_unreliable(drone))
-            .collect();
+        let unreliable: Vec<&Drone> =
+            drones.filter(|drone| drone.status.is_active() && self.is_unreliable(drone)).collect();
         // Without a waiting order or a swap to win, a late drone is still sent to charge like any other.
-        let is_contested = || {
-            self.mirror
-                .orders
-                .values()
-                .any(|order| !order.stored.record.is_on_board())
-        };
+        let is_contested = || self.mirror.orders.values().any(|order| !order.stored.record.is_on_board());
         let is_contested = !unreliable.is_empty() && is_contested();
-        let uncovered = if is_contested {
-            self.uncovered_orders(now)
-        } else {
-            Vec::new()
-        };
+        let uncovered = if is_contested { self.uncovered_orders(now) } else { Vec::new() };
         let is_needed =
             |drone: &Drone| !drone.has_old_parcel() && uncovered.iter().any(|order| self.could_fly(drone, order));
         unreliable

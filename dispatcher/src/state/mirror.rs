@@ -21,10 +21,7 @@ pub(crate) struct Stored<T> {
 
 impl<T> From<Versioned<T>> for Stored<T> {
     fn from(found: Versioned<T>) -> Self {
-        Self {
-            record: found.value,
-            version: found.version,
-        }
+        Self { record: found.value, version: found.version }
     }
 }
 
@@ -217,20 +214,16 @@ impl Mirror {
         &self,
         wanted: impl Fn(&Delivery) -> bool,
     ) -> impl Iterator<Item = (&Stored<Delivery>, &Drone)> {
-        self.given()
-            .filter(move |(order, _)| wanted(&order.record))
-            .filter_map(|(order, id)| {
-                let drone = &self.drones.get(id)?.record;
-                holds(drone, &order.record.id).then_some((order, drone))
-            })
+        self.given().filter(move |(order, _)| wanted(&order.record)).filter_map(|(order, id)| {
+            let drone = &self.drones.get(id)?.record;
+            holds(drone, &order.record.id).then_some((order, drone))
+        })
     }
 
     /// Drones that carry a parcel but are no longer busy with its order, because another writer changed their records. Each comes with that
     /// order.
     pub(crate) fn carriers(&self) -> impl Iterator<Item = (&Drone, &Delivery)> {
-        let on_board = self
-            .given()
-            .filter(|(order, _)| order.record.leg == Some(Leg::ToDestination));
+        let on_board = self.given().filter(|(order, _)| order.record.leg == Some(Leg::ToDestination));
         on_board.filter_map(|(order, id)| {
             let drone = &self.drones.get(id)?.record;
             let is_elsewhere = matches!(drone.status, DroneStatus::Busy | DroneStatus::Lost);
@@ -244,20 +237,14 @@ impl Mirror {
             let drone = self.drones.get(id);
             drone.is_some_and(|stored| holds(&stored.record, &order.record.id))
         };
-        self.given()
-            .filter(|(order, id)| !is_held(order, id))
-            .map(|(_, id)| id)
-            .collect()
+        self.given().filter(|(order, id)| !is_held(order, id)).map(|(_, id)| id).collect()
     }
 
     /// Notes where drones stand that have just taken an order, until their first movement is recorded.
     pub(crate) fn update_baselines(&mut self) {
         let mut baselines = HashMap::new();
         for (delivery, drone) in self.flights_of(|order| order.status == DeliveryStatus::Assigned) {
-            let known = self
-                .baselines
-                .get(&drone.id)
-                .filter(|(id, _)| *id == delivery.record.id);
+            let known = self.baselines.get(&drone.id).filter(|(id, _)| *id == delivery.record.id);
             let from = known.map_or(drone.pos, |(_, from)| *from);
             baselines.insert(drone.id.clone(), (delivery.record.id.clone(), from));
         }
@@ -282,11 +269,8 @@ impl Mirror {
             (None, None) => false,
         };
         // Usually no drone is lost, which saves a look-up for each order.
-        let may_be_lost = !self.invalid.is_empty()
-            || self
-                .drones
-                .values()
-                .any(|stored| stored.record.status == DroneStatus::Lost);
+        let may_be_lost =
+            !self.invalid.is_empty() || self.drones.values().any(|stored| stored.record.status == DroneStatus::Lost);
         let given = may_be_lost.then(|| self.given()).into_iter().flatten();
         let orphaned = given.filter(move |(_, id)| is_lost(id));
         orphaned.map(|(order, _)| &order.record)
@@ -299,14 +283,7 @@ impl Mirror {
                 let target = delivery.record.target()?;
                 let from = (delivery.record.status == DeliveryStatus::Assigned)
                     .then(|| self.baselines.get(&drone.id).map_or(drone.pos, |(_, from)| *from));
-                Some((
-                    drone.id.clone(),
-                    Watch {
-                        delivery_id: delivery.record.id.clone(),
-                        target,
-                        from,
-                    },
-                ))
+                Some((drone.id.clone(), Watch { delivery_id: delivery.record.id.clone(), target, from }))
             })
             .collect()
     }

@@ -34,24 +34,14 @@ impl Transition {
         if aborted_pickups(record) < PICKUP_ATTEMPTS_MAX {
             return Self::drone_lost(record, now);
         }
-        Some(Self {
-            next: record.fail(REASON_OUT_OF_RANGE, now).ok()?,
-            events: vec![DeliveryEvent::DeliveryFailed],
-        })
+        Some(Self { next: record.fail(REASON_OUT_OF_RANGE, now).ok()?, events: vec![DeliveryEvent::DeliveryFailed] })
     }
 
     /// What becomes of a delivery without its drone: it waits again, or with the parcel on board it fails.
     pub(crate) fn drone_lost(record: &Delivery, now: f64) -> Option<Self> {
         let next = record.drone_lost(now).ok()?;
-        let event = if next.status.is_open() {
-            DeliveryEvent::DeliveryPending
-        } else {
-            DeliveryEvent::DeliveryFailed
-        };
-        Some(Self {
-            next,
-            events: vec![event],
-        })
+        let event = if next.status.is_open() { DeliveryEvent::DeliveryPending } else { DeliveryEvent::DeliveryFailed };
+        Some(Self { next, events: vec![event] })
     }
 }
 
@@ -70,9 +60,7 @@ impl State {
         ids: &BTreeSet<String>,
         now: f64,
     ) -> Result<(Vec<String>, Vec<Delivery>), KvError> {
-        let results = self
-            .batch(ids.iter().map(|id| op::get(keys::delivery(id))).collect())
-            .await?;
+        let results = self.batch(ids.iter().map(|id| op::get(keys::delivery(id))).collect()).await?;
         let (mut absent, mut ended, mut lost_parcels) = (Vec::new(), Vec::new(), Vec::new());
         for (id, result) in ids.iter().zip(results) {
             match result {
@@ -119,11 +107,7 @@ impl State {
                 span.discard();
                 continue;
             };
-            ops.push(op::cas(
-                keys::delivery(id),
-                Some(&order.stored.version),
-                &transition.next,
-            )?);
+            ops.push(op::cas(keys::delivery(id), Some(&order.stored.version), &transition.next)?);
             sent.push((transition, span));
         }
         if ops.is_empty() {
@@ -136,9 +120,7 @@ impl State {
             for (_, span) in &mut sent {
                 span.failed("the KV did not report the outcome");
             }
-            self.outdated
-                .orders
-                .extend(sent.iter().map(|(transition, _)| transition.next.id.clone()));
+            self.outdated.orders.extend(sent.iter().map(|(transition, _)| transition.next.id.clone()));
         }
         let (mut changed, mut ended) = (Vec::new(), Vec::new());
         for ((Transition { next, events }, mut span), result) in sent.into_iter().zip(results?) {
@@ -178,23 +160,14 @@ impl State {
     /// a later sweep finds the delivery again.
     async fn finish(&mut self, ended: Vec<Delivery>) -> Result<(), KvError> {
         let release = |delivery: &Delivery| {
-            let change = Change::Release {
-                delivery_id: delivery.id.clone(),
-            };
-            Some(DroneChange {
-                drone_id: delivery.drone_id.clone()?,
-                change,
-                why: "its delivery has ended",
-            })
+            let change = Change::Release { delivery_id: delivery.id.clone() };
+            Some(DroneChange { drone_id: delivery.drone_id.clone()?, change, why: "its delivery has ended" })
         };
         let releases = ended.iter().filter_map(release).collect();
         self.change_drones(releases).await?;
         let lost_parcels = ended.iter().filter_map(|order| self.lost_parcel(order));
         self.store_alerts(lost_parcels.collect()).await?;
-        let ops = ended
-            .iter()
-            .map(|delivery| op::delete(keys::open(&delivery.id)))
-            .collect();
+        let ops = ended.iter().map(|delivery| op::delete(keys::open(&delivery.id))).collect();
         self.batch(ops).await.map(drop)
     }
 
@@ -219,10 +192,7 @@ impl State {
 
     /// Writes the open entry of an order unless there is one.
     pub(crate) async fn ensure_open_entry(&self, id: &str, now: f64) -> Result<(), KvError> {
-        let entry = OpenEntry {
-            id: id.to_owned(),
-            timestamp: now,
-        };
+        let entry = OpenEntry { id: id.to_owned(), timestamp: now };
         self.batch(vec![op::cas(keys::open(id), None, &entry)?]).await.map(drop)
     }
 
@@ -243,10 +213,7 @@ impl State {
         let has_taken_off = order.status == DeliveryStatus::InFlight || self.mirror.has_moved(drone);
         let flies = has_taken_off && !drone.is_grounded(&self.zones);
         let home = flies.then(|| home_of(drone, &self.zones, &self.parts.rules));
-        let change = Change::Withdraw {
-            delivery_id: order.id.clone(),
-            home: home.flatten(),
-        };
+        let change = Change::Withdraw { delivery_id: order.id.clone(), home: home.flatten() };
         DroneChange::new(drone, change, why)
     }
 }

@@ -33,13 +33,7 @@ pub(super) struct Progress {
 
 impl Progress {
     pub(super) const fn new(task: Task, drone: &Drone, now: f64) -> Self {
-        Self {
-            task,
-            since: now,
-            pos: drone.pos,
-            battery_pct: drone.battery,
-            rate: 1.0,
-        }
+        Self { task, since: now, pos: drone.pos, battery_pct: drone.battery, rate: 1.0 }
     }
 
     /// Notes a report that was read at `now`, Unix seconds.
@@ -50,10 +44,7 @@ impl Progress {
             _ if task != self.task || elapsed_sec < 0.0 => *self = Self::new(task, drone, now),
             Task::Fly(_) if elapsed_sec >= WINDOW_SEC => {
                 let planned_km = rules.pace.minutes(elapsed_sec) * rules.pace.km_per_min(drone.kind);
-                *self = Self {
-                    rate: self.pos.distance_km(drone.pos) / planned_km,
-                    ..Self::new(task, drone, now)
-                };
+                *self = Self { rate: self.pos.distance_km(drone.pos) / planned_km, ..Self::new(task, drone, now) };
             }
             Task::Charge if elapsed_sec >= WINDOW_SEC && planned_pct >= WINDOW_PCT => {
                 self.rate = (drone.battery - self.battery_pct).max(0.0) / planned_pct;

@@ -37,11 +37,7 @@ pub(crate) struct LogLimiter {
 
 impl LogLimiter {
     pub(crate) fn allows(&mut self, about: &str, now: f64) -> bool {
-        if self
-            .last
-            .get(about)
-            .is_some_and(|last| (0.0..COMPLAIN_EVERY_SEC).contains(&(now - last)))
-        {
+        if self.last.get(about).is_some_and(|last| (0.0..COMPLAIN_EVERY_SEC).contains(&(now - last))) {
             return false;
         }
         if self.last.len() >= COMPLAINTS_MAX {

@@ -91,11 +91,7 @@ impl Watchdog {
 
     /// Whether the next report of `drone` is late.
     pub(crate) fn is_overdue(&self, drone: &Drone) -> bool {
-        let due_sec = if drone.self_reporting {
-            REPORT_DUE_SEC
-        } else {
-            HEARTBEAT_DUE_SEC
-        };
+        let due_sec = if drone.self_reporting { REPORT_DUE_SEC } else { HEARTBEAT_DUE_SEC };
         self.quiet_sec(drone) > due_sec
     }
 }
@@ -205,10 +201,7 @@ impl Track {
 }
 
 fn stall_sec(rules: &Rules) -> f64 {
-    rules
-        .pace
-        .clock_sec(STALL_MIN)
-        .max(STALL_FLOOR_SEC.min(rules.drone_lost_sec))
+    rules.pace.clock_sec(STALL_MIN).max(STALL_FLOOR_SEC.min(rules.drone_lost_sec))
 }
 
 fn task(drone: &Drone, target: Option<Point>, rules: &Rules) -> Task {

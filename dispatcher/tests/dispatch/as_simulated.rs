@@ -46,10 +46,7 @@ struct Trial {
 
 impl Trial {
     fn new(fleet: Fleet, drones: u32, utilisation: f64, orders: usize, seed: u64) -> Self {
-        let reference = Reference {
-            orders,
-            ..Reference::new(drones as usize, utilisation, seed)
-        };
+        let reference = Reference { orders, ..Reference::new(drones as usize, utilisation, seed) };
         let (orders, starts) = reference.draw();
         let mut rules = try_parse_from::<Config>(["dispatcher"]).unwrap().rules();
         (rules.autoscale, rules.charger_slots) = (None, SLOTS);
@@ -64,13 +61,7 @@ impl Trial {
             weights_kg.fill(5.0);
             kinds.fill(DroneType::Medium);
         }
-        Self {
-            rules,
-            orders,
-            weights_kg,
-            starts,
-            kinds,
-        }
+        Self { rules, orders, weights_kg, starts, kinds }
     }
 
     /// The mean time to delivery in the world of `simulate`, minutes.
@@ -78,11 +69,7 @@ impl Trial {
         let rules = &self.rules;
         let classes = Classes {
             drones: self.kinds.iter().map(|kind| *kind as u8).collect(),
-            orders: self
-                .weights_kg
-                .iter()
-                .map(|kg| DroneType::for_weight(*kg) as u8)
-                .collect(),
+            orders: self.weights_kg.iter().map(|kg| DroneType::for_weight(*kg) as u8).collect(),
             km_per_min: DroneType::ALL.map(|kind| rules.pace.km_per_min(kind)).to_vec(),
             heavier_may: true,
         };
@@ -105,14 +92,7 @@ impl Trial {
         if !repositions {
             policy.settings.coverage_rounds = 0;
         }
-        let run = world::run_topping_up(
-            &policy,
-            &self.orders,
-            &self.starts,
-            &settings,
-            rules.top_up_below_pct,
-            drop,
-        );
+        let run = world::run_topping_up(&policy, &self.orders, &self.starts, &settings, rules.top_up_below_pct, drop);
         run.unwrap().0.to_deliver.mean
     }
 
@@ -135,25 +115,14 @@ impl Trial {
             flights.step().await.unwrap();
         }
         let records = ids.iter().map(|id| flights.world.delivery(id));
-        let sum_sec: f64 = records
-            .map(|record| record.delivered_at.unwrap() - record.timestamp)
-            .sum();
+        let sum_sec: f64 = records.map(|record| record.delivered_at.unwrap() - record.timestamp).sum();
         pace.minutes(sum_sec) / f64::from(u32::try_from(ids.len()).unwrap())
     }
 
     fn world(&self, repositions: bool) -> World {
-        let mut world = World::under(
-            Policy::Optimal,
-            u32::try_from(self.starts.len()).unwrap(),
-            self.rules.clone(),
-        );
+        let mut world = World::under(Policy::Optimal, u32::try_from(self.starts.len()).unwrap(), self.rules.clone());
         let (low, high) = (place(Point::default()), place(Point::new(SQUARE_KM, SQUARE_KM)));
-        let bounds = Bounds {
-            lat_min: low.lat,
-            lat_max: high.lat,
-            lon_min: low.lon,
-            lon_max: high.lon,
-        };
+        let bounds = Bounds { lat_min: low.lat, lat_max: high.lat, lon_min: low.lon, lon_max: high.lon };
         world.zones = ZonesConfig::build(bounds, 2, 2).unwrap();
         world.kv.set(keys::ZONES_CONFIG, &world.zones);
         for (number, (start, kind)) in (1..).zip(self.starts.iter().zip(&self.kinds)) {
@@ -169,10 +138,7 @@ impl Trial {
 fn place(point: Point) -> geo::Point {
     let plane = Plane::around(ROME.center());
     let (east_km, north_km) = plane.km(ROME.center());
-    plane.point((
-        east_km + point.x - SQUARE_KM / 2.0,
-        north_km + point.y - SQUARE_KM / 2.0,
-    ))
+    plane.point((east_km + point.x - SQUARE_KM / 2.0, north_km + point.y - SQUARE_KM / 2.0))
 }
 
 /// The mean, and half the range.
@@ -212,11 +178,9 @@ async fn the_mean_is_that_of_simulate_with_and_without_repositioning() {
 async fn the_means_of_long_runs() {
     println!("| fleet | utilisation | REPOSITION | simulate | dispatcher | difference |\n|---|---|---|---|---|---|");
     let mut is_close = true;
-    for (fleet, utilisation) in [
-        (Fleet::ClassesAndBatteries, 0.3),
-        (Fleet::ClassesAndBatteries, 0.5),
-        (Fleet::Plain, 0.7),
-    ] {
+    for (fleet, utilisation) in
+        [(Fleet::ClassesAndBatteries, 0.3), (Fleet::ClassesAndBatteries, 0.5), (Fleet::Plain, 0.7)]
+    {
         is_close &= agrees(fleet, utilisation, 1_000, 3).await;
     }
     assert!(is_close);

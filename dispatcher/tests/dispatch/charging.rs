@@ -13,15 +13,9 @@ use crate::support::{NEAR_A, NEAR_B, NORTH_WEST, SOUTH_EAST, World, delivered, r
 async fn each_drone_that_is_sent_to_charge_is_one_line_of_the_log() {
     let log = trace::testing::Log::default();
     let writer = log.clone();
-    let subscriber = tracing_subscriber::fmt()
-        .with_ansi(false)
-        .with_writer(move || writer.clone());
+    let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(move || writer.clone());
     let _logged = trace::testing::listen(subscriber.finish());
-    let rules = Rules {
-        top_up_below_pct: 80.0,
-        debug_charge: true,
-        ..rules()
-    };
+    let rules = Rules { top_up_below_pct: 80.0, debug_charge: true, ..rules() };
     let mut world = World::under(Policy::Optimal, 4, rules);
     world.charge_per_step = 1.0;
     for (number, battery) in [(1, 28.04), (2, 60.0), (3, 80.0)] {
@@ -35,10 +29,7 @@ async fn each_drone_that_is_sent_to_charge_is_one_line_of_the_log() {
         world.step().await;
     }
     let text = log.text();
-    let mut lines: Vec<_> = text
-        .lines()
-        .filter_map(|line| Some(&line[line.find("[charge]")?..]))
-        .collect();
+    let mut lines: Vec<_> = text.lines().filter_map(|line| Some(&line[line.find("[charge]")?..])).collect();
     lines.sort_unstable();
     let expected = [
         "[charge][guard_idle:battery_critical] drone-1 batt=28.0 crit=30.0",
@@ -54,11 +45,7 @@ async fn critical_drones_charge_and_come_back() {
     world.edit_drone(2, |drone| drone.battery = 20.0);
     world.step().await;
     assert_eq!(world.drone(2).status, DroneStatus::Charging);
-    assert!(
-        world
-            .until(30.0, |world| world.drone(2).status == DroneStatus::Idle)
-            .await
-    );
+    assert!(world.until(30.0, |world| world.drone(2).status == DroneStatus::Idle).await);
     assert!(world.drone(2).battery >= 95.0);
 }
 
@@ -75,9 +62,8 @@ async fn with_one_slot_per_charge_point_drones_take_turns_and_every_order_is_flo
                 drone.battery = 20.0 + f64::from(number);
             });
         }
-        let orders: Vec<String> = (0..18)
-            .map(|number| world.order(NORTH_WEST, SOUTH_EAST, f64::from(number % 3) * 4.0 + 1.0))
-            .collect();
+        let orders: Vec<String> =
+            (0..18).map(|number| world.order(NORTH_WEST, SOUTH_EAST, f64::from(number % 3) * 4.0 + 1.0)).collect();
         let mut waited = false;
         let end = world.now() + 900.0;
         while !orders.iter().all(|id| world.status(id) == DeliveryStatus::Delivered) {
@@ -85,10 +71,8 @@ async fn with_one_slot_per_charge_point_drones_take_turns_and_every_order_is_flo
             world.step().await;
             for zone in &world.zones.zones {
                 let here = (world.fleet().into_iter()).filter(|drone| drone.pos.is_at_charge(zone.charge));
-                let queue: Vec<u32> = here
-                    .filter(|drone| drone.battery < 100.0)
-                    .filter_map(|drone| drone.charge_queue)
-                    .collect();
+                let queue: Vec<u32> =
+                    here.filter(|drone| drone.battery < 100.0).filter_map(|drone| drone.charge_queue).collect();
                 assert!(queue.iter().filter(|place| **place == 0).count() <= 1, "{queue:?}");
                 waited |= queue.iter().any(|place| *place > 0);
             }
@@ -124,10 +108,7 @@ async fn a_drone_that_no_order_needs_tops_up_and_leaves_for_the_first_that_does(
     assert_eq!(world.drone(1).current_delivery.as_ref(), Some(&next));
     assert!(world.until(60.0, delivered(&next)).await);
     assert!(
-        world
-            .until(60.0, |world| world.drone(1).status == DroneStatus::Idle
-                && world.drone(1).battery >= 95.0)
-            .await
+        world.until(60.0, |world| world.drone(1).status == DroneStatus::Idle && world.drone(1).battery >= 95.0).await
     );
     world.until(5.0, |_| false).await;
     assert_eq!(world.drone(1).status, DroneStatus::Idle, "that is enough");
@@ -163,10 +144,7 @@ async fn drones_spread_over_charge_points_where_slots_are_scarce() {
             });
         }
         world.step().await;
-        let goals = world
-            .fleet()
-            .into_iter()
-            .map(|drone| drone.charge_target(&world.zones).lat.to_bits());
+        let goals = world.fleet().into_iter().map(|drone| drone.charge_target(&world.zones).lat.to_bits());
         goals.collect::<std::collections::BTreeSet<_>>().len()
     };
     assert_eq!(goals(0).await, 1);

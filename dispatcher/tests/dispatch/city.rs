@@ -10,12 +10,7 @@ use crate::support::{World, rules};
 
 /// Moves the city and its drone to Bern, and orders there.
 fn order_in_bern(world: &mut World) -> String {
-    let bounds = Bounds {
-        lat_min: 46.90,
-        lat_max: 47.00,
-        lon_min: 7.35,
-        lon_max: 7.50,
-    };
+    let bounds = Bounds { lat_min: 46.90, lat_max: 47.00, lon_min: 7.35, lon_max: 7.50 };
     world.zones = ZonesConfig::build(bounds, 2, 2).unwrap();
     world.kv.set(keys::ZONES_CONFIG, &world.zones);
     let charge = world.zones.zones[0].charge;

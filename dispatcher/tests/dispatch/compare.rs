@@ -67,11 +67,7 @@ struct Charging {
 }
 
 /// The demo's settings.
-const USUAL: Charging = Charging {
-    per_tick_pct: 5.0,
-    slots: 0,
-    top_up_below_pct: 80.0,
-};
+const USUAL: Charging = Charging { per_tick_pct: 5.0, slots: 0, top_up_below_pct: 80.0 };
 
 /// Plays the orders until the last one has arrived.
 async fn play(policy: Policy, per_sec: f64, seed: u64, charging: Charging) -> Times {
@@ -86,22 +82,14 @@ async fn play_by(rules: Rules, policy: Policy, orders: Vec<Order>, charging: Cha
     world.charge_per_step = charging.per_tick_pct / 0.375 * STEP_SEC;
     world.rules.pace.charge_pct_per_sec = charging.per_tick_pct / 0.375;
     world.rules.charger_slots = charging.slots;
-    world.rules.top_up_below_pct = if policy.tops_up() {
-        charging.top_up_below_pct
-    } else {
-        0.0
-    };
+    world.rules.top_up_below_pct = if policy.tops_up() { charging.top_up_below_pct } else { 0.0 };
     world.restart();
     let begin = world.now();
     let mut ids = Vec::new();
     let mut coming = orders.into_iter().peekable();
     while coming.peek().is_some() || !world.kv.keys(keys::OPEN_PREFIX).is_empty() {
         let now = world.now() - begin;
-        assert!(
-            now < ORDERS_FOR_SEC + END_WITHIN_SEC,
-            "orders are left: {:?}",
-            world.kv.keys(keys::OPEN_PREFIX)
-        );
+        assert!(now < ORDERS_FOR_SEC + END_WITHIN_SEC, "orders are left: {:?}", world.kv.keys(keys::OPEN_PREFIX));
         while let Some((_, origin, destination, kg)) = coming.next_if(|(at, ..)| *at <= now) {
             ids.push(world.order(origin, destination, kg));
         }
@@ -114,20 +102,14 @@ async fn play_by(rules: Rules, policy: Policy, orders: Vec<Order>, charging: Cha
     }
     let records: Vec<_> = ids.iter().map(|id| world.delivery(id)).collect();
     assert!(records.iter().all(|record| record.status == DeliveryStatus::Delivered));
-    let mut took: Vec<f64> = (records.iter())
-        .map(|record| record.delivered_at.unwrap() - record.timestamp)
-        .collect();
+    let mut took: Vec<f64> = (records.iter()).map(|record| record.delivered_at.unwrap() - record.timestamp).collect();
     took.sort_by(f64::total_cmp);
     let mean = |sum: f64| sum / f64::from(u32::try_from(records.len()).unwrap());
     Times {
         mean: mean(took.iter().sum()),
         p95: took[(took.len() * 95).div_ceil(100) - 1],
         max: took[took.len() - 1],
-        to_pickup: mean(
-            (records.iter())
-                .map(|record| record.picked_up_at.unwrap() - record.timestamp)
-                .sum(),
-        ),
+        to_pickup: mean((records.iter()).map(|record| record.picked_up_at.unwrap() - record.timestamp).sum()),
         orders: took.len(),
         drone_writes: mean(f64::from(u32::try_from(world.kv.writes(keys::DRONE_PREFIX)).unwrap())),
         swaps: (
@@ -149,11 +131,7 @@ async fn what_swaps_bring() {
         for (swaps_max, swap_gain_min) in [(0, 0.0), (10, 0.0), (3, 0.5), (10, 0.5), (3, 1.0), (3, 2.0)] {
             let mut runs = Vec::new();
             for seed in 1..=5 {
-                let rules = Rules {
-                    swaps_max,
-                    swap_gain_min,
-                    ..rules()
-                };
+                let rules = Rules { swaps_max, swap_gain_min, ..rules() };
                 runs.push(play_by(rules, Policy::Optimal, draw(per_sec, seed), USUAL).await);
             }
             let mean = |of: fn(&Times) -> f64| {
@@ -184,11 +162,7 @@ async fn the_demo() {
         ..57.0 => 0.2,
         _ => 0.0,
     };
-    let autoscale = Some(Autoscale {
-        base_active: 6,
-        pool_max: DRONES as usize,
-        scale_ratio: 1.0,
-    });
+    let autoscale = Some(Autoscale { base_active: 6, pool_max: DRONES as usize, scale_ratio: 1.0 });
     println!(
         "| seed | orders | mean s | p95 s | swaps per order | drone writes per order |\n|---|---|---|---|---|---|"
     );
@@ -205,10 +179,7 @@ async fn the_demo() {
 
 #[tokio::test]
 async fn optimal_delivers_sooner_than_greedy() {
-    let (optimal, greedy) = (
-        play(Policy::Optimal, 0.6, 1, USUAL).await,
-        play(Policy::Greedy, 0.6, 1, USUAL).await,
-    );
+    let (optimal, greedy) = (play(Policy::Optimal, 0.6, 1, USUAL).await, play(Policy::Greedy, 0.6, 1, USUAL).await);
     assert_eq!(optimal.orders, greedy.orders);
     assert!(optimal.mean < 0.9 * greedy.mean, "{optimal:?} {greedy:?}");
 }
@@ -242,11 +213,7 @@ async fn topping_up() {
         for per_sec in [0.2, 0.4, 0.6] {
             for seed in 1..=2 {
                 for top_up_below_pct in [0.0, 60.0, 80.0, 95.0] {
-                    let charging = Charging {
-                        per_tick_pct,
-                        slots,
-                        top_up_below_pct,
-                    };
+                    let charging = Charging { per_tick_pct, slots, top_up_below_pct };
                     let times = play(Policy::Optimal, per_sec, seed, charging).await;
                     println!(
                         "| {per_tick_pct} | {slots} | {per_sec} | {seed} | {top_up_below_pct} | {:.1} | {:.1} | {:.1} | {:.1} |",

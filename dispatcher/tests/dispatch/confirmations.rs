@@ -19,10 +19,7 @@ async fn only_its_confirmations_for_this_order_pick_up_and_deliver() {
     confirm(&world, "an-earlier-order", ParcelState::Unloaded);
     world.until(2.0, |_| false).await;
     let order = world.delivery(&id);
-    assert_eq!(
-        (world.drone(1).pos, order.status, order.leg),
-        (NEAR_A, DeliveryStatus::InFlight, Some(Leg::ToOrigin))
-    );
+    assert_eq!((world.drone(1).pos, order.status, order.leg), (NEAR_A, DeliveryStatus::InFlight, Some(Leg::ToOrigin)));
 
     confirm(&world, &id, ParcelState::Loaded);
     world.until(10.0, |_| false).await;

@@ -33,10 +33,7 @@ fn stop_fleet(world: &World) {
 
 /// The stop of drone-1 as its key alone, as after the drone has registered again by itself.
 fn store_stop(world: &World) {
-    world.kv.set(
-        &domain::internal::stop_key("drone-1"),
-        &json!({"since": 1, "reason": "rotor"}),
-    );
+    world.kv.set(&domain::internal::stop_key("drone-1"), &json!({"since": 1, "reason": "rotor"}));
 }
 
 async fn resume_fleet(world: &World) {
@@ -116,18 +113,12 @@ async fn a_drone_that_waits_at_the_pick_up_keeps_the_order_only_if_it_has_confir
         world.edit_drone(1, |drone| drone.confirms = true);
         let id = world.order(world.drone(1).pos, NEAR_B, 1.0);
         assert!(world.until(5.0, |world| world.status(&id).has_drone()).await);
-        let confirmed = is_loaded.then(|| Confirmation {
-            delivery_id: id.clone(),
-            state: ParcelState::Loaded,
-        });
+        let confirmed = is_loaded.then(|| Confirmation { delivery_id: id.clone(), state: ParcelState::Loaded });
         world.edit_drone(1, |drone| drone.confirmed = confirmed);
         take_out(&world, 1);
         world.step().await;
         let record = world.delivery(&id);
-        assert_eq!(
-            (record.is_on_board(), record.status.has_drone()),
-            (is_loaded, is_loaded)
-        );
+        assert_eq!((record.is_on_board(), record.status.has_drone()), (is_loaded, is_loaded));
     }
 }
 
@@ -140,11 +131,7 @@ async fn autoscaling_replaces_such_a_drone_and_never_wakes_it() {
         let numbers = [1, 4, 7].into_iter();
         Vec::from_iter(numbers.filter(|number| world.drone(*number).status == status))
     };
-    assert!(
-        world
-            .until(30.0, |world| light(world, DroneStatus::Inactive).len() == 2)
-            .await
-    );
+    assert!(world.until(30.0, |world| light(world, DroneStatus::Inactive).len() == 2).await);
     let (active, parked) = (light(&world, DroneStatus::Idle), light(&world, DroneStatus::Inactive));
     take_out(&world, active[0]);
     take_out(&world, parked[0]);
@@ -196,11 +183,7 @@ async fn the_stop_of_the_fleet_holds_for_newcomers_and_across_restarts() {
 
         resume_fleet(&world).await;
         world.km_per_step = 1.0;
-        assert!(
-            world
-                .until(90.0, |world| delivered(&id)(world) && delivered(&later)(world))
-                .await
-        );
+        assert!(world.until(90.0, |world| delivered(&id)(world) && delivered(&later)(world)).await);
         let withheld = world.fleet().into_iter().filter(Drone::is_withheld);
         assert_eq!(Vec::from_iter(withheld.map(|drone| drone.id)), ["drone-2"]);
     }
@@ -224,11 +207,7 @@ async fn during_an_assignment(policy: Policy, at: usize, act: fn(&World)) -> boo
     round.await.unwrap();
     world.until(3.0, |_| false).await;
     let record = world.delivery(&id);
-    assert_eq!(
-        (record.status, record.picked_up_at),
-        (DeliveryStatus::Pending, None),
-        "{at}"
-    );
+    assert_eq!((record.status, record.picked_up_at), (DeliveryStatus::Pending, None), "{at}");
     assert_eq!(world.drone(1).current_delivery, None, "{at}");
     true
 }
@@ -236,10 +215,7 @@ async fn during_an_assignment(policy: Policy, at: usize, act: fn(&World)) -> boo
 #[tokio::test]
 async fn no_race_with_an_assignment_leaves_such_a_drone_with_the_order() {
     let acts: [fn(&World); 3] = [stop_fleet, |world| take_out(world, 1), store_stop];
-    for (policy, act) in Policy::value_variants()
-        .iter()
-        .flat_map(|policy| acts.map(|act| (*policy, act)))
-    {
+    for (policy, act) in Policy::value_variants().iter().flat_map(|policy| acts.map(|act| (*policy, act))) {
         let mut at = 0;
         while during_an_assignment(policy, at, act).await {
             at += 1;
@@ -250,10 +226,7 @@ async fn no_race_with_an_assignment_leaves_such_a_drone_with_the_order() {
 
 #[tokio::test]
 async fn a_recalled_drone_takes_no_order_until_it_has_charged_at_the_chosen_charger() {
-    for (policy, loaded) in Policy::value_variants()
-        .iter()
-        .flat_map(|policy| [(*policy, false), (*policy, true)])
-    {
+    for (policy, loaded) in Policy::value_variants().iter().flat_map(|policy| [(*policy, false), (*policy, true)]) {
         let (mut world, id, number) = flying(policy, 1, loaded).await;
         let far = world.zones.zones[3].charge;
         recall(&world, number, Some(far));
@@ -264,11 +237,7 @@ async fn a_recalled_drone_takes_no_order_until_it_has_charged_at_the_chosen_char
         assert_eq!(world.drone(number).pos, far);
         assert_eq!(delivered(&id)(&world), loaded);
         assert_eq!(world.delivery(&next).history.len(), 1);
-        assert!(
-            world
-                .until(200.0, |world| delivered(&id)(world) && delivered(&next)(world))
-                .await
-        );
+        assert!(world.until(200.0, |world| delivered(&id)(world) && delivered(&next)(world)).await);
     }
 }
 
@@ -303,22 +272,13 @@ async fn a_stored_stop_is_copied_into_each_new_record_until_any_gateway_resumes_
 
 #[tokio::test]
 async fn any_mark_but_false_and_null_is_a_stop() {
-    for (mark, flies) in [
-        (json!(true), false),
-        (json!("rotor"), false),
-        (json!(false), true),
-        (json!(null), true),
-    ] {
+    for (mark, flies) in [(json!(true), false), (json!("rotor"), false), (json!(false), true), (json!(null), true)] {
         let mut world = World::new(1, rules());
         let mut record = json!(world.drone(1));
         record["out_of_service"] = mark;
         world.kv.set("drone:drone-1", &record);
         let id = world.order(NEAR_A, NEAR_B, 1.0);
-        assert_eq!(
-            world.until(2.0, |world| world.status(&id).has_drone()).await,
-            flies,
-            "{record}"
-        );
+        assert_eq!(world.until(2.0, |world| world.status(&id).has_drone()).await, flies, "{record}");
     }
 }
 
@@ -326,9 +286,7 @@ async fn any_mark_but_false_and_null_is_a_stop() {
 async fn a_stopped_drone_lands_even_if_the_gateway_that_ended_its_order_did_not_free_it() {
     let (mut world, id, number) = flying(Policy::Greedy, 1, true).await;
     take_out(&world, number);
-    let ended = world
-        .delivery(&id)
-        .end(Ending::Failed, "ended", &"hail".parse().unwrap(), world.now());
+    let ended = world.delivery(&id).end(Ending::Failed, "ended", &"hail".parse().unwrap(), world.now());
     world.kv.set(&keys::delivery(&id), &ended.unwrap());
     world.kv.delete(&keys::open(&id));
     assert!(world.until(30.0, |world| world.drone(number).at_charge).await);
@@ -339,9 +297,7 @@ async fn the_round_that_marks_a_landed_drone_also_calls_off_its_recall() {
     let mut world = World::new(1, rules());
     world.step().await;
     let (here, far) = (world.drone(1).pos, world.zones.zones[3].charge);
-    world.edit_drone(1, |drone| {
-        *drone = drone.recalled(Some(far), 4e9).sent_home(far).unwrap()
-    });
+    world.edit_drone(1, |drone| *drone = drone.recalled(Some(far), 4e9).sent_home(far).unwrap());
     stop_fleet(&world);
     world.clock.advance(0.2);
     world.engine.round(Notifications::default()).await.unwrap();

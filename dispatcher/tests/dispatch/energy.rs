@@ -62,11 +62,7 @@ async fn play(city: City) -> (usize, f64) {
     world.rules.energy.battery_per_km = city.battery_per_km;
     world.rules.energy.safety_margin_pct = city.safety_margin_pct;
     world.rules.critical_battery_pct = city.critical_battery_pct;
-    world.rules.top_up_below_pct = if city.policy.tops_up() {
-        city.top_up_below_pct
-    } else {
-        0.0
-    };
+    world.rules.top_up_below_pct = if city.policy.tops_up() { city.top_up_below_pct } else { 0.0 };
     world.by_class = true;
     world.charge_per_step = city.charge_per_step;
     world.rules.pace.charge_pct_per_sec = city.charge_per_step / STEP_SEC;
@@ -90,11 +86,7 @@ async fn play(city: City) -> (usize, f64) {
         if is_over {
             break;
         }
-        assert!(
-            now < ORDERS_FOR_SEC + END_WITHIN_SEC,
-            "orders are left: {city:?} {:?}",
-            world.fleet()
-        );
+        assert!(now < ORDERS_FOR_SEC + END_WITHIN_SEC, "orders are left: {city:?} {:?}", world.fleet());
         if now < ORDERS_FOR_SEC && random.random_bool((city.orders_per_sec * STEP_SEC).min(1.0)) {
             let (origin, destination) = (place(&world, &mut random), place(&world, &mut random));
             ids.push(world.order(origin, destination, random.random_range(0.2..10.0)));
@@ -113,9 +105,8 @@ async fn play(city: City) -> (usize, f64) {
             if !drone.at_charge {
                 least_pct = least_pct.min(drone.battery);
             }
-            let had_it = before
-                .iter()
-                .any(|other| other.id == drone.id && other.current_delivery == drone.current_delivery);
+            let had_it =
+                before.iter().any(|other| other.id == drone.id && other.current_delivery == drone.current_delivery);
             if let (Some(id), false) = (&drone.current_delivery, had_it) {
                 let order = world.delivery(id);
                 let km = mission_km(drone.pos, order.origin, order.destination, &world.zones);
@@ -196,10 +187,7 @@ async fn tight_batteries_and_single_slots_deliver_every_order_safely() {
         };
         let (missions, least_pct) = play(city).await;
         // Some drones start with only 1 % more than they need to reach a charge point.
-        assert!(
-            missions > 20 && least_pct > 0.9,
-            "{missions} missions, least {least_pct} %"
-        );
+        assert!(missions > 20 && least_pct > 0.9, "{missions} missions, least {least_pct} %");
     }
 }
 

@@ -13,9 +13,7 @@ use crate::support::{NEAR_A, NEAR_B, World, delivered, rules};
 /// `drone-1` is real, and nearest to the orders. `drone-4` is a simulated spare of its class.
 fn town(policy: Policy, drones: u32, rules: Rules) -> World {
     let world = World::under(policy, drones, rules);
-    world.edit_drone(1, |drone| {
-        (drone.self_reporting, drone.seen_at) = (true, Some(world.now()))
-    });
+    world.edit_drone(1, |drone| (drone.self_reporting, drone.seen_at) = (true, Some(world.now())));
     world
 }
 
@@ -66,10 +64,7 @@ async fn a_stuck_drone_keeps_its_order_without_a_spare_or_with_the_parcel() {
         let id = world.order(origin, NEAR_B, 1.0);
         report(&mut world, 30.0, |_| {}).await;
         assert!(is_with_real_drone(&world, &id));
-        assert_eq!(
-            world.delivery(&id).waits_for.as_deref(),
-            Some("its drone does not move")
-        );
+        assert_eq!(world.delivery(&id).waits_for.as_deref(), Some("its drone does not move"));
         for place in [NEAR_A, NEAR_B] {
             report(&mut world, 1.0, |drone| drone.pos = place).await;
         }
@@ -106,19 +101,8 @@ async fn a_silent_drone_gets_an_order_only_if_no_other_reports() {
 
 #[tokio::test]
 async fn a_charge_ends_where_the_battery_stops_unless_that_is_critical() {
-    for (limit, status) in [
-        (92.0, DroneStatus::Idle),
-        (60.0, DroneStatus::Idle),
-        (20.0, DroneStatus::Charging),
-    ] {
-        let mut world = town(
-            Policy::Optimal,
-            1,
-            Rules {
-                top_up_below_pct: 80.0,
-                ..rules()
-            },
-        );
+    for (limit, status) in [(92.0, DroneStatus::Idle), (60.0, DroneStatus::Idle), (20.0, DroneStatus::Charging)] {
+        let mut world = town(Policy::Optimal, 1, Rules { top_up_below_pct: 80.0, ..rules() });
         report(&mut world, 1.0, |drone| drone.battery = 10.0).await;
         report(&mut world, 30.0, |drone| drone.battery += 0.01).await;
         assert_eq!(world.drone(1).faults(), Faults::default(), "slow charging is no fault");
@@ -147,10 +131,7 @@ async fn noisy_readings_do_not_count_as_charging() {
 async fn waiting_for_a_slot_is_no_fault_and_a_drone_that_is_switched_off_leaves_the_queue() {
     let mut world = town(Policy::Optimal, 2, rules());
     report(&mut world, 1.0, |drone| drone.battery = 10.0).await;
-    report(&mut world, 30.0, |drone| {
-        (drone.charge_since, drone.charge_queue) = (Some(0.0), Some(1))
-    })
-    .await;
+    report(&mut world, 30.0, |drone| (drone.charge_since, drone.charge_queue) = (Some(0.0), Some(1))).await;
     assert_eq!(world.drone(1).faults(), Faults::default());
     world.edit_drone(1, |drone| *drone = drone.taken_out(None, 0.0));
     world.until(60.0, |_| false).await;
@@ -164,16 +145,9 @@ async fn a_drone_that_was_lost_with_a_confirmed_parcel_gets_no_order() {
     let mut world = town(Policy::Greedy, 2, rules());
     let old = world.order(NEAR_A, NEAR_B, 1.0);
     report(&mut world, 1.0, |drone| (drone.pos, drone.confirms) = (NEAR_A, true)).await;
-    let loaded = Confirmation {
-        delivery_id: old.clone(),
-        state: ParcelState::Loaded,
-    };
+    let loaded = Confirmation { delivery_id: old.clone(), state: ParcelState::Loaded };
     world.edit_drone(1, |drone| drone.confirmed = Some(loaded));
-    assert!(
-        world
-            .until(60.0, |world| world.status(&old) == DeliveryStatus::Failed)
-            .await
-    );
+    assert!(world.until(60.0, |world| world.status(&old) == DeliveryStatus::Failed).await);
     let next = world.order(NEAR_A, NEAR_B, 1.0);
     report(&mut world, 5.0, |_| {}).await;
     assert_eq!(world.status(&next), DeliveryStatus::Pending);
@@ -184,14 +158,7 @@ async fn a_drone_that_was_lost_with_a_confirmed_parcel_gets_no_order() {
 
 #[tokio::test]
 async fn a_drone_that_drains_while_it_waits_goes_out_once_between_orders() {
-    let mut world = town(
-        Policy::Optimal,
-        1,
-        Rules {
-            top_up_below_pct: 80.0,
-            ..rules()
-        },
-    );
+    let mut world = town(Policy::Optimal, 1, Rules { top_up_below_pct: 80.0, ..rules() });
     world.repositions = true;
     world.restart();
     let zones = world.zones.clone();

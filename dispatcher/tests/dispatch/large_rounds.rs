@@ -118,11 +118,7 @@ async fn a_rejected_record_stops_only_its_own_pair() {
 async fn a_stage_of_unknown_outcome_is_neither_continued_nor_undone() {
     for (prefix, left) in [(keys::DRONE_PREFIX, (0, 0)), (keys::DELIVERY_PREFIX, (0, 9))] {
         let (mut world, _) = rush(9);
-        round(
-            &world,
-            move |ops| if writes(ops, prefix) { Err(no_answer()) } else { Ok(()) },
-        )
-        .await;
+        round(&world, move |ops| if writes(ops, prefix) { Err(no_answer()) } else { Ok(()) }).await;
         assert_eq!(paired(&world), left);
         world.km_per_step = 0.001;
         assert!(world.until(2.0, |world| paired(world) == (9, 9)).await);
@@ -132,10 +128,7 @@ async fn a_stage_of_unknown_outcome_is_neither_continued_nor_undone() {
 #[tokio::test]
 async fn an_outage_costs_one_timeout_however_many_pairs_are_left() {
     let (world, _) = rush(200);
-    assert_eq!(
-        round(&world, |ops| if locks(ops) { Err(no_answer()) } else { Ok(()) }).await,
-        1
-    );
+    assert_eq!(round(&world, |ops| if locks(ops) { Err(no_answer()) } else { Ok(()) }).await, 1);
 }
 
 #[tokio::test]

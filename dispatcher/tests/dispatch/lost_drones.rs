@@ -23,10 +23,7 @@ fn is_lost(world: &World, number: u32) -> bool {
 /// are possible from just before the loss on.
 async fn lost_on_the_way(policy: Policy, loaded: bool, crash: Option<(usize, CrashMode)>) -> Vec<(usize, CrashMode)> {
     // With swaps the order may well go to the drone that has come back.
-    let rules = Rules {
-        swaps_max: 0,
-        ..rules()
-    };
+    let rules = Rules { swaps_max: 0, ..rules() };
     let mut world = World::under(policy, 4, rules);
     world.km_per_step = 0.05;
     let id = world.order(NEAR_A, NEAR_B, 1.0);
@@ -92,10 +89,7 @@ async fn the_order_of_a_lost_drone_waits_again_or_fails_and_the_drone_comes_back
 
 #[tokio::test]
 async fn a_drone_that_gets_an_order_between_two_heartbeats_is_not_lost() {
-    let rules = Rules {
-        drone_lost_sec: 3.0,
-        ..rules()
-    };
+    let rules = Rules { drone_lost_sec: 3.0, ..rules() };
     let mut world = World::new(4, rules);
     // Silence counts only while another drone reports.
     world.km_per_step = 0.01;
@@ -135,11 +129,7 @@ async fn two_dispatchers_lose_a_drone_once() {
     assert!(delivered(&id)(&world), "{:?}", world.delivery(&id));
     world.check_at_rest();
     let told = world.message_kinds(&id);
-    assert_eq!(
-        told.iter().filter(|kind| **kind == "delivery_pending").count(),
-        1,
-        "{told:?}"
-    );
+    assert_eq!(told.iter().filter(|kind| **kind == "delivery_pending").count(), 1, "{told:?}");
 }
 
 #[tokio::test]

@@ -1,9 +1,6 @@
 //! The dispatcher's engine in a small city under a virtual clock: whole lives of orders, and everything that may go wrong on the way.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "helpers of tests may panic as well: that is the report"
-)]
+#![expect(clippy::unwrap_used, reason = "helpers of tests may panic as well: that is the report")]
 
 mod as_simulated;
 mod bad_telemetry;

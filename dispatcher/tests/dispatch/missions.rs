@@ -28,20 +28,14 @@ fn does(action: Action) -> impl Fn(&World) -> bool {
 }
 
 fn land_at_charger(world: &World) {
-    world.edit_drone(1, |drone| {
-        (drone.pos, drone.battery) = (drone.charge_at.unwrap(), 100.0)
-    });
+    world.edit_drone(1, |drone| (drone.pos, drone.battery) = (drone.charge_at.unwrap(), 100.0));
 }
 
 #[tokio::test]
 async fn a_low_drone_gives_back_an_order_that_it_has_not_picked_up() {
     let (mut world, id) = under_way(false).await;
     world.edit_drone(1, |drone| drone.battery = 12.0);
-    assert!(
-        world
-            .until(3.0, |world| world.status(&id) == DeliveryStatus::Pending)
-            .await
-    );
+    assert!(world.until(3.0, |world| world.status(&id) == DeliveryStatus::Pending).await);
     assert!(does(Action::ChargeFirst)(&world));
 }
 
@@ -65,10 +59,7 @@ async fn a_parcel_waits_at_a_charger_through_restart_autoscaling_and_a_stop() {
     assert_eq!(world.delivery(&id).waits_for.unwrap(), "its drone is out of service");
     world.edit_drone(1, |drone| drone.out_of_service = None);
     assert!(world.until(5.0, |world| world.delivery(&id).waits_for.is_none()).await);
-    assert_eq!(
-        (world.drone(1).current_delivery, world.drone(1).trouble()),
-        (Some(id), None)
-    );
+    assert_eq!((world.drone(1).current_delivery, world.drone(1).trouble()), (Some(id), None));
 }
 
 #[tokio::test]
@@ -93,17 +84,9 @@ async fn a_drone_that_stands_in_a_zone_is_sent_nowhere() {
         world.edit_drone(1, |drone| (drone.pos, drone.battery) = (NEAR_B, battery));
         world.draw("41.915,12.445 41.915,12.455 41.925,12.455 41.925,12.445");
         world.order(NEAR_A, FAR, 1.0);
-        assert!(
-            !world
-                .until(10.0, |world| world.drone(1).status != DroneStatus::Idle)
-                .await
-        );
+        assert!(!world.until(10.0, |world| world.drone(1).status != DroneStatus::Idle).await);
         assert!(does(Action::StayOnGround)(&world));
         world.draw("");
-        assert!(
-            world
-                .until(60.0, |world| world.kv.keys(keys::OPEN_PREFIX).is_empty())
-                .await
-        );
+        assert!(world.until(60.0, |world| world.kv.keys(keys::OPEN_PREFIX).is_empty()).await);
     }
 }

@@ -44,11 +44,8 @@ async fn an_order_in_a_no_fly_zone_fails_also_when_the_zone_is_drawn_later() {
     world.rules.autoscale = None;
     world.restart();
     let inside = Point::new(41.89, 12.475);
-    let (from, to, beside) = (
-        world.order(inside, NEAR_A, 1.0),
-        world.order(NEAR_A, inside, 1.0),
-        world.order(NEAR_A, NEAR_B, 1.0),
-    );
+    let (from, to, beside) =
+        (world.order(inside, NEAR_A, 1.0), world.order(NEAR_A, inside, 1.0), world.order(NEAR_A, NEAR_B, 1.0));
     world.step().await;
     assert_eq!(world.status(&from), DeliveryStatus::Pending);
     world.draw(WALL);
@@ -79,11 +76,7 @@ async fn an_enclosed_order_fails_and_an_enclosed_drone_gets_none() {
         let across = world.order(west, east, 1.0);
         world.step().await;
         for id in &enclosed {
-            assert_eq!(
-                world.delivery(id).reason.as_deref(),
-                Some(REASON_NO_FLY_ZONE),
-                "{policy:?}"
-            );
+            assert_eq!(world.delivery(id).reason.as_deref(), Some(REASON_NO_FLY_ZONE), "{policy:?}");
         }
         assert!(world.until(600.0, delivered(&across)).await, "{policy:?}");
         assert_ne!(world.delivery(&across).drone_id.as_deref(), Some("drone-1"));
@@ -114,28 +107,17 @@ async fn orders_wait_for_zones_that_end_within_a_day() {
         world.step().await;
         assert!(world.status(&ids[0]).has_drone());
         let mut zones = FENCE.parse::<NoFly>().unwrap().zones().to_vec();
-        zones[0].valid = vec![Period {
-            until: Some(world.now() + lasts_sec),
-            ..Period::default()
-        }];
+        zones[0].valid = vec![Period { until: Some(world.now() + lasts_sec), ..Period::default() }];
         let city = world.zones.clone().with_airspace(NoFly::new(zones).unwrap());
         world.kv.set(keys::ZONES_CONFIG, &city);
         world.until(10.0, |_| false).await;
         for order in ids.iter().map(|id| world.delivery(id)) {
-            assert_eq!(
-                order.waits_for.as_deref(),
-                waits.then_some("a temporary no-fly zone is in the way")
-            );
+            assert_eq!(order.waits_for.as_deref(), waits.then_some("a temporary no-fly zone is in the way"));
             assert_eq!(order.reason.as_deref(), (!waits).then_some(REASON_NO_FLY_ZONE));
         }
         world.clock.advance(lasts_sec);
         world.km_per_step = 1.0;
-        assert!(
-            !waits
-                || world
-                    .until(60.0, |world| ids.iter().all(|id| delivered(id)(world)))
-                    .await
-        );
+        assert!(!waits || world.until(60.0, |world| ids.iter().all(|id| delivered(id)(world))).await);
     }
 }
 

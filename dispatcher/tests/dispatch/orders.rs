@@ -17,29 +17,18 @@ async fn an_order_passes_every_status_until_delivery() {
         let id = world.order(NEAR_A, NEAR_B, 1.0);
         world.step().await;
         let assigned = world.delivery(&id);
-        assert_eq!(
-            (assigned.status, assigned.drone_id.as_deref()),
-            (DeliveryStatus::Assigned, Some("drone-1"))
-        );
+        assert_eq!((assigned.status, assigned.drone_id.as_deref()), (DeliveryStatus::Assigned, Some("drone-1")));
         assert_eq!(world.drone(1).current_delivery.as_ref(), Some(&id));
         assert_eq!(world.kv.locks_held(), 0);
         world.km_per_step = 0.3;
         assert!(world.until(60.0, delivered(&id)).await);
         let done = world.delivery(&id);
         let times = [done.assigned_at, done.picked_up_at, done.delivered_at].map(Option::unwrap);
-        assert!(
-            done.timestamp <= times[0] && times[0] < times[1] && times[1] < times[2],
-            "{times:?}"
-        );
+        assert!(done.timestamp <= times[0] && times[0] < times[1] && times[1] < times[2], "{times:?}");
         world.check_at_rest();
         assert_eq!(
             world.message_kinds(&id),
-            [
-                "delivery_assigned",
-                "delivery_in_flight",
-                "delivery_picked_up",
-                "delivery_completed"
-            ]
+            ["delivery_assigned", "delivery_in_flight", "delivery_picked_up", "delivery_completed"]
         );
     }
 }
@@ -67,11 +56,7 @@ async fn a_far_pick_up_is_allowed_after_the_grace() {
         let id = world.order(Point::new(41.90, 12.45), Point::new(41.89, 12.44), 1.0);
         world.until(29.0, |_| false).await;
         assert_eq!(world.status(&id), DeliveryStatus::Pending);
-        assert!(
-            world
-                .until(3.0, |world| world.status(&id) != DeliveryStatus::Pending)
-                .await
-        );
+        assert!(world.until(3.0, |world| world.status(&id) != DeliveryStatus::Pending).await);
         assert!(world.until(60.0, delivered(&id)).await);
     }
 }
@@ -82,11 +67,7 @@ async fn a_locked_order_waits_and_a_locked_drone_is_passed_over_in_time() {
         let mut world = World::under(*policy, 4, rules());
         world.kv.hold_lock(&keys::drone_lock("drone-1"), 3.0);
         let id = world.order(NEAR_A, NEAR_B, 1.0);
-        assert!(
-            world
-                .until(4.0, |world| world.status(&id) == DeliveryStatus::Assigned)
-                .await
-        );
+        assert!(world.until(4.0, |world| world.status(&id) == DeliveryStatus::Assigned).await);
         assert_eq!(world.kv.locks_held(), 0, "or only the other's");
     }
 }
@@ -102,18 +83,10 @@ async fn a_backlog_larger_than_a_page_is_seen_whole() {
             world.order(NEAR_A, NEAR_B, 9.0);
         }
         let light = world.order(NEAR_A, NEAR_B, 1.0);
-        assert!(
-            world
-                .until(2.0, |world| world.status(&light) == DeliveryStatus::Assigned)
-                .await
-        );
+        assert!(world.until(2.0, |world| world.status(&light) == DeliveryStatus::Assigned).await);
         world.km_per_step = 5.0;
         world.charge_per_step = 50.0;
-        assert!(
-            world
-                .until(300.0, |world| world.kv.keys(keys::OPEN_PREFIX).is_empty())
-                .await
-        );
+        assert!(world.until(300.0, |world| world.kv.keys(keys::OPEN_PREFIX).is_empty()).await);
     }
 }
 
@@ -126,9 +99,7 @@ async fn late_and_repeated_notifications_change_nothing() {
     for _ in 0..5 {
         let mut notifications = dispatcher::notifications::Notifications::default();
         notifications.orders.extend([id.clone(), "unknown".to_owned()]);
-        notifications
-            .drones
-            .extend(["drone-1".to_owned(), "drone-99".to_owned()]);
+        notifications.drones.extend(["drone-1".to_owned(), "drone-99".to_owned()]);
         world.engine.round(notifications).await.unwrap();
     }
     assert_eq!(world.delivery(&id), before);
@@ -147,10 +118,7 @@ async fn a_round_that_reaches_its_limit_of_assignments_asks_for_another() {
     let ids = [(); 3].map(|()| world.order(NEAR_A, NEAR_B, 1.0));
     let mut engine = world.another_engine();
     for (assigned, again) in [(2, true), (3, false)] {
-        let report = engine
-            .round(dispatcher::notifications::Notifications::default())
-            .await
-            .unwrap();
+        let report = engine.round(dispatcher::notifications::Notifications::default()).await.unwrap();
         let has_drone = ids.iter().filter(|id| world.status(id).has_drone());
         assert_eq!((has_drone.count(), report.again), (assigned, again));
     }
@@ -163,16 +131,10 @@ async fn a_lost_race_rereads_its_drone_and_not_the_fleet() {
     world.edit_drone(4, |drone| drone.pos = NEAR_B);
     world.engine.round(Notifications::default()).await.unwrap();
     // The clock stands still, so no scan is due. Only a scan would find drone-7.
-    world.kv.set_drone(Drone {
-        id: "drone-7".to_owned(),
-        ..world.drone(1)
-    });
+    world.kv.set_drone(Drone { id: "drone-7".to_owned(), ..world.drone(1) });
     world.kv.delete(&keys::drone("drone-1"));
     let id = world.order(NEAR_A, NEAR_B, 1.0);
-    let notifications = Notifications {
-        orders: [id.clone()].into(),
-        ..Notifications::default()
-    };
+    let notifications = Notifications { orders: [id.clone()].into(), ..Notifications::default() };
     assert!(world.engine.round(notifications).await.unwrap().again);
     world.engine.round(Notifications::default()).await.unwrap();
     assert_eq!(world.delivery(&id).drone_id.as_deref(), Some("drone-4"));

@@ -24,20 +24,13 @@ async fn every_open_order_says_when_and_a_waiting_one_why() {
         let why = waiting.waits_for.unwrap();
         assert!(why.starts_with("no light drone free; next in "), "{why}");
         assert!(waiting.pickup_eta.unwrap() > delivery_eta && waiting.delivery_eta > waiting.pickup_eta);
-        assert_eq!(
-            world.delivery(&heavy).waits_for.as_deref(),
-            Some("no heavy drone in service")
-        );
+        assert_eq!(world.delivery(&heavy).waits_for.as_deref(), Some("no heavy drone in service"));
         assert!(world.until(60.0, delivered(&second)).await);
         let (done, late) = (world.delivery(&first), world.delivery(&second));
         // Within a few steps: the fleet moves in steps, and rounds come in between.
         let near = |eta: f64, at: Option<f64>| (eta - at.unwrap()).abs() < 3.0;
         assert!(near(pickup_eta, done.picked_up_at) && near(delivery_eta, done.delivered_at));
-        assert!(
-            near(waiting.delivery_eta.unwrap(), late.delivered_at),
-            "{:?} {late:?}",
-            waiting.delivery_eta
-        );
+        assert!(near(waiting.delivery_eta.unwrap(), late.delivered_at), "{:?} {late:?}", waiting.delivery_eta);
         assert_eq!((done.outlook(), late.outlook()), Default::default());
     }
 }
@@ -51,10 +44,7 @@ async fn outlooks_are_written_seldom() {
     let before = world.kv.writes(keys::DELIVERY_PREFIX);
     world.until(1.4, |_| false).await;
     assert!(told(&world) <= 50, "{}", told(&world));
-    assert!(
-        world.until(5.0, |world| told(world) == 99).await,
-        "all but the one that flies"
-    );
+    assert!(world.until(5.0, |world| told(world) == 99).await, "all but the one that flies");
     world.until(60.0, |_| false).await;
     // The number counts down, so each is written every ten seconds at most.
     let each = (world.kv.writes(keys::DELIVERY_PREFIX) - before) / ids.len();

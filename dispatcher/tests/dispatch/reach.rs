@@ -20,11 +20,7 @@ fn move_to_bern(world: &mut World, chargers: &[(Point, u32)]) {
         vertices: vec![Point::new(46.9, 7.35), Point::new(46.9, 7.55), Point::new(47.0, 7.45)],
         holes: vec![],
     }];
-    let charger = |&(pos, slots): &(Point, u32)| Charger {
-        name: None,
-        pos,
-        slots: Some(slots),
-    };
+    let charger = |&(pos, slots): &(Point, u32)| Charger { name: None, pos, slots: Some(slots) };
     let city = City {
         name: Some("Bern".to_owned()),
         bounds: bounds_of(&area).unwrap(),
@@ -38,10 +34,8 @@ fn move_to_bern(world: &mut World, chargers: &[(Point, u32)]) {
 
 fn draw_over_the_middle(world: &mut World, period: Period) {
     let corners = [(46.915, 7.44), (46.915, 7.46), (46.93, 7.45)];
-    let zone = NoFlyZone {
-        valid: vec![period],
-        ..NoFlyZone::new(corners.map(|(lat, lon)| Point::new(lat, lon)).into())
-    };
+    let zone =
+        NoFlyZone { valid: vec![period], ..NoFlyZone::new(corners.map(|(lat, lon)| Point::new(lat, lon)).into()) };
     world.zones.no_fly = NoFly::new(vec![zone]).unwrap();
     world.kv.set(keys::ZONES_CONFIG, &world.zones);
 }
@@ -66,10 +60,7 @@ async fn drones_of_the_former_city_stay_where_they_are_and_others_are_woken() {
         let id = world.order(MIDDLE, EAST, 1.0);
         assert!(world.until(60.0, delivered(&id)).await, "{policy:?}");
         for (drone, before) in world.fleet().iter().zip(before).take(3) {
-            assert_eq!(
-                (drone.stranded, drone.status, drone.pos),
-                (drone.self_reporting, DroneStatus::Idle, before)
-            );
+            assert_eq!((drone.stranded, drone.status, drone.pos), (drone.self_reporting, DroneStatus::Idle, before));
             assert!(drone.self_reporting || drone.trouble().is_none());
         }
         put(&world, 1, EAST, 100.0);
@@ -83,18 +74,12 @@ async fn a_real_drone_is_sent_to_charge_only_if_it_gets_there() {
     move_to_bern(&mut world, &[(WEST, 0)]);
     // 3.8 km from the charger, at 2 % each.
     for (id, battery) in [("enough", 8.5), ("short", 7.0)] {
-        let drone = Drone {
-            id: id.to_owned(),
-            ..Drone::new(1, &world.zones).moved(MIDDLE, battery, false)
-        };
+        let drone = Drone { id: id.to_owned(), ..Drone::new(1, &world.zones).moved(MIDDLE, battery, false) };
         world.kv.set(&keys::drone(id), &drone);
     }
     assert!(world.until(30.0, |world| world.fleet()[0].battery > 90.0).await);
     let short = &world.fleet()[1];
-    assert_eq!(
-        (short.stranded, short.status, short.pos),
-        (true, DroneStatus::Idle, MIDDLE)
-    );
+    assert_eq!((short.stranded, short.status, short.pos), (true, DroneStatus::Idle, MIDDLE));
 }
 
 #[tokio::test]
@@ -125,10 +110,7 @@ async fn a_drone_whose_charger_is_removed_flies_to_another() {
 async fn a_charger_is_closed_while_a_zone_covers_it() {
     let mut world = World::new(1, rules());
     move_to_bern(&mut world, &[(WEST, 0), (MIDDLE, 0)]);
-    let for_an_hour = Period {
-        until: Some(world.now() + 3_600.0),
-        ..Period::default()
-    };
+    let for_an_hour = Period { until: Some(world.now() + 3_600.0), ..Period::default() };
     draw_over_the_middle(&mut world, for_an_hour);
     put(&world, 1, Point::new(46.92, 7.435), 20.0);
     assert!(world.until(30.0, |world| world.drone(1).pos == WEST).await);
@@ -138,10 +120,8 @@ async fn a_charger_is_closed_while_a_zone_covers_it() {
 async fn a_drone_turns_to_another_charger_when_its_own_is_out_of_reach() {
     let mut world = World::new(0, rules());
     move_to_bern(&mut world, &[(WEST, 0), (EAST, 0)]);
-    let drone = Drone {
-        id: "mine".to_owned(),
-        ..Drone::new(1, &world.zones).moved(Point::new(46.92, 7.41), 12.0, false)
-    };
+    let drone =
+        Drone { id: "mine".to_owned(), ..Drone::new(1, &world.zones).moved(Point::new(46.92, 7.41), 12.0, false) };
     world.kv.set("drone:mine", &drone.charge(Some(EAST)).unwrap());
     assert!(world.until(30.0, |world| world.fleet()[0].pos == WEST).await);
 }
@@ -150,10 +130,7 @@ async fn a_drone_turns_to_another_charger_when_its_own_is_out_of_reach() {
 async fn an_idle_drone_leaves_before_a_zone_applies() {
     let mut world = World::new(1, rules());
     move_to_bern(&mut world, &[(WEST, 0)]);
-    let soon = Period {
-        from: Some(world.now() + 600.0),
-        ..Period::default()
-    };
+    let soon = Period { from: Some(world.now() + 600.0), ..Period::default() };
     draw_over_the_middle(&mut world, soon);
     put(&world, 1, MIDDLE, 100.0);
     assert!(world.until(30.0, |world| world.drone(1).pos == WEST).await);
@@ -164,11 +141,8 @@ async fn an_idle_drone_waits_out_a_closure_that_is_shorter_than_the_round_trip()
     for (ends_in_sec, leaves) in [(5.0, false), (600.0, true)] {
         let mut world = World::new(1, rules());
         move_to_bern(&mut world, &[(WEST, 0), (MIDDLE, 0)]);
-        let soon = Period {
-            from: Some(world.now() + 4.0),
-            until: Some(world.now() + ends_in_sec),
-            ..Period::default()
-        };
+        let soon =
+            Period { from: Some(world.now() + 4.0), until: Some(world.now() + ends_in_sec), ..Period::default() };
         draw_over_the_middle(&mut world, soon);
         put(&world, 1, MIDDLE, 100.0);
         assert_eq!(world.until(8.0, |world| world.drone(1).pos != MIDDLE).await, leaves);
@@ -204,11 +178,7 @@ async fn a_drone_whose_battery_fails_in_flight_is_marked_and_then_gives_back_its
     });
     assert!(world.until(5.0, |world| world.drone(1).stranded).await);
     assert_eq!(world.drone(1).current_delivery.as_ref(), Some(&id));
-    assert!(
-        world
-            .until(5.0, |world| world.status(&id) == DeliveryStatus::Pending)
-            .await
-    );
+    assert!(world.until(5.0, |world| world.status(&id) == DeliveryStatus::Pending).await);
 }
 
 #[tokio::test]
@@ -216,11 +186,7 @@ async fn an_order_within_the_bounds_but_outside_the_outline_fails() {
     let mut world = World::new(0, rules());
     move_to_bern(&mut world, &[(WEST, 0)]);
     let id = world.order(WEST, Point::new(46.99, 7.36), 1.0);
-    assert!(
-        world
-            .until(5.0, |world| world.status(&id) == DeliveryStatus::Failed)
-            .await
-    );
+    assert!(world.until(5.0, |world| world.status(&id) == DeliveryStatus::Failed).await);
     assert_eq!(world.delivery(&id).reason.as_deref(), Some(REASON_OUT_OF_AREA));
 }
 
@@ -235,10 +201,7 @@ async fn only_a_free_drone_in_the_air_turns_to_a_charger_that_has_reopened() {
         let mut world = World::under(Policy::Optimal, 1, rules());
         world.km_per_step = 0.001;
         move_to_bern(&mut world, &[(WEST, 0), (MIDDLE, 0)]);
-        let briefly = Period {
-            until: Some(world.now() + 2.0),
-            ..Period::default()
-        };
+        let briefly = Period { until: Some(world.now() + 2.0), ..Period::default() };
         draw_over_the_middle(&mut world, briefly);
         put(&world, 1, Point::new(46.92, 7.435), 25.0);
         assert!(world.until(1.0, |world| world.drone(1).charge_at == Some(WEST)).await);
@@ -250,11 +213,6 @@ async fn only_a_free_drone_in_the_air_turns_to_a_charger_that_has_reopened() {
             world.kv.set_drone(world.drone(1).taken_out(None, world.now()));
         }
         world.until(5.0, |_| false).await;
-        assert_eq!(
-            world.drone(1).charge_target(&world.zones),
-            expected,
-            "{:?}",
-            world.drone(1)
-        );
+        assert_eq!(world.drone(1).charge_target(&world.zones), expected, "{:?}", world.drone(1));
     }
 }

@@ -19,18 +19,8 @@ async fn a_cancelled_order_frees_its_drone_even_if_the_gateway_died() {
         in_flight(&mut world, &id).await;
         let cancelled = world.delivery(&id).cancel(world.now()).unwrap();
         world.kv.set(&keys::delivery(&id), &cancelled);
-        assert!(
-            world
-                .until(15.0, |world| world.drone(1).status == DroneStatus::Idle)
-                .await,
-            "{:?}",
-            world.drone(1)
-        );
-        assert!(
-            world
-                .until(15.0, |world| world.kv.keys(keys::OPEN_PREFIX).is_empty())
-                .await
-        );
+        assert!(world.until(15.0, |world| world.drone(1).status == DroneStatus::Idle).await, "{:?}", world.drone(1));
+        assert!(world.until(15.0, |world| world.kv.keys(keys::OPEN_PREFIX).is_empty()).await);
         assert_eq!(world.message_kinds(&id).last(), Some(&"delivery_cancelled"));
         world.check_at_rest();
     }
@@ -53,10 +43,7 @@ async fn contradictions_are_repaired() {
         world.edit_drone(number, |drone| *drone = drone.taken_out(None, 0.0));
     }
     world.until(3.0, |_| false).await;
-    assert_eq!(
-        (world.drone(2).status, world.drone(3).status),
-        (DroneStatus::Idle, DroneStatus::Idle)
-    );
+    assert_eq!((world.drone(2).status, world.drone(3).status), (DroneStatus::Idle, DroneStatus::Idle));
     assert_eq!(world.delivery(&half).drone_id.as_deref(), Some("drone-4"));
     assert!(world.delivery(&half).status.has_drone());
     // Somebody takes the drone away before pick-up: the order waits again, and gets a drone again.
@@ -65,19 +52,10 @@ async fn contradictions_are_repaired() {
         drone.status = DroneStatus::Inactive;
         drone.current_delivery = None;
     });
-    assert!(
-        world
-            .until(5.0, |world| world.status(&half) == DeliveryStatus::Pending)
-            .await
-    );
+    assert!(world.until(5.0, |world| world.status(&half) == DeliveryStatus::Pending).await);
     assert!(world.message_kinds(&half).contains(&"delivery_pending"));
     world.edit_drone(1, |drone| drone.out_of_service = None);
-    assert!(
-        world
-            .until(3.0, |world| world.delivery(&half).drone_id.as_deref()
-                == Some("drone-1"))
-            .await
-    );
+    assert!(world.until(3.0, |world| world.delivery(&half).drone_id.as_deref() == Some("drone-1")).await);
     // Somebody takes the drone away with the parcel on board: it is given back.
     world.km_per_step = 1.0;
     let loaded = |world: &World| world.delivery(&half).leg == Some(Leg::ToDestination);
@@ -87,11 +65,7 @@ async fn contradictions_are_repaired() {
         drone.status = DroneStatus::Idle;
         drone.current_delivery = None;
     });
-    assert!(
-        world
-            .until(5.0, |world| world.drone(1).current_delivery.as_ref() == Some(&half))
-            .await
-    );
+    assert!(world.until(5.0, |world| world.drone(1).current_delivery.as_ref() == Some(&half)).await);
     world.km_per_step = 1.0;
     assert!(world.until(20.0, delivered(&half)).await);
 }
@@ -117,11 +91,7 @@ async fn a_drone_with_a_parcel_on_board_and_too_little_battery_charges_before_it
         let (mut world, id) = taken_under_way(*policy, 22.0).await;
         // Another order competes for the drone meanwhile.
         let other = world.order(NEAR_A, NEAR_B, 1.0);
-        assert!(
-            world
-                .until(3.0, |world| world.drone(1).status == DroneStatus::Charging)
-                .await
-        );
+        assert!(world.until(3.0, |world| world.drone(1).status == DroneStatus::Charging).await);
         let goes_on = |world: &World| world.drone(1).current_delivery.is_some();
         assert!(world.until(60.0, goes_on).await);
         let (drone, order) = (world.drone(1), world.delivery(&id));
@@ -154,10 +124,7 @@ async fn mend_everything(policy: Policy, crash: Option<(usize, CrashMode)>) -> u
     world.km_per_step = 0.01;
     let given = |world: &mut World, number: u32, kg: f64| {
         let id = world.order(NEAR_B, NEAR_A, kg);
-        let assigned = world
-            .delivery(&id)
-            .assign(&format!("drone-{number}"), world.now())
-            .unwrap();
+        let assigned = world.delivery(&id).assign(&format!("drone-{number}"), world.now()).unwrap();
         world.kv.set(&keys::delivery(&id), &assigned);
         id
     };
@@ -168,9 +135,7 @@ async fn mend_everything(policy: Policy, crash: Option<(usize, CrashMode)>) -> u
     let unknown = given(&mut world, 2, 4.0);
     let loaded = given(&mut world, 3, 9.0);
     let flying = world.delivery(&loaded).first_movement(world.now()).unwrap();
-    world
-        .kv
-        .set(&keys::delivery(&loaded), &flying.at_origin(world.now()).unwrap());
+    world.kv.set(&keys::delivery(&loaded), &flying.at_origin(world.now()).unwrap());
     // Two drones busy with one order, which only the first has.
     let doubled = given(&mut world, 4, 1.0);
     for number in [4, 7] {
@@ -179,15 +144,9 @@ async fn mend_everything(policy: Policy, crash: Option<(usize, CrashMode)>) -> u
     world.given_to_two = Some(doubled.clone());
     // Orders that ended, with their drones still busy and their entries still there.
     let cancelled = given(&mut world, 5, 4.0);
-    world.kv.set(
-        &keys::delivery(&cancelled),
-        &world.delivery(&cancelled).cancel(world.now()).unwrap(),
-    );
+    world.kv.set(&keys::delivery(&cancelled), &world.delivery(&cancelled).cancel(world.now()).unwrap());
     let failed = given(&mut world, 6, 9.0);
-    world.kv.set(
-        &keys::delivery(&failed),
-        &world.delivery(&failed).fail(REASON_DRONE_LOST, world.now()).unwrap(),
-    );
+    world.kv.set(&keys::delivery(&failed), &world.delivery(&failed).fail(REASON_DRONE_LOST, world.now()).unwrap());
     for (number, id) in [(5, &cancelled), (6, &failed)] {
         world.edit_drone(number, |drone| *drone = drone.take(id).unwrap());
     }
@@ -198,10 +157,7 @@ async fn mend_everything(policy: Policy, crash: Option<(usize, CrashMode)>) -> u
         drone.current_delivery = None;
     });
     world.edit_drone(9, |drone| *drone = drone.take("0000-gone").unwrap());
-    let entry = OpenEntry {
-        id: "0000-old".to_owned(),
-        timestamp: world.now() - 61.0,
-    };
+    let entry = OpenEntry { id: "0000-old".to_owned(), timestamp: world.now() - 61.0 };
     world.kv.set(&keys::open(&entry.id), &entry);
     let (at, mode) = crash.unwrap_or((usize::MAX, CrashMode::Before));
     world.kv.crash_at(at, mode);
@@ -213,20 +169,12 @@ async fn mend_everything(policy: Policy, crash: Option<(usize, CrashMode)>) -> u
     };
     let open = [half, unknown, loaded, doubled, orphaned];
     let mended = |world: &World| {
-        let held: usize = world
-            .fleet()
-            .iter()
-            .filter(|drone| drone.current_delivery.is_some())
-            .count();
+        let held: usize = world.fleet().iter().filter(|drone| drone.current_delivery.is_some()).count();
         open.iter().all(|id| has_its_drone(world, id))
             && held == open.len()
             && world.kv.keys(keys::OPEN_PREFIX).len() == open.len()
     };
-    assert!(
-        world.until(15.0, mended).await,
-        "{policy:?} after {crash:?}: {:#?}",
-        world.fleet()
-    );
+    assert!(world.until(15.0, mended).await, "{policy:?} after {crash:?}: {:#?}", world.fleet());
     let ops = world.kv.ops();
     world.given_to_two = None;
     world.km_per_step = 1.0;
@@ -253,22 +201,13 @@ async fn a_repair_survives_a_crash_at_any_operation() {
 #[tokio::test]
 async fn orphaned_entries_are_removed_unless_recent() {
     let mut world = World::new(1, rules());
-    let old = OpenEntry {
-        id: "0000-old".to_owned(),
-        timestamp: world.now() - 61.0,
-    };
-    let young = OpenEntry {
-        id: "0000-young".to_owned(),
-        timestamp: world.now() - 10.0,
-    };
+    let old = OpenEntry { id: "0000-old".to_owned(), timestamp: world.now() - 61.0 };
+    let young = OpenEntry { id: "0000-young".to_owned(), timestamp: world.now() - 10.0 };
     world.kv.set(&keys::open(&old.id), &old);
     world.kv.set(&keys::open(&young.id), &young);
     world.kv.set(&keys::open("0000-damaged"), &json!("?"));
     world.until(2.0, |_| false).await;
-    assert_eq!(
-        world.kv.keys(keys::OPEN_PREFIX),
-        ["open:0000-damaged", "open:0000-young"]
-    );
+    assert_eq!(world.kv.keys(keys::OPEN_PREFIX), ["open:0000-damaged", "open:0000-young"]);
     world.until(70.0, |_| false).await;
     assert_eq!(world.kv.keys(keys::OPEN_PREFIX), Vec::<String>::new());
 }
@@ -276,22 +215,11 @@ async fn orphaned_entries_are_removed_unless_recent() {
 #[tokio::test]
 async fn unreadable_records_are_skipped() {
     let mut world = World::new(1, rules());
-    world
-        .kv
-        .set(&keys::drone("drone-9"), &json!({"id": "drone-9", "type": "rocket"}));
+    world.kv.set(&keys::drone("drone-9"), &json!({"id": "drone-9", "type": "rocket"}));
     world.kv.set(&keys::drone("drone-8"), &Drone::new(1, &world.zones));
     world.kv.set(keys::ZONES_CONFIG, &json!([]));
-    world.kv.set(
-        &keys::open("0000-odd"),
-        &OpenEntry {
-            id: "0000-odd".to_owned(),
-            timestamp: world.now(),
-        },
-    );
-    world.kv.set(
-        &keys::delivery("0000-odd"),
-        &json!({"id": "0000-odd", "weight": "heavy"}),
-    );
+    world.kv.set(&keys::open("0000-odd"), &OpenEntry { id: "0000-odd".to_owned(), timestamp: world.now() });
+    world.kv.set(&keys::delivery("0000-odd"), &json!({"id": "0000-odd", "weight": "heavy"}));
     let id = world.order(NEAR_A, NEAR_B, 1.0);
     assert!(world.until(60.0, delivered(&id)).await);
     assert!(world.kv.value("open:0000-odd").is_some());

@@ -73,10 +73,7 @@ async fn a_drone_under_way_takes_an_order() {
 #[tokio::test]
 async fn no_drone_shuttles_between_its_place_and_a_charger() {
     for (top_up_below_pct, battery_per_km) in [(80.0, 2.0), (90.0, 4.0), (0.0, 8.0)] {
-        let mut rules = Rules {
-            top_up_below_pct,
-            ..rules()
-        };
+        let mut rules = Rules { top_up_below_pct, ..rules() };
         rules.energy.battery_per_km = battery_per_km;
         let mut flights = Simulation::new(city(1, rules), REPORT_SEC);
         let drone = settled(&mut flights).await.remove(0);
@@ -95,11 +92,7 @@ async fn no_drone_waits_in_a_zone() {
 async fn a_new_zone_over_the_place_or_the_drone_ends_the_flight() {
     for covers_drone in [false, true] {
         let (mut flights, place) = under_way().await;
-        let middle = if covers_drone {
-            flights.world.drone(1).pos
-        } else {
-            place
-        };
+        let middle = if covers_drone { flights.world.drone(1).pos } else { place };
         flights.world.draw(&square_around(middle, 0.007));
         settled(&mut flights).await;
     }

@@ -21,17 +21,12 @@ use crate::support::{CrashMode, NEAR_A, NEAR_B, STEP_SEC, World, autoscale, deli
 fn store(world: &World, order: &Delivery) {
     world.kv.set(&keys::delivery(&order.id), order);
     let (id, timestamp) = (order.id.clone(), order.timestamp);
-    let entry = AssignmentRequest::of(order)
-        .unwrap()
-        .announced_in(OpenEntry { id, timestamp });
+    let entry = AssignmentRequest::of(order).unwrap().announced_in(OpenEntry { id, timestamp });
     world.kv.set(&keys::open(&order.id), &entry);
 }
 
 fn request(world: &World, id: &str, drone: &str) {
-    store(
-        world,
-        &AssignmentRequest::make(&world.delivery(id), drone, world.now()).unwrap(),
-    );
+    store(world, &AssignmentRequest::make(&world.delivery(id), drone, world.now()).unwrap());
 }
 
 fn withdraw(world: &World, id: &str) {
@@ -130,18 +125,10 @@ async fn the_named_drone_is_woken_and_charges_for_its_order() {
 #[tokio::test]
 async fn an_impossible_request_is_rejected_with_its_reason_and_the_order_is_assigned_automatically() {
     let cases = [
-        (
-            "drone-1",
-            WrongClass,
-            "drone-1 is light, and the parcel needs a medium drone",
-        ),
+        ("drone-1", WrongClass, "drone-1 is light, and the parcel needs a medium drone"),
         ("drone-3", DroneUnavailable, "drone-3 is out of service"),
         ("drone-9", DroneUnavailable, "drone-9 has no valid record"),
-        (
-            "drone-5",
-            OutOfRange,
-            "drone-5 cannot fly it safely, even after charging",
-        ),
+        ("drone-5", OutOfRange, "drone-5 cannot fly it safely, even after charging"),
     ];
     for (drone, reason, detail) in cases {
         let mut world = World::under(Policy::Optimal, 5, rules());
@@ -154,10 +141,7 @@ async fn an_impossible_request_is_rejected_with_its_reason_and_the_order_is_assi
         request(&world, &id, drone);
         delivered_by(&mut world, &id, "drone-2").await;
         let outcome = outcome(&world, &id);
-        assert_eq!(
-            (outcome.reason, outcome.detail.as_deref()),
-            (Some(reason), Some(detail))
-        );
+        assert_eq!((outcome.reason, outcome.detail.as_deref()), (Some(reason), Some(detail)));
     }
 }
 
@@ -199,38 +183,20 @@ async fn a_drone_that_is_unavailable_or_of_another_class_is_rejected() {
             DroneUnavailable,
             "is stranded",
         ),
-        (
-            |drone| *drone = drone.with_old_parcel(Some("x")),
-            DroneUnavailable,
-            "has a fault",
-        ),
-        (
-            |drone| *drone = drone.recalled(None, 1.0),
-            DroneUnavailable,
-            "is recalled",
-        ),
-        (
-            |drone| drone.status = DroneStatus::Inactive,
-            DroneUnavailable,
-            "DRONE_POOL_MAX",
-        ),
+        (|drone| *drone = drone.with_old_parcel(Some("x")), DroneUnavailable, "has a fault"),
+        (|drone| *drone = drone.recalled(None, 1.0), DroneUnavailable, "is recalled"),
+        (|drone| drone.status = DroneStatus::Inactive, DroneUnavailable, "DRONE_POOL_MAX"),
         (|drone| drone.kind = DroneType::Heavy, WrongClass, "under POLICY=greedy"),
     ];
     for (edit, reason, words) in cases {
         let mut world = manual(Policy::Greedy);
-        world.rules.autoscale = Some(Autoscale {
-            pool_max: 3,
-            ..autoscale(3)
-        });
+        world.rules.autoscale = Some(Autoscale { pool_max: 3, ..autoscale(3) });
         world.restart();
         world.edit_drone(4, edit);
         let id = requested(&mut world, "drone-4");
         world.step().await;
         let outcome = outcome(&world, &id);
-        assert!(
-            outcome.reason == Some(reason) && outcome.detail.as_ref().unwrap().contains(words),
-            "{outcome:?}"
-        );
+        assert!(outcome.reason == Some(reason) && outcome.detail.as_ref().unwrap().contains(words), "{outcome:?}");
     }
 }
 
@@ -242,11 +208,8 @@ async fn a_request_waits_and_says_why_while_its_drone_charges_or_a_zone_is_in_th
     let id = requested(&mut world, "drone-1");
     waits_for(&mut world, &id, "the requested drone has to charge first").await;
     let corners = [(-1.0, -1.0), (-1.0, 1.0), (1.0, 1.0), (1.0, -1.0)];
-    let mut zone = NoFlyZone::new(
-        corners
-            .map(|(y, x)| Point::new(NEAR_B.lat + y / 200.0, NEAR_B.lon + x / 200.0))
-            .into(),
-    );
+    let mut zone =
+        NoFlyZone::new(corners.map(|(y, x)| Point::new(NEAR_B.lat + y / 200.0, NEAR_B.lon + x / 200.0)).into());
     zone.valid = serde_json::from_value(json!([{"from": world.now() - 1.0, "until": world.now() + 600.0}])).unwrap();
     world.zones.no_fly = NoFly::new(vec![zone]).unwrap();
     world.kv.set(keys::ZONES_CONFIG, &world.zones);
@@ -259,13 +222,7 @@ async fn a_request_is_checked_at_the_time_of_its_order() {
     let mut world = manual(Policy::Optimal);
     let id = world.order(NEAR_A, NEAR_B, 5.0);
     let not_before = Some(world.now() + 7_200.0);
-    world.kv.set(
-        &keys::delivery(&id),
-        &Delivery {
-            not_before,
-            ..world.delivery(&id)
-        },
-    );
+    world.kv.set(&keys::delivery(&id), &Delivery { not_before, ..world.delivery(&id) });
     request(&world, &id, "drone-2");
     world.edit_drone(2, |drone| *drone = drone.taken_out(None, 1.0));
     pass(&mut world, 7_000.0).await;
@@ -285,14 +242,8 @@ async fn only_an_order_without_a_request_is_swapped_to_a_nearer_drone() {
         if is_requested {
             request(&world, &id, "drone-4");
         }
-        assert!(
-            world
-                .until(30.0, |world| world.status(&id) == DeliveryStatus::InFlight)
-                .await
-        );
-        world.edit_drone(1, |drone| {
-            (drone.out_of_service, drone.pos) = (None, Point::new(41.901, 12.47))
-        });
+        assert!(world.until(30.0, |world| world.status(&id) == DeliveryStatus::InFlight).await);
+        world.edit_drone(1, |drone| (drone.out_of_service, drone.pos) = (None, Point::new(41.901, 12.47)));
         let is_swapped = world.until(3.0, |world| world.delivery(&id).swaps > 0).await;
         assert_eq!(is_swapped, !is_requested);
     }
@@ -305,19 +256,12 @@ async fn changes_of_the_drone_do_not_count_as_flights_that_ran_low() {
     let id = world.order(Point::new(41.90, 12.47), NEAR_B, 1.0);
     for drone in ["drone-1", "drone-4"].repeat(PICKUP_ATTEMPTS_MAX) {
         request(&world, &id, drone);
-        assert!(
-            world
-                .until(30.0, |world| outcome(world, &id).state == AssignmentState::Assigned)
-                .await
-        );
+        assert!(world.until(30.0, |world| outcome(world, &id).state == AssignmentState::Assigned).await);
     }
     in_flight(&mut world, &id).await;
     world.edit_drone(4, |drone| drone.battery = 15.0);
     assert!(world.until(5.0, |world| !world.status(&id).has_drone()).await);
-    assert_eq!(
-        (aborted_pickups(&world.delivery(&id)), outcome(&world, &id).state),
-        (1, AssignmentState::Waiting)
-    );
+    assert_eq!((aborted_pickups(&world.delivery(&id)), outcome(&world, &id).state), (1, AssignmentState::Waiting));
     delivered_by(&mut world, &id, "drone-4").await;
 }
 
@@ -356,11 +300,7 @@ async fn orders_that_wait_for_a_requested_drone_wake_no_other() {
     for _ in 0..5 {
         requested(&mut world, "drone-1");
     }
-    assert!(
-        !world
-            .until(3.0, |world| world.drone(4).status != DroneStatus::Inactive)
-            .await
-    );
+    assert!(!world.until(3.0, |world| world.drone(4).status != DroneStatus::Inactive).await);
 }
 
 #[tokio::test]

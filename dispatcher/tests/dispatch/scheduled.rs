@@ -12,10 +12,7 @@ use crate::support::{NEAR_A, NEAR_B, World, autoscale, delivered, rules};
 /// Places an order that is due in so many seconds.
 fn order_in(world: &mut World, sec: f64, destination: Point) -> String {
     let id = world.order(NEAR_A, destination, 1.0);
-    let record = Delivery {
-        not_before: Some(world.now() + sec),
-        ..world.delivery(&id)
-    };
+    let record = Delivery { not_before: Some(world.now() + sec), ..world.delivery(&id) };
     world.kv.set(&keys::delivery(&id), &record);
     id
 }
@@ -75,9 +72,7 @@ async fn an_impossible_order_fails_at_once_and_a_cancelled_one_is_forgotten() {
     let record = world.delivery(&cancelled).cancel(world.now()).unwrap();
     world.kv.set(&keys::delivery(&cancelled), &record);
     let deleted = vec![kv_client::op::delete(keys::open(&cancelled))];
-    dispatcher::store::Store::batch(&*world.kv, deleted, false)
-        .await
-        .unwrap();
+    dispatcher::store::Store::batch(&*world.kv, deleted, false).await.unwrap();
     assert!(world.until(2.0, |world| !world.engine.has_queued(&cancelled)).await);
 }
 

@@ -16,11 +16,7 @@ async fn a_single_drone_with_an_empty_battery_charges_for_the_order_and_flies_it
         world.edit_drone(1, |drone| drone.battery = 40.0);
         let id = world.order(NORTH_WEST, SOUTH_EAST, 1.0);
         world.step().await;
-        assert_eq!(
-            world.drone(1).status,
-            DroneStatus::Charging,
-            "at once, not after five orders"
-        );
+        assert_eq!(world.drone(1).status, DroneStatus::Charging, "at once, not after five orders");
         assert!(world.until(120.0, delivered(&id)).await);
     }
 }
@@ -87,11 +83,7 @@ async fn an_order_does_not_wait_beside_a_parked_drone() {
         for _ in 0..6 {
             let id = world.order(NEAR_A, NEAR_B, 1.0);
             world.step().await;
-            assert!(
-                world
-                    .until(patience_sec, |world| world.status(&id) != DeliveryStatus::Pending)
-                    .await
-            );
+            assert!(world.until(patience_sec, |world| world.status(&id) != DeliveryStatus::Pending).await);
         }
     }
 }

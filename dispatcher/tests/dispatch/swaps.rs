@@ -53,31 +53,15 @@ async fn goes_over(crash: Option<(usize, CrashMode)>) -> usize {
     if crash.is_none() {
         let (record, left) = (world.delivery(&id), world.drone(1).pos);
         assert_eq!((record.swaps, world.kv.locks_held()), (1, 0));
-        let drones: Vec<_> = (record.history.iter())
-            .map(|entry| (entry.status.name(), entry.drone_id.as_deref()))
-            .collect();
+        let drones: Vec<_> =
+            (record.history.iter()).map(|entry| (entry.status.name(), entry.drone_id.as_deref())).collect();
         let (one, four) = (Some("drone-1"), Some("drone-4"));
         assert_eq!(
             drones,
-            [
-                ("pending", None),
-                ("assigned", one),
-                ("in_flight", one),
-                ("pending", None),
-                ("assigned", four)
-            ]
+            [("pending", None), ("assigned", one), ("in_flight", one), ("pending", None), ("assigned", four)]
         );
-        assert_eq!(
-            record.assigned_at,
-            Some(record.history[1].at),
-            "it has been provided for since"
-        );
-        let told = [
-            "delivery_assigned",
-            "delivery_in_flight",
-            "delivery_pending",
-            "delivery_assigned",
-        ];
+        assert_eq!(record.assigned_at, Some(record.history[1].at), "it has been provided for since");
+        let told = ["delivery_assigned", "delivery_in_flight", "delivery_pending", "delivery_assigned"];
         assert_eq!(world.message_kinds(&id), told);
         world.until(2.0, |_| false).await;
         assert_eq!(world.drone(1).pos, left, "it flies there no more");
@@ -109,16 +93,8 @@ fn crossing() -> (World, [String; 2]) {
     let south = Point::new(SOUTH.lat + 0.02, SOUTH.lon);
     let north = Point::new(NEAR_A.lat - 0.02, NEAR_A.lon);
     for (number, pos, id) in [(1, south, &ids[0]), (4, north, &ids[1])] {
-        world.edit_drone(number, |drone| {
-            *drone = Drone {
-                pos,
-                ..drone.take(id).unwrap()
-            }
-        });
-        let assigned = world
-            .delivery(id)
-            .assign(&format!("drone-{number}"), world.now())
-            .unwrap();
+        world.edit_drone(number, |drone| *drone = Drone { pos, ..drone.take(id).unwrap() });
+        let assigned = world.delivery(id).assign(&format!("drone-{number}"), world.now()).unwrap();
         world.kv.set(&keys::delivery(id), &assigned);
     }
     for number in [2, 3] {
@@ -157,11 +133,7 @@ async fn a_half_failed_exchange_is_undone_and_counts_as_no_swap() {
     let (mut world, [a, b]) = crossing();
     world.kv.hold_lock(&keys::delivery_lock(&b), 1.0);
     world.step().await;
-    assert!(
-        has(&world, "drone-1", &a) && has(&world, "drone-4", &b),
-        "{:?}",
-        world.fleet()
-    );
+    assert!(has(&world, "drone-1", &a) && has(&world, "drone-4", &b), "{:?}", world.fleet());
     let swaps = [&a, &b].map(|id| world.delivery(id).swaps);
     assert_eq!(swaps, [0, 0]);
     let exchanged = |world: &World| has(world, "drone-4", &a) && has(world, "drone-1", &b);
@@ -250,17 +222,9 @@ async fn a_drone_that_arrives_at_any_moment_of_a_swap_keeps_its_order() {
     while let Some((before, after)) = race(at, Interruption::Arrival).await {
         if before.drone_id.as_deref() == Some("drone-1") {
             // Whatever else was written, drone-1 still has the order.
-            assert_eq!(
-                (after.drone_id.as_deref(), after.swaps),
-                (Some("drone-1"), 0),
-                "call {at}"
-            );
+            assert_eq!((after.drone_id.as_deref(), after.swaps), (Some("drone-1"), 0), "call {at}");
             assert!(after.history.starts_with(&before.history), "call {at}");
-            restored += usize::from(
-                after.history[1..]
-                    .iter()
-                    .any(|step| step.status == DeliveryStatus::Pending),
-            );
+            restored += usize::from(after.history[1..].iter().any(|step| step.status == DeliveryStatus::Pending));
             kept += 1;
         }
         at += 1;
@@ -281,10 +245,7 @@ async fn two_dispatchers_swap_without_harm_and_never_too_often() {
         if round < 900 && round % 12 == 0 {
             let spread = |step: f64| (f64::from(round) * step).fract();
             let place = |shift: f64| {
-                Point::new(
-                    41.82 + 0.14 * spread(0.754_877_666 + shift),
-                    12.39 + 0.19 * spread(0.569_840_291 + shift),
-                )
+                Point::new(41.82 + 0.14 * spread(0.754_877_666 + shift), 12.39 + 0.19 * spread(0.569_840_291 + shift))
             };
             ids.push(world.order(place(0.0), place(0.1), 0.5 + 9.0 * spread(0.382)));
         }
@@ -294,19 +255,12 @@ async fn two_dispatchers_swap_without_harm_and_never_too_often() {
         b.unwrap();
         world.check();
     }
-    assert!(
-        world
-            .until(600.0, |world| world.kv.keys(keys::OPEN_PREFIX).is_empty())
-            .await
-    );
+    assert!(world.until(600.0, |world| world.kv.keys(keys::OPEN_PREFIX).is_empty()).await);
     world.until(5.0, |_| false).await;
     world.check_at_rest();
     let swaps: Vec<u32> = ids.iter().map(|id| world.delivery(id).swaps).collect();
     assert!(ids.iter().all(|id| delivered(id)(&world)));
-    assert!(
-        swaps.iter().any(|count| *count > 0) && swaps.iter().all(|count| *count <= 3),
-        "{swaps:?}"
-    );
+    assert!(swaps.iter().any(|count| *count > 0) && swaps.iter().all(|count| *count <= 3), "{swaps:?}");
 }
 
 /// Seconds from killing a dispatcher at operation `at` of a swap until the order has exactly one drone again. `None` if the swap ends
@@ -323,9 +277,8 @@ async fn made_good(at: usize, mode: CrashMode) -> Option<f64> {
     let killed_at = world.now();
     let settled = |world: &World| {
         let fleet = world.fleet().into_iter();
-        let holders: Vec<String> = (fleet.filter(|drone| drone.current_delivery.as_ref() == Some(&id)))
-            .map(|drone| drone.id)
-            .collect();
+        let holders: Vec<String> =
+            (fleet.filter(|drone| drone.current_delivery.as_ref() == Some(&id))).map(|drone| drone.id).collect();
         let record = world.delivery(&id);
         record.status.has_drone() && holders == record.drone_id.into_iter().collect::<Vec<_>>()
     };

@@ -26,12 +26,7 @@ fn north_of(place: Point, km: f64) -> Point {
 /// All drones stand at the southern depot.
 fn two_depots(drones: u32) -> World {
     let mut world = World::under(Policy::Optimal, drones, rules());
-    let bounds = Bounds {
-        lat_min: 41.0,
-        lat_max: 41.96,
-        lon_min: 12.3,
-        lon_max: 12.7,
-    };
+    let bounds = Bounds { lat_min: 41.0, lat_max: 41.96, lon_min: 12.3, lon_max: 12.7 };
     world.zones = ZonesConfig::build(bounds, 2, 1).unwrap();
     world.kv.set(keys::ZONES_CONFIG, &world.zones);
     for number in 1..=drones {
@@ -45,11 +40,7 @@ fn short_order(world: &mut World, depot: Point, weight: f64) -> String {
 }
 
 fn prioritise(world: &World, id: &str, priority: Priority, deadline: Option<f64>) {
-    let record = Delivery {
-        priority: Some(priority),
-        deadline,
-        ..world.delivery(id)
-    };
+    let record = Delivery { priority: Some(priority), deadline, ..world.delivery(id) };
     world.kv.set(&keys::delivery(id), &record);
 }
 
@@ -104,16 +95,9 @@ fn check_promise(world: &World) -> Result<(), String> {
     let (unused, mut busy): (Vec<_>, Vec<_>) = fleet.into_iter().map(awake).partition(Drone::is_available);
     busy.retain(|drone| drone.status.is_active());
     let (mut choices, mut owners) = (Vec::new(), vec![None; busy.len()]);
-    for order in world
-        .kv
-        .open_deliveries()
-        .iter()
-        .filter(|order| order.status == DeliveryStatus::Pending)
-    {
+    for order in world.kv.open_deliveries().iter().filter(|order| order.status == DeliveryStatus::Pending) {
         let arrival = |drone: &Drone| arrival_min(world, drone, order.origin);
-        let fit = unused
-            .iter()
-            .filter(|drone| fitness(drone, order, world.now(), &world.zones, rules).is_ok());
+        let fit = unused.iter().filter(|drone| fitness(drone, order, world.now(), &world.zones, rules).is_ok());
         let Some(best) = fit.min_by(|a, b| arrival(a).total_cmp(&arrival(b))) else {
             continue;
         };
@@ -132,18 +116,12 @@ async fn run_seed(seed: u64, drones: u32, orders: u32, scan_limit: usize) -> Res
     let rng = &mut StdRng::seed_from_u64(seed);
     let place = |rng: &mut StdRng| {
         let depot = if rng.random_bool(0.8) { SOUTH } else { NORTH };
-        Point::new(
-            depot.lat + rng.random_range(-0.05..0.05),
-            depot.lon + rng.random_range(-0.05..0.05),
-        )
+        Point::new(depot.lat + rng.random_range(-0.05..0.05), depot.lon + rng.random_range(-0.05..0.05))
     };
     let mut world = two_depots(drones);
     let scales = seed % 2 == 1;
     world.rules.pending_scan_limit = scan_limit;
-    world.rules.autoscale = scales.then_some(Autoscale {
-        pool_max: drones as usize,
-        ..autoscale(3)
-    });
+    world.rules.autoscale = scales.then_some(Autoscale { pool_max: drones as usize, ..autoscale(3) });
     world.restart();
     for number in 1..=drones {
         world.edit_drone(number, |drone| {
@@ -159,9 +137,7 @@ async fn run_seed(seed: u64, drones: u32, orders: u32, scan_limit: usize) -> Res
             let origin = origins[rng.random_range(0..origins.len())];
             let destination = north_of(origin, rng.random_range(-6.0..6.0));
             let id = world.order(origin, destination, [1.0, 1.0, 1.0, 5.0, 9.0][rng.random_range(0..5)]);
-            let deadline = rng
-                .random_bool(0.2)
-                .then(|| world.now() + rng.random_range(-50.0..150.0));
+            let deadline = rng.random_bool(0.2).then(|| world.now() + rng.random_range(-50.0..150.0));
             prioritise(&world, &id, Priority::ALL[rng.random_range(0..4)], deadline);
         }
         // Settling takes seconds without reports, and the promise does not cover a drone that is late with its heartbeat.
@@ -203,25 +179,16 @@ async fn drones_on_their_way_to_a_shop_do_not_hide_the_idle_ones() {
 
 #[tokio::test]
 async fn a_backlog_at_one_depot_does_not_hide_an_order_at_another() {
-    for (status, battery) in [
-        (DroneStatus::Idle, 100.0),
-        (DroneStatus::Idle, 50.0),
-        (DroneStatus::Inactive, 50.0),
-    ] {
+    for (status, battery) in [(DroneStatus::Idle, 100.0), (DroneStatus::Idle, 50.0), (DroneStatus::Inactive, 50.0)] {
         let mut world = two_depots(2);
         (world.rules.autoscale, world.charge_per_step) = (Some(autoscale(1)), 50.0);
         world.restart();
-        world.edit_drone(2, |drone| {
-            (drone.pos, drone.status, drone.battery) = (NORTH, status, battery)
-        });
+        world.edit_drone(2, |drone| (drone.pos, drone.status, drone.battery) = (NORTH, status, battery));
         for _ in 0..560 {
             short_order(&mut world, SOUTH, 1.0);
         }
         let id = world.order(NORTH, north_of(NORTH, 15.0), 1.0);
-        assert!(
-            world.until(3.0, |world| world.status(&id).has_drone()).await,
-            "{status:?} at {battery}%"
-        );
+        assert!(world.until(3.0, |world| world.status(&id).has_drone()).await, "{status:?} at {battery}%");
     }
 }
 
@@ -230,9 +197,7 @@ async fn orders_beyond_the_mirror_are_flown_or_say_why_not() {
     let mut world = two_depots(1);
     world.rules.pending_scan_limit = 1_000;
     world.restart();
-    let heavy: Vec<_> = (0..MIRROR_ORDERS_MAX + 100)
-        .map(|_| short_order(&mut world, SOUTH, 9.0))
-        .collect();
+    let heavy: Vec<_> = (0..MIRROR_ORDERS_MAX + 100).map(|_| short_order(&mut world, SOUTH, 9.0)).collect();
     let [normal, critical] = [(); 2].map(|()| short_order(&mut world, SOUTH, 1.0));
     prioritise(&world, &critical, Priority::Critical, None);
     for _ in 0..11 {
@@ -247,9 +212,7 @@ async fn orders_beyond_the_mirror_are_flown_or_say_why_not() {
 #[tokio::test]
 async fn orders_beyond_the_forecast_say_why_they_wait() {
     let mut world = two_depots(1);
-    let ids: Vec<_> = (0..OUTLOOK_ORDERS_MAX + 10)
-        .map(|_| short_order(&mut world, SOUTH, 9.0))
-        .collect();
+    let ids: Vec<_> = (0..OUTLOOK_ORDERS_MAX + 10).map(|_| short_order(&mut world, SOUTH, 9.0)).collect();
     for _ in 0..12 {
         round(&mut world, 2.1).await;
     }
@@ -260,10 +223,7 @@ async fn orders_beyond_the_forecast_say_why_they_wait() {
 async fn heavier_drones_wake_for_light_orders_up_to_the_pool_size() {
     for (pool_max, flown) in [(18, 14), (10, 10)] {
         let mut world = two_depots(18);
-        world.rules.autoscale = Some(Autoscale {
-            pool_max,
-            ..autoscale(4)
-        });
+        world.rules.autoscale = Some(Autoscale { pool_max, ..autoscale(4) });
         world.restart();
         for number in 1..=18 {
             world.edit_drone(number, |drone| drone.status = DroneStatus::Inactive);
@@ -290,11 +250,7 @@ async fn drones_charge_for_critical_orders_before_they_fly_low_ones() {
             prioritise(&world, &id, Priority::Critical, None);
             critical.push(id);
         }
-        assert!(
-            world
-                .until(4.0, |world| critical.iter().all(|id| world.status(id).has_drone()))
-                .await
-        );
+        assert!(world.until(4.0, |world| critical.iter().all(|id| world.status(id).has_drone())).await);
         assert!(low.iter().all(|id| world.status(id) == DeliveryStatus::Pending));
     }
 }

@@ -25,12 +25,7 @@ struct CountingKv {
 impl CountingKv {
     fn count(&self, name: &str, key: &str) {
         let prefix = key.split_inclusive(':').next().unwrap();
-        *self
-            .counts
-            .lock()
-            .unwrap()
-            .entry(format!("{name} {prefix}"))
-            .or_default() += 1;
+        *self.counts.lock().unwrap().entry(format!("{name} {prefix}")).or_default() += 1;
     }
 }
 
@@ -53,13 +48,8 @@ impl Store for CountingKv {
 /// The work of [`STEPS`] rounds with so many orders.
 async fn work(orders: usize, takes_locks: bool) -> Counts {
     let mut world = World::under(Policy::Optimal, 18, rules());
-    let kv = Arc::new(CountingKv {
-        kv: Arc::clone(&world.kv) as Arc<dyn Store>,
-        counts: Mutex::default(),
-    });
-    world.engine = world
-        .engine_over(Arc::clone(&kv) as Arc<dyn Store>)
-        .locking(takes_locks);
+    let kv = Arc::new(CountingKv { kv: Arc::clone(&world.kv) as Arc<dyn Store>, counts: Mutex::default() });
+    world.engine = world.engine_over(Arc::clone(&kv) as Arc<dyn Store>).locking(takes_locks);
     world.until(5.0, |_| false).await;
     kv.counts.lock().unwrap().clear();
     for _ in 0..orders {
@@ -78,9 +68,7 @@ async fn work(orders: usize, takes_locks: bool) -> Counts {
 
 /// What `counts` has more than `base`.
 fn beyond<'a>(counts: &'a Counts, base: &Counts) -> Vec<(&'a str, usize)> {
-    let added = counts
-        .iter()
-        .map(|(name, count)| (name.as_str(), count - base.get(name).unwrap_or(&0)));
+    let added = counts.iter().map(|(name, count)| (name.as_str(), count - base.get(name).unwrap_or(&0)));
     added.filter(|(_, count)| *count > 0).collect()
 }
 
@@ -112,11 +100,6 @@ async fn a_delivered_order() {
         ("publish delivery_picked_up", 1),
     ];
     assert_eq!(beyond(&unlocked, &idle), expected);
-    let locks = [
-        ("lock delivery:", 1),
-        ("lock drone:", 1),
-        ("unlock delivery:", 1),
-        ("unlock drone:", 1),
-    ];
+    let locks = [("lock delivery:", 1), ("lock drone:", 1), ("unlock delivery:", 1), ("unlock drone:", 1)];
     assert_eq!(beyond(&locked, &unlocked), locks);
 }

@@ -111,15 +111,9 @@ mod tests {
             let settings = TenantSettings::defaults(tenant.into());
             (0..1_000).filter(|_| admission.count(&settings, at).is_ok()).count()
         };
-        assert_eq!(
-            ["a", "b", DEFAULT_TENANT].map(|tenant| passed(tenant, now)),
-            [200, 200, 1_000]
-        );
+        assert_eq!(["a", "b", DEFAULT_TENANT].map(|tenant| passed(tenant, now)), [200, 200, 1_000]);
         let error = admission.count(&TenantSettings::defaults("a".into()), now).unwrap_err();
-        assert_eq!(
-            error.detail,
-            "more than 200 requests at once, or 1000 a minute; try again after 1 s"
-        );
+        assert_eq!(error.detail, "more than 200 requests at once, or 1000 a minute; try again after 1 s");
         assert_eq!(passed("a", now + Duration::from_secs(60)), 200);
     }
 }

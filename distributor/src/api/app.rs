@@ -102,8 +102,7 @@ impl App {
         let direct: BTreeSet<_> = targets.iter().filter_map(DirectAddress::of_target).cold_collect();
         if !direct.is_empty() {
             let caller = caller.clone();
-            self.warn(warnings, move |cx| addresses::bypassed_masks(cx, &caller, &direct))
-                .await;
+            self.warn(warnings, move |cx| addresses::bypassed_masks(cx, &caller, &direct)).await;
         }
     }
 
@@ -124,11 +123,7 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self> {
         let Ok(principal) = Principal::from_request_parts(parts, state).await;
-        let creator = if principal.is_customer() {
-            Creator::Customer
-        } else {
-            Creator::Staff
-        };
+        let creator = if principal.is_customer() { Creator::Customer } else { Creator::Staff };
         Ok(Self {
             tenant: principal.tenant.as_str().into(),
             creator,

@@ -50,16 +50,10 @@ pub(super) fn routes() -> [AppRoute; 9] {
             .errors(&[404, 409]),
         put("/destinations/{id}", Right::ChangeOwn, change)
             .effect(Effect::Route)
-            .doc(
-                "changeDestination",
-                "Change some fields of a destination; `headers` replaces all headers",
-            )
+            .doc("changeDestination", "Change some fields of a destination; `headers` replaces all headers")
             .errors(&[404, 409]),
         delete("/destinations/{id}", Right::ChangeOwn, remove)
-            .doc(
-                "deleteDestination",
-                "Delete a destination that no rule or subscription names",
-            )
+            .doc("deleteDestination", "Delete a destination that no rule or subscription names")
             .errors(&[404, 409]),
         post("/destinations/{id}/replay", Right::ChangeOwn, replay)
             .effect(Effect::Bulk)
@@ -71,10 +65,7 @@ pub(super) fn routes() -> [AppRoute; 9] {
             .errors(&[404]),
         get("/distribution/without-creator", Right::View, without_creator)
             .doc("listWithoutCreator", "List what was stored without a creator")
-            .returns(
-                200,
-                "The rows of the key's tenant; for the tenant `default` those of all tenants",
-            ),
+            .returns(200, "The rows of the key's tenant; for the tenant `default` those of all tenants"),
     ]
 }
 
@@ -90,12 +81,7 @@ async fn register(
     }
     let destination = Destination::new(fields, &caller, &app.channels, vault, now)?;
     let data_types = app.tenants.data_type_names(&caller.tenant);
-    warnings::of_destination(
-        &destination,
-        &vault.open(&destination.configuration)?,
-        &data_types,
-        &warnings,
-    );
+    warnings::of_destination(&destination, &vault.open(&destination.configuration)?, &data_types, &warnings);
     let (reader, new) = (caller.creator, destination.clone());
     let registered = Arc::clone(&app).write_subscribers(move |cx| {
         save_destination(cx, &destination, AuditAction::Register)?;
@@ -103,8 +89,7 @@ async fn register(
         destination.with_secret(cx.vault)
     });
     let registered = registered.await?;
-    app.warn(&warnings, move |cx| expected::warnings_of_destination(cx, reader, &new))
-        .await;
+    app.warn(&warnings, move |cx| expected::warnings_of_destination(cx, reader, &new)).await;
     Ok(Created(registered))
 }
 
@@ -137,17 +122,9 @@ async fn change(
     warnings: Warnings,
     EditedDestination(mut change, copies): EditedDestination,
 ) -> Result<Json<DestinationDetails>> {
-    let update = if method == Method::PATCH {
-        Update::Patch
-    } else {
-        Update::Put
-    };
+    let update = if method == Method::PATCH { Update::Patch } else { Update::Put };
     // An empty `transform_config` removes the mapping. One that has only misspelt fields must not.
-    if warnings
-        .unknown_paths()
-        .iter()
-        .any(|path| path.starts_with("transform_config."))
-    {
+    if warnings.unknown_paths().iter().any(|path| path.starts_with("transform_config.")) {
         let given = &mut change.fields.transform_config;
         given.take_if(|given| {
             given.field_mapping.is_none() && given.template.is_none() && given.masked_fields.is_none()
@@ -161,17 +138,12 @@ async fn change(
     let reader = caller.creator;
     let changed = Arc::clone(&app).write_subscribers(move |cx| {
         let (old, new) = change_destination(cx, &caller, &id, change.clone(), update, &channels)?;
-        Ok((
-            old.summary(&caller, cx.vault),
-            new.clone(),
-            details_of(cx, new, &caller)?,
-        ))
+        Ok((old.summary(&caller, cx.vault), new.clone(), details_of(cx, new, &caller)?))
     });
     let (old, new, details) = changed.await?;
     warnings::of_destination(&new, &vault.open(&new.configuration)?, &data_types, &warnings);
     copies.warn_if_edited([&old, &details.summary], &warnings);
-    app.warn(&warnings, move |cx| expected::warnings_of_destination(cx, reader, &new))
-        .await;
+    app.warn(&warnings, move |cx| expected::warnings_of_destination(cx, reader, &new)).await;
     Ok(Json(details))
 }
 
@@ -189,16 +161,11 @@ async fn list(
     caller: Caller,
     Query(query): Query<DestinationQuery>,
 ) -> Result<Json<DestinationList>> {
-    let common = ListQuery {
-        all_tenants: query.all_tenants,
-        tenant: query.tenant,
-        limit: query.limit,
-        offset: query.offset,
-    };
+    let common =
+        ListQuery { all_tenants: query.all_tenants, tenant: query.tenant, limit: query.limit, offset: query.offset };
     let (selection, status, protocol) = (Selection::new(&caller, common)?, query.status, query.protocol);
-    let listed = app
-        .storage
-        .read(move |cx| catalog::destinations(cx.tx, cx.vault, &caller, &selection, status, protocol));
+    let listed =
+        app.storage.read(move |cx| catalog::destinations(cx.tx, cx.vault, &caller, &selection, status, protocol));
     Ok(Json(listed.await?))
 }
 
@@ -211,32 +178,19 @@ async fn replay(
 ) -> Result<Json<Replayed>> {
     let period = period(("from", Some(&failed.from)), ("to", failed.to.as_deref()))?;
     let channels = app.channels.clone();
-    let replay = app
-        .storage
-        .write(move |cx| control::replay_destination(cx, &caller, &channels, &id, &period));
+    let replay = app.storage.write(move |cx| control::replay_destination(cx, &caller, &channels, &id, &period));
     Ok(replayed(&replay.await?, &warnings))
 }
 
 async fn test(State(app): AppState, caller: Caller, Path(id): Path<DestinationId>) -> Result<Json<AcceptedTest>> {
     app.require_room()?;
     let (reader, of) = (caller.clone(), id.clone());
-    let sample = app
-        .storage
-        .read(move |cx| expected::sample_for(cx, &reader, &of))
-        .await?;
-    let distribution_id = app
-        .storage
-        .write(move |cx| control::send_test(cx, &caller, &id, sample.as_ref()))
-        .await?;
-    Ok(Json(AcceptedTest {
-        tracking_url: distribution_id.tracking_url(),
-        distribution_id,
-    }))
+    let sample = app.storage.read(move |cx| expected::sample_for(cx, &reader, &of)).await?;
+    let distribution_id = app.storage.write(move |cx| control::send_test(cx, &caller, &id, sample.as_ref())).await?;
+    Ok(Json(AcceptedTest { tracking_url: distribution_id.tracking_url(), distribution_id }))
 }
 
 async fn without_creator(State(app): AppState, caller: Caller) -> Result<Json<WithoutCreator>> {
-    let rows = app
-        .storage
-        .read(move |cx| Ok(creators::missing(cx.tx, &caller.tenant)?));
+    let rows = app.storage.read(move |cx| Ok(creators::missing(cx.tx, &caller.tenant)?));
     Ok(Json(rows.await?))
 }

@@ -53,10 +53,7 @@ async fn list(
     Query(query): Query<DistributionQuery>,
 ) -> Result<Json<DistributionList>> {
     let page = Page::new(query.limit, query.offset)?;
-    let period = period(
-        ("from_date", query.from_date.as_deref()),
-        ("to_date", query.to_date.as_deref()),
-    )?;
+    let period = period(("from_date", query.from_date.as_deref()), ("to_date", query.to_date.as_deref()))?;
     let status = query.status.as_deref().map(parse_status).transpose()?;
     let selection = Selection {
         statuses: status.map(DistributionStatus::name).into_iter().collect(),
@@ -64,9 +61,7 @@ async fn list(
         data_type: query.data_type,
         ..Selection::new(&caller, Kind::Distribution)
     };
-    let listed = app
-        .storage
-        .read(move |cx| Ok(listings::list(cx.tx, &selection, &period, page)?));
+    let listed = app.storage.read(move |cx| Ok(listings::list(cx.tx, &selection, &period, page)?));
     let (distributions, counts) = listed.await?;
     Ok(Json(DistributionList {
         pagination: Pagination::new(counts.total, page.limit, page.offset, distributions.len()),
@@ -88,27 +83,18 @@ fn parse_status(name: &str) -> error::Result<DistributionStatus> {
 }
 
 async fn audit_log(State(app): AppState, caller: Caller, Query(query): Query<AuditQuery>) -> Result<Json<AuditLog>> {
-    let period = period(
-        ("from_date", query.from_date.as_deref()),
-        ("to_date", query.to_date.as_deref()),
-    )?;
+    let period = period(("from_date", query.from_date.as_deref()), ("to_date", query.to_date.as_deref()))?;
     let page = Page::new(query.limit, query.offset)?;
-    let entries = app
-        .storage
-        .read(move |cx| Ok(audit::list(cx.tx, &caller.tenant, caller.creator, &period, page)?));
+    let entries = app.storage.read(move |cx| Ok(audit::list(cx.tx, &caller.tenant, caller.creator, &period, page)?));
     let entries = entries.await?;
     Ok(Json(AuditLog { entries }))
 }
 
 async fn stats(State(app): AppState, caller: Caller, Query(query): Query<StatsQuery>) -> Result<Json<Stats>> {
     let asked = query.hours.unwrap_or(HOURS_DEFAULT.into());
-    let hours = u32::try_from(asked)
-        .ok()
-        .filter(|hours| (1..=HOURS_MAX).contains(hours));
+    let hours = u32::try_from(asked).ok().filter(|hours| (1..=HOURS_MAX).contains(hours));
     let hours = hours.ok_or_else(|| Error::invalid("hours", format!("{asked}; expected 1 to {HOURS_MAX}")))?;
-    let stats = app
-        .storage
-        .read(move |cx| Ok(totals::stats(cx.tx, &caller, hours, cx.now)?));
+    let stats = app.storage.read(move |cx| Ok(totals::stats(cx.tx, &caller, hours, cx.now)?));
     Ok(Json(stats.await?))
 }
 
@@ -157,9 +143,7 @@ async fn replay(
     warnings: Warnings,
 ) -> Result<Json<Replayed>> {
     let channels = app.channels.clone();
-    let replay = app
-        .storage
-        .write(move |cx| control::replay_distribution(cx, &caller, &channels, &id));
+    let replay = app.storage.write(move |cx| control::replay_distribution(cx, &caller, &channels, &id));
     Ok(replayed(&replay.await?, &warnings))
 }
 
@@ -170,7 +154,5 @@ pub(super) fn replayed(replay: &Replay, warnings: &Warnings) -> Json<Replayed> {
     for obstacle in &replay.obstacles {
         warnings.add(format!("a delivery was not replayed: {obstacle}"));
     }
-    Json(Replayed {
-        replayed: replay.replayed,
-    })
+    Json(Replayed { replayed: replay.replayed })
 }

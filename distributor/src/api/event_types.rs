@@ -26,19 +26,13 @@ pub(super) fn routes() -> [AppRoute; 7] {
             .errors(&[404]),
         get("/data-types", Right::View, list).doc("listDataTypes", "List the registered data types"),
         post("/data-types", Right::Operate, register)
-            .doc(
-                "registerDataType",
-                "Register a data type, whose schema submissions must then meet",
-            )
+            .doc("registerDataType", "Register a data type, whose schema submissions must then meet")
             .errors(&[409]),
         of_one(get(NAMED, Right::View, show)).doc("getDataType", "Get a data type"),
         of_one(patch(NAMED, Right::Operate, change))
             .doc("changeDataType", "Change a data type's description or schema"),
         of_one(delete(NAMED, Right::Operate, remove))
-            .doc(
-                "deleteDataType",
-                "Delete a data type; its submissions are no longer checked",
-            )
+            .doc("deleteDataType", "Delete a data type; its submissions are no longer checked")
             .returns(200, "The data type as it was"),
     ]
 }
@@ -47,15 +41,10 @@ async fn catalogue(State(app): AppState, caller: Caller) -> Result<Json<EventTyp
     let mut event_types: Vec<EventType> = event_types::visible_to(caller.creator).map(EventType::from).collect();
     // Only staff submit, so the registered types are theirs.
     if !caller.creator.is_customer() {
-        let own = app
-            .storage
-            .read(move |cx| Ok(store::data_types::list(cx.tx, &caller.tenant)?));
+        let own = app.storage.read(move |cx| Ok(store::data_types::list(cx.tx, &caller.tenant)?));
         event_types.extend(own.await?.into_iter().map(registered));
     }
-    Ok(Json(EventTypeList {
-        event_types,
-        envelope_schema: event_types::envelope_schema(),
-    }))
+    Ok(Json(EventTypeList { event_types, envelope_schema: event_types::envelope_schema() }))
 }
 
 async fn event_type(State(app): AppState, caller: Caller, Path(name): Path<String>) -> Result<Json<EventType>> {
@@ -71,9 +60,7 @@ async fn event_type(State(app): AppState, caller: Caller, Path(name): Path<Strin
 }
 
 async fn list(State(app): AppState, caller: Caller) -> Result<Json<DataTypeList>> {
-    let own = app
-        .storage
-        .read(move |cx| Ok(store::data_types::list(cx.tx, &caller.tenant)?));
+    let own = app.storage.read(move |cx| Ok(store::data_types::list(cx.tx, &caller.tenant)?));
     Ok(Json(DataTypeList { data_types: own.await? }))
 }
 

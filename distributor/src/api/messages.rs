@@ -23,10 +23,7 @@ pub(super) fn routes() -> [AppRoute; 4] {
             .errors(&[404]),
         post("/messages/{webhook_id}/resend", Right::ChangeOwn, resend)
             .effect(Effect::Send)
-            .doc(
-                "resendMessage",
-                "Send a message that has ended again, with the same `webhook-id`",
-            )
+            .doc("resendMessage", "Send a message that has ended again, with the same `webhook-id`")
             .errors(&[404, 409]),
         post("/messages/{webhook_id}/cancel", Right::ChangeOwn, cancel)
             .doc("cancelMessage", "Cancel a message that waits, for its receiver alone")
@@ -36,10 +33,7 @@ pub(super) fn routes() -> [AppRoute; 4] {
 
 async fn list(State(app): AppState, caller: Caller, Query(query): Query<MessageQuery>) -> Result<Json<MessageList>> {
     let limit = Page::new(query.limit, None)?.rows();
-    let times = listed_part(&period(
-        ("from_date", query.from_date.as_deref()),
-        ("to_date", query.to_date.as_deref()),
-    )?);
+    let times = listed_part(&period(("from_date", query.from_date.as_deref()), ("to_date", query.to_date.as_deref()))?);
     let mut between = Position::at(times.start)..Position::at(times.end);
     if let Some(before) = &query.before {
         between.end = between.end.min(parse_cursor(before)?);
@@ -53,9 +47,7 @@ async fn list(State(app): AppState, caller: Caller, Query(query): Query<MessageQ
     let reference = query.reference;
     let listed = app.storage.read(move |cx| {
         let reference = reference.as_deref();
-        Ok(store::messages::list(
-            cx.tx, &selection, &between, reference, limit, cx.now,
-        )?)
+        Ok(store::messages::list(cx.tx, &selection, &between, reference, limit, cx.now)?)
     });
     Ok(Json(listed.await?))
 }
@@ -67,15 +59,11 @@ async fn open(State(app): AppState, caller: Caller, Path(id): Path<DeliveryId>) 
 
 async fn resend(State(app): AppState, caller: Caller, Path(id): Path<DeliveryId>) -> Result<Json<Message>> {
     let channels = app.channels.clone();
-    let message = app
-        .storage
-        .write(move |cx| operations::messages::resend(cx, &caller, &channels, &id));
+    let message = app.storage.write(move |cx| operations::messages::resend(cx, &caller, &channels, &id));
     message.await.map(Json)
 }
 
 async fn cancel(State(app): AppState, caller: Caller, Path(id): Path<DeliveryId>) -> Result<Json<Message>> {
-    let message = app
-        .storage
-        .write(move |cx| operations::messages::cancel(cx, &caller, &id));
+    let message = app.storage.write(move |cx| operations::messages::cancel(cx, &caller, &id));
     message.await.map(Json)
 }

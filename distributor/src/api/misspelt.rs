@@ -46,16 +46,10 @@ pub(super) const DESTINATIONS: LimitingField = LimitingField {
     synonyms: &["to", "target", "recipient", "receiver", "endpoint"],
     otherwise: "everybody who wants this data_type would get it",
 };
-pub(super) const CONDITIONS: LimitingField = LimitingField {
-    field: "conditions",
-    synonyms: FILTER_SYNONYMS,
-    otherwise: "the rule would apply to more events",
-};
-pub(super) const ENABLED: LimitingField = LimitingField {
-    field: "enabled",
-    synonyms: &["disabled", "isenabled"],
-    otherwise: "the rule would be enabled",
-};
+pub(super) const CONDITIONS: LimitingField =
+    LimitingField { field: "conditions", synonyms: FILTER_SYNONYMS, otherwise: "the rule would apply to more events" };
+pub(super) const ENABLED: LimitingField =
+    LimitingField { field: "enabled", synonyms: &["disabled", "isenabled"], otherwise: "the rule would be enabled" };
 pub(super) const FILTERS: LimitingField = LimitingField {
     field: "filters",
     synonyms: FILTER_SYNONYMS,
@@ -68,15 +62,7 @@ pub(super) const FILTER: LimitingField = LimitingField {
 };
 pub(super) const MASKED_FIELDS: LimitingField = LimitingField {
     field: "transform_config.masked_fields",
-    synonyms: &[
-        "mask",
-        "masked",
-        "masking",
-        "maskfield",
-        "redact",
-        "redactedfield",
-        "hiddenfield",
-    ],
+    synonyms: &["mask", "masked", "masking", "maskfield", "redact", "redactedfield", "hiddenfield"],
     otherwise: "the values would be sent unmasked",
 };
 pub(super) const TRANSFORM_CONFIG: LimitingField = LimitingField {
@@ -94,21 +80,12 @@ pub(super) const SCHEDULE: LimitingField = LimitingField {
     synonyms: &["cron"],
     otherwise: "the subscription would send in real time",
 };
-pub(super) const STATUS: LimitingField = LimitingField {
-    field: "status",
-    synonyms: &["paused"],
-    otherwise: "the subscription would be active",
-};
-pub(super) const REPORT_TYPES: LimitingField = LimitingField {
-    field: "report_types",
-    synonyms: FILTER_SYNONYMS,
-    otherwise: "the stream would have every type",
-};
-pub(super) const SUBSCRIPTION_ID: LimitingField = LimitingField {
-    field: "subscription_id",
-    synonyms: &[],
-    otherwise: "the stream would have everything",
-};
+pub(super) const STATUS: LimitingField =
+    LimitingField { field: "status", synonyms: &["paused"], otherwise: "the subscription would be active" };
+pub(super) const REPORT_TYPES: LimitingField =
+    LimitingField { field: "report_types", synonyms: FILTER_SYNONYMS, otherwise: "the stream would have every type" };
+pub(super) const SUBSCRIPTION_ID: LimitingField =
+    LimitingField { field: "subscription_id", synonyms: &[], otherwise: "the stream would have everything" };
 pub(super) const SUBSCRIPTION: LimitingField = LimitingField {
     field: "subscription_id",
     synonyms: &["subscription", "subscriber", "subscriberid", "targetsubscriber"],
@@ -186,10 +163,8 @@ pub(super) fn check_metadata(prefix: &str, metadata: &Metadata, warnings: &Warni
         }
         // `target` or `delivery` is no abbreviation here.
         if let Some(meant) = nearest(name, &LIMITS).filter(|meant| name.len() + 3 > meant.len()) {
-            let (path, place) = (
-                format!("{prefix}metadata.{name}"),
-                if meant == LIMITS[0] { "metadata" } else { "routing" },
-            );
+            let (path, place) =
+                (format!("{prefix}metadata.{name}"), if meant == LIMITS[0] { "metadata" } else { "routing" });
             let detail = format!("{path:?} would have no effect; did you mean \"{place}.{meant}\"? Nothing was done");
             return Err(ApiError::malformed(detail).with_field(path));
         }

@@ -61,10 +61,7 @@ pub(crate) fn routes(metrics: Metrics, tasks: Tasks, admission: &Arc<Admission>)
         .group("types", event_types::routes())
         .layered(|router| router.layer(from_fn_with_state(Arc::clone(admission), admission::admit)))
         .merge(tenants)
-        .group(
-            SERVICE_TAG,
-            [route::metrics("/metrics", metrics).doc("getMetricsThroughLb", "The same as `/metrics`")],
-        );
+        .group(SERVICE_TAG, [route::metrics("/metrics", metrics).doc("getMetricsThroughLb", "The same as `/metrics`")]);
     // Served under both paths: lb forwards only /api/v1, and platforms probe the program directly.
     let both = Routes::new().group(
         SERVICE_TAG,
@@ -115,17 +112,9 @@ mod tests {
             ],
             errors: &[],
         };
-        let own = routes(
-            Metrics::new("test"),
-            Tasks::new(Shutdown::new()),
-            &Admission::new(Arc::default()),
-        )
-        .table();
+        let own = routes(Metrics::new("test"), Tasks::new(Shutdown::new()), &Admission::new(Arc::default())).table();
         let document =
             Document::derive::<CodedErrorBody>(&about, [own, snapshot::table(snapshot::Service::Distributor)]);
-        check(
-            &document,
-            &Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/distributor-openapi.json"),
-        );
+        check(&document, &Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/distributor-openapi.json"));
     }
 }

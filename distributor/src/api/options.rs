@@ -60,26 +60,17 @@ pub(super) fn warn(destination: &Destination, configuration: &Configuration, war
             "filter has no effect without configuration.events; messages that name a destination are not filtered",
         );
     }
-    let masks = destination
-        .transform
-        .iter()
-        .flat_map(|transform| &transform.masked_fields);
+    let masks = destination.transform.iter().flat_map(|transform| &transform.masked_fields);
     for warning in masks.filter_map(|path| masked_fields::warning(path)) {
         warnings.add(format!("transform_config.masked_fields: {warning}"));
     }
-    let template = destination
-        .transform
-        .as_ref()
-        .and_then(|transform| transform.template.as_ref());
+    let template = destination.transform.as_ref().and_then(|transform| transform.template.as_ref());
     if template.is_some_and(has_double_braces) {
         warnings.add(
             "transform_config.template: {{...}} is sent as it is; a value is written as ${...}, such as ${data.weight}",
         );
     }
-    if template
-        .and_then(|template| template.as_str())
-        .is_some_and(|text| text.trim_start().starts_with(['{', '[']))
-    {
+    if template.and_then(|template| template.as_str()).is_some_and(|text| text.trim_start().starts_with(['{', '['])) {
         warnings.add("transform_config.template is a string, so the body is one too; for an object, give the template as JSON without quotes around it");
     }
     if order_events().any(|kind| configuration.events.iter().any(|pattern| matches(pattern, kind))) {

@@ -18,9 +18,7 @@ static FIELDS: LazyLock<Vec<String>> = LazyLock::new(|| {
 /// `text` is the value of the request's `field`: a path, an expression or a template.
 pub(super) fn warn(field: &str, text: &str, warnings: &Warnings) {
     for (name, meant) in misspelt(text) {
-        warnings.add(format!(
-            "{field}: orders have no data.{name}; did you mean data.{meant}?"
-        ));
+        warnings.add(format!("{field}: orders have no data.{name}; did you mean data.{meant}?"));
     }
 }
 
@@ -30,9 +28,7 @@ fn misspelt(text: &str) -> Vec<(&str, &'static str)> {
     let paths = text.split(|letter: char| !letter.is_alphanumeric() && !matches!(letter, '_' | '.'));
     let names = paths.filter_map(|path| path.strip_prefix("data.")?.split('.').next());
     let unknown = names.filter(|name| !name.is_empty() && !known.contains(name));
-    unknown
-        .filter_map(|name| Some((name, nearest(name, &known)?)))
-        .collect()
+    unknown.filter_map(|name| Some((name, nearest(name, &known)?))).collect()
 }
 
 #[cfg(test)]
@@ -46,9 +42,6 @@ mod tests {
             misspelt(r#"{"a":"${data.wieght*2} ${data.orign.lat}"}"#),
             [("wieght", "weight"), ("orign", "origin")]
         );
-        assert_eq!(
-            misspelt("data.reference data.*.email data.invoice metadata.wieght data.origin.lat"),
-            []
-        );
+        assert_eq!(misspelt("data.reference data.*.email data.invoice metadata.wieght data.origin.lat"), []);
     }
 }

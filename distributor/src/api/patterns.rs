@@ -36,11 +36,7 @@ impl Events {
             (_, Reach::PublishedToStaff) => self.has_submissions(),
             (_, Reach::Report | Reach::Addressed | Reach::AddressedByStaff) => false,
         };
-        event_types::built_in()
-            .iter()
-            .filter(is_among)
-            .map(|each| each.name)
-            .collect()
+        event_types::built_in().iter().filter(is_among).map(|each| each.name).collect()
     }
 
     /// Whether they include submissions, which can have any type.
@@ -100,11 +96,7 @@ fn doubt(pattern: &str, events: Events) -> Option<String> {
     }
     let lower = pattern.to_lowercase();
     for family in ["deliver", "workflow", "alert_", "destination_"] {
-        let names: Vec<&str> = built_in
-            .iter()
-            .copied()
-            .filter(|name| name.starts_with(family))
-            .collect();
+        let names: Vec<&str> = built_in.iter().copied().filter(|name| name.starts_with(family)).collect();
         let is_ending = names.iter().any(|name| name.ends_with(&format!("_{lower}")));
         if lower.starts_with(family) || is_ending || nearest(pattern, &names).is_some() {
             return Some(format!("{only}; the built-in events are {}", names.join(", ")));
@@ -121,17 +113,9 @@ mod tests {
     #[test]
     fn only_doubtful_patterns_are_warned_of() {
         let staff = Events::Published(Creator::Staff);
-        for pattern in [
-            "*",
-            "delivery_*",
-            "*_failed",
-            "workflow_*",
-            "alert_*",
-            "report",
-            "invoice.paid",
-            "order_*",
-            "*_report",
-        ] {
+        for pattern in
+            ["*", "delivery_*", "*_failed", "workflow_*", "alert_*", "report", "invoice.paid", "order_*", "*_report"]
+        {
             assert_eq!(doubt(pattern, staff), None, "{pattern}");
         }
         let long = "x".repeat(LABEL_MAX + 1);

@@ -33,9 +33,7 @@ async fn publish(
     let has_subscribers = is_wanted.await?;
     if has_subscribers {
         app.require_room()?;
-        let published = app
-            .storage
-            .write(move |cx| progress::publish(cx, &request.0, &request.1));
+        let published = app.storage.write(move |cx| progress::publish(cx, &request.0, &request.1));
         published.await?;
     }
     Ok(Json(ProgressReceipt { has_subscribers }))
@@ -44,10 +42,7 @@ async fn publish(
 fn check(batch: &ProgressBatch) -> error::Result<()> {
     let count = batch.events.len();
     if count > BATCH_MAX {
-        return Err(Error::invalid(
-            "events",
-            format!("{count} events; expected at most {BATCH_MAX}"),
-        ));
+        return Err(Error::invalid("events", format!("{count} events; expected at most {BATCH_MAX}")));
     }
     for (index, event) in batch.events.iter().enumerate() {
         if let Some(person) = &event.data_subject {

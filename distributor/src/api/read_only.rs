@@ -112,14 +112,9 @@ impl Copies {
     pub(super) fn warn_if_edited(&self, versions: [&DestinationSummary; 2], warnings: &Warnings) {
         let endpoints = versions.map(|version| Value::from(version.endpoint.as_str()));
         let events = versions.map(|version| Value::from(version.events.clone()));
-        for (field, given, known) in [
-            ("endpoint", &self.endpoint, endpoints),
-            ("events", &self.events, events),
-        ] {
+        for (field, given, known) in [("endpoint", &self.endpoint, endpoints), ("events", &self.events, events)] {
             if given.as_ref().is_some_and(|given| !known.contains(given)) {
-                warnings.add(format!(
-                    "{field} is read-only and is ignored; did you mean \"configuration.{field}\"?"
-                ));
+                warnings.add(format!("{field} is read-only and is ignored; did you mean \"configuration.{field}\"?"));
             }
         }
     }

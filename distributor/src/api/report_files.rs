@@ -49,9 +49,7 @@ pub(super) fn routes() -> Routes<Arc<App>> {
             .content(200, BINARY_TYPE, "The file")
             .errors(&[404, 409]),
     ];
-    Routes::new()
-        .group("reports", routes)
-        .layered(|router| router.layer(DefaultBodyLimit::max(BODY_MAX_BYTES)))
+    Routes::new().group("reports", routes).layered(|router| router.layer(DefaultBodyLimit::max(BODY_MAX_BYTES)))
 }
 
 async fn submit(
@@ -77,8 +75,7 @@ async fn submit(
             format!("content_base64: the file has {size} bytes; at most {FILE_MAX_BYTES} (10 MiB) are allowed");
         return Err(ApiError::too_large(detail).with_field("content_base64"));
     }
-    app.warn_of_targets(&warnings, &caller, request.destinations.as_deref().unwrap_or_default())
-        .await;
+    app.warn_of_targets(&warnings, &caller, request.destinations.as_deref().unwrap_or_default()).await;
     let mut idempotency = Idempotency::of_file(&mut request);
     take_key(&headers, &mut idempotency.key)?;
     // The transaction is retried if the commit's reply is lost. The key lets the retry find the first result.
@@ -96,11 +93,7 @@ async fn submit(
             "the file is sent to nobody: the subscription has no usable address"
         });
     }
-    let status = if submitted.is_new {
-        StatusCode::ACCEPTED
-    } else {
-        StatusCode::OK
-    };
+    let status = if submitted.is_new { StatusCode::ACCEPTED } else { StatusCode::OK };
     let accepted = AcceptedFile {
         tracking_url: submitted.id.tracking_url(),
         download_url: download_url(&submitted.id),
@@ -112,19 +105,11 @@ async fn submit(
 }
 
 async fn download(State(app): AppState, caller: Caller, Path(id): Path<DistributionId>) -> Result<Response> {
-    let file = app
-        .storage
-        .read(move |cx| operations::report_files::download(cx, &caller, &id));
+    let file = app.storage.read(move |cx| operations::report_files::download(cx, &caller, &id));
     let file = file.await?;
-    let disposition = format!(
-        "attachment; filename*=UTF-8''{}",
-        utf8_percent_encode(&file.name, ESCAPED)
-    );
+    let disposition = format!("attachment; filename*=UTF-8''{}", utf8_percent_encode(&file.name, ESCAPED));
     // With its own type, a submitted page could run scripts in the dashboard's origin.
-    let headers = [
-        (CONTENT_TYPE, BINARY_TYPE),
-        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (CONTENT_DISPOSITION, &disposition),
-    ];
+    let headers =
+        [(CONTENT_TYPE, BINARY_TYPE), (X_CONTENT_TYPE_OPTIONS, "nosniff"), (CONTENT_DISPOSITION, &disposition)];
     Ok((headers, file.bytes).into_response())
 }

@@ -78,10 +78,7 @@ async fn subscribe(
     });
     let (creator, is_new) = saved.await?;
     warnings::of_subscription(&spec, creator, now, &data_types, &warnings);
-    app.warn(&warnings, move |cx| {
-        addresses::warnings_of_subscription(cx, &reader, &name)
-    })
-    .await;
+    app.warn(&warnings, move |cx| addresses::warnings_of_subscription(cx, &reader, &name)).await;
     Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(spec)))
 }
 
@@ -90,9 +87,7 @@ async fn list(
     caller: Caller,
     Path(subscriber): Path<String>,
 ) -> Result<Json<Vec<Listed<Subscription>>>> {
-    let listed = app
-        .storage
-        .read(move |cx| catalog::subscriptions_of(cx.tx, cx.vault, &caller, &subscriber));
+    let listed = app.storage.read(move |cx| catalog::subscriptions_of(cx.tx, cx.vault, &caller, &subscriber));
     Ok(Json(listed.await?))
 }
 
@@ -100,18 +95,13 @@ async fn deliver(
     State(app): AppState,
     caller: Caller,
     warnings: Warnings,
-    WithTerms(ReportRequest {
-        released: request,
-        added: terms,
-    }): WithTerms<ReportRequest>,
+    WithTerms(ReportRequest { released: request, added: terms }): WithTerms<ReportRequest>,
 ) -> Result<Accepted<AcceptedReport>> {
     app.require_room()?;
     misspelt::check_metadata("", &terms.metadata, &warnings)?;
     check_terms(&terms, &[], &app.channels)?;
     let (now, chain, kind) = (app.storage.clock.timestamp(), caller.chain.clone(), request.report_type);
-    let stored = app
-        .storage
-        .read(move |cx| subscriptions::get(cx.tx, cx.vault, &caller, &request.subscription_id));
+    let stored = app.storage.read(move |cx| subscriptions::get(cx.tx, cx.vault, &caller, &request.subscription_id));
     let stored = stored.await?;
     let period = match &request.report_period {
         Some(text) => named_period(text, &stored.spec, now, &warnings)?,
@@ -124,12 +114,7 @@ async fn deliver(
     report.warnings.iter().for_each(|warning| warnings.add(warning));
     let key: String = new_id();
     let send = app.storage.bind(now, move |cx| {
-        for warning in review_terms(
-            cx,
-            &stored.owner,
-            &terms,
-            std::slice::from_ref(&stored.spec.subscriber_id),
-        )? {
+        for warning in review_terms(cx, &stored.owner, &terms, std::slice::from_ref(&stored.spec.subscriber_id))? {
             warnings.add(warning);
         }
         let report_id = reports::send(cx, &stored, &report, &key, &chain, &terms)?;
@@ -148,16 +133,12 @@ async fn deliver(
 fn named_period(text: &str, spec: &Subscription, now: Timestamp, warnings: &Warnings) -> Result<Range<Timestamp>> {
     // Older subscriptions without a schedule may have any text as their zone.
     let zone = time_zone(&spec.delivery_preferences.timezone).unwrap_or_else(|error| {
-        warnings.add(format!(
-            "report_period is read in UTC, because of the subscription's {error}"
-        ));
+        warnings.add(format!("report_period is read in UTC, because of the subscription's {error}"));
         TimeZone::UTC
     });
     let period = month_or_day(text, &zone)?;
     if period.start > now {
-        warnings.add(format!(
-            "report_period: {text:?} is in the future, so the report is empty"
-        ));
+        warnings.add(format!("report_period: {text:?} is in the future, so the report is empty"));
     }
     Ok(period)
 }

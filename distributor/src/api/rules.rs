@@ -28,10 +28,7 @@ pub(super) fn routes() -> [AppRoute; 6] {
     let of_one = |route: AppRoute| route.example("name", "failures-first").errors(&[404]);
     [
         get(PATH, Right::ReadOwn, list).doc("listRules", "List the rules, in the order in which they run"),
-        post(PATH, Right::Operate, add)
-            .effect(Effect::Route)
-            .doc("addRule", "Add a rule")
-            .errors(&[409]),
+        post(PATH, Right::Operate, add).effect(Effect::Route).doc("addRule", "Add a rule").errors(&[409]),
         put(PATH, Right::Operate, replace)
             .effect(Effect::Route)
             .doc("changeRule", "Replace the rule with this name")
@@ -48,9 +45,7 @@ pub(super) fn routes() -> [AppRoute; 6] {
 
 async fn list(State(app): AppState, caller: Caller, Query(query): Query<ListQuery>) -> Result<Json<RuleList>> {
     let selection = Selection::new(&caller, query)?;
-    let listed = app
-        .storage
-        .read(move |cx| catalog::rules(cx.tx, cx.vault, &caller, &selection, None));
+    let listed = app.storage.read(move |cx| catalog::rules(cx.tx, cx.vault, &caller, &selection, None));
     Ok(Json(listed.await?))
 }
 
@@ -61,9 +56,7 @@ async fn show(
     Query(query): Query<TenantQuery>,
 ) -> Result<Json<Listed<Rule>>> {
     let owner = readable_tenant(&caller, query.tenant)?;
-    let found = app
-        .storage
-        .read(move |cx| catalog::rule(cx.tx, cx.vault, &caller, &owner, &name));
+    let found = app.storage.read(move |cx| catalog::rule(cx.tx, cx.vault, &caller, &owner, &name));
     Ok(Json(found.await?))
 }
 
@@ -86,12 +79,9 @@ async fn save(app: AppState, caller: Caller, warnings: &Warnings, rule: Rule, ac
     misspelt::ENABLED.reject(warnings)?;
     let data_types = app.tenants.data_type_names(&caller.tenant);
     let (owner, stored, compared) = (caller.tenant.clone(), rule.clone(), rule.clone());
-    Arc::clone(&app)
-        .write_subscribers(move |cx| save_rule(cx, &caller, &stored, action))
-        .await?;
+    Arc::clone(&app).write_subscribers(move |cx| save_rule(cx, &caller, &stored, action)).await?;
     warnings::of_rule(&rule, &owner, &data_types, warnings);
-    app.warn(warnings, move |cx| warnings_of_rule(cx, &owner, &compared))
-        .await;
+    app.warn(warnings, move |cx| warnings_of_rule(cx, &owner, &compared)).await;
     Ok(rule)
 }
 

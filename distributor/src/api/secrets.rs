@@ -30,15 +30,8 @@ pub(super) fn callback_routes() -> [AppRoute; 2] {
     [
         get("/distribution/callback-secret", Right::Operate, show_for_callbacks)
             .doc("getCallbackSecret", "Get the secret that signs the tenant's callbacks"),
-        post(
-            "/distribution/callback-secret/rotate",
-            Right::Operate,
-            rotate_for_callbacks,
-        )
-        .doc(
-            "rotateCallbackSecret",
-            "Replace the secret of callbacks; by default both sign for 24 hours",
-        ),
+        post("/distribution/callback-secret/rotate", Right::Operate, rotate_for_callbacks)
+            .doc("rotateCallbackSecret", "Replace the secret of callbacks; by default both sign for 24 hours"),
     ]
 }
 
@@ -59,11 +52,7 @@ impl<S: Send + Sync> FromRequest<S> for NextSecret {
         let bytes = bytes.map_err(|rejection| ApiError::new(rejection.status(), rejection.body_text()))?;
         let rotation = match bytes.trim_ascii() {
             b"" | b"null" => Rotation::default(),
-            _ => {
-                Json::from_request(Request::from_parts(parts, Body::from(bytes)), state)
-                    .await?
-                    .0
-            }
+            _ => Json::from_request(Request::from_parts(parts, Body::from(bytes)), state).await?.0,
         };
         if rotation.old_secret_valid_sec.is_none() {
             misspelt::OLD_SECRET_VALID_SEC.reject(&warnings)?;
@@ -95,9 +84,8 @@ async fn show_for_callbacks(State(app): AppState, caller: Caller) -> Result<(Hea
     let keyring = match found.await? {
         Some(keyring) => keyring,
         None => {
-            let created = app
-                .storage
-                .write(move |cx| callback_secrets::lock_or_create(cx.tx, cx.vault, &caller.tenant));
+            let created =
+                app.storage.write(move |cx| callback_secrets::lock_or_create(cx.tx, cx.vault, &caller.tenant));
             created.await?
         }
     };
@@ -108,9 +96,7 @@ async fn show_for_callbacks(State(app): AppState, caller: Caller) -> Result<(Hea
 }
 
 async fn rotate_for_callbacks(State(app): AppState, caller: Caller, next: NextSecret) -> Result<Json<CallbackSecret>> {
-    let rotated = app
-        .storage
-        .write(move |cx| callbacks::rotate(cx, &caller.tenant, &next));
+    let rotated = app.storage.write(move |cx| callbacks::rotate(cx, &caller.tenant, &next));
     let secret = app.storage.vault.open_text(&rotated.await?.secret)?;
     Ok(Json(CallbackSecret { secret }))
 }

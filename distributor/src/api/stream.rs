@@ -42,10 +42,7 @@ const WEBSOCKET_GUID: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
 pub(super) fn route() -> AppRoute {
     get("/reporting/stream", Right::ReadOwn, stream)
-        .doc(
-            "stream",
-            "Receive events as they happen, as Server-Sent Events or over a WebSocket",
-        )
+        .doc("stream", "Receive events as they happen, as Server-Sent Events or over a WebSocket")
         .content(200, "text/event-stream", "Each event's `data` is a `StreamEvent`")
         .component::<StreamEvent>()
         .errors(&[404, 409])
@@ -64,22 +61,12 @@ fn patterns_of(
     if query.subscription_id.is_none() {
         misspelt::SUBSCRIPTION_ID.reject(warnings)?;
     }
-    let kinds = query
-        .report_types
-        .iter()
-        .flat_map(|kinds| kinds.split(','))
-        .map(str::trim);
+    let kinds = query.report_types.iter().flat_map(|kinds| kinds.split(',')).map(str::trim);
     let kinds: Vec<String> = kinds.filter(|kind| !kind.is_empty()).map(str::to_owned).collect();
     if query.report_types.is_some() && kinds.is_empty() {
         warnings.add("report_types is empty, which means every type");
     }
-    patterns::warn(
-        "report_types",
-        &kinds,
-        Events::Stream(caller.creator),
-        registered,
-        warnings,
-    );
+    patterns::warn("report_types", &kinds, Events::Stream(caller.creator), registered, warnings);
     Ok(kinds)
 }
 
@@ -98,11 +85,7 @@ async fn stream(
         None => None,
     };
     let (clock, reads_everything) = (app.storage.clock.clone(), subscription.is_none());
-    let feed = Feed {
-        reader: caller,
-        subscription,
-        kinds,
-    };
+    let feed = Feed { reader: caller, subscription, kinds };
     let reader = app.streams.subscribe(feed, after, clock.timestamp()).await?;
     if reads_everything {
         app.refresh_interest().await;
@@ -112,11 +95,7 @@ async fn stream(
     Ok(match upgrade {
         None => events(reader, clock),
         Some(accept) => {
-            let headers = [
-                (CONNECTION, "upgrade"),
-                (UPGRADE, "websocket"),
-                (SEC_WEBSOCKET_ACCEPT, accept.as_str()),
-            ];
+            let headers = [(CONNECTION, "upgrade"), (UPGRADE, "websocket"), (SEC_WEBSOCKET_ACCEPT, accept.as_str())];
             let mut response = (StatusCode::SWITCHING_PROTOCOLS, headers).into_response();
             let upgrade = Upgrade::new(|socket, sent| send_to_socket(socket, sent, reader, clock));
             response.extensions_mut().insert(upgrade);
@@ -130,26 +109,14 @@ fn last_event_id(query: &StreamQuery, headers: &HeaderMap) -> error::Result<Opti
     let header = headers.get(LAST_EVENT_ID).and_then(|id| id.to_str().ok());
     let parse = |id: &str| {
         let number = id.parse().ok().filter(|number: &i64| *number >= 0);
-        number.ok_or_else(|| {
-            Error::invalid(
-                "after",
-                format!("{id:?}; expected an event_id of this stream, a number"),
-            )
-        })
+        number.ok_or_else(|| Error::invalid("after", format!("{id:?}; expected an event_id of this stream, a number")))
     };
-    header
-        .or(query.after.as_deref())
-        .filter(|id| !id.is_empty())
-        .map(parse)
-        .transpose()
+    header.or(query.after.as_deref()).filter(|id| !id.is_empty()).map(parse).transpose()
 }
 
 /// The feed of the subscription that the caller knows under this name.
 async fn feed_of(app: &App, caller: Caller, name: String) -> error::Result<SubscriptionKey> {
-    let stored = app
-        .storage
-        .read(move |cx| subscriptions::get(cx.tx, cx.vault, &caller, &name))
-        .await?;
+    let stored = app.storage.read(move |cx| subscriptions::get(cx.tx, cx.vault, &caller, &name)).await?;
     if !stored.spec.has_channel(Channel::DashboardNotification) {
         let message =
             "the subscription does not have the channel DASHBOARD_NOTIFICATION, so its stream would stay empty";
@@ -161,13 +128,8 @@ async fn feed_of(app: &App, caller: Caller, name: String) -> error::Result<Subsc
 /// The value of `Sec-WebSocket-Accept`. None if the client wants Server-Sent Events.
 fn wanted_upgrade(headers: &HeaderMap) -> Result<Option<String>> {
     let has = |name: HeaderName, word: &str| {
-        let values = headers
-            .get_all(name)
-            .into_iter()
-            .filter_map(|value| value.to_str().ok());
-        values
-            .flat_map(|value| value.split(','))
-            .any(|value| value.trim().eq_ignore_ascii_case(word))
+        let values = headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
+        values.flat_map(|value| value.split(',')).any(|value| value.trim().eq_ignore_ascii_case(word))
     };
     if !has(UPGRADE, "websocket") || !has(CONNECTION, "upgrade") {
         return Ok(None);
@@ -179,9 +141,7 @@ fn wanted_upgrade(headers: &HeaderMap) -> Result<Option<String>> {
             let hash = digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, text.as_bytes());
             Ok(Some(BASE64_STANDARD.encode(hash)))
         }
-        _ => Err(ApiError::malformed(
-            "a WebSocket of version 13 is expected, with its Sec-WebSocket-Key",
-        )),
+        _ => Err(ApiError::malformed("a WebSocket of version 13 is expected, with its Sec-WebSocket-Key")),
     }
 }
 
@@ -210,9 +170,8 @@ fn events(reader: Reader, clock: Clock) -> Response {
 
 /// Sends events over a WebSocket.
 async fn send_to_socket(socket: Box<dyn Socket>, sent: Bytes, mut reader: Reader, clock: Clock) {
-    let limits = WebSocketConfig::default()
-        .max_message_size(Some(INCOMING_MAX_BYTES))
-        .max_frame_size(Some(INCOMING_MAX_BYTES));
+    let limits =
+        WebSocketConfig::default().max_message_size(Some(INCOMING_MAX_BYTES)).max_frame_size(Some(INCOMING_MAX_BYTES));
     let socket = WebSocketStream::from_partially_read(socket, sent.to_vec(), Role::Server, Some(limits)).await;
     let (mut ours, mut theirs) = socket.split();
     loop {

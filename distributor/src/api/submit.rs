@@ -61,23 +61,16 @@ async fn submit(
     let mut idempotency = Idempotency::of_submission(&submission);
     let submissions = std::slice::from_ref(&submission);
     patterns::warn_of_near_types(submissions, &app.tenants.data_type_names(&caller.tenant), &warnings);
-    let validity = app
-        .validation
-        .check(&caller.tenant, submissions, |_| "payload".to_owned())
-        .await;
+    let validity = app.validation.check(&caller.tenant, submissions, |_| "payload".to_owned()).await;
     // The transaction is retried if the commit's reply is lost. The key lets the retry find the first result.
     idempotency.key.get_or_insert_with(new_id);
     let callback_registered = submission.options.callback_url.is_some() || submission.added.callback_url.is_some();
     let submitted = if let Err(invalid) = validity {
         // What was accepted before its schema changed must not look rejected.
-        let earlier = app
-            .storage
-            .read(move |cx| Submitted::find(cx, &caller, &idempotency, &submission.added));
+        let earlier = app.storage.read(move |cx| Submitted::find(cx, &caller, &idempotency, &submission.added));
         earlier.await?.ok_or(invalid)?
     } else {
-        app.storage
-            .write(move |cx| operations::submit::submit(cx, &caller, &submission, &idempotency))
-            .await?
+        app.storage.write(move |cx| operations::submit::submit(cx, &caller, &submission, &idempotency)).await?
     };
     submitted.warnings.iter().for_each(|warning| warnings.add(warning));
     if submitted.is_unrouted {
@@ -115,36 +108,21 @@ async fn submit_batch(
         misspelt::check_metadata(&prefix, &submission.added.metadata, &warnings)?;
         check_tenant_id(&principal, submission.tenant_id.as_deref())?;
     }
-    let targets: Vec<_> = batch
-        .distributions
-        .iter()
-        .flat_map(|item| item.targets())
-        .cloned()
-        .collect();
+    let targets: Vec<_> = batch.distributions.iter().flat_map(|item| item.targets()).cloned().collect();
     app.warn_of_targets(&warnings, &caller, &targets).await;
     let (id, idempotency) = (new_id(), Idempotency::of_batch(&batch));
-    patterns::warn_of_near_types(
-        &batch.distributions,
-        &app.tenants.data_type_names(&caller.tenant),
-        &warnings,
-    );
+    patterns::warn_of_near_types(&batch.distributions, &app.tenants.data_type_names(&caller.tenant), &warnings);
     let field = |index| format!("distributions[{index}].payload");
     let submitted = if let Err(invalid) = app.validation.check(&caller.tenant, &batch.distributions, field).await {
-        let earlier = app
-            .storage
-            .read(move |cx| SubmittedBatch::find(cx, &caller, &id, &batch, &idempotency));
+        let earlier = app.storage.read(move |cx| SubmittedBatch::find(cx, &caller, &id, &batch, &idempotency));
         earlier.await?.ok_or(invalid)?
     } else {
-        app.storage
-            .write(move |cx| operations::submit::submit_batch(cx, &caller, &id, &batch, &idempotency))
-            .await?
+        app.storage.write(move |cx| operations::submit::submit_batch(cx, &caller, &id, &batch, &idempotency)).await?
     };
     submitted.warnings.iter().for_each(|warning| warnings.add(warning));
     let (unrouted, count) = (submitted.unrouted, submitted.distributions.len());
     if unrouted > 0 {
-        warnings.add(format!(
-            "distributions: {unrouted} of {count} are sent to nobody: {UNROUTED}"
-        ));
+        warnings.add(format!("distributions: {unrouted} of {count} are sent to nobody: {UNROUTED}"));
     }
     let accepted = AcceptedBatch {
         tracking_url: format!("/api/v1/distribution/batch/{}/status", submitted.id),
@@ -161,10 +139,7 @@ async fn submit_batch(
 pub(super) fn check_tenant_id(principal: &Principal, tenant_id: Option<&str>) -> error::Result<()> {
     match tenant_id {
         Some(named) if !principal.is_open() && *named != principal.tenant => {
-            let message = format!(
-                "tenant_id: got {named:?}; expected the key's tenant, {:?}",
-                principal.tenant
-            );
+            let message = format!("tenant_id: got {named:?}; expected the key's tenant, {:?}", principal.tenant);
             Err(Error::forbidden("tenant_id", message))
         }
         _ => Ok(()),

@@ -37,9 +37,7 @@ pub(super) fn routes() -> [AppRoute; 4] {
 
 async fn list(State(app): AppState, caller: Caller, Query(query): Query<ListQuery>) -> Result<Json<SubscriptionList>> {
     let selection = Selection::new(&caller, query)?;
-    let listed = app
-        .storage
-        .read(move |cx| catalog::subscriptions(cx.tx, cx.vault, &caller, &selection));
+    let listed = app.storage.read(move |cx| catalog::subscriptions(cx.tx, cx.vault, &caller, &selection));
     Ok(Json(listed.await?))
 }
 
@@ -50,9 +48,7 @@ async fn show(
     Query(query): Query<TenantQuery>,
 ) -> Result<Json<Listed<Subscription>>> {
     let owner = readable_tenant(&caller, query.tenant)?;
-    let found = app
-        .storage
-        .read(move |cx| catalog::subscription(cx.tx, cx.vault, &caller, &owner, &name));
+    let found = app.storage.read(move |cx| catalog::subscription(cx.tx, cx.vault, &caller, &owner, &name));
     Ok(Json(found.await?))
 }
 
@@ -72,18 +68,12 @@ async fn change(
     let reader = caller.clone();
     let changed = Arc::clone(&app).write_subscribers(move |cx| {
         let stored = change_subscription(cx, &caller, &name, change.clone(), &channels)?;
-        Ok((
-            stored,
-            catalog::subscription(cx.tx, cx.vault, &caller, &caller.tenant, &name)?,
-        ))
+        Ok((stored, catalog::subscription(cx.tx, cx.vault, &caller, &caller.tenant, &name)?))
     });
     let (stored, shown) = changed.await?;
     warnings::of_subscription(&stored.spec, stored.creator, now, &data_types, &warnings);
     let name = stored.spec.released.subscription_id;
-    app.warn(&warnings, move |cx| {
-        addresses::warnings_of_subscription(cx, &reader, &name)
-    })
-    .await;
+    app.warn(&warnings, move |cx| addresses::warnings_of_subscription(cx, &reader, &name)).await;
     Ok(Json(shown))
 }
 

@@ -101,11 +101,7 @@ async fn change(
         warnings.check()?;
     }
     let has_reason = matches!(change.suspension_reason, Some(Some(_)));
-    let shapes_limit = change
-        .burst_limit
-        .flatten()
-        .or(change.rate_limit_window_seconds.flatten())
-        .is_some();
+    let shapes_limit = change.burst_limit.flatten().or(change.rate_limit_window_seconds.flatten()).is_some();
     let name = id.clone();
     let changed = app.write_tenant(move |cx| {
         let is_known = store::tenants::is_known(cx.tx, &id)?;
@@ -132,7 +128,5 @@ async fn change(
 async fn reset(State(app): AppState, _: Manager, Path(id): Path<TenantId>, warnings: Warnings) -> Result<Json<Tenant>> {
     warnings.check()?;
     check_id(&id)?;
-    app.write_tenant(move |cx| operations::tenants::reset(cx, &id))
-        .await
-        .map(Json)
+    app.write_tenant(move |cx| operations::tenants::reset(cx, &id)).await.map(Json)
 }

@@ -27,13 +27,7 @@ pub(super) fn of_destination(
     options::warn(destination, configuration, warnings);
     of_field_mapping(&destination.field_mapping, warnings);
     let events = Events::Published(destination.creator);
-    patterns::warn(
-        "configuration.events",
-        &configuration.events,
-        events,
-        registered,
-        warnings,
-    );
+    patterns::warn("configuration.events", &configuration.events, events, registered, warnings);
 }
 
 /// Warns of the fields that the protocol does not use. `prefix` comes before their names.
@@ -43,14 +37,8 @@ fn of_configuration(prefix: &str, configuration: &Configuration, warnings: &Warn
     const LOGIN: &[Protocol] = &[Protocol::Sftp, Protocol::Kafka, Protocol::Jdbc];
     const S3: &[Protocol] = &[Protocol::S3];
     const SFTP: &[Protocol] = &[Protocol::Sftp];
-    const TLS: &[Protocol] = &[
-        Protocol::Rest,
-        Protocol::Slack,
-        Protocol::S3,
-        Protocol::Kafka,
-        Protocol::Jdbc,
-        Protocol::MobilePush,
-    ];
+    const TLS: &[Protocol] =
+        &[Protocol::Rest, Protocol::Slack, Protocol::S3, Protocol::Kafka, Protocol::Jdbc, Protocol::MobilePush];
     of_headers(prefix, configuration, warnings);
     for (field, is_set, protocols) in [
         ("client_certificate", configuration.client_certificate.is_some(), TLS),
@@ -71,9 +59,7 @@ fn of_configuration(prefix: &str, configuration: &Configuration, warnings: &Warn
                 Some((others, last)) => format!("{others} and {last}"),
                 None => names,
             };
-            warnings.add(format!(
-                "{prefix}{field} has no effect with the protocol {own}; it is for {names}"
-            ));
+            warnings.add(format!("{prefix}{field} has no effect with the protocol {own}; it is for {names}"));
         }
     }
 }
@@ -85,14 +71,10 @@ fn of_headers(prefix: &str, configuration: &Configuration, warnings: &Warnings) 
     for name in configuration.headers.keys() {
         let lower = name.to_ascii_lowercase();
         if OWN.contains(&lower.as_str()) {
-            warnings.add(format!(
-                "{prefix}headers: {name:?} belongs to the signature, which replaces its value"
-            ));
+            warnings.add(format!("{prefix}headers: {name:?} belongs to the signature, which replaces its value"));
         }
         if let Some(other) = seen.insert(lower, name) {
-            warnings.add(format!(
-                "{prefix}headers: {other:?} and {name:?} are the same header, so it is sent twice"
-            ));
+            warnings.add(format!("{prefix}headers: {other:?} and {name:?} are the same header, so it is sent twice"));
         }
     }
 }
@@ -123,26 +105,11 @@ pub(super) fn of_submission(prefix: &str, submission: &Submission, warnings: &Wa
     }
     let (options, terms) = (&submission.options, &submission.added);
     for (field, differs) in [
-        (
-            "callback_url",
-            options
-                .callback_url
-                .iter()
-                .zip(&terms.callback_url)
-                .any(|(one, other)| one != other),
-        ),
-        (
-            "max_retries",
-            options
-                .max_retries
-                .zip(terms.max_retries)
-                .is_some_and(|(one, other)| one != other),
-        ),
+        ("callback_url", options.callback_url.iter().zip(&terms.callback_url).any(|(one, other)| one != other)),
+        ("max_retries", options.max_retries.zip(terms.max_retries).is_some_and(|(one, other)| one != other)),
     ] {
         if differs {
-            warnings.add(format!(
-                "{prefix}{field} is ignored, because options.{field} takes precedence"
-            ));
+            warnings.add(format!("{prefix}{field} is ignored, because options.{field} takes precedence"));
         }
     }
     for (index, target) in submission.targets().iter().enumerate() {
@@ -171,13 +138,7 @@ pub(super) fn of_rule(rule: &Rule, owner: &str, registered: &[String], warnings:
         ));
     }
     let (conditions, actions) = (&rule.conditions, &rule.actions);
-    patterns::warn(
-        "conditions.events",
-        &conditions.events,
-        Events::Published(Creator::Staff),
-        registered,
-        warnings,
-    );
+    patterns::warn("conditions.events", &conditions.events, Events::Published(Creator::Staff), registered, warnings);
     if actions.template.as_ref().is_some_and(has_double_braces) {
         warnings
             .add("actions.template: {{...}} is sent as it is; a value is written as ${...}, such as ${data.weight}");
@@ -205,9 +166,7 @@ pub(super) fn of_subscription(
     warnings: &Warnings,
 ) {
     if let Ok(Some(schedule)) = schedule(spec) {
-        crate::model::reports::schedule::warnings(&schedule, now)
-            .into_iter()
-            .for_each(|warning| warnings.add(warning));
+        crate::model::reports::schedule::warnings(&schedule, now).into_iter().for_each(|warning| warnings.add(warning));
     }
     of_report_types(spec, creator, warnings);
     of_filters(spec, creator, registered, warnings);
@@ -240,13 +199,7 @@ fn of_report_types(spec: &Subscription, creator: Creator, warnings: &Warnings) {
 fn of_filters(spec: &Subscription, creator: Creator, registered: &[String], warnings: &Warnings) {
     let filters = &spec.filters;
     if spec.is_event_driven() {
-        patterns::warn(
-            "filters.events",
-            &filters.events,
-            Events::Published(creator),
-            registered,
-            warnings,
-        );
+        patterns::warn("filters.events", &filters.events, Events::Published(creator), registered, warnings);
         return;
     }
     if spec.report_types.contains(&ReportType::Collected) {
@@ -273,10 +226,7 @@ fn of_channels(spec: &Subscription, warnings: &Warnings) {
     let has_use = |channel: &Channel| {
         *channel == Channel::Email || matches!(address(spec, *channel), Ok(Some(ChannelAddress::Destination(_))))
     };
-    let has_formats = preferences
-        .format_preferences
-        .iter()
-        .any(|format| *format != Format::Text);
+    let has_formats = preferences.format_preferences.iter().any(|format| *format != Format::Text);
     if has_formats && !preferences.channels.iter().any(has_use) {
         warnings
             .add("delivery_preferences.format_preferences has no effect; it is for the channels EMAIL, SFTP and S3");

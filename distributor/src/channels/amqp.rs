@@ -34,13 +34,8 @@ impl Broker {
     /// Publishes a message. It is delivered once the broker has stored it in a queue.
     pub(super) async fn send(&self, message: &Message) -> Result<Reply, Failure> {
         let (exchange, routing_key) = parts(&message.configuration.endpoint);
-        let letter = Letter {
-            exchange,
-            routing_key,
-            id: &message.id,
-            kind: &message.kind,
-            body: message.body.as_bytes(),
-        };
+        let letter =
+            Letter { exchange, routing_key, id: &message.id, kind: &message.kind, body: message.body.as_bytes() };
         let begun = Instant::now();
         match self.rabbit.post(&letter).await {
             Ok(()) => Ok(done(StatusCode::OK, "stored in a queue", begun.elapsed())),

@@ -85,10 +85,7 @@ impl<T: Send + Sync + 'static, const MAX: usize> Cache<T, MAX> {
                 lock(&entries).pop(&key);
             }
         });
-        Entry {
-            connection: Arc::default(),
-            _expiry: expiry,
-        }
+        Entry { connection: Arc::default(), _expiry: expiry }
     }
 }
 

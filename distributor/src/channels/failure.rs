@@ -25,10 +25,7 @@ pub(crate) enum Failure {
     Timeout(String),
     /// A mail has `reached` some recipients. `failure` is that of the others.
     #[error("{failure}")]
-    Partial {
-        reached: Vec<String>,
-        failure: Box<Failure>,
-    },
+    Partial { reached: Vec<String>, failure: Box<Failure> },
 }
 
 impl From<SendError> for Failure {

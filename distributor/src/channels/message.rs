@@ -57,11 +57,7 @@ impl Message {
     /// The type for a file name, with special characters replaced.
     pub(super) fn plain_kind(&self) -> String {
         let plain = |letter: char| {
-            if letter.is_ascii_alphanumeric() || letter == '_' {
-                letter
-            } else {
-                '-'
-            }
+            if letter.is_ascii_alphanumeric() || letter == '_' { letter } else { '-' }
         };
         self.kind.chars().map(plain).collect()
     }
@@ -73,17 +69,10 @@ pub(super) fn data_of<T: DeserializeOwned>(message: &Message) -> Option<T> {
     struct Body<T> {
         data: T,
     }
-    serde_json::from_str::<Body<T>>(&message.body)
-        .ok()
-        .map(|body| body.data)
+    serde_json::from_str::<Body<T>>(&message.body).ok().map(|body| body.data)
 }
 
 /// Builds a successful reply for a protocol other than HTTP.
 pub(super) fn done(status: StatusCode, text: &str, took: Duration) -> Reply {
-    Reply {
-        status,
-        headers: HeaderMap::new(),
-        body: text.to_owned().into(),
-        took,
-    }
+    Reply { status, headers: HeaderMap::new(), body: text.to_owned().into(), took }
 }

@@ -65,13 +65,13 @@ impl EndpointCheck for Channels {
         let check_url = |url: &str| self.http_for(creator).check(url).map_err(bad_endpoint);
         match configuration.protocol {
             Protocol::Rest | Protocol::Slack => check_url(endpoint),
-            Protocol::Email if self.mail.is_none() => Err(bad_endpoint(
-                "e-mail cannot be sent: the distributor's setting SMTP_URL is missing",
-            )),
+            Protocol::Email if self.mail.is_none() => {
+                Err(bad_endpoint("e-mail cannot be sent: the distributor's setting SMTP_URL is missing"))
+            }
             Protocol::Email => mail::check(endpoint),
-            Protocol::Amqp if self.broker.is_none() => Err(bad_endpoint(
-                "AMQP cannot be used: the distributor's setting AMQP_URL is missing",
-            )),
+            Protocol::Amqp if self.broker.is_none() => {
+                Err(bad_endpoint("AMQP cannot be used: the distributor's setting AMQP_URL is missing"))
+            }
             Protocol::Amqp => amqp::check(endpoint),
             Protocol::S3 => s3::bucket(configuration).and_then(|_| check_url(endpoint)),
             Protocol::Sftp => check_url(&sftp::Target::new(configuration)?.server_url()),
@@ -83,10 +83,7 @@ impl EndpointCheck for Channels {
 
     fn lack_of_encryption(&self, configuration: &Configuration) -> Option<&'static str> {
         let all_use = |scheme: &str| {
-            configuration
-                .distinct_endpoints()
-                .iter()
-                .all(|(_, url)| url.to_ascii_lowercase().starts_with(scheme))
+            configuration.distinct_endpoints().iter().all(|(_, url)| url.to_ascii_lowercase().starts_with(scheme))
         };
         let (is_encrypted, lack) = match configuration.protocol {
             Protocol::Rest | Protocol::Slack | Protocol::S3 | Protocol::MobilePush => {
@@ -94,10 +91,7 @@ impl EndpointCheck for Channels {
             }
             Protocol::Kafka => (all_use("kafkas://"), "kafkas:// in the endpoint"),
             Protocol::Jdbc => (jdbc::requires_tls(configuration), "sslmode=require in the endpoint"),
-            Protocol::Amqp => (
-                self.broker.as_ref().is_none_or(|broker| broker.has_tls),
-                "amqps:// in AMQP_URL",
-            ),
+            Protocol::Amqp => (self.broker.as_ref().is_none_or(|broker| broker.has_tls), "amqps:// in AMQP_URL"),
             // SSH always encrypts, and the mailer checks each connection.
             Protocol::Sftp | Protocol::Email => return None,
         };
@@ -108,11 +102,7 @@ impl EndpointCheck for Channels {
 impl Channels {
     /// The client that is limited to the addresses which this creator's receivers may have.
     pub(crate) fn http_for(&self, creator: Creator) -> &Outbound {
-        if creator.is_customer() {
-            &self.customer_http
-        } else {
-            &self.http
-        }
+        if creator.is_customer() { &self.customer_http } else { &self.http }
     }
 
     /// Like [`Self::http_for`], but the client presents the configuration's certificate. None if there is no certificate.

@@ -77,10 +77,7 @@ fn without_topic(response: &str, topic: &str) -> String {
         Some(rest) if !rest.starts_with(is_allowed) => format!("{MASK}{rest}"),
         _ => part.to_owned(),
     };
-    response
-        .split_inclusive(|letter| !is_allowed(letter))
-        .map(masked)
-        .collect()
+    response.split_inclusive(|letter| !is_allowed(letter)).map(masked).collect()
 }
 
 /// Sets a header, unless the destination has it under one of its `names`.
@@ -112,14 +109,8 @@ mod tests {
     fn responses_do_not_reveal_the_topic() {
         let topic = topic_of("https://ntfy.shop.example/push/fleet?auth=1").unwrap();
         for (response, shown) in [
-            (
-                r#"{"topic":"fleet","title":"fleets"}"#,
-                r#"{"topic":"********","title":"fleets"}"#,
-            ),
-            (
-                "my-fleet: cannot POST /push/fleet",
-                "my-fleet: cannot POST /push/********",
-            ),
+            (r#"{"topic":"fleet","title":"fleets"}"#, r#"{"topic":"********","title":"fleets"}"#),
+            ("my-fleet: cannot POST /push/fleet", "my-fleet: cannot POST /push/********"),
         ] {
             assert_eq!(without_topic(response, &topic), shown);
         }

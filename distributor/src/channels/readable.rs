@@ -105,11 +105,8 @@ struct SlackMessage {
 
 /// The JSON of a [`SlackMessage`].
 pub(super) fn slack(text: &str) -> String {
-    let body = SlackMessage {
-        parse: "none",
-        text: escaped(&shorten::to_chars(text, SLACK_MAX)),
-        ..SlackMessage::default()
-    };
+    let body =
+        SlackMessage { parse: "none", text: escaped(&shorten::to_chars(text, SLACK_MAX)), ..SlackMessage::default() };
     serde_json::to_string(&body).expect("texts and booleans always serialize")
 }
 
@@ -128,21 +125,10 @@ mod tests {
 
     #[test]
     fn each_value_has_a_line_and_stays_text() {
-        assert_eq!(
-            text(MESSAGE),
-            "type: report\nby.zone.1: A <b>\nby.zone.2: =C & D;=1\ncount: -7\n"
-        );
-        assert_eq!(
-            csv(MESSAGE),
-            "type,report\nby.zone.1,A <b>\nby.zone.2,'=C & D;'=1\ncount,-7\n"
-        );
+        assert_eq!(text(MESSAGE), "type: report\nby.zone.1: A <b>\nby.zone.2: =C & D;=1\ncount: -7\n");
+        assert_eq!(csv(MESSAGE), "type,report\nby.zone.1,A <b>\nby.zone.2,'=C & D;'=1\ncount,-7\n");
         let slack: Value = serde_json::from_str(&slack(&text(MESSAGE))).unwrap();
-        assert!(
-            slack["text"]
-                .as_str()
-                .unwrap()
-                .contains("A &lt;b&gt;\nby.zone.2: =C &amp; D")
-        );
+        assert!(slack["text"].as_str().unwrap().contains("A &lt;b&gt;\nby.zone.2: =C &amp; D"));
     }
 
     #[test]
@@ -163,10 +149,7 @@ mod tests {
         assert_eq!(text(&message.to_string()), lines.join("\n") + "\n");
         let slack: Value = serde_json::from_str(&slack(&text(&message.to_string()))).unwrap();
         let sent = slack["text"].as_str().unwrap();
-        assert!(
-            sent.lines().count() == lines.len() && !sent.contains(['<', '>']),
-            "{sent}"
-        );
+        assert!(sent.lines().count() == lines.len() && !sent.contains(['<', '>']), "{sent}");
     }
 
     #[test]

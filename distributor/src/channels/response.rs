@@ -40,8 +40,7 @@ pub(super) fn with_masked_location(mut reply: Reply, configuration: &Configurati
 /// Shortens a text that comes from a receiver, and replaces NUL, which PostgreSQL cannot store.
 pub(crate) fn storable(text: &str) -> String {
     let kept = text.chars().take(KEPT_CHARACTERS);
-    kept.map(|letter| if letter == '\0' { '\u{fffd}' } else { letter })
-        .collect()
+    kept.map(|letter| if letter == '\0' { '\u{fffd}' } else { letter }).collect()
 }
 
 #[cfg(test)]

@@ -51,16 +51,12 @@ fn request(message: &Message, body: String, sent_at: Timestamp) -> Request<'_> {
 fn headers(message: &Message, body: &str, sent_at_sec: i64) -> HeaderMap {
     let mut headers = message.configuration.header_map();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    headers
-        .entry(USER_AGENT)
-        .or_insert(HeaderValue::from_static("DroneDispatch"));
+    headers.entry(USER_AGENT).or_insert(HeaderValue::from_static("DroneDispatch"));
     let timestamp = sent_at_sec.to_string();
     let signature = signature::sign(&message.secrets, &message.id, &timestamp, body);
-    for (name, value) in [
-        (signature::ID, message.id.as_str()),
-        (signature::TIMESTAMP, &timestamp),
-        (signature::SIGNATURE, &signature),
-    ] {
+    for (name, value) in
+        [(signature::ID, message.id.as_str()), (signature::TIMESTAMP, &timestamp), (signature::SIGNATURE, &signature)]
+    {
         // All three values are ASCII, so the conversion cannot fail.
         if let Ok(value) = HeaderValue::try_from(value)
             && !value.is_empty()

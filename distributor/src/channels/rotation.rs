@@ -60,11 +60,7 @@ struct Rotation {
 
 impl Rotation {
     fn new(urls: &[String]) -> Self {
-        Self {
-            urls: urls.to_vec(),
-            avoided_until: vec![None; urls.len()],
-            next: 0,
-        }
+        Self { urls: urls.to_vec(), avoided_until: vec![None; urls.len()], next: 0 }
     }
 
     /// The indexes of the URLs, in the order in which a message tries them.

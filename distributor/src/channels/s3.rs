@@ -87,11 +87,7 @@ pub(super) fn bucket(configuration: &Configuration) -> error::Result<(Bucket, St
         return Err(expected());
     }
     let folder = folder.trim_end_matches('/');
-    let folder = if folder.is_empty() {
-        String::new()
-    } else {
-        format!("{folder}/")
-    };
+    let folder = if folder.is_empty() { String::new() } else { format!("{folder}/") };
     url.set_path("");
     let region = configuration.region.clone().unwrap_or_else(|| "us-east-1".to_owned());
     let bucket = Bucket::new(url, UrlStyle::Path, name.to_owned(), region).map_err(|_| expected())?;

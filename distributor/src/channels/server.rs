@@ -25,16 +25,11 @@ impl Server {
     ///
     /// The policy reads the server as part of a URL, so a character such as `/` would let it check another port than is used.
     pub(super) fn new(host: &str, port: u16) -> Option<Self> {
-        let is_name = !host.is_empty()
-            && host
-                .bytes()
-                .all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
+        let is_name =
+            !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
         let in_brackets = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
         let is_ipv6 = in_brackets.is_some_and(|address| address.parse::<Ipv6Addr>().is_ok());
-        ((is_name || is_ipv6) && port != 0).then(|| Self {
-            host: host.to_owned(),
-            port,
-        })
+        ((is_name || is_ipv6) && port != 0).then(|| Self { host: host.to_owned(), port })
     }
 
     /// The name that its certificate must have.

@@ -50,10 +50,7 @@ pub(super) async fn send_to_any(
         let now = clock.timestamp();
         if now.since(begun) > FAILOVER_TIME {
             // The endpoints that are left get the retry, whatever the others have answered.
-            failures.push((
-                Fault::Unavailable,
-                Err(Failure::Timeout("no endpoint answered in time".to_owned())),
-            ));
+            failures.push((Fault::Unavailable, Err(Failure::Timeout("no endpoint answered in time".to_owned()))));
             break;
         }
         message.configuration.endpoint.clone_from(&urls[index]);

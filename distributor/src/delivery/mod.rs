@@ -53,11 +53,7 @@ impl AttemptCounters {
             metrics.register("attempts", "Attempts to deliver, by result", Family::default());
         let [delivered, repeated, failed] =
             ["delivered", "repeated", "failed"].map(|result| family.get_or_create(&[("result", result)]).clone());
-        Self {
-            delivered,
-            repeated,
-            failed,
-        }
+        Self { delivered, repeated, failed }
     }
 }
 
@@ -126,18 +122,12 @@ pub(crate) async fn attempt(storage: &Storage, channels: &Channels, job: &Job) -
     let (id, known) = (DeliveryId::new(&job.id), channels.clone());
     let loaded = storage.read(move |cx| load(cx, &known, &id)).await;
     let (mut message, max_retries, extended_at, mut diagnostics) = match loaded {
-        Ok(Loaded::Ready {
-            message,
-            max_retries,
-            extended_at,
-            diagnostics,
-        }) => (message, max_retries, extended_at, diagnostics),
+        Ok(Loaded::Ready { message, max_retries, extended_at, diagnostics }) => {
+            (message, max_retries, extended_at, diagnostics)
+        }
         Ok(Loaded::Skipped(outcome)) => return Attempt::unsent(outcome),
         Ok(Loaded::Misconfigured(why)) => {
-            return Attempt {
-                is_misconfigured: true,
-                ..Attempt::unsent(dead(why))
-            };
+            return Attempt { is_misconfigured: true, ..Attempt::unsent(dead(why)) };
         }
         Err(error) if is_transient(&error) => {
             tracing::warn!(delivery = job.id, %error, "unreadable delivery postponed");
@@ -156,14 +146,7 @@ pub(crate) async fn attempt(storage: &Storage, channels: &Channels, job: &Job) -
         channels.send(&message, started_at).await
     } else {
         // Boxed, so that the attempts of other destinations stay small. The lane is the destination's id.
-        Box::pin(failover::send_to_any(
-            channels,
-            &job.lane,
-            &mut message,
-            &storage.clock,
-            &mut diagnostics,
-        ))
-        .await
+        Box::pin(failover::send_to_any(channels, &job.lane, &mut message, &storage.clock, &mut diagnostics)).await
     };
     let reply = result.as_ref().ok();
     if let Some(warning) = reply.and_then(redirect_warning) {
@@ -205,12 +188,7 @@ fn load(cx: &mut Context<'_>, channels: &Channels, id: &DeliveryId) -> Result<Lo
     if delivery.suspended_at.is_some() {
         return Ok(Loaded::Skipped(SUSPENDED));
     }
-    let terms = delivery
-        .terms
-        .take()
-        .map(|terms| cx.vault.open_json(terms))
-        .transpose()?
-        .unwrap_or_default();
+    let terms = delivery.terms.take().map(|terms| cx.vault.open_json(terms)).transpose()?.unwrap_or_default();
     let (mut transform, mut renamed) = (Transform::default(), BTreeMap::new());
     let mut paused = None;
     let (configuration, secrets, creator) = match (&delivery.destination_id, &delivery.target) {
@@ -237,12 +215,8 @@ fn load(cx: &mut Context<'_>, channels: &Channels, id: &DeliveryId) -> Result<Lo
         has_file: delivery.has_file,
         ..Candidate::new(&delivery.data_type, &terms)
     };
-    let exit = Exit::Address {
-        configuration: &configuration,
-        creator,
-        masked_fields: &transform.masked_fields,
-        channels,
-    };
+    let exit =
+        Exit::Address { configuration: &configuration, creator, masked_fields: &transform.masked_fields, channels };
     let form = match (candidate.admit(exit, cx.now), paused) {
         // A replay, a suspension and the wait in a batch all extend the job's own expiry.
         (Err(why @ Rejection::Expired(_)), _) | (Err(why @ Rejection::Unencrypted(_)), None) => {
@@ -259,17 +233,12 @@ fn load(cx: &mut Context<'_>, channels: &Channels, id: &DeliveryId) -> Result<Lo
     if let Some(file) = file.as_ref().filter(|_| configuration.protocol == Protocol::Rest) {
         payload = file.added_to(&payload)?;
     }
-    let presented = delivery
-        .presentation
-        .map(|db::Json(presentation)| Box::new(Presented { presentation, file }));
+    let presented = delivery.presentation.map(|db::Json(presentation)| Box::new(Presented { presentation, file }));
     let envelope = Envelope {
         kind: &delivery.data_type,
         at: delivery.created_at,
         sequence: delivery.sequence,
-        is_for_people: matches!(
-            configuration.protocol,
-            Protocol::Email | Protocol::Slack | Protocol::MobilePush
-        ),
+        is_for_people: matches!(configuration.protocol, Protocol::Email | Protocol::Slack | Protocol::MobilePush),
     };
     let placement = match configuration.protocol {
         Protocol::Kafka => Placement::new(&delivery.data_type, delivery.order_id, &payload),
@@ -299,12 +268,7 @@ fn load(cx: &mut Context<'_>, channels: &Channels, id: &DeliveryId) -> Result<Lo
         requires_encryption: terms.requires_encryption(),
         reached: delivery.reached.map(|reached| reached.0).unwrap_or_default(),
     });
-    Ok(Loaded::Ready {
-        message,
-        max_retries: delivery.max_retries,
-        extended_at: delivery.extended_at,
-        diagnostics,
-    })
+    Ok(Loaded::Ready { message, max_retries: delivery.max_retries, extended_at: delivery.extended_at, diagnostics })
 }
 
 /// What becomes of a delivery to a destination that takes none now.
@@ -332,11 +296,7 @@ pub(crate) fn record(
         && matches!(attempt.verdict.outcome, Outcome::Unavailable { .. })
         && destinations::lock_status(cx.tx, &id)? != Some(DestinationStatus::Maintenance);
     let at_once = Verdict::from(Outcome::Later(cx.now.as_millis()));
-    let Verdict { outcome, lane } = if has_maintenance_ended {
-        &at_once
-    } else {
-        &attempt.verdict
-    };
+    let Verdict { outcome, lane } = if has_maintenance_ended { &at_once } else { &attempt.verdict };
     let settled = settle_with_lane(cx.tx, job, outcome, *lane, cx.now)?;
     if matches!(outcome, Outcome::Later(_)) {
         return Ok(settled);
@@ -357,13 +317,7 @@ pub(crate) fn record(
     refresh(cx, &parents.distribution_id)?;
     // All messages of a destination update its row. As the last statement, that travels with the commit, so the lock is short.
     if let Some(destination) = &parents.destination_id {
-        warnings::record(
-            cx.tx,
-            cx.vault,
-            Subject::Destination(destination),
-            &attempt.diagnostics,
-            cx.now,
-        )?;
+        warnings::record(cx.tx, cx.vault, Subject::Destination(destination), &attempt.diagnostics, cx.now)?;
         if status == DeliveryStatus::Success {
             delivery_health::count_success(cx.tx, destination, cx.now)?;
         } else if let Some(error) = outcome.error().filter(|_| sent.is_some() || attempt.is_misconfigured) {

@@ -33,10 +33,7 @@ impl Verdict {
 
 impl From<Outcome> for Verdict {
     fn from(outcome: Outcome) -> Self {
-        Self {
-            lane: outcome.lane_health(),
-            outcome,
-        }
+        Self { lane: outcome.lane_health(), outcome }
     }
 }
 
@@ -55,43 +52,29 @@ fn classify_failure(failure: &Failure, retries: Option<i64>) -> Verdict {
         Failure::Permanent(_) => Outcome::Dead { error }.into(),
         Failure::Rejected(_) => failed(error, retries).into(),
         Failure::Deferred(_) => failed(error, None).into(),
-        Failure::Outage(_) => Outcome::Unavailable {
-            error,
-            retry_after: None,
-        }
-        .into(),
+        Failure::Outage(_) => Outcome::Unavailable { error, retry_after: None }.into(),
         // The message may have arrived, so the attempt counts against `max_retries`.
-        Failure::Timeout(_) => Verdict {
-            outcome: failed(error, retries),
-            lane: LaneHealth::Down { retry_after: None },
-        },
+        Failure::Timeout(_) => {
+            Verdict { outcome: failed(error, retries), lane: LaneHealth::Down { retry_after: None } }
+        }
     }
 }
 
 /// Leaves out what libraries add to an error for their own developers.
 fn without_jargon(error: &str) -> String {
-    let numbered = error.rsplit_once(" (os error ").filter(|(_, number)| {
-        number
-            .strip_suffix(')')
-            .is_some_and(|number| number.parse::<i32>().is_ok())
-    });
+    let numbered = error
+        .rsplit_once(" (os error ")
+        .filter(|(_, number)| number.strip_suffix(')').is_some_and(|number| number.parse::<i32>().is_ok()));
     numbered
         .map_or(error, |(text, _)| text)
         .replace("tcp connect error: ", "")
         .replace("dns error: ", "")
-        .replace(
-            "failed to lookup address information",
-            "the host name cannot be resolved",
-        )
+        .replace("failed to lookup address information", "the host name cannot be resolved")
 }
 
 /// A failure of one message. Without `retries` it is retried until it expires.
 pub(super) fn failed(error: String, retries: Option<i64>) -> Outcome {
-    Outcome::Failed {
-        error,
-        repeats_max: retries,
-        pause: None,
-    }
+    Outcome::Failed { error, repeats_max: retries, pause: None }
 }
 
 fn classify_reply(reply: &Reply, retries: Option<i64>) -> Verdict {
@@ -99,11 +82,9 @@ fn classify_reply(reply: &Reply, retries: Option<i64>) -> Verdict {
     match Meaning::of_write(reply.status).class {
         Class::Success | Class::SeeOther => Outcome::Done.into(),
         Class::Gone => Outcome::Dead { error: error() }.into(),
-        Class::Outage | Class::GatewayTimeout => Outcome::Unavailable {
-            error: error(),
-            retry_after: reply.retry_after(),
+        Class::Outage | Class::GatewayTimeout => {
+            Outcome::Unavailable { error: error(), retry_after: reply.retry_after() }.into()
         }
-        .into(),
         Class::ResponseTimeout => classify_failure(&Failure::Timeout(error()), retries),
         // Even a rejection is retried, because the receiver's owner may repair its cause.
         Class::Blocked
@@ -117,12 +98,8 @@ fn classify_reply(reply: &Reply, retries: Option<i64>) -> Verdict {
 
 /// A warning for a redirect that counts as delivered. Only the destination's owner can tell whether it leads to a login page.
 pub(super) fn redirect_warning(reply: &Reply) -> Option<String> {
-    (Meaning::of_write(reply.status).class == Class::SeeOther).then(|| {
-        format!(
-            "the receiver answered {}, which counts as delivered",
-            reply.status_text()
-        )
-    })
+    (Meaning::of_write(reply.status).class == Class::SeeOther)
+        .then(|| format!("the receiver answered {}, which counts as delivered", reply.status_text()))
 }
 
 #[cfg(test)]
@@ -151,20 +128,13 @@ mod tests {
             let verdict = verdict(status);
             let is_outage = [429, 502, 503, 504, 521, 522, 523, 525, 526, 530].contains(&status);
             assert_eq!(pauses(&verdict), is_outage || status == 524, "{status}");
-            assert_eq!(
-                matches!(verdict.outcome, Outcome::Unavailable { .. }),
-                is_outage,
-                "{status}"
-            );
+            assert_eq!(matches!(verdict.outcome, Outcome::Unavailable { .. }), is_outage, "{status}");
             match verdict.outcome {
                 Outcome::Done => assert!(status < 300 || status == 303),
                 Outcome::Dead { .. } => assert_eq!(status, 410),
                 Outcome::Unavailable { retry_after, .. } => assert_eq!(retry_after, Some(Duration::from_secs(7))),
                 Outcome::Failed { repeats_max, .. } => {
-                    assert!(
-                        status >= 300 && ![303, 410].contains(&status) && repeats_max == Some(3),
-                        "{status}"
-                    );
+                    assert!(status >= 300 && ![303, 410].contains(&status) && repeats_max == Some(3), "{status}");
                 }
                 Outcome::Later(_) => panic!("{status} is no result"),
             }
@@ -197,10 +167,7 @@ mod tests {
     #[test]
     fn only_outages_and_timeouts_pause_a_lane() {
         let why = || "why".to_owned();
-        let outage = Outcome::Unavailable {
-            error: "no connection: why".to_owned(),
-            retry_after: None,
-        };
+        let outage = Outcome::Unavailable { error: "no connection: why".to_owned(), retry_after: None };
         for (failure, outcome, is_paused) in [
             (Failure::Permanent(why()), Outcome::Dead { error: why() }, false),
             (Failure::Rejected(why()), failed(why(), Some(3)), false),

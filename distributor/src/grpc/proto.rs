@@ -222,9 +222,6 @@ pub(super) struct Timestamp {
 impl From<clock::Timestamp> for Timestamp {
     fn from(time: clock::Timestamp) -> Self {
         let nanos = time.as_millis().rem_euclid(1_000) * 1_000_000;
-        Self {
-            seconds: time.as_millis().div_euclid(1_000),
-            nanos: nanos.try_into().expect("it is less than a second"),
-        }
+        Self { seconds: time.as_millis().div_euclid(1_000), nanos: nanos.try_into().expect("it is less than a second") }
     }
 }

@@ -42,9 +42,7 @@ impl Rest {
     pub(super) async fn send(&self, method: Method, path: &str, body: Option<Value>) -> Result<Response, Status> {
         let request = Request::builder().method(method).uri(format!("/api/v1{path}"));
         let request = match body {
-            Some(body) => request
-                .header(CONTENT_TYPE, "application/json")
-                .body(Body::from(body.to_string())),
+            Some(body) => request.header(CONTENT_TYPE, "application/json").body(Body::from(body.to_string())),
             None => request.body(Body::empty()),
         };
         // All parts of the path are encoded, so only its length can be wrong.
@@ -53,20 +51,14 @@ impl Rest {
         request.extensions_mut().insert(self.peer);
         // A router is always ready.
         let Ok(response) = self.router.clone().call(request).await;
-        if response.status().is_success() {
-            Ok(response)
-        } else {
-            Err(status_of(response).await)
-        }
+        if response.status().is_success() { Ok(response) } else { Err(status_of(response).await) }
     }
 }
 
 /// An id as a segment of a path.
 pub(super) fn segment(field: &str, id: &str) -> Result<String, Status> {
     if id.is_empty() {
-        return Err(Status::invalid_argument(format!(
-            "{field}: it is empty; expected an id"
-        )));
+        return Err(Status::invalid_argument(format!("{field}: it is empty; expected an id")));
     }
     Ok(encode_key(id))
 }

@@ -85,10 +85,7 @@ async fn serve_connection(socket: TcpStream, peer: SocketAddr, router: Router, l
     let activity = Arc::new(Notify::new());
     let calls = Calls {
         router,
-        peer: Peer {
-            ip: peer.ip().to_canonical(),
-            is_coordinator: false,
-        },
+        peer: Peer { ip: peer.ip().to_canonical(), is_coordinator: false },
         activity: Arc::clone(&activity),
     };
     let service = service_fn(move |request| calls.clone().respond(request).map(Ok::<_, Infallible>).boxed());

@@ -61,9 +61,7 @@ fn path_of(request: &StreamRequest) -> String {
         ("after", &request.after),
     ];
     let given = parameters.into_iter().filter(|(_, value)| !value.is_empty());
-    let query = form_urlencoded::Serializer::new(String::new())
-        .extend_pairs(given)
-        .finish();
+    let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish();
     format!("/reporting/stream?{query}")
 }
 
@@ -98,8 +96,6 @@ fn message_of(data: &str) -> Result<ReportMessage, Status> {
         data_type: event.data_type,
         report_data: event.report_data.get().to_owned(),
         routing: Some(serde_json::from_str(event.routing.get()).map_err(unconvertible)?),
-        metadata: Some(DistributionMetadata {
-            source_service: event.metadata.source_service,
-        }),
+        metadata: Some(DistributionMetadata { source_service: event.metadata.source_service }),
     })
 }

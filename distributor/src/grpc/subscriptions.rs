@@ -108,10 +108,7 @@ fn replacement(mut subscription: ReportSubscription) -> Result<Value, Status> {
     subscription.filters.get_or_insert_default();
     let preferences = subscription.delivery_preferences.get_or_insert_default();
     for channel in Channel::ALL {
-        preferences
-            .notification_settings
-            .entry(channel.to_string())
-            .or_default();
+        preferences.notification_settings.entry(channel.to_string()).or_default();
     }
     // In a patch, null would leave these as they are.
     for (field, default) in [(&mut preferences.timezone, "UTC"), (&mut subscription.status, "active")] {

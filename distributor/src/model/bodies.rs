@@ -112,11 +112,7 @@ pub(crate) struct Annotations {
 
 impl From<Terms> for Annotations {
     fn from(terms: Terms) -> Self {
-        Self {
-            submitted_id: terms.distribution_id,
-            portfolio_id: terms.portfolio_id,
-            metadata: terms.metadata,
-        }
+        Self { submitted_id: terms.distribution_id, portfolio_id: terms.portfolio_id, metadata: terms.metadata }
     }
 }
 

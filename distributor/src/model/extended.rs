@@ -97,17 +97,9 @@ impl<'de, R: Deserialize<'de>, A: Extends<R>> Visitor<'de> for Both<R, A> {
     }
 
     fn visit_map<M: MapAccess<'de>>(self, map: M) -> Result<Self::Value, M::Error> {
-        let mut rest = WithoutAdded {
-            map,
-            added: A::default(),
-            seen: Vec::new(),
-            released: PhantomData,
-        };
+        let mut rest = WithoutAdded { map, added: A::default(), seen: Vec::new(), released: PhantomData };
         let released = R::deserialize(MapAccessDeserializer::new(&mut rest))?;
-        Ok(Extended {
-            released,
-            added: rest.added,
-        })
+        Ok(Extended { released, added: rest.added })
     }
 }
 

@@ -60,18 +60,11 @@ pub(crate) struct Entry {
 
 impl Entry {
     pub(crate) fn position(&self) -> Position {
-        Position {
-            created_at: self.created_at,
-            id: self.id.clone(),
-        }
+        Position { created_at: self.created_at, id: self.id.clone() }
     }
 
     pub(crate) fn sum(&self) -> Sum {
-        Sum {
-            entries: 1,
-            timed: self.duration_ms.is_some().into(),
-            duration_ms: self.duration_ms.unwrap_or(0),
-        }
+        Sum { entries: 1, timed: self.duration_ms.is_some().into(), duration_ms: self.duration_ms.unwrap_or(0) }
     }
 }
 
@@ -120,11 +113,7 @@ impl Neg for Sum {
     type Output = Self;
 
     fn neg(self) -> Self {
-        Self {
-            entries: -self.entries,
-            timed: -self.timed,
-            duration_ms: -self.duration_ms,
-        }
+        Self { entries: -self.entries, timed: -self.timed, duration_ms: -self.duration_ms }
     }
 }
 
@@ -139,10 +128,7 @@ impl Difference {
     pub(crate) fn new(stored: Vec<(Series, Entry)>, mut current: Vec<(Series, Entry)>) -> Self {
         let mut stored: HashSet<_> = stored.into_iter().collect();
         current.retain(|listed| !stored.remove(listed));
-        Self {
-            removed: stored.into_iter().collect(),
-            added: current,
-        }
+        Self { removed: stored.into_iter().collect(), added: current }
     }
 
     /// Each entry with what it adds to the sums.
@@ -167,10 +153,7 @@ pub(crate) struct Selection {
 impl Selection {
     /// All that the caller may see.
     pub(crate) fn new(caller: &Caller, kind: Kind) -> Self {
-        Self {
-            is_customer: caller.creator.is_customer(),
-            ..Self::of_tenant(&caller.tenant, kind)
-        }
+        Self { is_customer: caller.creator.is_customer(), ..Self::of_tenant(&caller.tenant, kind) }
     }
 
     /// All that a tenant has.
@@ -220,10 +203,7 @@ pub(crate) fn spans(times: Range<i64>) -> Vec<Span> {
         if !inner.is_empty() {
             let mut all = spans(times.start..inner.start);
             all.extend(spans(inner.end..times.end));
-            all.push(Span {
-                width_ms: Some(width),
-                times: inner,
-            });
+            all.push(Span { width_ms: Some(width), times: inner });
             return all;
         }
     }
@@ -244,16 +224,7 @@ mod tests {
 
     #[test]
     fn spans_fill_a_period_without_overlap() {
-        let times = [
-            0,
-            1,
-            59_999,
-            60_000,
-            3_600_001,
-            DAY_MS,
-            9 * DAY_MS + 7_260_005,
-            ALL_TIME.end,
-        ];
+        let times = [0, 1, 59_999, 60_000, 3_600_001, DAY_MS, 9 * DAY_MS + 7_260_005, ALL_TIME.end];
         for (start, end) in times.into_iter().flat_map(|start| times.map(|end| (start, end))) {
             let mut found = spans(start..end);
             found.sort_by_key(|span| span.times.start);

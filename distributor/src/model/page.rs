@@ -11,10 +11,7 @@ pub(crate) struct Page {
 
 impl Page {
     /// The first page, as long as a page may be.
-    pub(crate) const LARGEST: Self = Self {
-        limit: LIMIT_MAX.unsigned_abs(),
-        offset: 0,
-    };
+    pub(crate) const LARGEST: Self = Self { limit: LIMIT_MAX.unsigned_abs(), offset: 0 };
 
     /// Validates the parameters `limit` and `offset`.
     pub(crate) fn new(limit: Option<i64>, offset: Option<i64>) -> Result<Self> {
@@ -25,10 +22,7 @@ impl Page {
         if offset < 0 {
             return Err(Error::invalid("offset", format!("{offset}; expected 0 or more")));
         }
-        Ok(Self {
-            limit: limit.unsigned_abs(),
-            offset: offset.unsigned_abs(),
-        })
+        Ok(Self { limit: limit.unsigned_abs(), offset: offset.unsigned_abs() })
     }
 
     /// The `limit`, as a length.

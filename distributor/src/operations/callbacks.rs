@@ -29,11 +29,6 @@ pub(crate) fn secrets_of(cx: &mut Context<'_>, id: &DeliveryId, data_type: &str)
 pub(crate) fn rotate(cx: &mut Context<'_>, owner: &TenantId, next: &NextSecret) -> Result<Keyring> {
     let keyring = callback_secrets::lock_or_create(cx.tx, cx.vault, owner)?.rotated(next, cx.vault, cx.now)?;
     callback_secrets::update(cx.tx, owner, &keyring)?;
-    cx.audit(
-        owner,
-        AuditAction::RotateSecret,
-        Resource::CallbackSecret,
-        AuditDetails::Empty {},
-    )?;
+    cx.audit(owner, AuditAction::RotateSecret, Resource::CallbackSecret, AuditDetails::Empty {})?;
     Ok(keyring)
 }

@@ -32,9 +32,7 @@ pub(crate) fn change_destination(
 ) -> Result<(Destination, Destination)> {
     let old = destinations::lock(cx.tx, caller, id)?;
     let change = edit.completed(old.rate_limit.as_deref().copied().filter(|_| update == Update::Patch))?;
-    let new = old
-        .clone()
-        .changed(change, caller, update, endpoints, cx.vault, cx.now)?;
+    let new = old.clone().changed(change, caller, update, endpoints, cx.vault, cx.now)?;
     save_destination(cx, &new, AuditAction::Update)?;
     if new.name != old.name {
         let details = renamed(&old.name, &new.name);
@@ -46,10 +44,7 @@ pub(crate) fn change_destination(
 }
 
 fn renamed(from: &str, to: &str) -> AuditDetails {
-    AuditDetails::Rename {
-        from: from.to_owned(),
-        to: to.to_owned(),
-    }
+    AuditDetails::Rename { from: from.to_owned(), to: to.to_owned() }
 }
 
 pub(crate) fn change_rule(cx: &mut Context<'_>, caller: &Caller, name: &str, change: RuleChange) -> Result<Rule> {
@@ -68,27 +63,14 @@ pub(crate) fn change_rule(cx: &mut Context<'_>, caller: &Caller, name: &str, cha
     }
     rule::check(&rule, &registered)?;
     if rule.name != name {
-        if rules::versions(cx.tx, owner)?
-            .iter()
-            .any(|known| known.name == rule.name)
-        {
+        if rules::versions(cx.tx, owner)?.iter().any(|known| known.name == rule.name) {
             return Err(Error::conflict(format!("there is a rule {:?} already", rule.name)));
         }
         rules::rename(cx.tx, &old.id, &rule.name)?;
-        cx.audit(
-            owner,
-            AuditAction::Rename,
-            Resource::Rule(&rule.name),
-            renamed(name, &rule.name),
-        )?;
+        cx.audit(owner, AuditAction::Rename, Resource::Rule(&rule.name), renamed(name, &rule.name))?;
     }
     rules::save(cx.tx, caller, &rule, cx.now)?;
-    cx.audit(
-        owner,
-        AuditAction::Update,
-        Resource::Rule(&rule.name),
-        AuditDetails::Empty {},
-    )?;
+    cx.audit(owner, AuditAction::Update, Resource::Rule(&rule.name), AuditDetails::Empty {})?;
     Ok(rule)
 }
 
@@ -99,15 +81,8 @@ pub(crate) fn change_subscription(
     change: SubscriptionChange,
     endpoints: &dyn EndpointCheck,
 ) -> Result<StoredSubscription> {
-    let given = change
-        .delivery_preferences
-        .iter()
-        .flat_map(|each| &each.notification_settings);
-    lock_named(
-        cx,
-        &caller.tenant,
-        given.flat_map(|addresses| addresses.values().flatten()),
-    )?;
+    let given = change.delivery_preferences.iter().flat_map(|each| &each.notification_settings);
+    lock_named(cx, &caller.tenant, given.flat_map(|addresses| addresses.values().flatten()))?;
     let old = subscriptions::lock(cx.tx, cx.vault, caller, name)?;
     let mut unmasker = Unmasker::new(caller, subscriptions::secrets_creator(cx.tx, &old.id)?);
     let requested_creator = change.creator;

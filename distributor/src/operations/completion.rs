@@ -36,11 +36,7 @@ pub(super) fn refresh_alone(cx: &mut Context<'_>, id: &DistributionId) -> Result
     let Some(watchers) = watchers.filter(|_| status.has_ended()) else {
         return Ok(Vec::new());
     };
-    let mut batches = if watchers.is_repeated {
-        batches::repeating(cx.tx, id)?
-    } else {
-        Vec::new()
-    };
+    let mut batches = if watchers.is_repeated { batches::repeating(cx.tx, id)? } else { Vec::new() };
     if !watchers.is_notified {
         notify(cx, id, status, &watchers)?;
         batches.extend(watchers.batch_id);
@@ -51,10 +47,7 @@ pub(super) fn refresh_alone(cx: &mut Context<'_>, id: &DistributionId) -> Result
 /// Reports the first end of a distribution.
 fn notify(cx: &mut Context<'_>, id: &DistributionId, status: DistributionStatus, watchers: &Watchers) -> Result<()> {
     // A report that has failed or was cancelled is announced when a replay delivers it.
-    let delivered_report = watchers
-        .subscription_id
-        .as_ref()
-        .filter(|_| status == DistributionStatus::Completed);
+    let delivered_report = watchers.subscription_id.as_ref().filter(|_| status == DistributionStatus::Completed);
     if watchers.callback_url.is_none() && delivered_report.is_none() && watchers.batch_id.is_none() {
         return Ok(());
     }
@@ -62,24 +55,15 @@ fn notify(cx: &mut Context<'_>, id: &DistributionId, status: DistributionStatus,
     if let Some(url) = &watchers.callback_url {
         let distribution = distributions::get(cx.tx, &watchers.owner, Creator::Staff, id)?;
         let mut deliveries = listings::deliveries(cx.tx, id, cx.now)?;
-        for error in deliveries
-            .iter_mut()
-            .filter_map(|delivery| delivery.error_message.as_mut())
-        {
+        for error in deliveries.iter_mut().filter_map(|delivery| delivery.error_message.as_mut()) {
             *error = without_quotes(error).to_owned();
         }
         let payload = payload_json(&distribution.details(deliveries, Annotations::default()))?;
         // A file belongs to the customer who gets it, but its callback to the staff who sent it.
-        let creator = if watchers.subscription_id.is_some() {
-            Creator::Staff
-        } else {
-            watchers.creator
-        };
+        let creator = if watchers.subscription_id.is_some() { Creator::Staff } else { watchers.creator };
         let event = Event::new(DISTRIBUTION_COMPLETED, cx.now, &payload, creator, &watchers.chain);
-        let callback = NewDistribution {
-            tenant_id: &watchers.tenant_id,
-            ..NewDistribution::new(&watchers.owner, &event, cx.now)
-        };
+        let callback =
+            NewDistribution { tenant_id: &watchers.tenant_id, ..NewDistribution::new(&watchers.owner, &event, cx.now) };
         send_callback(cx, id, url, callback)?;
     }
     if let Some(subscription_id) = delivered_report {
@@ -131,10 +115,7 @@ fn send_callback(cx: &mut Context<'_>, of: &str, url: &SealedText, callback: New
     callback_secrets::ensure(cx.tx, cx.vault, callback.owner)?;
     let configuration = Configuration::new(Protocol::Rest, &cx.vault.open_text(url)?);
     let receiver = Receiver::inline("callback", &configuration, callback.creator, cx.vault)?;
-    let callback = NewDistribution {
-        callback_of: Some(of),
-        ..callback
-    };
+    let callback = NewDistribution { callback_of: Some(of), ..callback };
     distributions::insert(cx.tx, cx.vault, callback, &[receiver], cx.now)?;
     Ok(())
 }
@@ -164,10 +145,7 @@ fn announce_report(
             ..ReportData::new(id, &report.data_type, &content, spec)
         },
         metadata: ReportMetadata {
-            source_service: terms
-                .metadata
-                .get("source_service")
-                .unwrap_or_else(|| SOURCE_SERVICE.to_owned()),
+            source_service: terms.metadata.get("source_service").unwrap_or_else(|| SOURCE_SERVICE.to_owned()),
             subscription_id,
             delivery_priority: match watchers.priority {
                 Priority::Critical => 1,

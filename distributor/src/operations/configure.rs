@@ -25,10 +25,7 @@ use crate::store::{destinations, rules, subscriptions};
 /// Inserts or updates a destination, and schedules or removes its health check.
 pub(crate) fn save_destination(cx: &mut Context<'_>, destination: &Destination, action: AuditAction) -> Result<()> {
     destinations::save(cx.tx, destination)?;
-    let details = AuditDetails::Destination {
-        name: destination.name.clone(),
-        status: destination.status,
-    };
+    let details = AuditDetails::Destination { name: destination.name.clone(), status: destination.status };
     cx.audit(&destination.owner, action, Resource::Destination(destination), details)?;
     if action == AuditAction::Register {
         notices::after_registration(cx, destination)?;
@@ -63,19 +60,13 @@ pub(crate) fn save_rule(cx: &mut Context<'_>, caller: &Caller, rule: &Rule, acti
     lock_named(cx, &caller.tenant, &rule.actions.destinations)?;
     rule::check(rule, &destinations::subscribers(cx.tx, &caller.tenant)?)?;
     let known = rules::versions(cx.tx, &caller.tenant)?;
-    match (
-        action == AuditAction::Add,
-        known.iter().find(|known| known.name == *name),
-    ) {
+    match (action == AuditAction::Add, known.iter().find(|known| known.name == *name)) {
         // This is a retry after a commit whose reply was lost.
         (true, Some(same)) if same.updated_at == cx.now => return Ok(()),
         (true, Some(_)) => return Err(Error::conflict(format!("there is a rule {name:?} already"))),
         (false, None) => return Err(Error::not_found(format!("no rule {name:?}"))),
         (true, None) if known.len() >= RULES_MAX => {
-            let message = format!(
-                "there are {} rules already; at most {RULES_MAX} are allowed",
-                known.len()
-            );
+            let message = format!("there are {} rules already; at most {RULES_MAX} are allowed", known.len());
             return Err(Error::conflict(message));
         }
         _ => {}
@@ -101,15 +92,9 @@ pub(crate) fn save_subscription(
         lock_named(cx, owner, spec.delivery_preferences.notification_settings.values())?;
     }
     let old = subscriptions::find_by_name(cx.tx, cx.vault, owner, &spec.subscription_id)?;
-    let is_redirected = old
-        .as_ref()
-        .is_none_or(|old| !subscription::has_same_addresses(spec, &old.spec));
-    let creator = assign_creator(
-        caller.creator,
-        old.as_ref().map(|old| old.creator),
-        requested_creator,
-        is_redirected,
-    )?;
+    let is_redirected = old.as_ref().is_none_or(|old| !subscription::has_same_addresses(spec, &old.spec));
+    let creator =
+        assign_creator(caller.creator, old.as_ref().map(|old| old.creator), requested_creator, is_redirected)?;
     all_tenants::check(spec, caller, creator)?;
     let has_other_scope = |old: &StoredSubscription| old.creator != creator || old.spec.all_tenants != spec.all_tenants;
     if action == AuditAction::Subscribe || is_redirected || old.as_ref().is_some_and(has_other_scope) {
@@ -123,9 +108,7 @@ pub(crate) fn save_subscription(
     let same = old.filter(|old| old.spec.filters.events == spec.filters.events);
     let generation = Generation::assign(same.map(|old| old.generation), caller.creator, creator);
     let (id, is_new) = subscriptions::save(cx.tx, cx.vault, caller, spec, creator, generation, cx.now)?;
-    let details = AuditDetails::Subscription {
-        subscription_id: spec.subscription_id.clone(),
-    };
+    let details = AuditDetails::Subscription { subscription_id: spec.subscription_id.clone() };
     cx.audit(owner, action, Resource::Subscription(&id, creator), details)?;
     match due::first(spec, cx.now)? {
         Some(at) => subscriptions::enqueue(cx.tx, &id, at, true)?,

@@ -31,16 +31,9 @@ pub(crate) fn cancel(cx: &mut Context<'_>, caller: &Caller, id: &DistributionId)
     let id = &distributions::get(cx.tx, &caller.tenant, caller.creator, id)?.id;
     let cancelled = deliveries::cancel_waiting(cx.tx, id, cx.now)?;
     if cancelled == 0 {
-        return Err(Error::conflict(
-            "no delivery is waiting: all have ended or are being sent",
-        ));
+        return Err(Error::conflict("no delivery is waiting: all have ended or are being sent"));
     }
-    cx.audit(
-        &caller.tenant,
-        AuditAction::Cancel,
-        Resource::Distribution(id),
-        AuditDetails::Empty {},
-    )?;
+    cx.audit(&caller.tenant, AuditAction::Cancel, Resource::Distribution(id), AuditDetails::Empty {})?;
     refresh(cx, id)?;
     Ok(cancelled)
 }
@@ -140,12 +133,7 @@ fn replay(cx: &mut Context<'_>, owner: &TenantId, failed: &[Ended]) -> Result<u6
     let replayed: HashSet<_> = deliveries::replay(cx.tx, &ids, cx.now)?.into_iter().collect();
     let waiting = failed.iter().filter(|delivery| replayed.contains(delivery.id.as_str()));
     for id in BTreeSet::from_iter(waiting.map(|delivery| &delivery.distribution_id)) {
-        cx.audit(
-            owner,
-            AuditAction::Replay,
-            Resource::Distribution(id),
-            AuditDetails::Empty {},
-        )?;
+        cx.audit(owner, AuditAction::Replay, Resource::Distribution(id), AuditDetails::Empty {})?;
         // One delivery that is retried decides the status, so the others need not be read.
         distributions::set_status(cx.tx, id, DistributionStatus::Processing, cx.now)?;
     }

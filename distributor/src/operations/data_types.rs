@@ -39,15 +39,11 @@ pub(crate) fn register(cx: &mut Context<'_>, owner: &TenantId, new: &NewDataType
         return Err(Error::invalid("name", issue));
     }
     if event_types::built_in().iter().any(|built_in| built_in.name == name) {
-        return Err(Error::conflict(format!(
-            "{name:?} is a built-in event type; choose another name"
-        )));
+        return Err(Error::conflict(format!("{name:?} is a built-in event type; choose another name")));
     }
     let version = tenants::next_version(cx.tx)?;
     if data_types::find(cx.tx, owner, name)?.is_some() {
-        return Err(Error::conflict(format!(
-            "the data type {name:?} exists; change it with PATCH"
-        )));
+        return Err(Error::conflict(format!("the data type {name:?} exists; change it with PATCH")));
     }
     if data_types::count(cx.tx, owner)? >= DATA_TYPES_MAX {
         let message = format!("a tenant may have {DATA_TYPES_MAX} data types; delete one that is no longer used");
@@ -91,12 +87,7 @@ fn save(
         return Err(Error::invalid("description", issue));
     }
     data_types::save(cx.tx, owner, &data_type, version)?;
-    cx.audit(
-        owner,
-        action,
-        Resource::DataType(&data_type.name),
-        AuditDetails::Empty {},
-    )?;
+    cx.audit(owner, action, Resource::DataType(&data_type.name), AuditDetails::Empty {})?;
     Ok(data_type)
 }
 
@@ -105,11 +96,6 @@ pub(crate) fn delete(cx: &mut Context<'_>, owner: &TenantId, name: &str) -> Resu
     tenants::next_version(cx.tx)?;
     let deleted = get(cx, owner, name)?;
     data_types::delete(cx.tx, owner, name)?;
-    cx.audit(
-        owner,
-        AuditAction::Delete,
-        Resource::DataType(name),
-        AuditDetails::Empty {},
-    )?;
+    cx.audit(owner, AuditAction::Delete, Resource::DataType(name), AuditDetails::Empty {})?;
     Ok(deleted)
 }

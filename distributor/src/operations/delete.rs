@@ -27,32 +27,15 @@ pub(crate) fn delete_destination(
     // transaction as long as the backlog.
     let failed_messages = destinations::count_waiting(cx.tx, id)?;
     queue::resume(cx.tx, id, cx.now)?;
-    let details = AuditDetails::Destination {
-        name: destination.name.clone(),
-        status: destination.status,
-    };
-    cx.audit(
-        &caller.tenant,
-        AuditAction::Delete,
-        Resource::Destination(&destination),
-        details,
-    )?;
-    Ok(DeletedDestination {
-        destination_id: destination.id,
-        name: destination.name,
-        failed_messages,
-    })
+    let details = AuditDetails::Destination { name: destination.name.clone(), status: destination.status };
+    cx.audit(&caller.tenant, AuditAction::Delete, Resource::Destination(&destination), details)?;
+    Ok(DeletedDestination { destination_id: destination.id, name: destination.name, failed_messages })
 }
 
 pub(crate) fn delete_rule(cx: &mut Context<'_>, caller: &Caller, name: &str) -> Result<()> {
     let stored = rules::lock(cx.tx, caller, name)?;
     rules::delete(cx.tx, &stored.id)?;
-    cx.audit(
-        &caller.tenant,
-        AuditAction::Delete,
-        Resource::Rule(name),
-        AuditDetails::Empty {},
-    )
+    cx.audit(&caller.tenant, AuditAction::Delete, Resource::Rule(name), AuditDetails::Empty {})
 }
 
 /// Deletes a subscription. Reports that were generated before are still delivered.
@@ -60,9 +43,7 @@ pub(crate) fn delete_subscription(cx: &mut Context<'_>, caller: &Caller, name: &
     let stored = subscriptions::lock(cx.tx, cx.vault, caller, name)?;
     subscriptions::delete(cx.tx, &stored.id)?;
     queue::delete(cx.tx, &stored.id)?;
-    let details = AuditDetails::Subscription {
-        subscription_id: name.to_owned(),
-    };
+    let details = AuditDetails::Subscription { subscription_id: name.to_owned() };
     let resource = Resource::Subscription(&stored.id, stored.creator);
     cx.audit(&caller.tenant, AuditAction::Delete, resource, details)
 }

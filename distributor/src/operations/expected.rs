@@ -44,22 +44,14 @@ impl Expected {
         let has_submissions = !creator.is_customer() && !reader.is_customer();
         if has_submissions {
             let registered = data_types::list(cx.tx, owner)?.into_iter();
-            types.extend(
-                registered
-                    .filter(|each| is_wanted(&each.name))
-                    .map(|each| (each.name, each.schema.into())),
-            );
+            types.extend(registered.filter(|each| is_wanted(&each.name)).map(|each| (each.name, each.schema.into())));
         }
         let is_open = |pattern: &String| {
             (has_submissions && pattern.starts_with('*')) || !types.iter().any(|(kind, _)| matches(pattern, kind))
         };
         Ok(Self {
             is_open: patterns.is_empty() || patterns.iter().any(is_open),
-            templates: rules
-                .iter()
-                .filter_map(|parsed| template_for(&parsed.rule, &patterns))
-                .cloned()
-                .collect(),
+            templates: rules.iter().filter_map(|parsed| template_for(&parsed.rule, &patterns)).cloned().collect(),
             types,
         })
     }
@@ -82,28 +74,18 @@ fn read_by_template(destination: &Destination) -> Option<Vec<Path>> {
 
 /// A rule's template, if it may apply to events with these patterns.
 fn template_for<'a>(rule: &'a Rule, patterns: &[String]) -> Option<&'a Json> {
-    let template = rule
-        .actions
-        .template
-        .as_ref()
-        .filter(|_| rule.enabled && !rule.actions.drop)?;
+    let template = rule.actions.template.as_ref().filter(|_| rule.enabled && !rule.actions.drop)?;
     let own = &rule.conditions.events;
     let select = |patterns: &[String], kind: &str| patterns.iter().any(|pattern| matches(pattern, kind));
     let built_in = event_types::built_in().iter().map(|each| each.name);
     let mut kinds = patterns.iter().chain(own).map(String::as_str).chain(built_in);
-    kinds
-        .any(|kind| select(patterns, kind) && (own.is_empty() || select(own, kind)))
-        .then_some(template)
+    kinds.any(|kind| select(patterns, kind) && (own.is_empty() || select(own, kind))).then_some(template)
 }
 
 /// A warning for each field that a rule's template takes from the filter or template `field`.
 fn defeats(rule: &Rule, reader: Creator, field: &str, read: &[Path], patterns: &[String]) -> Vec<String> {
     let paths = template_for(rule, patterns).map(|template| left_out(read, template));
-    let rule = if reader.is_customer() {
-        "a rule".to_owned()
-    } else {
-        format!("the rule {:?}", rule.name)
-    };
+    let rule = if reader.is_customer() { "a rule".to_owned() } else { format!("the rule {:?}", rule.name) };
     paths.iter().flatten().map(|path| warning(field, path, &rule)).collect()
 }
 
@@ -131,10 +113,7 @@ pub(crate) fn warnings_of_rule(cx: &mut Context<'_>, owner: &TenantId, rule: &Ru
     for listener in subscriptions::listeners(cx.tx, cx.vault, owner)? {
         let spec = &listener.stored.spec;
         if let Some(when) = &spec.filters.when {
-            let field = format!(
-                "actions.template: the filter of the subscription {:?}",
-                spec.subscription_id
-            );
+            let field = format!("actions.template: the filter of the subscription {:?}", spec.subscription_id);
             let read = Condition::stored(when).paths();
             warnings.extend(defeats(rule, Creator::Staff, &field, &read, &spec.filters.events));
         }
@@ -165,11 +144,7 @@ pub(crate) fn warnings_of_destination(
     let Some(transform) = &destination.transform else {
         return Ok(warnings);
     };
-    let Expected {
-        types,
-        is_open,
-        templates,
-    } = Expected::load(cx, reader, destination)?;
+    let Expected { types, is_open, templates } = Expected::load(cx, reader, destination)?;
     // Any subscription can send its reports there.
     let reports: Vec<Value> = event_types::built_in()
         .iter()
@@ -203,10 +178,7 @@ pub(crate) fn sample_for(cx: &mut Context<'_>, caller: &Caller, id: &Destination
         return Ok(None);
     }
     let mut trial = Trial::new(template.unwrap_or(Json::Null), cx.now);
-    let mut samples = expected
-        .types
-        .iter()
-        .map(|(kind, schema)| sample::of_type(kind, schema, cx.now));
+    let mut samples = expected.types.iter().map(|(kind, schema)| sample::of_type(kind, schema, cx.now));
     let suitable = samples.clone().find(|sample| trial.failures(sample) == 0);
     // Where all types are known, a template that suits none of them has a fault, which the test must show.
     let guess = || (expected.is_open || !expected.templates.is_empty()).then(|| trial.guess());

@@ -35,10 +35,7 @@ pub(crate) fn resend(
 ) -> Result<Message> {
     let message = messages::get(cx.tx, caller, id, cx.now)?;
     if let Some(waiting) = &message.waiting {
-        return Err(Error::conflict(format!(
-            "the message has not ended: {}",
-            waiting.detail
-        )));
+        return Err(Error::conflict(format!("the message has not ended: {}", waiting.detail)));
     }
     let mut route = deliveries::ended(cx.tx, id)?;
     if let Some(obstacle) = Obstacles::new(caller, channels).of_message(cx, &mut route)? {
@@ -59,18 +56,13 @@ pub(crate) fn resend(
 pub(crate) fn cancel(cx: &mut Context<'_>, caller: &Caller, id: &DeliveryId) -> Result<Message> {
     let message = messages::get(cx.tx, caller, id, cx.now)?;
     if message.status.has_ended() {
-        return Err(Error::conflict(format!(
-            "the message has ended; its status is {}",
-            message.status
-        )));
+        return Err(Error::conflict(format!("the message has ended; its status is {}", message.status)));
     }
     // The destination may have changed hands since the message was stored.
     if let Some(destination) = &message.destination_id
         && destinations::find(cx.tx, destination)?.is_some_and(|found| !caller.creator.sees(found.creator))
     {
-        return Err(Error::conflict(
-            "the message's destination belongs to the staff, so only they can cancel it",
-        ));
+        return Err(Error::conflict("the message's destination belongs to the staff, so only they can cancel it"));
     }
     if deliveries::cancel(cx.tx, &message.distribution_id, std::slice::from_ref(id), cx.now)? == 0 {
         return Err(Error::conflict(

@@ -60,10 +60,7 @@ fn report(cx: &mut Context<'_>, id: &DestinationId, failing_by: Timestamp, is_go
         // The request has its own entry.
         Change::Disabled => return Ok(()),
     };
-    let details = AuditDetails::Health {
-        message: notice.message.clone(),
-        name: notice.name.clone(),
-    };
+    let details = AuditDetails::Health { message: notice.message.clone(), name: notice.name.clone() };
     cx.audit(&row.owner, action, Resource::DestinationOf(id, row.creator), details)?;
     cx.tx.on_commit(move || {
         let (tenant, destination, why) = (notice.tenant.as_str(), notice.name, notice.message);

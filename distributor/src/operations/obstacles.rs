@@ -22,11 +22,7 @@ pub(super) struct Obstacles<'a> {
 
 impl<'a> Obstacles<'a> {
     pub(super) fn new(caller: &'a Caller, channels: &'a dyn EndpointCheck) -> Self {
-        Self {
-            caller,
-            channels,
-            destination: None,
-        }
+        Self { caller, channels, destination: None }
     }
 
     /// The obstacle for every message to a destination, and what to do about it.
@@ -43,10 +39,9 @@ impl<'a> Obstacles<'a> {
             None => Some(format!(
                 "the destination {name:?} was deleted; register it again, and submit the payload to it as a new message"
             )),
-            Some(found) if found.status == DestinationStatus::Inactive => Some(format!(
-                "the destination {:?} is inactive; set its status to active, then send again",
-                found.name
-            )),
+            Some(found) if found.status == DestinationStatus::Inactive => {
+                Some(format!("the destination {:?} is inactive; set its status to active, then send again", found.name))
+            }
             Some(_) => None,
         })
     }
@@ -65,11 +60,7 @@ impl<'a> Obstacles<'a> {
             (None, Some(to)) => (&to.configuration, to.creator, to.transform.as_deref()),
             (None, None) => return Err(Error::internal("the delivery has neither a destination nor a target")),
         };
-        let terms = message
-            .terms
-            .take()
-            .map(|terms| cx.vault.open_json(terms))
-            .transpose()?;
+        let terms = message.terms.take().map(|terms| cx.vault.open_json(terms)).transpose()?;
         let candidate = Candidate {
             presentation: message.presentation.as_deref(),
             has_file: message.has_file,

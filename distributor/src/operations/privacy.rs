@@ -31,9 +31,7 @@ pub(crate) fn export(cx: &mut Context<'_>, owner: &TenantId, person: &Person) ->
         let mut content = distributions::content(cx.tx, &mention.id)?;
         let input = content.as_mut().and_then(|content| content.rule_input.take());
         let input = input.map(|input| cx.vault.open_json(input)).transpose()?;
-        let payload = content
-            .map(|content| cx.vault.open_payload(content.payload))
-            .transpose()?;
+        let payload = content.map(|content| cx.vault.open_payload(content.payload)).transpose()?;
         bytes += payload.as_ref().map_or(0, String::len) + input.as_ref().map_or(0, |input| input.data.len());
         let terms = distributions::terms(cx.tx, cx.vault, &mention.id)?;
         bytes += terms.metadata.size_bytes();
@@ -44,10 +42,7 @@ pub(crate) fn export(cx: &mut Context<'_>, owner: &TenantId, person: &Person) ->
             payload: payload.map_or(Json::Null, parsed),
             rule_input: input.map(|input| parsed(input.data)),
         };
-        exported.push(Extended {
-            released,
-            added: terms.into(),
-        });
+        exported.push(Extended { released, added: terms.into() });
     }
     let last = exported.last().filter(|_| exported.len() < found);
     Ok(Export {
@@ -68,11 +63,6 @@ pub(crate) fn erase(cx: &mut Context<'_>, owner: &TenantId, person: &Person) -> 
     privacy::erase_events(cx.tx, owner, person)?;
     lists::apply(cx.tx, mentions.iter().map(|mention| &mention.id))?;
     let distributions = mentions.len();
-    cx.audit(
-        owner,
-        AuditAction::Erase,
-        Resource::Person,
-        AuditDetails::Erasure { distributions },
-    )?;
+    cx.audit(owner, AuditAction::Erase, Resource::Person, AuditDetails::Erasure { distributions })?;
     Ok(distributions)
 }

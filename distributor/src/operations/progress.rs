@@ -14,13 +14,7 @@ use crate::store::batches::{self, BatchRow};
 fn event<'a>(progress: &'a ProgressEvent, payload: &'a str, caller: &Caller) -> Event<'a> {
     Event {
         data_subject: progress.data_subject.as_deref(),
-        ..Event::new(
-            progress.kind.name(),
-            progress.at,
-            payload,
-            caller.creator,
-            &progress.chain,
-        )
+        ..Event::new(progress.kind.name(), progress.at, payload, caller.creator, &progress.chain)
     }
 }
 

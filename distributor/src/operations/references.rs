@@ -62,10 +62,8 @@ fn subscriptions_naming(cx: &mut Context<'_>, of: &Destination, name: &str) -> R
 /// Replaces `old_name` with the name of the locked `destination` wherever it is used. Nothing else about those rows changes.
 pub(super) fn follow_rename(cx: &mut Context<'_>, destination: &Destination, old_name: &str) -> Result<()> {
     let (owner, new_name) = (&destination.owner, &destination.name);
-    let details = || AuditDetails::RenamedDestination {
-        destination: new_name.clone(),
-        previous_name: old_name.to_owned(),
-    };
+    let details =
+        || AuditDetails::RenamedDestination { destination: new_name.clone(), previous_name: old_name.to_owned() };
     // Each row is read again with a lock, so that a concurrent change of it is not undone.
     for found in rules_naming(cx, owner, old_name)? {
         let Some(stored) = rules::lock_by_id(cx.tx, &found.id)? else {
@@ -97,10 +95,7 @@ pub(super) fn require_unused(cx: &mut Context<'_>, destination: &Destination, re
         users.push((stored.creator, format!("the rule {:?}", stored.body.name)));
     }
     for stored in subscriptions_naming(cx, destination, name)? {
-        users.push((
-            stored.creator,
-            format!("the subscription {:?}", stored.spec.subscription_id),
-        ));
+        users.push((stored.creator, format!("the subscription {:?}", stored.spec.subscription_id)));
     }
     if users.is_empty() {
         return Ok(());

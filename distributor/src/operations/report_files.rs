@@ -45,11 +45,7 @@ pub(crate) fn submit(
     let is_sent = routing.is_streamed || !routing.receivers.is_empty();
     let distribution = NewDistribution {
         max_retries: terms.max_retries,
-        callback_url: terms
-            .callback_url
-            .as_ref()
-            .map(|url| cx.vault.seal_text(url))
-            .transpose()?,
+        callback_url: terms.callback_url.as_ref().map(|url| cx.vault.seal_text(url)).transpose()?,
         // This makes its end announce a delivered report.
         subscription_id: is_sent.then(|| request.subscription_id.as_deref().unwrap_or(ANY_SUBSCRIPTION)),
         ..NewDistribution::new(owner, &event, cx.now)

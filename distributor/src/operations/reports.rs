@@ -36,10 +36,7 @@ pub(crate) fn send(
     let mut routing = Routing::default();
     route_to_subscription(cx, to, &event, &registered, &mut routing)?;
     let mut receivers = routing.receivers;
-    for presentation in receivers
-        .iter_mut()
-        .filter_map(|receiver| receiver.presentation.as_mut())
-    {
+    for presentation in receivers.iter_mut().filter_map(|receiver| receiver.presentation.as_mut()) {
         (presentation.source, presentation.all_tenants) = (Source::Report, report.all_tenants);
     }
     if streams::open_since(cx.tx, &to.owner, cx.now)?.is_some() {

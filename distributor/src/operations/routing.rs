@@ -81,10 +81,7 @@ impl Router {
         match subscription {
             Some(to) => {
                 // A customer whose subscription is named may read it in the stream.
-                let event = Event {
-                    creator: to.creator,
-                    ..*event
-                };
+                let event = Event { creator: to.creator, ..*event };
                 route_to_subscription(cx, to, &event, &self.destinations, &mut routing)?;
             }
             None if targets.is_empty() => return self.route(cx, event),
@@ -101,19 +98,14 @@ impl Router {
         }
         let payload = routing.payload.take();
         let replaced = payload.as_deref().map(|after| Replacement::new(event.payload, after));
-        let event = &Event {
-            payload: payload.as_deref().unwrap_or(event.payload),
-            ..*event
-        };
+        let event = &Event { payload: payload.as_deref().unwrap_or(event.payload), ..*event };
         if self.stream_since.is_some_and(|since| since <= event.at) {
             streams::add(cx.tx, cx.vault, &self.owner, None, event, cx.now)?;
         }
         if event.terms.is_only_for_subscriptions() {
             routing.receivers.clear();
         } else {
-            routing
-                .receivers
-                .splice(..0, self.subscribers(cx, event, replaced.as_ref())?);
+            routing.receivers.splice(..0, self.subscribers(cx, event, replaced.as_ref())?);
         }
         for to in self.notify_listeners(cx, event, replaced.as_ref())? {
             route_to_subscription(cx, to, event, &self.destinations, &mut routing)?;
@@ -163,12 +155,7 @@ impl Router {
         replaced: Option<&Replacement<'_>>,
     ) -> Result<Vec<&StoredSubscription>> {
         let (mut wanting, inputs) = (Vec::new(), LazyCell::new(|| event.inputs()));
-        for Listener {
-            stored,
-            filter,
-            allowance,
-        } in self.listeners.iter().filter(|each| each.covers(event))
-        {
+        for Listener { stored, filter, allowance } in self.listeners.iter().filter(|each| each.covers(event)) {
             let mut diagnostics = Diagnostics::default();
             if let Some((replaced, condition)) = replaced.zip(filter.condition.as_ref()) {
                 replaced.check("when", condition, &mut diagnostics);
@@ -233,10 +220,7 @@ pub(super) fn route_to_subscription(
     registered: &[Subscriber],
     routing: &mut Routing,
 ) -> Result<()> {
-    if stored
-        .channels(event.terms)
-        .any(|channel| channel == Channel::DashboardNotification)
-    {
+    if stored.channels(event.terms).any(|channel| channel == Channel::DashboardNotification) {
         streams::add(cx.tx, cx.vault, &stored.owner, Some(stored), event, cx.now)?;
         routing.is_streamed = true;
     }

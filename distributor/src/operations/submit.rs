@@ -44,10 +44,7 @@ impl Submitted {
         idempotency: &Idempotency,
         terms: &Terms,
     ) -> Result<Option<Self>> {
-        let by_key = idempotency
-            .key
-            .as_ref()
-            .map(|key| distributions::find_by_key(cx.tx, &caller.tenant, key));
+        let by_key = idempotency.key.as_ref().map(|key| distributions::find_by_key(cx.tx, &caller.tenant, key));
         let earlier = match by_key.transpose()?.flatten() {
             None => distributions::find_submitted(cx.tx, &caller.tenant, terms)?,
             found => found,
@@ -109,12 +106,8 @@ pub(crate) fn submit_batch(
     for (index, item) in store_batch(cx, caller, id, batch, idempotency)?.into_iter().enumerate() {
         let repeated =
             (!item.is_new).then(|| "distribution_id was submitted before, so it is not sent again".to_owned());
-        warnings.extend(
-            item.warnings
-                .iter()
-                .chain(&repeated)
-                .map(|warning| format!("distributions[{index}].{warning}")),
-        );
+        warnings
+            .extend(item.warnings.iter().chain(&repeated).map(|warning| format!("distributions[{index}].{warning}")));
         distributions.push(item.id);
     }
     Ok(SubmittedBatch {
@@ -136,10 +129,8 @@ impl SubmittedBatch {
         idempotency: &Idempotency,
     ) -> Result<Option<Self>> {
         let is_same = |row: &BatchRow| idempotency.matches(Some(&row.body_hash), row.terms_hash.as_deref());
-        let named = batch
-            .distributions
-            .iter()
-            .map(|item| distributions::find_submitted(cx.tx, &caller.tenant, &item.added));
+        let named =
+            batch.distributions.iter().map(|item| distributions::find_submitted(cx.tx, &caller.tenant, &item.added));
         let named = named.collect::<Result<Vec<_>, _>>()?;
         let earlier = match batches::find(cx.tx, &caller.tenant, id, idempotency.key.as_deref())? {
             Some(earlier) if !is_same(&earlier) => return Err(Error::key_reused(earlier.id)),
@@ -161,10 +152,8 @@ impl SubmittedBatch {
         let mut others = batches::distributions(cx.tx, &id)?;
         others.retain(|other| named.iter().flatten().all(|item| item.id != *other));
         let mut others = others.into_iter();
-        let distributions = named
-            .into_iter()
-            .filter_map(|item| item.map(|item| item.id).or_else(|| others.next()))
-            .collect();
+        let distributions =
+            named.into_iter().filter_map(|item| item.map(|item| item.id).or_else(|| others.next())).collect();
         Ok(Some(Self {
             unrouted: batches::count_unrouted(cx.tx, &id)?,
             id,
@@ -201,14 +190,8 @@ fn store_batch(
     let router = Router::load(cx, &caller.tenant, publishes)?;
     let mut stored = Vec::with_capacity(batch.distributions.len());
     for (index, submission) in batch.distributions.iter().enumerate() {
-        let own = submission
-            .added
-            .distribution_id
-            .is_some()
-            .then(|| Idempotency::of_submission(submission));
-        let earlier = own
-            .as_ref()
-            .and_then(|own| Submitted::find(cx, caller, own, &submission.added).transpose());
+        let own = submission.added.distribution_id.is_some().then(|| Idempotency::of_submission(submission));
+        let earlier = own.as_ref().and_then(|own| Submitted::find(cx, caller, own, &submission.added).transpose());
         let submitted = earlier.unwrap_or_else(|| store(cx, caller, &router, submission, own.as_ref(), Some(&row)));
         let submitted = submitted.map_err(in_item("distributions", index))?;
         if !submitted.is_new {
@@ -217,10 +200,7 @@ fn store_batch(
         stored.push(submitted);
     }
     // Distributions without receivers end here, once the whole batch is stored.
-    for unrouted in stored
-        .iter()
-        .filter(|submitted| submitted.is_new && submitted.deliveries == 0)
-    {
+    for unrouted in stored.iter().filter(|submitted| submitted.is_new && submitted.deliveries == 0) {
         refresh_alone(cx, &unrouted.id)?;
     }
     advance_batches(cx, vec![id.clone()])?;
@@ -251,9 +231,8 @@ fn store(
         priority: named_priority.unwrap_or(defaults.priority),
         payload: routing.payload.as_deref().unwrap_or(payload),
         rule_input: routing.rule_input.as_ref(),
-        expires_at: timeout.map_or(defaults.expires_at, |timeout| {
-            (cx.now + timeout).min(terms.expiry().unwrap_or(Timestamp::MAX))
-        }),
+        expires_at: timeout
+            .map_or(defaults.expires_at, |timeout| (cx.now + timeout).min(terms.expiry().unwrap_or(Timestamp::MAX))),
         has_own_expiry: defaults.has_own_expiry || timeout.is_some(),
         max_retries: options.max_retries.or(terms.max_retries).or(defaults.max_retries),
         callback_url: callback_url.map(|url| cx.vault.seal_text(url)).transpose()?,
@@ -285,10 +264,7 @@ pub(super) fn accept(
 ) -> Result<Submitted> {
     let (owner, destinations) = (distribution.owner, routing.receivers.len());
     let warnings = review_terms(cx, owner, distribution.terms, &routing.subscribers)?;
-    let details = AuditDetails::Submission {
-        data_type: distribution.data_type.to_owned(),
-        destinations,
-    };
+    let details = AuditDetails::Submission { data_type: distribution.data_type.to_owned(), destinations };
     let distribution = NewDistribution {
         priority: routing.priority.unwrap_or(distribution.priority),
         is_streamed: routing.is_streamed,
@@ -316,16 +292,9 @@ pub(crate) fn review_terms(
     reached: &[String],
 ) -> Result<Vec<String>> {
     if let Some(at) = terms.expiry().filter(|at| *at <= cx.now) {
-        return Err(Error::invalid(
-            "expires_at",
-            format!("{at} has passed; expected a time after {}", cx.now),
-        ));
+        return Err(Error::invalid("expires_at", format!("{at} has passed; expected a time after {}", cx.now)));
     }
-    let missed = terms
-        .subscribers()
-        .into_iter()
-        .flatten()
-        .filter(|name| !reached.contains(name));
+    let missed = terms.subscribers().into_iter().flatten().filter(|name| !reached.contains(name));
     let mut warnings = Vec::from_iter(missed.map(|name| {
         format!(
             "routing.target_subscribers: {name:?} gets nothing, because none of its active REAL_TIME subscriptions matches; \

@@ -49,9 +49,7 @@ fn finish(cx: &mut Context<'_>, settings: TenantSettings, action: AuditAction) -
     let mut readers = vec![tenant.id.clone(), DEFAULT_TENANT.into()];
     readers.dedup();
     for owner in &readers {
-        let details = AuditDetails::Tenant {
-            tenant: Box::new(tenant.clone()),
-        };
+        let details = AuditDetails::Tenant { tenant: Box::new(tenant.clone()) };
         cx.audit(owner, action, Resource::Tenant(&tenant.id), details)?;
     }
     Ok(tenant)

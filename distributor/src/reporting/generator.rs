@@ -97,8 +97,7 @@ impl Generator {
             tally.list_orders(kinds, &presentation);
         }
         if has(&[Performance, Risk, Collected]) {
-            self.count(&mut tally, owner, period.start - LOOK_BACK..period.end)
-                .await?;
+            self.count(&mut tally, owner, period.start - LOOK_BACK..period.end).await?;
             self.count_older(&mut tally, owner, period.start).await?;
         } else if has(&[Alert]) {
             // Older orders have met or missed their objectives before.
@@ -116,9 +115,7 @@ impl Generator {
             let content = match kind {
                 Performance => Content::Performance(tally.performance(&fleet)),
                 Risk => Content::Risk(tally.risks(&fleet)),
-                Alert => Content::Alert(Missed {
-                    missed: tally.missed_objectives(),
-                }),
+                Alert => Content::Alert(Missed { missed: tally.missed_objectives() }),
                 Collected => Content::Steps(tally.take_steps()),
                 Compliance => Content::Compliance(self.audit(owner.cloned(), to.creator, period.clone()).await?),
                 Generated => Content::Empty {},
@@ -130,9 +127,7 @@ impl Generator {
             });
             let (from, to, mut warnings) = (period.start, period.end, tally.diagnostics().warnings().to_vec());
             if matches!(&content, Content::Compliance(audit) if i64::try_from(audit.entries.len()) == Ok(LIMIT_MAX)) {
-                warnings.push(format!(
-                    "only the newest {LIMIT_MAX} entries are listed; choose a shorter period"
-                ));
+                warnings.push(format!("only the newest {LIMIT_MAX} entries are listed; choose a shorter period"));
             }
             reports.push(Report {
                 kind,
@@ -150,12 +145,8 @@ impl Generator {
     async fn audit(&self, owner: Option<TenantId>, reader: Creator, period: Range<Timestamp>) -> Result<Audit> {
         let entries = self.db.read(move |tx| match &owner {
             None => audit::list_of_all_tenants(tx, &period, Page::LARGEST),
-            Some(owner) => audit::list(tx, owner, reader, &period, Page::LARGEST).map(|entries| {
-                entries
-                    .into_iter()
-                    .map(|entry| AuditLine { entry, tenant: None })
-                    .collect()
-            }),
+            Some(owner) => audit::list(tx, owner, reader, &period, Page::LARGEST)
+                .map(|entries| entries.into_iter().map(|entry| AuditLine { entry, tenant: None }).collect()),
         });
         let entries = entries.await.map_err(unavailable)?;
         Ok(Audit { entries })
@@ -172,10 +163,7 @@ impl Generator {
             let page = self.kv.scan::<Box<RawValue>>(DELIVERY_PREFIX, Some(&from), PAGE, false);
             let page = page.await.map_err(unavailable)?;
             after.clone_from(&page.next);
-            for order in page
-                .into_good()
-                .filter(|item| item.key < end && is_of(item.value.get(), owner))
-            {
+            for order in page.into_good().filter(|item| item.key < end && is_of(item.value.get(), owner)) {
                 tally.add(order.value.get());
                 // A condition may take milliseconds for each order, and requests share this thread.
                 if tally.has_condition() {
@@ -227,9 +215,7 @@ impl Generator {
             let page = self.kv.scan::<IgnoredAny>(DUE_PREFIX, Some(&from), PAGE, false);
             let page = page.await.map_err(unavailable)?;
             after.clone_from(&page.next);
-            let records = page
-                .into_good()
-                .filter_map(|item| keys::indexed_id(&item.key).map(keys::delivery));
+            let records = page.into_good().filter_map(|item| keys::indexed_id(&item.key).map(keys::delivery));
             let earlier: Vec<String> = records.filter(|key| *key < first_counted).collect();
             for found in self.kv.get_many::<Box<RawValue>>(earlier).await.map_err(unavailable)? {
                 let order = found.map_err(unavailable)?;
@@ -244,11 +230,7 @@ impl Generator {
 
     /// The longest time that an objective allows.
     fn longest_objective(&self) -> Duration {
-        let allowed_ms = self
-            .objectives
-            .objectives
-            .iter()
-            .filter_map(|objective| objective.max_ms);
+        let allowed_ms = self.objectives.objectives.iter().filter_map(|objective| objective.max_ms);
         Duration::try_from_secs_f64(allowed_ms.fold(0.0, f64::max) / 1e3).unwrap_or(LOOK_BACK)
     }
 }

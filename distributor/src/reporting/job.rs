@@ -54,9 +54,7 @@ pub(crate) async fn generate_due(
     let (mut reports, diagnostics) = match &period {
         None => Default::default(),
         Some(period) => {
-            let generated = generator
-                .generate(&stored, &due::generated_types(&stored.spec), period)
-                .await;
+            let generated = generator.generate(&stored, &due::generated_types(&stored.spec), period).await;
             generated.map_err(|error| {
                 tracing::warn!(subscription = stored.spec.subscription_id, %error, "report postponed");
                 later()
@@ -81,13 +79,7 @@ pub(crate) fn record(cx: &mut Context<'_>, job: &Job, generated: &Generated) -> 
     let Some(stored) = subscriptions::find(cx.tx, cx.vault, id)? else {
         return settle(cx.tx, job, &Outcome::Done, cx.now);
     };
-    warnings::record(
-        cx.tx,
-        cx.vault,
-        Subject::Subscription(id),
-        &generated.diagnostics,
-        cx.now,
-    )?;
+    warnings::record(cx.tx, cx.vault, Subject::Subscription(id), &generated.diagnostics, cx.now)?;
     let next = due::next(&stored, !generated.reports.is_empty(), cx.now)?;
     let outcome = next.map_or(Outcome::Done, |at| Outcome::Later(at.as_millis()));
     let settled = settle(cx.tx, job, &outcome, cx.now)?;
@@ -103,14 +95,6 @@ pub(crate) fn record(cx: &mut Context<'_>, job: &Job, generated: &Generated) -> 
 /// Warns the subscription's owner that the worker has given its job up. It decrypts and evaluates nothing.
 pub(crate) fn abandon(cx: &mut Context<'_>, id: &SubscriptionKey, reason: &str) -> Result<()> {
     let mut diagnostics = Diagnostics::default();
-    diagnostics.add_final(format!(
-        "no reports are made until the subscription is sent again: {reason}"
-    ));
-    Ok(warnings::record(
-        cx.tx,
-        cx.vault,
-        Subject::Subscription(id),
-        &diagnostics,
-        cx.now,
-    )?)
+    diagnostics.add_final(format!("no reports are made until the subscription is sent again: {reason}"));
+    Ok(warnings::record(cx.tx, cx.vault, Subject::Subscription(id), &diagnostics, cx.now)?)
 }

@@ -100,11 +100,7 @@ pub(crate) fn list(
     page: Page,
 ) -> Result<Vec<AuditEntry>> {
     // Each condition has its own index, which applies only to a literal.
-    let visible = if reader.is_customer() {
-        "AND creator IS DISTINCT FROM 'staff'"
-    } else {
-        ""
-    };
+    let visible = if reader.is_customer() { "AND creator IS DISTINCT FROM 'staff'" } else { "" };
     let query = format!(
         "SELECT {} FROM audit_log WHERE id IN (
              SELECT id FROM audit_log WHERE owner = $1 AND created_at >= $2 AND created_at < $3 {visible}
@@ -113,10 +109,7 @@ pub(crate) fn list(
         columns::<AuditRow>()
     );
     prefer_indexes(tx)?;
-    let rows = tx.query_as(
-        &query,
-        params![owner, period.start, period.end, page.limit, page.offset],
-    )?;
+    let rows = tx.query_as(&query, params![owner, period.start, period.end, page.limit, page.offset])?;
     Ok(rows.into_iter().map(entry).collect())
 }
 
@@ -137,10 +130,7 @@ pub(crate) fn list_of_all_tenants(
     );
     prefer_indexes(tx)?;
     let rows = tx.query_as(query, params![period.start, period.end, page.limit, page.offset])?;
-    let line = |row: AuditRow| AuditLine {
-        tenant: Some(row.owner.clone()),
-        entry: entry(row),
-    };
+    let line = |row: AuditRow| AuditLine { tenant: Some(row.owner.clone()), entry: entry(row) };
     Ok(rows.into_iter().map(line).collect())
 }
 
@@ -161,21 +151,10 @@ mod tests {
     #[tokio::test]
     async fn an_entry_that_this_release_cannot_type_is_listed() {
         let dir = tempfile::tempdir().unwrap();
-        let db = db::Database::sqlite(&dir.path().join("a.db"), crate::store::MIGRATIONS)
-            .await
-            .unwrap();
+        let db = db::Database::sqlite(&dir.path().join("a.db"), crate::store::MIGRATIONS).await.unwrap();
         let listed = db.write(|tx| {
-            tx.execute(
-                "INSERT INTO audit_log VALUES ('1', 'o', 'merge', 'zone', 'z', '{damaged', 0, NULL)",
-                &[],
-            )?;
-            list(
-                tx,
-                &"o".into(),
-                Creator::Staff,
-                &(Timestamp::EPOCH..Timestamp::MAX),
-                Page::LARGEST,
-            )
+            tx.execute("INSERT INTO audit_log VALUES ('1', 'o', 'merge', 'zone', 'z', '{damaged', 0, NULL)", &[])?;
+            list(tx, &"o".into(), Creator::Staff, &(Timestamp::EPOCH..Timestamp::MAX), Page::LARGEST)
         });
         let entry = listed.await.unwrap().remove(0);
         assert_eq!((&*entry.action, &*entry.resource_type), ("merge", "zone"));

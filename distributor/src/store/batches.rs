@@ -47,10 +47,7 @@ pub(crate) fn find(
     key: Option<&str>,
 ) -> Result<Option<BatchRow>> {
     tx.query_opt(
-        select!(
-            BatchRow,
-            "FROM distribution_batches WHERE owner = $1 AND (id = $2 OR idempotency_key = $3)"
-        ),
+        select!(BatchRow, "FROM distribution_batches WHERE owner = $1 AND (id = $2 OR idempotency_key = $3)"),
         params![owner, id, key],
     )
 }
@@ -67,17 +64,11 @@ pub(crate) fn lock_open(tx: &mut dyn Transaction, id: &BatchId) -> Result<Option
 }
 
 pub(crate) fn mark_ended(tx: &mut dyn Transaction, id: &BatchId) -> Result<()> {
-    tx.send(
-        "UPDATE distribution_batches SET callback_told = 1 WHERE id = $1",
-        params![id],
-    )
+    tx.send("UPDATE distribution_batches SET callback_told = 1 WHERE id = $1", params![id])
 }
 
 pub(crate) fn distributions(tx: &mut dyn Transaction, id: &BatchId) -> Result<Vec<DistributionId>> {
-    tx.query_as(
-        "SELECT id FROM distribution_jobs WHERE batch_id = $1 ORDER BY id",
-        params![id],
-    )
+    tx.query_as("SELECT id FROM distribution_jobs WHERE batch_id = $1 ORDER BY id", params![id])
 }
 
 /// Makes a distribution that is stored already the next item of a batch, unless it is one.

@@ -34,19 +34,9 @@ struct Listing<'a> {
 
 impl Listing<'_> {
     fn page(&self, tx: &mut dyn Transaction, reader: Creator, selection: &Selection) -> Result<(Vec<Row>, Pagination)> {
-        let Self {
-            table,
-            columns,
-            filter,
-            order,
-            ..
-        } = self;
+        let Self { table, columns, filter, order, .. } = self;
         // `coalesce` would keep the index from being used for one tenant.
-        let of_owner = if selection.owner.is_some() {
-            "owner = $1"
-        } else {
-            "owner = coalesce($1, owner)"
-        };
+        let of_owner = if selection.owner.is_some() { "owner = $1" } else { "owner = coalesce($1, owner)" };
         let from = format!("FROM {table} WHERE {of_owner} AND creator IS DISTINCT FROM $2 AND {filter}");
         let mut values = params![selection.owner, hidden_from(reader)].to_vec();
         values.extend_from_slice(self.values);
@@ -80,10 +70,7 @@ pub(crate) fn destinations(
     let summary = |row: &Row| Ok(row.parse::<Destination>()?.summary(caller, vault));
     let mut destinations = rows.iter().map(summary).collect::<Result<Vec<_>>>()?;
     delivery_health::complete(tx, &mut destinations)?;
-    Ok(DestinationList {
-        destinations,
-        pagination,
-    })
+    Ok(DestinationList { destinations, pagination })
 }
 
 pub(crate) fn destination(
@@ -92,10 +79,7 @@ pub(crate) fn destination(
     owner: &TenantId,
     id: &DestinationId,
 ) -> Result<Destination> {
-    let query = select!(
-        Destination,
-        "FROM destinations WHERE id = $1 AND owner = $2 AND creator IS DISTINCT FROM $3"
-    );
+    let query = select!(Destination, "FROM destinations WHERE id = $1 AND owner = $2 AND creator IS DISTINCT FROM $3");
     let found = tx.query_opt(query, params![id, owner, hidden_from(reader)])?;
     found.ok_or_else(|| Error::not_found(format!("no destination {id:?}")))
 }
@@ -117,15 +101,9 @@ fn listed<T>(
 ) -> Result<Listed<T>> {
     let (warnings, Provenance { owner, created_by }): (WarningColumns, _) = (row.parse()?, row.parse()?);
     // Warnings may quote payloads, which stay within their tenant.
-    let warnings = if owner == caller.tenant {
-        warnings.open(vault)?
-    } else {
-        StoredWarnings::default()
-    };
+    let warnings = if owner == caller.tenant { warnings.open(vault)? } else { StoredWarnings::default() };
     let created_by = created_by.and_then(|key| key.0.shown_to(caller.creator));
-    Ok(warnings
-        .visible(caller.creator, creator)
-        .list(item, defects, owner, created_by))
+    Ok(warnings.visible(caller.creator, creator).list(item, defects, owner, created_by))
 }
 
 /// The rules, highest priority first. With a `name`, only that one.
@@ -161,9 +139,7 @@ pub(crate) fn rule(
     owner: &TenantId,
     name: &str,
 ) -> Result<Listed<Rule>> {
-    let found = rules(tx, vault, caller, &Selection::of_tenant(owner), Some(name))?
-        .rules
-        .pop();
+    let found = rules(tx, vault, caller, &Selection::of_tenant(owner), Some(name))?.rules.pop();
     found.ok_or_else(|| Error::not_found(format!("no rule {name:?}")))
 }
 
@@ -200,10 +176,7 @@ fn find_subscriptions(
         let defect = Filter::new(&spec.filters).defect();
         listed(row, vault, caller, creator, spec, defect)
     };
-    Ok(SubscriptionList {
-        subscriptions: rows.iter().map(shown).collect::<Result<_>>()?,
-        pagination,
-    })
+    Ok(SubscriptionList { subscriptions: rows.iter().map(shown).collect::<Result<_>>()?, pagination })
 }
 
 pub(crate) fn subscriptions(

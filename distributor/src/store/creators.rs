@@ -16,11 +16,7 @@ const QUOTA: u64 = 100;
 /// The parameter of `creator IS DISTINCT FROM $n` that selects the rows which `reader` [sees](Creator::sees).
 pub(super) fn hidden_from(reader: Creator) -> Creator {
     // `Unknown` is stored as null, so its name hides no row.
-    if reader.is_customer() {
-        Creator::Staff
-    } else {
-        Creator::Unknown
-    }
+    if reader.is_customer() { Creator::Staff } else { Creator::Unknown }
 }
 
 /// Enforces the quota after an insert. The error rolls the transaction back.

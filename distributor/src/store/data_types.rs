@@ -45,9 +45,7 @@ pub(crate) fn versions(tx: &mut dyn Transaction) -> Result<Vec<Versioned>> {
 
 pub(crate) fn find(tx: &mut dyn Transaction, owner: &TenantId, name: &str) -> Result<Option<DataType>> {
     let query = select!(DataTypeRow, "FROM data_types WHERE owner = $1 AND name = $2");
-    Ok(tx
-        .query_opt::<DataTypeRow>(query, params![owner, name])?
-        .map(DataType::from))
+    Ok(tx.query_opt::<DataTypeRow>(query, params![owner, name])?.map(DataType::from))
 }
 
 pub(crate) fn list(tx: &mut dyn Transaction, owner: &TenantId) -> Result<Vec<DataType>> {
@@ -61,13 +59,7 @@ pub(crate) fn count(tx: &mut dyn Transaction, owner: &TenantId) -> Result<u64> {
 }
 
 pub(crate) fn save(tx: &mut dyn Transaction, owner: &TenantId, data_type: &DataType, version: i64) -> Result<()> {
-    let DataType {
-        name,
-        description,
-        schema,
-        created_at,
-        updated_at,
-    } = data_type;
+    let DataType { name, description, schema, created_at, updated_at } = data_type;
     tx.send(
         "INSERT INTO data_types (owner, name, description, json_schema, version, created_at, updated_at)
          VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (owner, name) DO UPDATE SET description = excluded.description,
@@ -77,8 +69,5 @@ pub(crate) fn save(tx: &mut dyn Transaction, owner: &TenantId, data_type: &DataT
 }
 
 pub(crate) fn delete(tx: &mut dyn Transaction, owner: &TenantId, name: &str) -> Result<()> {
-    tx.send(
-        "DELETE FROM data_types WHERE owner = $1 AND name = $2",
-        params![owner, name],
-    )
+    tx.send("DELETE FROM data_types WHERE owner = $1 AND name = $2", params![owner, name])
 }

@@ -144,10 +144,7 @@ pub(crate) fn extend(tx: &mut dyn Transaction, now: Timestamp) -> Result<bool> {
          LEFT JOIN tenant_settings AS s ON s.tenant = j.owner WHERE d.id = jobs.id)";
     let ids = jobs::internal::extend(tx, has_default_expiry, now, TIMEOUT_DEFAULT)?;
     for id in &ids {
-        tx.send(
-            "UPDATE distribution_deliveries SET extended_at = $2 WHERE id = $1",
-            params![id, now],
-        )?;
+        tx.send("UPDATE distribution_deliveries SET extended_at = $2 WHERE id = $1", params![id, now])?;
     }
     Ok(!ids.is_empty())
 }
@@ -188,16 +185,7 @@ pub(crate) fn record(
             "INSERT INTO distribution_attempts (delivery_id, attempt_number, status, started_at, response_time_ms,
                  response_status_code, response_body, error_message)
              VALUES ($1, $2, $3, $4, $5, $6, $7, $8)",
-            params![
-                id,
-                number,
-                status,
-                started_at,
-                time_ms,
-                response_status,
-                sent.response_body,
-                error
-            ],
+            params![id, number, status, started_at, time_ms, response_status, sent.response_body, error],
         )?;
     }
     let completed_at = status.has_ended().then_some(now);
@@ -209,11 +197,7 @@ pub(crate) fn record(
         params![id, status, sent.is_some(), started_at, completed_at, time_ms, response_status, error],
     )?;
     if let Some(parents) = &parents {
-        ordering::advance(
-            tx,
-            parents.destination_id.as_ref().zip(parents.ordering_key.as_deref()),
-            now,
-        )?;
+        ordering::advance(tx, parents.destination_id.as_ref().zip(parents.ordering_key.as_deref()), now)?;
     }
     Ok(parents)
 }
@@ -231,26 +215,17 @@ fn last_attempt(tx: &mut dyn Transaction, id: &DeliveryId) -> Result<i64> {
 /// Stores which recipients have a mail that others still lack.
 pub(crate) fn set_reached(tx: &mut dyn Transaction, id: &DeliveryId, recipients: &[String]) -> Result<()> {
     let recipients = (!recipients.is_empty()).then_some(Json(recipients));
-    tx.send(
-        "UPDATE distribution_deliveries SET reached = $2 WHERE id = $1",
-        params![id, recipients],
-    )
+    tx.send("UPDATE distribution_deliveries SET reached = $2 WHERE id = $1", params![id, recipients])
 }
 
 /// The deliveries of a distribution, by id.
 pub(crate) fn ids(tx: &mut dyn Transaction, of: &DistributionId) -> Result<Vec<DeliveryId>> {
-    tx.query_as(
-        "SELECT id FROM distribution_deliveries WHERE distribution_id = $1 ORDER BY id",
-        params![of],
-    )
+    tx.query_as("SELECT id FROM distribution_deliveries WHERE distribution_id = $1 ORDER BY id", params![of])
 }
 
 /// The statuses of a distribution's deliveries. They are few, and `DISTINCT` would cost SQLite a temporary table.
 pub(crate) fn statuses(tx: &mut dyn Transaction, of: &DistributionId) -> Result<Vec<DeliveryStatus>> {
-    tx.query_as(
-        "SELECT status FROM distribution_deliveries WHERE distribution_id = $1",
-        params![of],
-    )
+    tx.query_as("SELECT status FROM distribution_deliveries WHERE distribution_id = $1", params![of])
 }
 
 /// Cancels the waiting deliveries of a distribution and returns their number. Attempts in flight continue, because they may arrive.
@@ -321,10 +296,7 @@ pub(crate) fn ended(tx: &mut dyn Transaction, id: &DeliveryId) -> Result<Ended> 
 }
 
 pub(crate) fn failed_of(tx: &mut dyn Transaction, of: &DistributionId) -> Result<Vec<Ended>> {
-    let query = sql!(
-        "{} WHERE d.distribution_id = $1 AND d.status = $2 ORDER BY d.id",
-        ended_query()
-    );
+    let query = sql!("{} WHERE d.distribution_id = $1 AND d.status = $2 ORDER BY d.id", ended_query());
     tx.query_as(query, params![of, DeliveryStatus::Failed])
 }
 
@@ -380,10 +352,7 @@ pub(crate) fn resend(
     // Only a failed delivery still has a job. The others get one back. Its runs are counted on from the time, which is above
     // all earlier ones, so that a worker that was taken over long ago cannot record a result.
     if job.enqueue_new(tx)? {
-        tx.send(
-            "UPDATE jobs SET state = 'dead', run = $2 WHERE id = $1",
-            params![id, now],
-        )?;
+        tx.send("UPDATE jobs SET state = 'dead', run = $2 WHERE id = $1", params![id, now])?;
     }
     Ok(!replay(tx, &[id], now)?.is_empty())
 }

@@ -62,10 +62,7 @@ fn add_long_backlogs(tx: &mut dyn Transaction, rows: &mut [HealthRow]) -> Result
 /// Adds its health to each summary.
 pub(crate) fn complete(tx: &mut dyn Transaction, summaries: &mut [DestinationSummary]) -> Result<()> {
     prefer_indexes(tx)?;
-    let ids: Vec<_> = summaries
-        .iter()
-        .map(|summary| summary.destination_id.as_str())
-        .collect();
+    let ids: Vec<_> = summaries.iter().map(|summary| summary.destination_id.as_str()).collect();
     let found = by_ids(tx, sql!("{} WHERE id IN ({})", rows(), id_list()), &ids)?;
     let mut found = found.iter().map(db::Row::parse).collect::<Result<Vec<HealthRow>>>()?;
     add_long_backlogs(tx, &mut found)?;
@@ -86,10 +83,7 @@ pub(crate) fn lock(tx: &mut dyn Transaction, id: &DestinationId) -> Result<Optio
 }
 
 pub(crate) fn set_reported(tx: &mut dyn Transaction, id: &DestinationId, reported: Option<Reported>) -> Result<()> {
-    tx.send(
-        "UPDATE destinations SET reported_as = $2 WHERE id = $1",
-        params![id, reported],
-    )
+    tx.send("UPDATE destinations SET reported_as = $2 WHERE id = $1", params![id, reported])
 }
 
 /// Destinations that have failed since `failing_by`, or have recovered, and whose owners do not know yet.

@@ -21,10 +21,7 @@ use crate::model::tenants::caller::Caller;
 pub(crate) fn save(tx: &mut dyn Transaction, destination: &Destination) -> error::Result<()> {
     let Destination { id, owner, name, .. } = destination;
     let namesake = "SELECT id FROM destinations WHERE owner = $1 AND name = $2 AND id <> $3";
-    if tx
-        .query_opt::<DestinationId>(namesake, params![owner, name, id])?
-        .is_some()
-    {
+    if tx.query_opt::<DestinationId>(namesake, params![owner, name, id])?.is_some() {
         return Err(Error::conflict(format!("there is a destination {name:?} already")));
     }
     ordering::switch(tx, id, destination.is_ordered, destination.updated_at)?;
@@ -35,10 +32,7 @@ pub(crate) fn save(tx: &mut dyn Transaction, destination: &Destination) -> error
 
 /// Passes the rate limit to the queue. An inactive destination has none, so that its messages fail at once.
 fn limit_lane(tx: &mut dyn Transaction, destination: &Destination) -> Result<()> {
-    let limit = destination
-        .rate_limit
-        .as_ref()
-        .filter(|_| destination.status != DestinationStatus::Inactive);
+    let limit = destination.rate_limit.as_ref().filter(|_| destination.status != DestinationStatus::Inactive);
     match limit.and_then(|limit| Some((NonZeroU32::new(limit.requests)?, limit.window_seconds))) {
         Some((requests, window_sec)) => {
             limits::set(tx, &destination.id, requests, Duration::from_secs(window_sec.into()))
@@ -64,18 +58,12 @@ pub(crate) fn find_by_name(tx: &mut dyn Transaction, owner: &TenantId, name: &st
 
 /// The destinations of `owner` that have masks or a template, by name.
 pub(crate) fn with_transform(tx: &mut dyn Transaction, owner: &TenantId) -> Result<Vec<Destination>> {
-    let query = select!(
-        Destination,
-        "FROM destinations WHERE owner = $1 AND transform IS NOT NULL ORDER BY name"
-    );
+    let query = select!(Destination, "FROM destinations WHERE owner = $1 AND transform IS NOT NULL ORDER BY name");
     tx.query_as(query, params![owner])
 }
 
 fn sending_query() -> &'static str {
-    select!(
-        Sending,
-        "FROM destinations WHERE id = (SELECT destination_id FROM distribution_deliveries WHERE id = $1)"
-    )
+    select!(Sending, "FROM destinations WHERE id = (SELECT destination_id FROM distribution_deliveries WHERE id = $1)")
 }
 
 /// Lets [`find_for_sending`] share the next round trip.
@@ -91,10 +79,7 @@ pub(crate) fn find_for_sending(tx: &mut dyn Transaction, delivery: &DeliveryId) 
 /// Locks a destination that the caller may see, until the commit.
 pub(crate) fn lock(tx: &mut dyn Transaction, caller: &Caller, id: &DestinationId) -> error::Result<Destination> {
     let found = tx.lock(
-        select!(
-            Destination,
-            "FROM destinations WHERE id = $1 AND owner = $2 AND creator IS DISTINCT FROM $3"
-        ),
+        select!(Destination, "FROM destinations WHERE id = $1 AND owner = $2 AND creator IS DISTINCT FROM $3"),
         params![id, caller.tenant, hidden_from(caller.creator)],
     )?;
     found.ok_or_else(|| Error::not_found(format!("no destination {id:?}")))
@@ -123,10 +108,7 @@ pub(crate) fn delete(tx: &mut dyn Transaction, id: &DestinationId, now: Timestam
 
 /// The number of its deliveries that wait for an attempt. Its id is their lane.
 pub(crate) fn count_waiting(tx: &mut dyn Transaction, id: &DestinationId) -> Result<u64> {
-    tx.query_one(
-        "SELECT count(*) FROM jobs WHERE lane = $1 AND state = 'waiting'",
-        params![id],
-    )
+    tx.query_one("SELECT count(*) FROM jobs WHERE lane = $1 AND state = 'waiting'", params![id])
 }
 
 /// All destinations of `owner`, by name.

@@ -35,22 +35,11 @@ pub(crate) fn insert(
     let rule_input = distribution.rule_input.filter(may_be_masked);
     let rule_input = rule_input.map(|input| vault.seal_json(input)).transpose()?;
     // The URL may hold a secret, so its own column is always sealed.
-    let terms = Terms {
-        callback_url: None,
-        ..distribution.terms.clone()
-    };
+    let terms = Terms { callback_url: None, ..distribution.terms.clone() };
     let terms = (!terms.is_empty()).then(|| vault.seal_json(&terms)).transpose()?;
     let payload =
         "INSERT INTO distribution_payloads (distribution_id, payload, rule_input, terms) VALUES ($1, $2, $3, $4)";
-    tx.send(
-        payload,
-        params![
-            distribution.id,
-            vault.seal_payload(distribution.payload)?,
-            rule_input,
-            terms
-        ],
-    )?;
+    tx.send(payload, params![distribution.id, vault.seal_payload(distribution.payload)?, rule_input, terms])?;
     for receiver in receivers {
         deliveries::insert(tx, &distribution, receiver, now)?;
     }
@@ -107,11 +96,7 @@ pub(crate) fn find_submitted(tx: &mut dyn Transaction, owner: &TenantId, terms: 
 /// Locks a distribution until the commit, so that two deliveries that end concurrently see each other. Returns the statuses
 /// of its deliveries.
 pub(crate) fn lock(tx: &mut dyn Transaction, id: &DistributionId) -> Result<(Vec<DeliveryStatus>, Option<Watchers>)> {
-    let query = [
-        select!(Watchers, "FROM distribution_jobs WHERE id = $1"),
-        tx.for_update(),
-    ]
-    .join(" ");
+    let query = [select!(Watchers, "FROM distribution_jobs WHERE id = $1"), tx.for_update()].join(" ");
     tx.prefetch(&query, params![id])?;
     Ok((deliveries::statuses(tx, id)?, tx.query_opt(&query, params![id])?))
 }
@@ -152,10 +137,7 @@ pub(crate) fn set_status(
 }
 
 pub(crate) fn mark_notified(tx: &mut dyn Transaction, id: &DistributionId) -> Result<()> {
-    tx.send(
-        "UPDATE distribution_jobs SET callback_told = 1 WHERE id = $1",
-        params![id],
-    )
+    tx.send("UPDATE distribution_jobs SET callback_told = 1 WHERE id = $1", params![id])
 }
 
 #[derive(Debug, Deserialize)]
@@ -168,10 +150,7 @@ pub(crate) struct Content {
 /// None if the payload was erased.
 pub(crate) fn content(tx: &mut dyn Transaction, id: &DistributionId) -> Result<Option<Content>> {
     tx.query_opt(
-        select!(
-            Content,
-            "FROM distribution_jobs JOIN distribution_payloads ON distribution_id = id WHERE id = $1"
-        ),
+        select!(Content, "FROM distribution_jobs JOIN distribution_payloads ON distribution_id = id WHERE id = $1"),
         params![id],
     )
 }

@@ -57,10 +57,7 @@ pub(crate) fn attempts(tx: &mut dyn Transaction, vault: &Vault, of: &Distributio
     )?;
     let attempt = |row: &db::Row| {
         let body = row.parse::<Response>()?.response_body;
-        Ok(Attempt {
-            response_body: body.map(|body| vault.open_payload(body)).transpose()?,
-            ..row.parse()?
-        })
+        Ok(Attempt { response_body: body.map(|body| vault.open_payload(body)).transpose()?, ..row.parse()? })
     };
     rows.iter().map(attempt).collect()
 }
@@ -95,12 +92,7 @@ pub(crate) fn batch(tx: &mut dyn Transaction, batch: &BatchRow) -> Result<BatchD
     )?;
     let average = sql!("SELECT CAST(avg(completed_at - created_at) AS BIGINT) FROM {ITEMS}");
     let average_ms = tx.query_one(average, params![batch.id])?;
-    Ok(batch_details(
-        batch.id.clone(),
-        batch.created_at,
-        distributions,
-        average_ms,
-    ))
+    Ok(batch_details(batch.id.clone(), batch.created_at, distributions, average_ms))
 }
 
 /// One page of the selected distributions of a period, newest first, and the counts of all of them. Callbacks are not listed.
@@ -123,16 +115,10 @@ pub(crate) fn list(
     let ids: Vec<_> = positions.iter().map(|position| position.id.as_str()).collect();
     let rows = by_ids(
         tx,
-        sql!(
-            "{SUMMARIES} FROM distribution_jobs AS j {DELIVERIES} WHERE j.id IN ({}) GROUP BY j.id",
-            id_list()
-        ),
+        sql!("{SUMMARIES} FROM distribution_jobs AS j {DELIVERIES} WHERE j.id IN ({}) GROUP BY j.id", id_list()),
         &ids,
     )?;
-    let mut distributions = rows
-        .iter()
-        .map(db::Row::parse)
-        .collect::<Result<Vec<DistributionSummary>>>()?;
+    let mut distributions = rows.iter().map(db::Row::parse).collect::<Result<Vec<DistributionSummary>>>()?;
     distributions.sort_by_cached_key(|each| Reverse((each.submitted_at, each.distribution_id.clone())));
     Ok((distributions, counts))
 }

@@ -91,10 +91,7 @@ pub(crate) fn attempts(tx: &mut dyn Transaction, vault: &Vault, id: &DeliveryId)
     )?;
     let attempt = |row: &db::Row| {
         let body = row.parse::<Response>()?.response_body;
-        Ok(MessageAttempt {
-            response_body: body.map(|body| vault.open_payload(body)).transpose()?,
-            ..row.parse()?
-        })
+        Ok(MessageAttempt { response_body: body.map(|body| vault.open_payload(body)).transpose()?, ..row.parse()? })
     };
     rows.iter().rev().map(attempt).collect()
 }

@@ -66,10 +66,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     #[ignore = "needs PostgreSQL"]
     async fn all_tables_stay_writable_under_a_publication() {
-        let (of_0_1_2, tls) = (
-            db::Migrations(&MIGRATIONS.0[..16]),
-            outbound::tls::client_config(None).unwrap(),
-        );
+        let (of_0_1_2, tls) = (db::Migrations(&MIGRATIONS.0[..16]), outbound::tls::client_config(None).unwrap());
         db::internal::check_under_publication("distributor", of_0_1_2, MIGRATIONS, tls).await;
     }
 }

@@ -56,10 +56,7 @@ pub(super) fn advance<'a>(
     lines: impl IntoIterator<Item = (&'a DestinationId, &'a str)>,
     now: Timestamp,
 ) -> Result<()> {
-    let lines: Vec<[Value; 2]> = lines
-        .into_iter()
-        .map(|(to, key)| [to.as_str().into(), key.into()])
-        .collect();
+    let lines: Vec<[Value; 2]> = lines.into_iter().map(|(to, key)| [to.as_str().into(), key.into()]).collect();
     // The oldest row, ended or not, is the line's lock. Without one, a new delivery could be put on hold behind one whose
     // transaction is just ending it, and neither would see the other.
     let oldest = "SELECT id FROM distribution_deliveries WHERE destination_id = $1 AND ordering_key = $2
@@ -115,10 +112,8 @@ pub(super) fn switch(tx: &mut dyn Transaction, id: &DestinationId, is_on: bool, 
 
 fn line_up_backlog(tx: &mut dyn Transaction, id: &DestinationId) -> Result<()> {
     // A locked delivery is having its result recorded, which waits for the destination. Waiting for it would be a deadlock.
-    let open = format!(
-        "WITH open AS MATERIALIZED (SELECT id, distribution_id, ordering_key {OPEN} {})",
-        tx.skip_locked()
-    );
+    let open =
+        format!("WITH open AS MATERIALIZED (SELECT id, distribution_id, ordering_key {OPEN} {})", tx.skip_locked());
     let add_keys =
         format!("{open} UPDATE distribution_deliveries SET ordering_key = {KEY} WHERE id IN (SELECT id FROM open)");
     tx.send(&add_keys, params![id])?;

@@ -29,12 +29,7 @@ pub(crate) fn mentions(
             Mention,
             "FROM distribution_jobs WHERE owner = $1 AND data_subject = $2 AND id > $3 ORDER BY id LIMIT $4"
         ),
-        params![
-            owner,
-            person.data_subject,
-            person.after.as_deref().unwrap_or_default(),
-            limit
-        ],
+        params![owner, person.data_subject, person.after.as_deref().unwrap_or_default(), limit],
     )
 }
 

@@ -31,9 +31,5 @@ pub(crate) fn find(tx: &mut dyn Transaction, vault: &Vault, of: &DistributionId)
         return Ok(None);
     };
     let bytes = BASE64_STANDARD.decode(vault.open_payload(row.content)?);
-    Ok(Some(File {
-        name: row.name,
-        content_type: row.content_type,
-        bytes: bytes.map_err(Error::internal)?,
-    }))
+    Ok(Some(File { name: row.name, content_type: row.content_type, bytes: bytes.map_err(Error::internal)? }))
 }

@@ -40,10 +40,7 @@ pub(crate) fn delete_alerts(tx: &mut dyn Transaction, before: Timestamp, limit: 
 pub(crate) fn delete_stream_events(tx: &mut dyn Transaction, before: Timestamp, limit: u64) -> Result<u64> {
     const OLDEST: &str = "SELECT id FROM stream_events WHERE created_at < $1 ORDER BY created_at LIMIT $2";
     let oldest = params![before, limit];
-    let unread = tx.execute(
-        sql!("DELETE FROM stream_events WHERE position IS NULL AND id IN ({OLDEST})"),
-        oldest,
-    )?;
+    let unread = tx.execute(sql!("DELETE FROM stream_events WHERE position IS NULL AND id IN ({OLDEST})"), oldest)?;
     if unread > 0 {
         // Skip their numbers, so that a reader that reconnects notices the gap.
         tx.send("UPDATE stream_head SET position = position + $1", params![unread])?;
@@ -61,9 +58,7 @@ pub(crate) fn delete_audit_entries(tx: &mut dyn Transaction, before: Timestamp) 
         params![before],
     )?;
     let delete = "DELETE FROM audit_log WHERE owner = $1 AND created_at < $2";
-    owners
-        .iter()
-        .try_for_each(|owner| tx.send(delete, params![owner, before]))
+    owners.iter().try_for_each(|owner| tx.send(delete, params![owner, before]))
 }
 
 #[derive(Debug, Deserialize)]

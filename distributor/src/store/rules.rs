@@ -40,10 +40,7 @@ pub(crate) struct RuleVersion {
 
 /// The names of all rules of `owner`, with the times of their last changes.
 pub(crate) fn versions(tx: &mut dyn Transaction, owner: &TenantId) -> Result<Vec<RuleVersion>> {
-    tx.query_as(
-        select!(RuleVersion, "FROM distribution_rules WHERE owner = $1"),
-        params![owner],
-    )
+    tx.query_as(select!(RuleVersion, "FROM distribution_rules WHERE owner = $1"), params![owner])
 }
 
 /// Inserts a rule, or replaces the one with its name and clears its warnings.
@@ -69,15 +66,9 @@ pub(crate) fn save(tx: &mut dyn Transaction, caller: &Caller, rule: &Rule, now: 
 
 /// The enabled rules of `owner`, highest priority first.
 pub(crate) fn enabled(tx: &mut dyn Transaction, owner: &TenantId) -> Result<Vec<ParsedRule>> {
-    let query = select!(
-        StoredRule,
-        "FROM distribution_rules WHERE owner = $1 AND is_enabled = 1 ORDER BY priority DESC, name"
-    );
-    Ok(tx
-        .query_as(query, params![owner])?
-        .into_iter()
-        .map(StoredRule::parsed)
-        .collect())
+    let query =
+        select!(StoredRule, "FROM distribution_rules WHERE owner = $1 AND is_enabled = 1 ORDER BY priority DESC, name");
+    Ok(tx.query_as(query, params![owner])?.into_iter().map(StoredRule::parsed).collect())
 }
 
 /// All rules of `owner`, by name.
@@ -88,35 +79,24 @@ pub(crate) fn all(tx: &mut dyn Transaction, owner: &TenantId) -> Result<Vec<Stor
 
 /// Locks a rule that the caller may see, until the commit.
 pub(crate) fn lock(tx: &mut dyn Transaction, caller: &Caller, name: &str) -> error::Result<StoredRule> {
-    let query = select!(
-        StoredRule,
-        "FROM distribution_rules WHERE owner = $1 AND name = $2 AND creator IS DISTINCT FROM $3"
-    );
+    let query =
+        select!(StoredRule, "FROM distribution_rules WHERE owner = $1 AND name = $2 AND creator IS DISTINCT FROM $3");
     let found = tx.lock(query, params![caller.tenant, name, hidden_from(caller.creator)])?;
     found.ok_or_else(|| Error::not_found(format!("no rule {name:?}")))
 }
 
 pub(crate) fn lock_by_id(tx: &mut dyn Transaction, id: &RuleId) -> Result<Option<StoredRule>> {
-    tx.lock(
-        select!(StoredRule, "FROM distribution_rules WHERE id = $1"),
-        params![id],
-    )
+    tx.lock(select!(StoredRule, "FROM distribution_rules WHERE id = $1"), params![id])
 }
 
 /// Sets the name by which [`save`] finds the row.
 pub(crate) fn rename(tx: &mut dyn Transaction, id: &RuleId, name: &str) -> Result<()> {
-    tx.send(
-        "UPDATE distribution_rules SET name = $2 WHERE id = $1",
-        params![id, name],
-    )
+    tx.send("UPDATE distribution_rules SET name = $2 WHERE id = $1", params![id, name])
 }
 
 /// Replaces only the body, for a change that affects no other column.
 pub(crate) fn rewrite(tx: &mut dyn Transaction, id: &RuleId, rule: &Rule) -> Result<()> {
-    tx.send(
-        "UPDATE distribution_rules SET body = $2 WHERE id = $1",
-        params![id, Json(rule)],
-    )
+    tx.send("UPDATE distribution_rules SET body = $2 WHERE id = $1", params![id, Json(rule)])
 }
 
 pub(crate) fn delete(tx: &mut dyn Transaction, id: &RuleId) -> Result<()> {

@@ -68,11 +68,7 @@ pub(crate) fn add(
         happened_at: event.at,
         sequence: event.sequence,
         created_at: now,
-        routing: Json(EventRouting::new(
-            event.kind,
-            subscription.map(|subscription| &subscription.spec),
-            event.terms,
-        )),
+        routing: Json(EventRouting::new(event.kind, subscription.map(|subscription| &subscription.spec), event.terms)),
         payload: vault.seal_payload(payload)?,
         data_subject: event.data_subject,
         distribution_id: event.distribution_id,
@@ -86,17 +82,12 @@ pub(crate) fn add(
 pub(crate) fn shows(tx: &mut dyn Transaction, reader: &Caller, id: &DistributionId) -> Result<bool> {
     let query =
         "SELECT 1 FROM stream_events WHERE distribution_id = $1 AND owner = $2 AND creator IS DISTINCT FROM $3 LIMIT 1";
-    Ok(!tx
-        .query(query, params![id, reader.tenant, hidden_from(reader.creator)])?
-        .is_empty())
+    Ok(!tx.query(query, params![id, reader.tenant, hidden_from(reader.creator)])?.is_empty())
 }
 
 /// When the feed of all events was opened. None if it is closed.
 pub(crate) fn open_since(tx: &mut dyn Transaction, owner: &TenantId, now: Timestamp) -> Result<Option<Timestamp>> {
-    tx.query_opt(
-        "SELECT opened_at FROM streams WHERE owner = $1 AND open_until > $2",
-        params![owner, now],
-    )
+    tx.query_opt("SELECT opened_at FROM streams WHERE owner = $1 AND open_until > $2", params![owner, now])
 }
 
 /// Opens the feed of all events, or extends its collection period.

@@ -107,10 +107,7 @@ pub(crate) fn find_by_name(
     owner: &TenantId,
     name: &str,
 ) -> Result<Option<StoredSubscription>> {
-    let query = select!(
-        SubscriptionRow,
-        "FROM report_subscriptions WHERE owner = $1 AND subscription_id = $2"
-    );
+    let query = select!(SubscriptionRow, "FROM report_subscriptions WHERE owner = $1 AND subscription_id = $2");
     let row: Option<SubscriptionRow> = tx.query_opt(query, params![owner, name])?;
     row.map(|row| row.open(vault)).transpose()
 }
@@ -123,20 +120,14 @@ pub(crate) fn get(tx: &mut dyn Transaction, vault: &Vault, caller: &Caller, name
 
 /// The active real-time and triggered subscriptions of `owner`.
 pub(crate) fn listeners(tx: &mut dyn Transaction, vault: &Vault, owner: &TenantId) -> Result<Vec<Listener>> {
-    let query = select!(
-        SubscriptionRow,
-        "FROM report_subscriptions WHERE owner = $1 AND is_listening = 1"
-    );
+    let query = select!(SubscriptionRow, "FROM report_subscriptions WHERE owner = $1 AND is_listening = 1");
     let rows: Vec<SubscriptionRow> = tx.query_as(query, params![owner])?;
     rows.into_iter().map(|row| row.open(vault).map(Listener::new)).collect()
 }
 
 /// All subscriptions of `owner`, by `subscription_id`.
 pub(crate) fn all(tx: &mut dyn Transaction, vault: &Vault, owner: &TenantId) -> Result<Vec<StoredSubscription>> {
-    let query = select!(
-        SubscriptionRow,
-        "FROM report_subscriptions WHERE owner = $1 ORDER BY subscription_id"
-    );
+    let query = select!(SubscriptionRow, "FROM report_subscriptions WHERE owner = $1 ORDER BY subscription_id");
     let rows: Vec<SubscriptionRow> = tx.query_as(query, params![owner])?;
     rows.into_iter().map(|row| row.open(vault)).collect()
 }
@@ -148,8 +139,7 @@ pub(crate) fn lock(tx: &mut dyn Transaction, vault: &Vault, caller: &Caller, nam
         "FROM report_subscriptions WHERE owner = $1 AND subscription_id = $2 AND creator IS DISTINCT FROM $3"
     );
     let row: Option<SubscriptionRow> = tx.lock(query, params![caller.tenant, name, hidden_from(caller.creator)])?;
-    row.ok_or_else(|| Error::not_found(format!("no subscription {name:?}")))?
-        .open(vault)
+    row.ok_or_else(|| Error::not_found(format!("no subscription {name:?}")))?.open(vault)
 }
 
 pub(crate) fn lock_by_id(
@@ -207,26 +197,12 @@ pub(crate) fn set_triggered(
 
 /// Records the end of the last report's period. That locks the row until the commit.
 pub(crate) fn set_reported(tx: &mut dyn Transaction, id: &SubscriptionKey, until: Timestamp) -> Result<()> {
-    Ok(tx.send(
-        "UPDATE report_subscriptions SET told_until = $2 WHERE id = $1",
-        params![id, until],
-    )?)
+    Ok(tx.send("UPDATE report_subscriptions SET told_until = $2 WHERE id = $1", params![id, until])?)
 }
 
 /// Queues the job that generates the reports. If there is one, it stays as it is unless `replaces` is set.
 pub(crate) fn enqueue(tx: &mut dyn Transaction, id: &SubscriptionKey, due_at: Timestamp, replaces: bool) -> Result<()> {
     let task = &Task::Report(id.clone());
-    let job = NewTask {
-        id,
-        task,
-        lane: id,
-        priority: Priority::Normal,
-        due_at,
-        expires_at: NEVER,
-    };
-    Ok(if replaces {
-        job.enqueue_again(tx)
-    } else {
-        job.enqueue_new(tx).map(drop)
-    }?)
+    let job = NewTask { id, task, lane: id, priority: Priority::Normal, due_at, expires_at: NEVER };
+    Ok(if replaces { job.enqueue_again(tx) } else { job.enqueue_new(tx).map(drop) }?)
 }

@@ -63,17 +63,9 @@ pub(crate) fn enqueue_release(tx: &mut dyn Transaction, tenant: &TenantId, now: 
 
 /// Lets the oldest held deliveries of a tenant go on, at most `limit`. Returns their number.
 pub(crate) fn release(tx: &mut dyn Transaction, tenant: &TenantId, limit: usize, now: Timestamp) -> Result<usize> {
-    let query = select!(
-        Held,
-        "FROM suspended_deliveries WHERE owner = $1 ORDER BY delivery_id LIMIT $2"
-    );
+    let query = select!(Held, "FROM suspended_deliveries WHERE owner = $1 ORDER BY delivery_id LIMIT $2");
     let oldest: Vec<Held> = tx.query_as(query, params![tenant, limit])?;
-    for Held {
-        delivery_id,
-        remaining_ms,
-        ..
-    } in &oldest
-    {
+    for Held { delivery_id, remaining_ms, .. } in &oldest {
         let expires_at = now.as_millis().saturating_add(*remaining_ms);
         queue::set_expiry(tx, delivery_id, expires_at)?;
         ordering::release(tx, delivery_id, now)?;
@@ -88,8 +80,5 @@ pub(crate) fn release(tx: &mut dyn Transaction, tenant: &TenantId, limit: usize,
 /// Whether a tenant is suspended. That cannot change before the commit, unless it has no settings.
 pub(crate) fn lock_tenant(tx: &mut dyn Transaction, tenant: &TenantId) -> Result<bool> {
     let query = "SELECT suspended_at FROM tenant_settings WHERE tenant = $1";
-    Ok(tx
-        .lock::<Option<Timestamp>>(query, params![tenant])?
-        .flatten()
-        .is_some())
+    Ok(tx.lock::<Option<Timestamp>>(query, params![tenant])?.flatten().is_some())
 }

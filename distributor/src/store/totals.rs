@@ -47,21 +47,13 @@ impl Totals {
 
     pub(super) fn counts(&self) -> Counts {
         let (succeeded, failed) = (self.succeeded.count(), self.failed.count());
-        Counts {
-            total: self.all.count(),
-            succeeded,
-            failed,
-            success_rate: percentage(succeeded, succeeded + failed),
-        }
+        Counts { total: self.all.count(), succeeded, failed, success_rate: percentage(succeeded, succeeded + failed) }
     }
 }
 
 /// The messages that have not ended, for each destination of a tenant that has some.
 pub(super) fn backlogs(tx: &mut dyn Transaction, owner: &TenantId) -> Result<HashMap<DestinationId, Sum>> {
-    let selection = Selection {
-        statuses: waiting_statuses(),
-        ..Selection::of_tenant(owner, Kind::Message)
-    };
+    let selection = Selection { statuses: waiting_statuses(), ..Selection::of_tenant(owner, Kind::Message) };
     let view = View::open(tx, &selection)?;
     let mut backlogs: HashMap<_, Sum> = HashMap::new();
     for (series, sum) in view.sums(tx, &ALL_TIME)? {

@@ -47,10 +47,7 @@ pub(crate) fn record(
     };
     // The texts may quote a payload, which must stay out of the log.
     if let Subject::Destination(_) = subject {
-        tracing::warn!(
-            destination = id,
-            "a destination has delivery_warnings; its listing shows them"
-        );
+        tracing::warn!(destination = id, "a destination has delivery_warnings; its listing shows them");
     } else {
         tracing::warn!(table, id, "a filter or template has warnings; its listing shows them");
     }

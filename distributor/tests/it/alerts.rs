@@ -40,12 +40,7 @@ fn end(distributor: &Distributor, alert: Alert) {
 
 /// Waits for so many different messages. Returns their types, sorted.
 async fn types(receiver: &Receiver, count: usize) -> Vec<String> {
-    let entry = |one: &Received| {
-        (
-            one.header("webhook-id").to_owned(),
-            one.body["type"].as_str().unwrap().to_owned(),
-        )
-    };
+    let entry = |one: &Received| (one.header("webhook-id").to_owned(), one.body["type"].as_str().unwrap().to_owned());
     let what = format!("{count} events");
     let found = eventually(&what, async || {
         let found: BTreeMap<_, _> = receiver.received().iter().map(entry).collect();
@@ -59,10 +54,7 @@ async fn types(receiver: &Receiver, count: usize) -> Vec<String> {
 /// The names of the receivers of all distributions, sorted.
 async fn receivers(distributor: &Distributor) -> Vec<String> {
     let mut names = Vec::new();
-    for listed in distributor.get("/distribution/list").await["distributions"]
-        .as_array()
-        .unwrap()
-    {
+    for listed in distributor.get("/distribution/list").await["distributions"].as_array().unwrap() {
         let id = listed["distribution_id"].as_str().unwrap();
         let status = distributor.get(&format!("/distribution/{id}/status")).await;
         let deliveries = status["destinations"].as_array().unwrap().iter();
@@ -120,13 +112,7 @@ async fn what_was_stored_before_gets_no_alerts_until_its_patterns_change() {
     let store_all = async |events: Value, rule: &Value, subscription: &Value| {
         send(&distributor, Method::PUT, "/distribution/rules", rule.clone()).await;
         send(&distributor, Method::POST, "/reporting/subscribe", subscription.clone()).await;
-        send(
-            &distributor,
-            Method::PUT,
-            &path,
-            json!({"configuration": {"events": events}}),
-        )
-        .await
+        send(&distributor, Method::PUT, &path, json!({"configuration": {"events": events}})).await
     };
     let unchanged = store_all(json!(["*"]), &rule, &subscription).await;
     assert_eq!(unchanged["excluded_events"][0], "alert_fleet_silent");
@@ -147,9 +133,7 @@ async fn what_was_stored_before_gets_no_alerts_until_its_patterns_change() {
 async fn an_earlier_receiver_gets_neither_start_nor_end_of_a_later_kind() {
     let (mut distributor, receiver) = (Distributor::start().await, Receiver::start().await);
     distributor.register("old", &receiver.url(), &["alert_*"]).await;
-    distributor
-        .restart_after("UPDATE destinations SET event_generation = 3")
-        .await;
+    distributor.restart_after("UPDATE destinations SET event_generation = 3").await;
     distributor.register("new", &receiver.url(), &["alert_*"]).await;
     end(&distributor, raise(&distributor, AlertKind::MissionInterrupted));
     assert_eq!(types(&receiver, 2).await, ["alert_ended", "alert_mission_interrupted"]);
@@ -180,9 +164,7 @@ async fn customers_get_no_alerts_by_pattern_rule_or_a_row_without_creator() {
 async fn a_stream_has_alerts_only_if_it_names_them() {
     let distributor = Distributor::start().await;
     let all = distributor.stream("/reporting/stream?report_types=*", None).await;
-    let named = distributor
-        .stream("/reporting/stream?report_types=*,alert_*", None)
-        .await;
+    let named = distributor.stream("/reporting/stream?report_types=*,alert_*", None).await;
     let read_until = async |mut stream: reqwest::Response, word: &str| {
         let mut text = String::new();
         while !text.contains(word) {
@@ -197,9 +179,7 @@ async fn a_stream_has_alerts_only_if_it_names_them() {
         send(&distributor, Method::POST, "/distribution/submit", later).await;
         read_until(all, "later").await
     };
-    let text = tokio::time::timeout(std::time::Duration::from_secs(30), both)
-        .await
-        .unwrap();
+    let text = tokio::time::timeout(std::time::Duration::from_secs(30), both).await.unwrap();
     assert!(!text.contains("alert_"), "{text}");
 }
 
@@ -209,13 +189,7 @@ async fn wildcards_in_a_released_database_get_order_events_but_no_alerts() {
     distributor.kill().await;
     let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/e2e/released/services-1.tar.gz");
     let mut tar = std::process::Command::new("tar");
-    assert!(
-        tar.args(["-xzf", archive, "-C"])
-            .arg(distributor.file(""))
-            .status()
-            .unwrap()
-            .success()
-    );
+    assert!(tar.args(["-xzf", archive, "-C"]).arg(distributor.file("")).status().unwrap().success());
     for name in ["distributor.db", "distributor.db-wal", "distributor.db-shm"] {
         std::fs::rename(distributor.file("data").join(name), distributor.file(name)).unwrap();
     }
@@ -226,21 +200,13 @@ async fn wildcards_in_a_released_database_get_order_events_but_no_alerts() {
            UPDATE distribution_rules SET body = '{"name":"heavy","actions":{"destinations":["lake"]}}'"#,
     );
     distributor.start_again().await;
-    let to_lake = async || {
-        receivers(&distributor)
-            .await
-            .iter()
-            .filter(|name| *name == "lake")
-            .count()
-    };
+    let to_lake = async || receivers(&distributor).await.iter().filter(|name| *name == "lake").count();
     let (before, new) = (to_lake().await, Receiver::start().await);
     distributor.register("new", &new.url(), &["*"]).await;
 
     raise(&distributor, AlertKind::FleetSilent);
     let id = Uuid::now_v7().to_string();
-    distributor
-        .kv
-        .set(&keys::delivery(&id), &super::events::order(&id, &["pending"]));
+    distributor.kv.set(&keys::delivery(&id), &super::events::order(&id, &["pending"]));
     assert_eq!(types(&new, 2).await, ["alert_fleet_silent", "delivery_pending"]);
     assert_eq!(to_lake().await, before + 1);
 }

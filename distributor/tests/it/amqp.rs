@@ -40,15 +40,8 @@ async fn a_message_waits_until_somebody_has_a_queue_for_it() {
 
     let data = json!({ "id": "w1", "workflow": "patrol", "step": "fly", "sequence": 1 });
     let event = json!({ "type": "workflow_step_failed", "timestamp_ms": clock::Clock::system().now(), "data": data });
-    let published = distributor.call(
-        Method::POST,
-        "/distribution/workflow-progress",
-        json!({ "events": [event] }),
-    );
+    let published = distributor.call(Method::POST, "/distribution/workflow-progress", json!({ "events": [event] }));
     assert_eq!(published.await.0, 200);
     let body: Value = serde_json::from_slice(&ticks.next().await.unwrap().body).unwrap();
-    assert_eq!(
-        (&body["type"], &body["data"]["step"]),
-        (&json!("workflow_step_failed"), &json!("fly"))
-    );
+    assert_eq!((&body["type"], &body["data"]["step"]), (&json!("workflow_step_failed"), &json!("fly")));
 }

@@ -15,9 +15,7 @@ async fn lists_health_secrets_and_encrypted_payloads_survive_a_restore() {
     shop.answer_with(&[200, 500]);
     for (reference, status) in [("A-1", "completed"), ("A-2", "failed")] {
         let (payload, options) = (json!({ "reference": reference }), json!({ "max_retries": 0 }));
-        saved
-            .status(&saved.submit("shop", payload, options).await, status)
-            .await;
+        saved.status(&saved.submit("shop", payload, options).await, status).await;
     }
     super::lists::written(&saved).await;
     let failed = saved.get("/messages?status=failed").await;
@@ -40,15 +38,11 @@ async fn lists_health_secrets_and_encrypted_payloads_survive_a_restore() {
         assert_eq!(restored.get(path).await, before, "{path}");
     }
     assert_eq!(restored.count("list_lock"), 1);
-    let (status, answer) = restored
-        .call(Method::POST, &format!("{message}/resend"), Value::Null)
-        .await;
+    let (status, answer) = restored.call(Method::POST, &format!("{message}/resend"), Value::Null).await;
     assert_eq!(status, 200, "{answer}");
     let resent = shop.wait_for(3).await.remove(2);
     assert!(resent.is_signed_with(&secret) && resent.body["data"]["reference"] == "A-2");
-    restored
-        .status(answer["distribution_id"].as_str().unwrap(), "completed")
-        .await;
+    restored.status(answer["distribution_id"].as_str().unwrap(), "completed").await;
     super::lists::written(&restored).await;
     let completed = restored.get("/distribution/list?status=completed").await;
     assert_eq!(completed["pagination"]["total_count"], 2, "{completed}");

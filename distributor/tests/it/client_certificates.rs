@@ -61,9 +61,7 @@ impl Shop {
     async fn start() -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params
-            .distinguished_name
-            .push(DnType::CommonName, "The shop's authority");
+        params.distinguished_name.push(DnType::CommonName, "The shop's authority");
         let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
         let ca_file = NamedTempFile::new().unwrap();
         std::fs::write(&ca_file, authority.pem()).unwrap();
@@ -85,24 +83,13 @@ impl Shop {
             tls: Arc::new(config.unwrap()).into(),
             clients: Arc::default(),
         };
-        let (url, clients) = (
-            format!("https://{}/", door.listener.local_addr().unwrap()),
-            Arc::clone(&door.clients),
-        );
+        let (url, clients) = (format!("https://{}/", door.listener.local_addr().unwrap()), Arc::clone(&door.clients));
         tokio::spawn(async move { axum::serve(door, Router::new().fallback(async |_: String| "ok")).await });
-        Self {
-            url,
-            authority,
-            ca_file,
-            clients,
-        }
+        Self { url, authority, ca_file, clients }
     }
 
     fn flags(&self) -> [String; 2] {
-        [
-            "--allow-nets=127.0.0.0/8".to_owned(),
-            format!("--ca-file={}", self.ca_file.path().display()),
-        ]
+        ["--allow-nets=127.0.0.0/8".to_owned(), format!("--ca-file={}", self.ca_file.path().display())]
     }
 
     /// The `configuration` for a client with this key.
@@ -113,11 +100,7 @@ impl Shop {
 }
 
 fn openssl_key(options: &[&str]) -> KeyPair {
-    let output = Command::new("openssl")
-        .arg("genpkey")
-        .args(options)
-        .output()
-        .expect("openssl must be installed");
+    let output = Command::new("openssl").arg("genpkey").args(options).output().expect("openssl must be installed");
     KeyPair::from_pem(&String::from_utf8(output.stdout).unwrap()).unwrap()
 }
 
@@ -136,45 +119,26 @@ async fn each_kind_of_key_is_presented_until_it_is_removed() {
         let configuration = server.issue(&openssl_key(options), &CertificateParams::default());
         patch(&distributor, &path, json!({ "configuration": configuration })).await;
         let stored = distributor.get(&path).await;
-        assert_eq!(
-            stored["configuration"]["client_certificate"],
-            configuration["client_certificate"]
-        );
+        assert_eq!(stored["configuration"]["client_certificate"], configuration["client_certificate"]);
         assert_eq!(stored["configuration"]["client_key"], "********");
         patch(&distributor, &path, stored).await;
         for n in 0..2 {
-            distributor
-                .status(&distributor.submit("shop", json!(n), json!({})).await, "completed")
-                .await;
+            distributor.status(&distributor.submit("shop", json!(n), json!({})).await, "completed").await;
         }
         let [certificate, key] =
             ["client_certificate", "client_key"].map(|field| configuration[field].as_str().unwrap());
         assert!(!distributor.stores(key.lines().nth(1).unwrap()));
         issued.push(CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap());
     }
-    assert_eq!(
-        *server.clients.lock().unwrap(),
-        issued,
-        "one connection for each certificate"
-    );
+    assert_eq!(*server.clients.lock().unwrap(), issued, "one connection for each certificate");
 
-    patch(
-        &distributor,
-        &path,
-        json!({ "health_check": { "endpoint": server.url.clone() + "health" } }),
-    )
-    .await;
+    patch(&distributor, &path, json!({ "health_check": { "endpoint": server.url.clone() + "health" } })).await;
     // The messages alone have made it healthy, so its status says nothing before the first check.
     let checked = eventually("the health check has run", async || {
         Some(distributor.get(&path).await).filter(|shown| shown["last_health_check"].is_string())
     });
     assert_eq!(checked.await["health_status"], "healthy");
-    patch(
-        &distributor,
-        &path,
-        json!({ "configuration": { "client_certificate": null } }),
-    )
-    .await;
+    patch(&distributor, &path, json!({ "configuration": { "client_certificate": null } })).await;
     assert!(distributor.get(&path).await["configuration"]["client_key"].is_null());
     // The server rejects the client after the handshake, so an attempt may see the closed connection before the reason.
     let id = distributor.submit("shop", json!(1), json!({ "max_retries": 10 })).await;
@@ -195,11 +159,7 @@ async fn a_certificate_is_validated_and_follows_to_no_other_server() {
     let valid = server.issue(&KeyPair::generate().unwrap(), &params);
     let [certificate, key] = ["client_certificate", "client_key"].map(|field| valid[field].as_str().unwrap());
     for (certificate, key, expected) in [
-        (
-            json!(certificate),
-            json!(KeyPair::generate().unwrap().serialize_pem()),
-            "does not belong",
-        ),
+        (json!(certificate), json!(KeyPair::generate().unwrap().serialize_pem()), "does not belong"),
         (json!(certificate), json!("secret"), "expected a private key"),
         (json!(certificate), Value::Null, "client_certificate needs it"),
         (Value::Null, json!(key), "client_key needs it"),
@@ -207,31 +167,15 @@ async fn a_certificate_is_validated_and_follows_to_no_other_server() {
         (json!([certificate, key].concat()), json!(key), "contains a private key"),
     ] {
         let fields = json!({ "configuration": { "client_certificate": certificate, "client_key": key } });
-        assert_rejected(
-            &distributor,
-            Method::POST,
-            "/destinations/register",
-            shop(&server.url, fields),
-            expected,
-        )
-        .await;
+        assert_rejected(&distributor, Method::POST, "/destinations/register", shop(&server.url, fields), expected)
+            .await;
     }
 
     let path = register(&distributor, &server.url, json!({ "configuration": valid })).await;
     let changed = patch(&distributor, &path, json!({ "configuration": { "events": ["*"] } })).await;
-    assert!(
-        changed["warnings"].to_string().contains("expired at 2020-01-01"),
-        "{changed}"
-    );
+    assert!(changed["warnings"].to_string().contains("expired at 2020-01-01"), "{changed}");
     let other = Shop::start().await.url;
     for moved in [json!({ "endpoint": other }), json!({ "endpoints": [other] })] {
-        assert_rejected(
-            &distributor,
-            Method::PATCH,
-            &path,
-            json!({ "configuration": moved }),
-            "client_key",
-        )
-        .await;
+        assert_rejected(&distributor, Method::PATCH, &path, json!({ "configuration": moved }), "client_key").await;
     }
 }

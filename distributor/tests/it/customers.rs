@@ -40,9 +40,7 @@ impl Closed {
             Key::Staff => ADMIN,
         };
         let url = format!("http://{}/api/v1{path}", self.distributor.address());
-        self.client
-            .request(method, url)
-            .bearer_auth(Secret::new(SECRET).key(name, "default"))
+        self.client.request(method, url).bearer_auth(Secret::new(SECRET).key(name, "default"))
     }
 
     pub(crate) async fn call(&self, key: Key, method: Method, path: &str, body: Value) -> (u16, Value) {
@@ -83,9 +81,7 @@ impl Closed {
     async fn place_order(&self) {
         let id = Uuid::now_v7().to_string();
         let kv = self.distributor.kv.client();
-        kv.put(&format!("delivery:{id}"), &order(&id, &["pending"]))
-            .await
-            .unwrap();
+        kv.put(&format!("delivery:{id}"), &order(&id, &["pending"])).await.unwrap();
     }
 }
 
@@ -109,15 +105,9 @@ async fn a_customer_receives_order_events_and_none_of_the_staffs() {
     let closed = Closed::start(&[LOOPBACK]).await;
     let (shop, ops) = (Receiver::start().await, Receiver::start().await);
     closed.register(Key::Customer, "shop", &shop).await;
-    closed
-        .post(Key::Customer, "/reporting/subscribe", subscription("own", &shop.url()))
-        .await;
+    closed.post(Key::Customer, "/reporting/subscribe", subscription("own", &shop.url())).await;
     closed.register(Key::Staff, "staff-hook", &ops).await;
-    let mut stream = closed
-        .request(Key::Customer, Method::GET, "/reporting/stream")
-        .send()
-        .await
-        .unwrap();
+    let mut stream = closed.request(Key::Customer, Method::GET, "/reporting/stream").send().await.unwrap();
 
     assert_eq!(closed.publish("workflow_failed").await["destinations_count"], 1);
     closed.place_order().await;
@@ -133,19 +123,12 @@ async fn a_customer_receives_order_events_and_none_of_the_staffs() {
     let list = closed.get(Key::Customer, "/distribution/list").await;
     assert_eq!(list["pagination"]["total_count"], 1, "{list}");
     let id = list["distributions"][0]["distribution_id"].as_str().unwrap();
-    let status = closed
-        .get(Key::Customer, &format!("/distribution/{id}/status"))
-        .await
-        .to_string();
+    let status = closed.get(Key::Customer, &format!("/distribution/{id}/status")).await.to_string();
     assert!(status.contains("shop") && !status.contains("staff-hook"), "{status}");
 
     let named = json!({ "data_type": "invoice", "payload": {}, "destinations": [{ "name": "shop" }] });
     closed.post(Key::Staff, "/distribution/submit", named).await;
-    assert_eq!(
-        shop.wait_for(3).await[2].body["type"],
-        "invoice",
-        "staff can address a customer"
-    );
+    assert_eq!(shop.wait_for(3).await[2].body["type"], "invoice", "staff can address a customer");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -153,22 +136,14 @@ async fn no_route_shows_a_customer_what_the_staff_made() {
     let closed = Closed::start(&[LOOPBACK]).await;
     let (shop, ops) = (Receiver::start().await, Receiver::start().await);
     let destination = closed.register(Key::Staff, "staff-hook", &ops).await;
-    closed
-        .post(
-            Key::Staff,
-            "/reporting/subscribe",
-            subscription("staff-reports", &ops.url()),
-        )
-        .await;
+    closed.post(Key::Staff, "/reporting/subscribe", subscription("staff-reports", &ops.url())).await;
     let rule = json!({ "name": "staff-rule", "actions": { "priority": "high" } });
     closed.post(Key::Staff, "/distribution/rules", rule).await;
     let batch = json!({ "distributions": [{ "data_type": "staff-note", "payload": {} }] });
     let batch = closed.post(Key::Staff, "/distribution/bulk-submit", batch).await;
     let demand = |name: &str, kind: &str| json!({ "subscription_id": name, "report_type": kind });
     let staff_demand = demand("staff-reports", "COMPLIANCE_REPORT");
-    let report = closed
-        .post(Key::Staff, "/reporting/deliver", staff_demand.clone())
-        .await;
+    let report = closed.post(Key::Staff, "/reporting/deliver", staff_demand.clone()).await;
 
     for path in [
         "/destinations/list",
@@ -178,10 +153,7 @@ async fn no_route_shows_a_customer_what_the_staff_made() {
         "/distribution/stats",
         "/reporting/subscriptions/all",
     ] {
-        assert!(
-            closed.get(Key::Staff, path).await.to_string().contains("staff-"),
-            "{path}"
-        );
+        assert!(closed.get(Key::Staff, path).await.to_string().contains("staff-"), "{path}");
         let seen = closed.get(Key::Customer, path).await.to_string();
         assert!(!seen.contains("staff-"), "{path}: {seen}");
     }
@@ -191,30 +163,14 @@ async fn no_route_shows_a_customer_what_the_staff_made() {
     for (method, path, body) in [
         (Method::GET, format!("/distribution/{distribution}/status"), &none),
         (Method::GET, format!("/distribution/{distribution}/attempts"), &none),
-        (
-            Method::GET,
-            format!("/distribution/batch/{}/status", text(&batch["batch_id"])),
-            &none,
-        ),
-        (
-            Method::GET,
-            format!("/reporting/delivery/{}/status", text(&report["delivery_id"])),
-            &none,
-        ),
-        (
-            Method::GET,
-            "/reporting/stream?subscription_id=staff-reports".to_owned(),
-            &none,
-        ),
+        (Method::GET, format!("/distribution/batch/{}/status", text(&batch["batch_id"])), &none),
+        (Method::GET, format!("/reporting/delivery/{}/status", text(&report["delivery_id"])), &none),
+        (Method::GET, "/reporting/stream?subscription_id=staff-reports".to_owned(), &none),
         (Method::POST, "/reporting/deliver".to_owned(), &staff_demand),
         (Method::PUT, destination.clone(), &json!({ "status": "inactive" })),
         (Method::POST, format!("{destination}/rotate-secret"), &none),
         (Method::POST, format!("{destination}/test"), &none),
-        (
-            Method::POST,
-            format!("{destination}/replay"),
-            &json!({ "from": "2026-01-01" }),
-        ),
+        (Method::POST, format!("{destination}/replay"), &json!({ "from": "2026-01-01" })),
     ] {
         let (status, response) = closed.call(Key::Customer, method, &path, body.clone()).await;
         assert_eq!(status, 404, "{path}: {response}");
@@ -227,24 +183,14 @@ async fn no_route_shows_a_customer_what_the_staff_made() {
         (promoted, 400),
         (subscription("own", &shop.url()), 201),
     ] {
-        let (status, response) = closed
-            .call(Key::Customer, Method::POST, "/reporting/subscribe", body)
-            .await;
+        let (status, response) = closed.call(Key::Customer, Method::POST, "/reporting/subscribe", body).await;
         assert_eq!(status, expected, "{response}");
     }
 
     let drone = json!({ "id": "staff-drone", "status": "lost" });
-    closed
-        .distributor
-        .kv
-        .client()
-        .put("drone:staff-drone", &drone)
-        .await
-        .unwrap();
+    closed.distributor.kv.client().put("drone:staff-drone", &drone).await.unwrap();
     for kind in ["COMPLIANCE_REPORT", "PERFORMANCE_REPORT"] {
-        closed
-            .post(Key::Customer, "/reporting/deliver", demand("own", kind))
-            .await;
+        closed.post(Key::Customer, "/reporting/deliver", demand("own", kind)).await;
     }
     let report = async |kind: &str| {
         let find = async || shop.received().into_iter().find(|one| one.body["type"] == kind);
@@ -261,26 +207,15 @@ async fn rows_without_a_creator_stay_as_they_were_until_they_are_assigned() {
     let receiver = Receiver::start().await;
     let kept = closed.register(Key::Staff, "kept", &receiver).await;
     let moved = closed.register(Key::Staff, "moved", &receiver).await;
-    closed
-        .post(Key::Staff, "/reporting/subscribe", subscription("old", &receiver.url()))
-        .await;
+    closed.post(Key::Staff, "/reporting/subscribe", subscription("old", &receiver.url())).await;
     let rule = json!({ "name": "old", "actions": { "priority": "high" } });
     closed.post(Key::Staff, "/distribution/rules", rule.clone()).await;
     closed.publish("before").await;
-    let tables = [
-        "destinations",
-        "report_subscriptions",
-        "distribution_rules",
-        "distribution_jobs",
-    ];
+    let tables = ["destinations", "report_subscriptions", "distribution_rules", "distribution_jobs"];
     for table in tables {
-        closed
-            .distributor
-            .execute(&format!("UPDATE {table} SET creator = NULL"));
+        closed.distributor.execute(&format!("UPDATE {table} SET creator = NULL"));
     }
-    closed
-        .distributor
-        .execute("INSERT INTO list_changes SELECT id FROM distribution_jobs");
+    closed.distributor.execute("INSERT INTO list_changes SELECT id FROM distribution_jobs");
 
     assert_eq!(closed.publish("after").await["destinations_count"], 3);
     for (path, name) in [
@@ -298,19 +233,14 @@ async fn rows_without_a_creator_stay_as_they_were_until_they_are_assigned() {
     assert_eq!(counts, [2, 1, 1], "{listed}");
 
     let change = async |key, path: &str, body| closed.succeed(key, Method::PUT, path, body).await["creator"].clone();
-    assert_eq!(
-        change(Key::Customer, &kept, json!({ "description": "ours" })).await,
-        "unknown"
-    );
+    assert_eq!(change(Key::Customer, &kept, json!({ "description": "ours" })).await, "unknown");
     let elsewhere = json!({ "configuration": { "endpoint": format!("{}/2", receiver.url()) } });
     assert_eq!(change(Key::Customer, &moved, elsewhere).await, "customer");
     assert_eq!(change(Key::Staff, &kept, json!({ "creator": "staff" })).await, "staff");
     let mut assigned = subscription("old", &receiver.url());
     assigned["creator"] = json!("customer");
     closed.post(Key::Staff, "/reporting/subscribe", assigned).await;
-    closed
-        .succeed(Key::Staff, Method::PUT, "/distribution/rules", rule)
-        .await;
+    closed.succeed(Key::Staff, Method::PUT, "/distribution/rules", rule).await;
     assert_eq!(
         closed.get(Key::Staff, "/distribution/without-creator").await,
         json!({ "destinations": [], "subscriptions": [], "rules": [] })
@@ -325,10 +255,8 @@ async fn the_customers_of_the_default_tenant_have_a_quota_and_its_staff_have_non
     let destination =
         |name: &str| json!({ "name": name, "protocol": "REST", "configuration": { "endpoint": address } });
     let subscription = |name: &str| subscription(name, &address);
-    let kinds = [
-        ("/destinations/register", &destination as &dyn Fn(&str) -> Value),
-        ("/reporting/subscribe", &subscription),
-    ];
+    let kinds =
+        [("/destinations/register", &destination as &dyn Fn(&str) -> Value), ("/reporting/subscribe", &subscription)];
     for (path, body) in kinds {
         closed.post(Key::Staff, path, body("not-counted")).await;
         for number in 0..100 {
@@ -339,7 +267,5 @@ async fn the_customers_of_the_default_tenant_have_a_quota_and_its_staff_have_non
         let (status, response) = closed.call(Key::Staff, Method::POST, path, body("beyond")).await;
         assert_eq!(status, 201, "{response}");
     }
-    closed
-        .post(Key::Customer, "/reporting/subscribe", subscription("shop-0"))
-        .await;
+    closed.post(Key::Customer, "/reporting/subscribe", subscription("shop-0")).await;
 }

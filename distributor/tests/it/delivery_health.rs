@@ -24,9 +24,7 @@ async fn automatic_actions(distributor: &Distributor) -> Vec<String> {
     let log = distributor.get("/distribution/audit").await;
     let entries = log["entries"].as_array().unwrap().iter().rev();
     let automatic = entries.filter(|entry| entry["details"]["message"].is_string());
-    automatic
-        .map(|entry| entry["action"].as_str().unwrap().to_owned())
-        .collect()
+    automatic.map(|entry| entry["action"].as_str().unwrap().to_owned()).collect()
 }
 
 fn types(receiver: &Receiver) -> Vec<Value> {
@@ -38,13 +36,8 @@ async fn a_shop_that_keeps_failing_shows_why_and_is_reported_once() {
     let distributor = Distributor::start_with(&["--allow-nets=127.0.0.0/8", "--failing-after-sec=0"]).await;
     let (shop, on_call) = (Receiver::start().await, Receiver::start().await);
     let id = distributor.register("shop", &shop.url(), &["*"]).await.destination_id;
-    distributor
-        .register("on-call", &on_call.url(), &["destination_*"])
-        .await;
-    assert_eq!(
-        listed(&distributor, "shop").await["delivery_health"]["state"],
-        "unknown"
-    );
+    distributor.register("on-call", &on_call.url(), &["destination_*"]).await;
+    assert_eq!(listed(&distributor, "shop").await["delivery_health"]["state"], "unknown");
 
     shop.answer_with(&[500; 4]);
     for _ in 0..4 {
@@ -52,10 +45,7 @@ async fn a_shop_that_keeps_failing_shows_why_and_is_reported_once() {
         distributor.status(&sent, "failed").await;
     }
     let notice = on_call.wait_for(1).await.remove(0).body;
-    assert_eq!(
-        (&notice["data"]["name"], &notice["data"]["destination_id"]),
-        (&json!("shop"), &json!(id))
-    );
+    assert_eq!((&notice["data"]["name"], &notice["data"]["destination_id"]), (&json!("shop"), &json!(id)));
     assert!(notice["data"]["message"].as_str().unwrap().contains("500"), "{notice}");
 
     set_status(&distributor, &id, "maintenance").await;
@@ -63,12 +53,7 @@ async fn a_shop_that_keeps_failing_shows_why_and_is_reported_once() {
     let shown = listed(&distributor, "shop").await;
     let health = &shown["delivery_health"];
     assert_eq!(
-        json!([
-            shown["health_status"],
-            health["state"],
-            health["failed_attempts"],
-            health["backlog"]
-        ]),
+        json!([shown["health_status"], health["state"], health["failed_attempts"], health["backlog"]]),
         json!(["unhealthy", "failing", 4, 1])
     );
     assert!(health["failing_since"].is_string() && health["last_error"].as_str().unwrap().contains("500"));
@@ -79,12 +64,7 @@ async fn a_shop_that_keeps_failing_shows_why_and_is_reported_once() {
     let shown = listed(&distributor, "shop").await;
     let health = &shown["delivery_health"];
     assert_eq!(
-        json!([
-            shown["health_status"],
-            health["state"],
-            health["failing_since"],
-            health["backlog"]
-        ]),
+        json!([shown["health_status"], health["state"], health["failing_since"], health["backlog"]]),
         json!(["healthy", "ok", null, 0])
     );
     assert_eq!(types(&on_call), ["destination_failing", "destination_recovered"]);
@@ -95,11 +75,7 @@ async fn a_shop_that_keeps_failing_shows_why_and_is_reported_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn switching_off_is_reported_but_not_to_a_wildcard_of_an_earlier_release() {
     let distributor = Distributor::start().await;
-    let [shop, on_call, old] = [
-        Receiver::start().await,
-        Receiver::start().await,
-        Receiver::start().await,
-    ];
+    let [shop, on_call, old] = [Receiver::start().await, Receiver::start().await, Receiver::start().await];
     let id = distributor.register("shop", &shop.url(), &[]).await.destination_id;
     distributor.register("on-call", &on_call.url(), &["*"]).await;
     distributor.register("old", &old.url(), &["*"]).await;
@@ -113,15 +89,9 @@ async fn switching_off_is_reported_but_not_to_a_wildcard_of_an_earlier_release()
         set_status(&distributor, &id, status).await;
     }
     on_call.wait_for(2).await;
-    let sent = distributor
-        .get("/distribution/list?data_type=destination_disabled")
-        .await;
-    let receivers: Vec<_> = sent["distributions"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|one| &one["destinations_count"])
-        .collect();
+    let sent = distributor.get("/distribution/list?data_type=destination_disabled").await;
+    let receivers: Vec<_> =
+        sent["distributions"].as_array().unwrap().iter().map(|one| &one["destinations_count"]).collect();
     assert_eq!(receivers, [1, 1]);
     assert_eq!(automatic_actions(&distributor).await, ["disable"]);
 }
@@ -129,20 +99,14 @@ async fn switching_off_is_reported_but_not_to_a_wildcard_of_an_earlier_release()
 #[tokio::test(flavor = "multi_thread")]
 async fn operators_are_notified_of_every_tenant_and_customers_only_of_their_own() {
     let mut distributor = Distributor::start_closed(&["--allow-nets=127.0.0.0/8"]).await;
-    let [shop, owner, operator, stranger] = [
-        Receiver::start().await,
-        Receiver::start().await,
-        Receiver::start().await,
-        Receiver::start().await,
-    ];
+    let [shop, owner, operator, stranger] =
+        [Receiver::start().await, Receiver::start().await, Receiver::start().await, Receiver::start().await];
     distributor.act_as(access::CUSTOMER);
     distributor.register("stranger", &stranger.url(), &["*"]).await;
     distributor.register("owner", &owner.url(), &["destination_*"]).await;
     distributor.register("shop", &shop.url(), &[]).await;
     distributor.act_as(access::ADMIN);
-    distributor
-        .register("operator", &operator.url(), &["destination_*"])
-        .await;
+    distributor.register("operator", &operator.url(), &["destination_*"]).await;
     let rule = json!({ "name": "all", "actions": { "destinations": ["stranger"] } });
     assert_eq!(distributor.call(Method::POST, "/distribution/rules", rule).await.0, 201);
     distributor.execute(
@@ -151,10 +115,7 @@ async fn operators_are_notified_of_every_tenant_and_customers_only_of_their_own(
     );
     for receiver in [&owner, &operator] {
         let notice = receiver.wait_for(1).await.remove(0).body;
-        assert_eq!(
-            json!([notice["type"], notice["data"]["tenant"]]),
-            json!(["destination_failing", "acme"])
-        );
+        assert_eq!(json!([notice["type"], notice["data"]["tenant"]]), json!(["destination_failing", "acme"]));
     }
     let sent = eventually("the notice is listed", async || {
         let list = distributor.get("/distribution/list").await;
@@ -186,13 +147,8 @@ async fn erasing_a_message_erases_its_error_at_the_destination() {
     let person = json!({ "data_subject": "anna" });
     let letter = json!({ "data_type": "letter", "payload": 1, "metadata": person, "options": { "max_retries": 0 } });
     let (_, accepted) = distributor.call(Method::POST, "/distribution/submit", letter).await;
-    distributor
-        .status(accepted["distribution_id"].as_str().unwrap(), "failed")
-        .await;
-    assert_eq!(
-        distributor.call(Method::POST, "/distribution/erase", person).await.0,
-        200
-    );
+    distributor.status(accepted["distribution_id"].as_str().unwrap(), "failed").await;
+    assert_eq!(distributor.call(Method::POST, "/distribution/erase", person).await.0, 200);
     let health = &listed(&distributor, "shop").await["delivery_health"];
     assert_eq!(
         json!([health["state"], health["last_error"]]),
@@ -218,12 +174,9 @@ async fn a_test_ends_the_pause_of_a_repaired_receiver() {
     let distributor = Distributor::start().await;
     let receiver = Receiver::start().await;
     let id = distributor.register("shop", &receiver.url(), &[]).await.destination_id;
-    distributor.execute(&format!(
-        "INSERT INTO lanes (lane, failures, paused_until) VALUES ('{id}', 9, 99999999999999)"
-    ));
-    let (status, answer) = distributor
-        .call(Method::POST, &format!("/destinations/{id}/test"), Value::Null)
-        .await;
+    distributor
+        .execute(&format!("INSERT INTO lanes (lane, failures, paused_until) VALUES ('{id}', 9, 99999999999999)"));
+    let (status, answer) = distributor.call(Method::POST, &format!("/destinations/{id}/test"), Value::Null).await;
     assert_eq!(status, 200, "{answer}");
     assert_eq!(receiver.wait_for(1).await[0].body["type"], "test");
 }

@@ -13,10 +13,7 @@ async fn another_key_than_that_of_the_stored_secrets_is_refused() {
     distributor.register("shop", "http://127.0.0.1:9/hook", &[]).await;
     distributor.kill().await;
     let error = distributor.refused_with_a_new_key().await;
-    assert!(
-        error.contains("SECRETS_KEY_FILE") && error.contains("another key"),
-        "{error}"
-    );
+    assert!(error.contains("SECRETS_KEY_FILE") && error.contains("another key"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -34,9 +31,7 @@ async fn it_tells_how_it_is() {
         (load == (&json!(1), &json!(1)) && details["checks"]["deliveries"]["ok"] == true).then_some(())
     })
     .await;
-    let list = distributor
-        .call(Method::GET, "/destinations/list?status=activ", Value::Null)
-        .await;
+    let list = distributor.call(Method::GET, "/destinations/list?status=activ", Value::Null).await;
     assert_eq!(list.0, 400, "{}", list.1);
 }
 
@@ -46,51 +41,29 @@ async fn refusals_name_the_field() {
     let destination = |name: &str, endpoint: &str| json!({ "name": name, "protocol": "REST", "configuration": { "endpoint": endpoint } });
     let submission = |change: Value| {
         let mut body = json!({ "data_type": "report", "payload": {}, "destinations": [] });
-        body.as_object_mut()
-            .unwrap()
-            .extend(change.as_object().unwrap().clone());
+        body.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
         body
     };
     let (register, submit) = ("/destinations/register", "/distribution/submit");
     for (path, body, field) in [
         (register, destination("a b", "https://shop.example"), "name"),
-        (
-            register,
-            destination("a", "http://127.0.0.1/"),
-            "configuration.endpoint",
-        ),
+        (register, destination("a", "http://127.0.0.1/"), "configuration.endpoint"),
         (register, destination("a", "https://[::1]/"), "configuration.endpoint"),
         (register, json!({ "name": "a", "protocol": "FAX" }), "protocol"),
         (register, json!({ "name": "a", "protocol": "REST" }), "configuration"),
         (submit, submission(json!({ "data_type": "" })), "data_type"),
         (submit, submission(json!({ "priority": "urgent" })), "priority"),
-        (
-            submit,
-            submission(json!({ "destinations": [{ "name": "nobody" }] })),
-            "destinations[0].name",
-        ),
+        (submit, submission(json!({ "destinations": [{ "name": "nobody" }] })), "destinations[0].name"),
         (
             submit,
             submission(json!({ "destinations": [{ "name": "x", "endpoint": "ftp://x" }] })),
             "destinations[0].endpoint",
         ),
-        (
-            submit,
-            submission(json!({ "options": { "timeout_seconds": 0 } })),
-            "options.timeout_seconds",
-        ),
-        (
-            submit,
-            submission(json!({ "options": { "callback_url": "http://10.0.0.1" } })),
-            "options.callback_url",
-        ),
+        (submit, submission(json!({ "options": { "timeout_seconds": 0 } })), "options.timeout_seconds"),
+        (submit, submission(json!({ "options": { "callback_url": "http://10.0.0.1" } })), "options.callback_url"),
     ] {
         let (status, answer) = distributor.call(Method::POST, path, body).await;
-        assert_eq!(
-            (status, &answer["error"]),
-            (400, &json!("VALIDATION_ERROR")),
-            "{answer}"
-        );
+        assert_eq!((status, &answer["error"]), (400, &json!("VALIDATION_ERROR")), "{answer}");
         assert_eq!(answer["details"]["field"], field, "{answer}");
         assert!(answer["message"] == answer["detail"] && answer["timestamp"].is_string());
     }
@@ -99,11 +72,7 @@ async fn refusals_name_the_field() {
         (Method::GET, "/nowhere", (404, "NOT_FOUND")),
         (Method::PUT, "/distribution/list", (405, "METHOD_NOT_ALLOWED")),
         (Method::GET, "/distribution/list?limit=0", (400, "VALIDATION_ERROR")),
-        (
-            Method::GET,
-            "/distribution/list?from_date=yesterday",
-            (400, "VALIDATION_ERROR"),
-        ),
+        (Method::GET, "/distribution/list?from_date=yesterday", (400, "VALIDATION_ERROR")),
     ] {
         let (status, answer) = distributor.call(method, path, Value::Null).await;
         assert_eq!((status, answer["error"].as_str().unwrap()), expected, "{path}");
@@ -117,12 +86,8 @@ async fn old_secrets_sign_for_a_day_too() {
     let registered = distributor.register("shop", &receiver.url(), &[]).await;
     let path = |what: &str| format!("/destinations/{}/{what}", registered.destination_id);
     // A caller who got no answer asks again.
-    distributor
-        .call(Method::POST, &path("rotate-secret"), Value::Null)
-        .await;
-    let (status, rotated) = distributor
-        .call(Method::POST, &path("rotate-secret"), Value::Null)
-        .await;
+    distributor.call(Method::POST, &path("rotate-secret"), Value::Null).await;
+    let (status, rotated) = distributor.call(Method::POST, &path("rotate-secret"), Value::Null).await;
     assert_eq!(status, 200);
     assert_ne!(rotated["secret"], registered.secret);
     assert_eq!(distributor.call(Method::POST, &path("test"), Value::Null).await.0, 200);
@@ -130,15 +95,9 @@ async fn old_secrets_sign_for_a_day_too() {
     assert_eq!(test.body["type"], "test");
     assert!(test.is_signed_with(&registered.secret) && test.is_signed_with(rotated["secret"].as_str().unwrap()));
     let list = distributor.get("/destinations/list").await;
-    assert!(
-        !list.to_string().contains("whsec_"),
-        "only who registers or rotates sees a secret"
-    );
+    assert!(!list.to_string().contains("whsec_"), "only who registers or rotates sees a secret");
     let twice = json!({ "name": "shop", "protocol": "REST", "configuration": { "endpoint": receiver.url() } });
-    assert_eq!(
-        distributor.call(Method::POST, "/destinations/register", twice).await.0,
-        409
-    );
+    assert_eq!(distributor.call(Method::POST, "/destinations/register", twice).await.0, 409);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -174,10 +133,7 @@ async fn a_health_check_sees_a_receiver_go_and_come() {
     };
     health("unknown").await;
     let (status, refused) = change(check("ftp://127.0.0.1/")).await;
-    assert_eq!(
-        (status, &refused["details"]["field"]),
-        (400, &json!("health_check.endpoint"))
-    );
+    assert_eq!((status, &refused["details"]["field"]), (400, &json!("health_check.endpoint")));
     receiver.answer_with(&[503]);
     assert_eq!(change(check(&receiver.url())).await.0, 200);
     health("unhealthy").await;
@@ -197,9 +153,7 @@ async fn a_destination_that_tests_itself_comes_to_an_end() {
     let endpoint = format!("http://{}/api/v1{path}/test", distributor.address());
     let change = json!({ "configuration": { "endpoint": endpoint } });
     assert_eq!(distributor.call(Method::PUT, &path, change).await.0, 200);
-    let tested = distributor
-        .call(Method::POST, &format!("{path}/test"), json!(null))
-        .await;
+    let tested = distributor.call(Method::POST, &format!("{path}/test"), json!(null)).await;
     assert_eq!(tested.0, 200);
     let list = super::eventually("the last one fails", async || {
         let list = distributor.get("/distribution/list").await;

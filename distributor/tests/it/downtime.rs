@@ -41,10 +41,7 @@ async fn only_a_default_expiry_allows_a_last_attempt() {
 #[cfg_attr(not(debug_assertions), ignore = "needs TEST_CLOCK_OFFSET_FILE")]
 async fn a_last_attempt_waits_while_its_receiver_throttles() {
     let (mut distributor, receiver) = (Distributor::start().await, Receiver::start().await);
-    let path = format!(
-        "/destinations/{}",
-        distributor.register("shop", &receiver.url(), &[]).await.destination_id
-    );
+    let path = format!("/destinations/{}", distributor.register("shop", &receiver.url(), &[]).await.destination_id);
     patch(&distributor, &path, json!({ "status": "maintenance" })).await;
     let id = distributor.submit("shop", json!(1), json!({})).await;
     distributor.error_of(&id).await;
@@ -62,15 +59,10 @@ async fn a_last_attempt_waits_while_its_receiver_throttles() {
 async fn gateways_are_told_to_keep_orders_only_while_somebody_subscribes() {
     let distributor = Distributor::start_on(None, &["--allow-nets=127.0.0.0/8"]).await;
     let is_marked = || distributor.kv.value("distributor:orders_read").is_some();
-    distributor
-        .register("shop", &Receiver::start().await.url(), &["delivery_*"])
-        .await;
+    distributor.register("shop", &Receiver::start().await.url(), &["delivery_*"]).await;
     until("the bookmark is stored", async || is_marked()).await;
     let list = distributor.get("/destinations/list").await;
-    let path = format!(
-        "/destinations/{}",
-        list["destinations"][0]["destination_id"].as_str().unwrap()
-    );
+    let path = format!("/destinations/{}", list["destinations"][0]["destination_id"].as_str().unwrap());
     assert_eq!(distributor.call(Method::DELETE, &path, json!(null)).await.0, 200);
     until("the bookmark is removed", async || !is_marked()).await;
 }

@@ -14,10 +14,7 @@ const DAILY: &str = "/reporting/subscription/daily";
 /// Sends a request that must succeed without a warning.
 pub(crate) async fn succeed(distributor: &Distributor, method: Method, path: &str, body: Value) -> Value {
     let (status, response) = distributor.call(method, path, body).await;
-    assert!(
-        status < 300 && response.get("warnings").is_none(),
-        "{path}: {status} {response}"
-    );
+    assert!(status < 300 && response.get("warnings").is_none(), "{path}: {status} {response}");
     response
 }
 
@@ -63,25 +60,17 @@ async fn audited(distributor: &Distributor, resource_type: &str) -> Vec<String> 
     let log = distributor.get("/distribution/audit").await;
     let entries = log["entries"].as_array().unwrap().iter();
     let entries = entries.filter(|entry| entry["resource_type"] == resource_type);
-    let mut actions: Vec<_> = entries
-        .map(|entry| entry["action"].as_str().unwrap().to_owned())
-        .collect();
+    let mut actions: Vec<_> = entries.map(|entry| entry["action"].as_str().unwrap().to_owned()).collect();
     actions.sort();
     actions
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_read_has_no_secrets_and_can_be_sent_back() {
-    let (distributor, shop, probe) = (
-        Distributor::start().await,
-        Receiver::start().await,
-        Receiver::start().await,
-    );
+    let (distributor, shop, probe) = (Distributor::start().await, Receiver::start().await, Receiver::start().await);
     let endpoint = format!("{}?token=hush1", shop.url());
-    let mut body = rest(
-        "shop",
-        &json!({ "endpoint": endpoint, "headers": { "X-Key": "hush2" }, "events": ["invoice"] }),
-    );
+    let mut body =
+        rest("shop", &json!({ "endpoint": endpoint, "headers": { "X-Key": "hush2" }, "events": ["invoice"] }));
     body["health_check"] = json!({ "endpoint": format!("{}?key=hush3", probe.url()) });
     let path = register(&distributor, body).await;
     let slack = json!({ "endpoint": format!("{}/hush4", shop.url()) });
@@ -105,38 +94,16 @@ async fn what_is_read_has_no_secrets_and_can_be_sent_back() {
     }
     let read = distributor.get(&path).await;
     assert_eq!(read["endpoint"], format!("{}?token={MASK}", shop.url()));
-    assert_eq!(
-        (&read["events"], &read["configuration"]["headers"]),
-        (&json!(["invoice"]), &json!({ "X-Key": MASK }))
-    );
+    assert_eq!((&read["events"], &read["configuration"]["headers"]), (&json!(["invoice"]), &json!({ "X-Key": MASK })));
     distributor.submit("shop", json!(1), json!({})).await;
     let sent = &shop.wait_for(1).await[0];
-    assert_eq!(
-        (sent.target.as_str(), sent.header("x-key")),
-        ("/hook?token=hush1", "hush2")
-    );
-    assert!(
-        probe
-            .wait_for(1)
-            .await
-            .iter()
-            .all(|check| check.target == "/hook?key=hush3")
-    );
+    assert_eq!((sent.target.as_str(), sent.header("x-key")), ("/hook?token=hush1", "hush2"));
+    assert!(probe.wait_for(1).await.iter().all(|check| check.target == "/hook?key=hush3"));
 
     let expected =
         json!({ "endpoint": format!("{}/v2?key={MASK}", probe.url()), "interval_seconds": 600, "timeout_seconds": 10 });
-    patch(
-        &distributor,
-        &path,
-        json!({ "health_check": { "interval_seconds": 600 } }),
-    )
-    .await;
-    let corrected = patch(
-        &distributor,
-        &path,
-        json!({ "health_check": { "endpoint": expected["endpoint"] } }),
-    )
-    .await;
+    patch(&distributor, &path, json!({ "health_check": { "interval_seconds": 600 } })).await;
+    let corrected = patch(&distributor, &path, json!({ "health_check": { "endpoint": expected["endpoint"] } })).await;
     assert_eq!(corrected["health_check"], expected);
     let without_url = json!({ "health_check": { "interval_seconds": 600 } });
     for (method, path) in [(Method::PUT, &path), (Method::PATCH, &paths[1])] {
@@ -147,13 +114,8 @@ async fn what_is_read_has_no_secrets_and_can_be_sent_back() {
     let as_rest = json!({ "protocol": "REST" });
     let field = rejected_field(&distributor, Method::PATCH, &paths[1], as_rest).await;
     assert_eq!(field, "configuration.endpoint", "REST would show Slack's path");
-    let (_, response) = distributor
-        .call(Method::PATCH, &path, json!({ "endpoint": probe.url() }))
-        .await;
-    assert!(
-        response["warnings"].to_string().contains("configuration.endpoint"),
-        "{response}"
-    );
+    let (_, response) = distributor.call(Method::PATCH, &path, json!({ "endpoint": probe.url() })).await;
+    assert!(response["warnings"].to_string().contains("configuration.endpoint"), "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -161,11 +123,9 @@ async fn a_mask_with_nothing_behind_it_is_rejected() {
     let (distributor, shop) = (Distributor::start().await, Receiver::start().await);
     let path = register(&distributor, rest("shop", &json!({ "endpoint": shop.url() }))).await;
     let masked_url = format!("{}?token={MASK}", shop.url());
-    for (field, value) in [
-        ("endpoint", json!(masked_url)),
-        ("headers", json!({ "X-Key": MASK })),
-        ("password", json!(MASK)),
-    ] {
+    for (field, value) in
+        [("endpoint", json!(masked_url)), ("headers", json!({ "X-Key": MASK })), ("password", json!(MASK))]
+    {
         let mut body = rest("other", &json!({ "endpoint": shop.url() }));
         body["configuration"][field] = value;
         for (method, path) in [(Method::POST, REGISTER), (Method::PUT, &path), (Method::PATCH, &path)] {
@@ -174,19 +134,12 @@ async fn a_mask_with_nothing_behind_it_is_rejected() {
         }
     }
     let check = json!({ "health_check": { "endpoint": masked_url } });
-    assert_eq!(
-        rejected_field(&distributor, Method::PATCH, &path, check).await,
-        "health_check.endpoint"
-    );
+    assert_eq!(rejected_field(&distributor, Method::PATCH, &path, check).await, "health_check.endpoint");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn patch_merges_headers_and_keeps_them_on_their_server() {
-    let (distributor, shop, other) = (
-        Distributor::start().await,
-        Receiver::start().await,
-        Receiver::start().await,
-    );
+    let (distributor, shop, other) = (Distributor::start().await, Receiver::start().await, Receiver::start().await);
     let headers = json!({ "X-A": "1", "X-B": "2", "X-C": "3" });
     let configuration = json!({ "endpoint": format!("{}?token=t", shop.url()), "headers": headers });
     let path = register(&distributor, rest("shop", &configuration)).await;
@@ -203,34 +156,15 @@ async fn patch_merges_headers_and_keeps_them_on_their_server() {
 
     for (method, change, field) in [
         (Method::PATCH, json!({ "endpoint": other.url() }), "headers"),
-        (
-            Method::PUT,
-            json!({ "endpoint": other.url(), "headers": { "X-C": MASK } }),
-            "headers",
-        ),
-        (
-            Method::PUT,
-            json!({ "endpoint": format!("{}?token={MASK}", other.url()), "headers": {} }),
-            "endpoint",
-        ),
+        (Method::PUT, json!({ "endpoint": other.url(), "headers": { "X-C": MASK } }), "headers"),
+        (Method::PUT, json!({ "endpoint": format!("{}?token={MASK}", other.url()), "headers": {} }), "endpoint"),
     ] {
         let rejected = rejected_field(&distributor, method, &path, configure(change)).await;
         assert_eq!(rejected, format!("configuration.{field}"));
     }
-    let replaced = succeed(
-        &distributor,
-        Method::PUT,
-        &path,
-        configure(json!({ "headers": { "x-c": MASK } })),
-    )
-    .await;
+    let replaced = succeed(&distributor, Method::PUT, &path, configure(json!({ "headers": { "x-c": MASK } }))).await;
     assert_eq!(replaced["configuration"]["headers"], json!({ "x-c": MASK }));
-    patch(
-        &distributor,
-        &path,
-        configure(json!({ "endpoint": other.url(), "headers": { "x-c": "5" } })),
-    )
-    .await;
+    patch(&distributor, &path, configure(json!({ "endpoint": other.url(), "headers": { "x-c": "5" } }))).await;
     distributor.submit("shop", json!(2), json!({})).await;
     assert_eq!(other.wait_for(1).await[0].header("x-c"), "5");
 }
@@ -240,19 +174,10 @@ async fn a_rename_is_followed_and_a_named_destination_is_not_deleted() {
     let (distributor, shop) = (Distributor::start().await, Receiver::start().await);
     let path = register(&distributor, rest("shop", &json!({ "endpoint": shop.url() }))).await;
     succeed(&distributor, Method::POST, "/distribution/rules", rule_to("shop")).await;
-    succeed(
-        &distributor,
-        Method::POST,
-        "/reporting/subscribe",
-        subscription_to("shop"),
-    )
-    .await;
+    succeed(&distributor, Method::POST, "/reporting/subscribe", subscription_to("shop")).await;
 
     patch(&distributor, &path, json!({ "name": "store" })).await;
-    assert_eq!(
-        distributor.get(HEAVY).await["actions"]["destinations"],
-        json!(["store"])
-    );
+    assert_eq!(distributor.get(HEAVY).await["actions"]["destinations"], json!(["store"]));
     let invoice = json!({ "data_type": "invoice", "payload": 1 });
     succeed(&distributor, Method::POST, "/distribution/submit", invoice).await;
     deliver_report(&distributor).await;
@@ -260,31 +185,18 @@ async fn a_rename_is_followed_and_a_named_destination_is_not_deleted() {
 
     for (user, named) in [(HEAVY, "the rule \"heavy\""), (DAILY, "the subscription \"daily\"")] {
         let (status, response) = distributor.call(Method::DELETE, &path, Value::Null).await;
-        assert!(
-            status == 409 && response["message"].as_str().unwrap().contains(named),
-            "{response}"
-        );
+        assert!(status == 409 && response["message"].as_str().unwrap().contains(named), "{response}");
         succeed(&distributor, Method::DELETE, user, Value::Null).await;
     }
     succeed(&distributor, Method::DELETE, &path, Value::Null).await;
     for path in [&path, HEAVY, DAILY] {
-        for (method, body) in [
-            (Method::GET, Value::Null),
-            (Method::PATCH, json!({})),
-            (Method::DELETE, Value::Null),
-        ] {
+        for (method, body) in [(Method::GET, Value::Null), (Method::PATCH, json!({})), (Method::DELETE, Value::Null)] {
             assert_eq!(distributor.call(method, path, body).await.0, 404, "{path}");
         }
     }
-    assert_eq!(
-        audited(&distributor, "destination").await,
-        ["delete", "register", "rename", "update"]
-    );
+    assert_eq!(audited(&distributor, "destination").await, ["delete", "register", "rename", "update"]);
     assert_eq!(audited(&distributor, "rule").await, ["add", "delete", "update"]);
-    assert_eq!(
-        audited(&distributor, "subscription").await,
-        ["delete", "subscribe", "update"]
-    );
+    assert_eq!(audited(&distributor, "subscription").await, ["delete", "subscribe", "update"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -305,11 +217,7 @@ async fn a_rule_that_races_with_a_rename_never_names_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deleting_fails_the_waiting_messages_and_keeps_the_history() {
-    let (distributor, shop, probe) = (
-        Distributor::start().await,
-        Receiver::start().await,
-        Receiver::start().await,
-    );
+    let (distributor, shop, probe) = (Distributor::start().await, Receiver::start().await, Receiver::start().await);
     let mut body = rest("shop", &json!({ "endpoint": shop.url() }));
     body["health_check"] = json!({ "endpoint": probe.url(), "interval_seconds": 3600 });
     let path = register(&distributor, body.clone()).await;
@@ -324,21 +232,11 @@ async fn deleting_fails_the_waiting_messages_and_keeps_the_history() {
     assert_eq!(deleted["failed_messages"], 2);
     for id in [first, second] {
         let status = distributor.status(&id, "failed").await;
-        assert_eq!(
-            status["destinations"][0]["error_message"],
-            "the destination was deleted"
-        );
+        assert_eq!(status["destinations"][0]["error_message"], "the destination was deleted");
     }
-    assert_eq!(
-        distributor.get("/health/detailed").await["waiting_jobs"],
-        0,
-        "no health check is left"
-    );
+    assert_eq!(distributor.get("/health/detailed").await["waiting_jobs"], 0, "no health check is left");
     let attempts = distributor.get(&format!("/distribution/{delivered}/attempts")).await;
-    assert_eq!(
-        (attempts["attempts"].as_array().unwrap().len(), shop.received().len()),
-        (1, 1)
-    );
+    assert_eq!((attempts["attempts"].as_array().unwrap().len(), shop.received().len()), (1, 1));
     assert_ne!(register(&distributor, body).await, path, "the name is free again");
 }
 
@@ -366,68 +264,37 @@ async fn a_rule_is_changed_in_parts() {
     for (change, field) in [
         (json!({ "disabled": true }), "disabled"),
         (json!({ "conditions": { "when": "data." } }), "conditions.when"),
-        (
-            json!({ "actions": { "destinations": ["nobody"] } }),
-            "actions.destinations[0]",
-        ),
-        (
-            json!({ "actions": { "destinations": [], "template": null } }),
-            "actions",
-        ),
+        (json!({ "actions": { "destinations": ["nobody"] } }), "actions.destinations[0]"),
+        (json!({ "actions": { "destinations": [], "template": null } }), "actions"),
     ] {
         assert_eq!(rejected_field(&distributor, Method::PATCH, HEAVY, change).await, field);
     }
-    assert_eq!(
-        distributor
-            .call(Method::PATCH, HEAVY, json!({ "name": "other" }))
-            .await
-            .0,
-        409
-    );
+    assert_eq!(distributor.call(Method::PATCH, HEAVY, json!({ "name": "other" })).await.0, 409);
     expected["name"] = json!("status");
     patch(&distributor, HEAVY, json!({ "name": "status" })).await;
     assert_eq!(distributor.get("/distribution/rules/status").await, expected);
-    assert_eq!(
-        distributor.get("/distribution/rules").await["pagination"]["total_count"],
-        2
-    );
+    assert_eq!(distributor.get("/distribution/rules").await["pagination"]["total_count"], 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_subscription_is_changed_without_its_addresses() {
-    let (distributor, shop, other) = (
-        Distributor::start().await,
-        Receiver::start().await,
-        Receiver::start().await,
-    );
+    let (distributor, shop, other) = (Distributor::start().await, Receiver::start().await, Receiver::start().await);
     let subscription = subscription_to(&format!("{}/hush?token=hush", shop.url()));
     succeed(&distributor, Method::POST, "/reporting/subscribe", subscription).await;
     let read = distributor.get(DAILY).await;
     assert!(!read.to_string().contains("hush"), "{read}");
-    assert_eq!(
-        distributor.get("/reporting/subscriptions").await["subscriptions"],
-        json!([read])
-    );
+    assert_eq!(distributor.get("/reporting/subscriptions").await["subscriptions"], json!([read]));
     assert_eq!(patch(&distributor, DAILY, read.clone()).await, read);
     let shortened = distributor.get("/reporting/subscriptions/ops").await[0].take();
     assert_eq!(patch(&distributor, DAILY, shortened).await, read);
 
     let schedule = json!({ "subscription_type": null, "delivery_preferences": { "schedule": "0 7 1 1 *" } });
-    for (change, jobs) in [
-        (schedule, 1),
-        (json!({ "status": "paused" }), 0),
-        (json!({ "status": "active" }), 1),
-    ] {
+    for (change, jobs) in [(schedule, 1), (json!({ "status": "paused" }), 0), (json!({ "status": "active" }), 1)] {
         patch(&distributor, DAILY, change).await;
         assert_eq!(distributor.get("/health/detailed").await["waiting_jobs"], jobs);
     }
     let address = |url: Value| json!({ "delivery_preferences": { "notification_settings": { "API_WEBHOOK": url } } });
-    patch(
-        &distributor,
-        DAILY,
-        address(json!(format!("{}/v2?token={MASK}", shop.url()))),
-    )
-    .await;
+    patch(&distributor, DAILY, address(json!(format!("{}/v2?token={MASK}", shop.url())))).await;
     let field = "delivery_preferences.notification_settings.API_WEBHOOK";
     for (change, field) in [
         (address(json!(format!("{}?token={MASK}", other.url()))), field),

@@ -38,12 +38,8 @@ async fn no_copy_of_a_payload_is_stored_in_plain_text() {
         streamed += &String::from_utf8_lossy(&stream.chunk().await.unwrap().unwrap());
     }
     let attempt = &distributor.get(&format!("/distribution/{id}/attempts")).await["attempts"][0];
-    let message = distributor
-        .get(&format!("/messages/{}", attempt["webhook_id"].as_str().unwrap()))
-        .await;
-    let (_, export) = distributor
-        .call(Method::POST, "/distribution/export", json!({ "data_subject": "anna" }))
-        .await;
+    let message = distributor.get(&format!("/messages/{}", attempt["webhook_id"].as_str().unwrap())).await;
+    let (_, export) = distributor.call(Method::POST, "/distribution/export", json!({ "data_subject": "anna" })).await;
     let rule = distributor.get("/distribution/rules/quoting").await;
     for copy in [
         &attempt["response_body"],
@@ -62,28 +58,17 @@ async fn messages_outlive_both_changes_of_the_setting() {
     let (mut distributor, receiver) = (Distributor::start().await, Receiver::start().await);
     let shop = distributor.register("shop", &receiver.url(), &["note"]).await;
     let shop = format!("/destinations/{}", shop.destination_id);
-    distributor
-        .call(Method::PATCH, &shop, json!({ "status": "maintenance" }))
-        .await;
+    distributor.call(Method::PATCH, &shop, json!({ "status": "maintenance" })).await;
     publish(&distributor, json!("MARKER-plain")).await;
     distributor.restart_with(&["--allow-nets=127.0.0.0/8", ENCRYPT]).await;
     publish(&distributor, json!("MARKER-sealed")).await;
     assert!(distributor.stores("MARKER-plain") && !distributor.stores("MARKER-sealed"));
-    let (_, export) = distributor
-        .call(Method::POST, "/distribution/export", json!({ "data_subject": "anna" }))
-        .await;
+    let (_, export) = distributor.call(Method::POST, "/distribution/export", json!({ "data_subject": "anna" })).await;
     assert_eq!(export["distributions"][0]["payload"], "MARKER-plain");
 
     distributor.restart_with(&["--allow-nets=127.0.0.0/8"]).await;
-    distributor
-        .call(Method::PATCH, &shop, json!({ "status": "active" }))
-        .await;
-    let mut payloads: Vec<_> = receiver
-        .wait_for(2)
-        .await
-        .iter()
-        .map(|each| each.body["data"].to_string())
-        .collect();
+    distributor.call(Method::PATCH, &shop, json!({ "status": "active" })).await;
+    let mut payloads: Vec<_> = receiver.wait_for(2).await.iter().map(|each| each.body["data"].to_string()).collect();
     payloads.sort();
     assert_eq!(payloads, [r#""MARKER-plain""#, r#""MARKER-sealed""#]);
 }

@@ -33,43 +33,26 @@ async fn a_subscriber_hears_of_each_step_once_although_the_distributor_is_away()
     distributor.register("shop", &receiver.url(), &["delivery_*"]).await;
     let step = async |record: &mut Value, status: &str| {
         record["status"] = json!(status);
-        record["history"]
-            .as_array_mut()
-            .unwrap()
-            .push(json!({ "at": now(), "status": status }));
+        record["history"].as_array_mut().unwrap().push(json!({ "at": now(), "status": status }));
         kv.put(&key, record).await.unwrap();
     };
     step(&mut record, "assigned").await;
-    assert_eq!(
-        steps(&receiver, 1).await,
-        ["delivery_assigned"],
-        "from its registration on"
-    );
+    assert_eq!(steps(&receiver, 1).await, ["delivery_assigned"], "from its registration on");
     let first = receiver.received();
-    assert_eq!(
-        (&first[0].body["data"]["id"], &first[0].body["data"]["reference"]),
-        (&json!(id), &json!("A-1042"))
-    );
+    assert_eq!((&first[0].body["data"]["id"], &first[0].body["data"]["reference"]), (&json!(id), &json!("A-1042")));
 
     distributor.kill().await;
     step(&mut record, "in_flight").await;
     let other = Uuid::now_v7().to_string();
-    kv.put(&format!("delivery:{other}"), &order(&other, &["pending", "cancelled"]))
-        .await
-        .unwrap();
+    kv.put(&format!("delivery:{other}"), &order(&other, &["pending", "cancelled"])).await.unwrap();
     distributor.start_again().await;
     steps(&receiver, 4).await;
     // A change without a new step is no event.
     record["waits_for"] = json!("nothing");
     kv.put(&key, &record).await.unwrap();
     step(&mut record, "delivered").await;
-    let expected = [
-        "delivery_assigned",
-        "delivery_cancelled",
-        "delivery_completed",
-        "delivery_in_flight",
-        "delivery_pending",
-    ];
+    let expected =
+        ["delivery_assigned", "delivery_cancelled", "delivery_completed", "delivery_in_flight", "delivery_pending"];
     assert_eq!(steps(&receiver, 5).await, expected);
 }
 
@@ -98,17 +81,8 @@ async fn after_downtime_each_event_shows_its_own_step() {
     events.sort_by_key(|event| event["sequence"].as_u64());
     let shown = events.iter().map(|event| {
         let (data, ms) = (&event["data"], event["timestamp_ms"].as_f64().unwrap() - at * 1_000.0);
-        let times = ["assigned_at", "picked_up_at", "delivered_at"]
-            .into_iter()
-            .filter(|name| data.get(name).is_some());
-        json!([
-            event["sequence"],
-            ms,
-            data["status"],
-            data["leg"],
-            data["drone_id"],
-            times.count()
-        ])
+        let times = ["assigned_at", "picked_up_at", "delivered_at"].into_iter().filter(|name| data.get(name).is_some());
+        json!([event["sequence"], ms, data["status"], data["leg"], data["drone_id"], times.count()])
     });
     assert_eq!(
         shown.collect::<Value>(),

@@ -30,11 +30,7 @@ impl Handler for Client {
     type Error = russh::Error;
 
     async fn auth_password(&mut self, user: &str, password: &str) -> Result<Auth, Self::Error> {
-        Ok(if (user, password) == ("drop", "secret") {
-            Auth::Accept
-        } else {
-            Auth::reject()
-        })
+        Ok(if (user, password) == ("drop", "secret") { Auth::Accept } else { Auth::reject() })
     }
 
     /// Like PAM, it ends with a round without prompts. The user `two-factor` is asked for a code instead.
@@ -70,12 +66,8 @@ impl Handler for Client {
 
     async fn subsystem_request(&mut self, id: ChannelId, name: &str, session: &mut Session) -> Result<(), Self::Error> {
         assert_eq!(name, "sftp");
-        let mut server = Command::new(SFTP_SERVER)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()
-            .unwrap();
+        let mut server =
+            Command::new(SFTP_SERVER).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
         let mut client = self.0.remove(&id).unwrap().into_stream();
         session.channel_success(id)?;
         let (input, output) = (server.stdin.take().unwrap(), server.stdout.take().unwrap());
@@ -114,19 +106,13 @@ async fn ssh_server() -> (u16, String) {
 }
 
 fn files(folder: &Path) -> Vec<PathBuf> {
-    std::fs::read_dir(folder)
-        .unwrap()
-        .map(|file| file.unwrap().path())
-        .collect()
+    std::fs::read_dir(folder).unwrap().map(|file| file.unwrap().path()).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs OpenSSH"]
 async fn a_file_has_its_name_only_when_it_is_complete() {
-    assert!(
-        Path::new(SFTP_SERVER).exists(),
-        "{SFTP_SERVER} is missing (Debian package openssh-sftp-server)"
-    );
+    assert!(Path::new(SFTP_SERVER).exists(), "{SFTP_SERVER} is missing (Debian package openssh-sftp-server)");
     let (port, host_key) = ssh_server().await;
     let distributor = Distributor::start().await;
     let inbox = tempfile::tempdir().unwrap();
@@ -138,26 +124,17 @@ async fn a_file_has_its_name_only_when_it_is_complete() {
         distributor.call(Method::POST, "/destinations/register", body)
     };
     let (status, refused) = register("no-key", "", "secret").await;
-    assert!(
-        status == 400 && refused["message"].as_str().unwrap().contains("host_key"),
-        "{refused}"
-    );
+    assert!(status == 400 && refused["message"].as_str().unwrap().contains("host_key"), "{refused}");
     assert_eq!(register("lake", &host_key, "secret").await.0, 201);
 
     let text = "x".repeat(900_000);
     let mut sent = Vec::new();
     for n in 0..5 {
-        sent.push(
-            distributor
-                .submit("lake", json!({ "n": n, "text": text }), json!({}))
-                .await,
-        );
+        sent.push(distributor.submit("lake", json!({ "n": n, "text": text }), json!({})).await);
     }
     eventually("five files", async || {
-        let complete: Vec<PathBuf> = files(inbox.path())
-            .into_iter()
-            .filter(|path| path.extension().is_some_and(|end| end == "json"))
-            .collect();
+        let complete: Vec<PathBuf> =
+            files(inbox.path()).into_iter().filter(|path| path.extension().is_some_and(|end| end == "json")).collect();
         for path in &complete {
             let message: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).expect("never half a file");
             assert_eq!(message["data"]["text"], text);
@@ -223,13 +200,7 @@ async fn an_object_is_put_into_the_bucket() {
     let put = store.received().remove(0);
     assert_eq!((put.method.as_str(), &put.body["data"]["n"]), ("PUT", &json!(1)));
     let (path, query) = put.target.split_once('?').unwrap();
-    assert!(
-        path.starts_with("/lake/orders/report-") && path.ends_with(".json"),
-        "{path}"
-    );
-    assert!(
-        query.contains("AKIA%2F") && query.contains("eu-south-1") && query.contains("X-Amz-Signature="),
-        "{query}"
-    );
+    assert!(path.starts_with("/lake/orders/report-") && path.ends_with(".json"), "{path}");
+    assert!(query.contains("AKIA%2F") && query.contains("eu-south-1") && query.contains("X-Amz-Signature="), "{query}");
     assert!(!query.contains("secret"));
 }

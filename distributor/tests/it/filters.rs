@@ -51,12 +51,7 @@ async fn expensive_filters_and_templates_fail_alone() {
     let mut distributor = Distributor::start().await;
     let (greedy, shop) = (Receiver::start().await, Receiver::start().await);
     for number in 0..20 {
-        create(
-            &distributor,
-            SUBSCRIBE,
-            subscription("greedy", number, EXPENSIVE, &greedy),
-        )
-        .await;
+        create(&distributor, SUBSCRIBE, subscription("greedy", number, EXPENSIVE, &greedy)).await;
     }
     let ordinary = "data.reference == 'A-1042'";
     create(&distributor, SUBSCRIBE, subscription("shop", 0, ordinary, &shop)).await;
@@ -81,10 +76,7 @@ async fn expensive_filters_and_templates_fail_alone() {
     assert!(greedy.received().is_empty());
     let is_warned = |row: &Value| row["warnings"].to_string().contains("more work than is allowed");
     let warned = |rows: &Value| rows.as_array().unwrap().iter().map(is_warned).collect::<Vec<_>>();
-    assert_eq!(
-        warned(&distributor.get("/reporting/subscriptions/greedy").await),
-        [true; 20]
-    );
+    assert_eq!(warned(&distributor.get("/reporting/subscriptions/greedy").await), [true; 20]);
     assert_eq!(warned(&distributor.get("/reporting/subscriptions/shop").await), [false]);
     assert_eq!(warned(&distributor.get(RULES).await["rules"]), [true, true, false]);
 }

@@ -14,12 +14,8 @@ use super::service::Distributor;
 
 const DELIVER: &str = "/reporting/deliver";
 /// The operations that accept a message with terms.
-const ENTRIES: [(&str, &str); 4] = [
-    ("submitDistribution", SUBMIT),
-    ("submitBatch", BULK),
-    ("submitReportFile", FILES),
-    ("deliverReport", DELIVER),
-];
+const ENTRIES: [(&str, &str); 4] =
+    [("submitDistribution", SUBMIT), ("submitBatch", BULK), ("submitReportFile", FILES), ("deliverReport", DELIVER)];
 /// The ways out, with their operations. gRPC and WebSockets read through `stream`.
 const EXITS: [(Option<&str>, Exit); 7] = [
     (None, Exit::FirstAttempt),
@@ -104,26 +100,15 @@ pub(crate) fn operations() -> Vec<(String, String, Value)> {
 
 #[test]
 fn every_route_has_a_row() {
-    let others = [RECORDS, WITHOUT_TERMS, WITHOUT_CONTENT]
-        .into_iter()
-        .flat_map(str::split_whitespace);
-    let crossed = ENTRIES
-        .iter()
-        .map(|entry| entry.0)
-        .chain(EXITS.iter().filter_map(|exit| exit.0));
+    let others = [RECORDS, WITHOUT_TERMS, WITHOUT_CONTENT].into_iter().flat_map(str::split_whitespace);
+    let crossed = ENTRIES.iter().map(|entry| entry.0).chain(EXITS.iter().filter_map(|exit| exit.0));
     let (rows, operations) = (BTreeSet::from_iter(crossed.chain(others)), operations());
-    let routes = BTreeSet::from_iter(
-        operations
-            .iter()
-            .map(|(.., operation)| operation["operationId"].as_str().unwrap()),
-    );
+    let routes =
+        BTreeSet::from_iter(operations.iter().map(|(.., operation)| operation["operationId"].as_str().unwrap()));
     assert_eq!(Vec::from_iter(routes.symmetric_difference(&rows).copied()), [""; 0]);
     let methods = include_str!("../../../docs/reporting.proto").lines();
     let methods = methods.filter_map(|line| line.trim().strip_prefix("rpc ")?.split('(').next());
-    assert_eq!(
-        Vec::from_iter(methods),
-        ["StreamReports", "ManageSubscription", "GetDeliveryStatus"]
-    );
+    assert_eq!(Vec::from_iter(methods), ["StreamReports", "ManageSubscription", "GetDeliveryStatus"]);
 }
 
 fn body(entry: &str, fields: &Value) -> Value {
@@ -168,15 +153,8 @@ impl Cell {
         };
         let fields = with(terms, &json!({ "subscription_id": format!("of-{name}") }));
         let id = id_of(&distributor.post_ok(entry, body(entry, &fields)).await).to_owned();
-        let cell = Self {
-            entry,
-            exit,
-            name,
-            destination,
-            id,
-        };
-        cell.wait_until(distributor, |message| !message["error_message"].is_null())
-            .await;
+        let cell = Self { entry, exit, name, destination, id };
+        cell.wait_until(distributor, |message| !message["error_message"].is_null()).await;
         cell
     }
 
@@ -206,10 +184,9 @@ impl Cell {
                 };
             }
             Exit::FirstAttempt | Exit::Retry => None,
-            Exit::Resend => Some((
-                format!("/messages/{}/resend", before[0]["webhook_id"].as_str().unwrap()),
-                Value::Null,
-            )),
+            Exit::Resend => {
+                Some((format!("/messages/{}/resend", before[0]["webhook_id"].as_str().unwrap()), Value::Null))
+            }
             Exit::ReplayDistribution => Some((format!("/distribution/{}/replay", self.id), Value::Null)),
             Exit::ReplayDestination => Some((format!("{}/replay", self.destination), json!({ "from": "2020-01-01" }))),
         };
@@ -221,11 +198,8 @@ impl Cell {
             assert_eq!(self.messages(distributor).await, before);
             return Seen::Rejected;
         }
-        self.wait_until(distributor, |message| !message["completed_at"].is_null())
-            .await;
-        self.form_of(&String::from_iter(
-            receiver.received().into_iter().map(|request| request.text),
-        ))
+        self.wait_until(distributor, |message| !message["completed_at"].is_null()).await;
+        self.form_of(&String::from_iter(receiver.received().into_iter().map(|request| request.text)))
     }
 
     /// What the subscription's stream has before a last message.
@@ -261,13 +235,7 @@ impl Cell {
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(not(debug_assertions), ignore = "needs TEST_CLOCK_OFFSET_FILE")]
 async fn each_term_holds_on_each_path() {
-    for term in [
-        Term::None,
-        Term::Expiry,
-        Term::Encryption,
-        Term::Recipients,
-        Term::Masks,
-    ] {
+    for term in [Term::None, Term::Expiry, Term::Encryption, Term::Recipients, Term::Masks] {
         let distributor = Distributor::start().await;
         let other = distributor.register("other", &Receiver::start().await.url(), &[]).await;
         let other = format!("/destinations/{}", other.destination_id);
@@ -291,9 +259,7 @@ async fn each_term_holds_on_each_path() {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_entry_rejects_a_stray_expiry_and_counts_a_dashboard_as_a_receiver() {
     let distributor = Distributor::start().await;
-    distributor
-        .post_ok(SUBSCRIBE, live("ops", &json!({ "DASHBOARD_NOTIFICATION": "" })))
-        .await;
+    distributor.post_ok(SUBSCRIBE, live("ops", &json!({ "DASHBOARD_NOTIFICATION": "" }))).await;
     let (time, to) = ("2999-01-01T00:00:00Z", json!({ "subscription_id": "of-ops" }));
     for (_, entry) in ENTRIES {
         for (mistake, field) in [
@@ -302,20 +268,11 @@ async fn each_entry_rejects_a_stray_expiry_and_counts_a_dashboard_as_a_receiver(
             (json!({ "options": { "expires_at": time } }), "options.expires_at"),
             (json!({ "terms": [{ "expires_at": time }] }), "terms[0].expires_at"),
         ] {
-            let (status, error) = distributor
-                .call(Method::POST, entry, body(entry, &with(mistake, &to)))
-                .await;
-            assert!(
-                status == 400 && error["message"].as_str().unwrap().contains(field),
-                "{entry}: {error}"
-            );
+            let (status, error) = distributor.call(Method::POST, entry, body(entry, &with(mistake, &to))).await;
+            assert!(status == 400 && error["message"].as_str().unwrap().contains(field), "{entry}: {error}");
         }
         let named = json!({ "distribution_id": entry });
-        let bodies = if entry == DELIVER {
-            vec![&to]
-        } else {
-            vec![&to, &named, &named]
-        };
+        let bodies = if entry == DELIVER { vec![&to] } else { vec![&to, &named, &named] };
         for fields in bodies {
             let accepted = distributor.post_ok(entry, body(entry, fields)).await;
             assert_eq!(accepted["warnings"], Value::Null, "{entry}");
@@ -348,28 +305,18 @@ async fn a_customer_downloads_only_what_its_stream_withholds() {
 #[cfg_attr(not(debug_assertions), ignore = "needs TEST_CLOCK_OFFSET_FILE")]
 async fn a_replay_gets_past_more_expired_messages_than_its_limit() {
     let (distributor, shop) = (Distributor::start().await, Receiver::start().await);
-    let path = format!(
-        "/destinations/{}",
-        distributor.register("shop", &shop.url(), &[]).await.destination_id
-    );
+    let path = format!("/destinations/{}", distributor.register("shop", &shop.url(), &[]).await.destination_id);
     patch(&distributor, &path, json!({ "status": "inactive" })).await;
     let expires_at = (jiff::Timestamp::now() + std::time::Duration::from_hours(1)).to_string();
     let item =
         json!({ "data_type": "t", "payload": 1, "destinations": [{ "name": "shop" }], "expires_at": expires_at });
-    distributor
-        .post_ok(BULK, json!({ "distributions": vec![item; 1_000] }))
-        .await;
+    distributor.post_ok(BULK, json!({ "distributions": vec![item; 1_000] })).await;
     distributor.messages("status=failed", 1_000).await;
     let last = distributor.submit("shop", json!(2), json!({})).await;
     distributor.status(&last, "failed").await;
     distributor.set_clock_ahead(2).await;
     patch(&distributor, &path, json!({ "status": "active" })).await;
-    let replay = distributor
-        .post_ok(&format!("{path}/replay"), json!({ "from": "2020-01-01" }))
-        .await;
-    assert!(
-        replay["replayed"] == 1 && replay["warnings"][0] == "1000 deliveries were not replayed",
-        "{replay}"
-    );
+    let replay = distributor.post_ok(&format!("{path}/replay"), json!({ "from": "2020-01-01" })).await;
+    assert!(replay["replayed"] == 1 && replay["warnings"][0] == "1000 deliveries were not replayed", "{replay}");
     assert_eq!(shop.wait_for(1).await[0].body["data"], 2);
 }

@@ -20,9 +20,7 @@ const SOON: Duration = Duration::from_secs(20);
 
 pub(crate) async fn paused_lanes(distributor: &Distributor) -> u64 {
     let health = distributor.get("/health/detailed").await;
-    health["paused_receivers"]
-        .as_u64()
-        .unwrap_or_else(|| panic!("{health}"))
+    health["paused_receivers"].as_u64().unwrap_or_else(|| panic!("{health}"))
 }
 
 async fn arrives_soon(distributor: &Distributor, id: &str) {
@@ -42,17 +40,11 @@ async fn rejected_messages_do_not_delay_a_good_one() {
     let url = serve(Router::new().route("/", shop)).await;
     distributor.register("shop", &url, &[]).await;
     for _ in 0..40 {
-        let id = distributor
-            .submit("shop", json!("bad"), json!({ "max_retries": 100 }))
-            .await;
+        let id = distributor.submit("shop", json!("bad"), json!({ "max_retries": 100 })).await;
         assert!(distributor.error_of(&id).await.contains("400"));
         assert_eq!(paused_lanes(&distributor).await, 0);
     }
-    arrives_soon(
-        &distributor,
-        &distributor.submit("shop", json!("good"), json!({})).await,
-    )
-    .await;
+    arrives_soon(&distributor, &distributor.submit("shop", json!("good"), json!({})).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -84,11 +76,7 @@ async fn retry_after_may_be_a_date_and_a_response_may_be_utf16() {
         let in_a_while = Timestamp::from_second(now.as_second()).unwrap() + SignedDuration::from_secs(4);
         let back_at = *back_at.lock().unwrap().get_or_insert(in_a_while);
         let date = DateTimePrinter::new().timestamp_to_rfc9110_string(&back_at).unwrap();
-        let status = if now < back_at {
-            StatusCode::SERVICE_UNAVAILABLE
-        } else {
-            StatusCode::OK
-        };
+        let status = if now < back_at { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
         let body: Vec<u8> = "\u{feff}più tardi".encode_utf16().flat_map(u16::to_le_bytes).collect();
         std::future::ready((status, [("retry-after", date)], body))
     };
@@ -109,20 +97,12 @@ async fn a_webhook_that_leads_back_to_the_distributor_ends() {
         "name": "echo", "protocol": "REST", "configuration": { "endpoint": endpoint, "events": ["ping"] },
         "transform_config": { "field_mapping": { "type": "data_type", "data": "payload" } },
     });
-    assert_eq!(
-        distributor.call(Method::POST, "/destinations/register", echo).await.0,
-        201
-    );
+    assert_eq!(distributor.call(Method::POST, "/destinations/register", echo).await.0, 201);
     let ping = json!({ "data_type": "ping", "payload": 1 });
-    assert_eq!(
-        distributor.call(Method::POST, "/distribution/submit", ping).await.0,
-        202
-    );
+    assert_eq!(distributor.call(Method::POST, "/distribution/submit", ping).await.0, 202);
     let last = super::eventually("the chain ends", async || {
         let failed = distributor.get("/distribution/list?status=failed").await;
-        failed["distributions"][0]["distribution_id"]
-            .as_str()
-            .map(str::to_owned)
+        failed["distributions"][0]["distribution_id"].as_str().map(str::to_owned)
     })
     .await;
     assert!(distributor.error_of(&last).await.contains("chain is too long"));
@@ -139,10 +119,7 @@ async fn a_delivery_whose_result_cannot_be_recorded_fails_and_can_be_replayed() 
     let id = distributor.submit_to("REST", &receiver.url(), json!(1)).await;
     distributor.status(&id, "failed").await;
     let error = distributor.error_of(&id).await;
-    assert!(
-        error.contains("could not be stored") && !error.contains("response_body"),
-        "{error}"
-    );
+    assert!(error.contains("could not be stored") && !error.contains("response_body"), "{error}");
 
     distributor.restart_after(&rename("damaged", "response_body")).await;
     let replay = format!("/distribution/{id}/replay");
@@ -155,9 +132,7 @@ async fn a_delivery_that_cannot_be_read_says_so() {
     let mut distributor = Distributor::start().await;
     let receiver = Receiver::start().await;
     distributor.register("shop", &receiver.url(), &[]).await;
-    distributor
-        .restart_after("UPDATE destinations SET configuration = 'damaged'")
-        .await;
+    distributor.restart_after("UPDATE destinations SET configuration = 'damaged'").await;
     let id = distributor.submit("shop", json!(1), json!({})).await;
     assert!(distributor.error_of(&id).await.contains("cannot be read"));
 }

@@ -23,10 +23,7 @@ const HOUR_MS: i64 = 3_600_000;
 
 /// Waits until the background task has written all changes.
 pub(crate) async fn written(distributor: &Distributor) {
-    eventually("the lists are written", async || {
-        (distributor.count("list_changes") == 0).then_some(())
-    })
-    .await;
+    eventually("the lists are written", async || (distributor.count("list_changes") == 0).then_some(())).await;
 }
 
 /// A distribution with one message.
@@ -44,28 +41,15 @@ impl Stored {
         let stored = |number: i64| Self {
             number,
             created_at: now - number / 2 % 72 * HOUR_MS - HOUR_MS / 4 - number / 2 * 997,
-            kind: if number % 7 == 0 {
-                "delivery_failed"
-            } else {
-                "delivery_pending"
-            },
+            kind: if number % 7 == 0 { "delivery_failed" } else { "delivery_pending" },
             has_failed: number % 5 == 0,
         };
         (1000..1700).map(stored).collect()
     }
 
     fn insert(&self) -> String {
-        let Self {
-            number,
-            created_at,
-            kind,
-            ..
-        } = self;
-        let (status, sent) = if self.has_failed {
-            ("failed", "failed")
-        } else {
-            ("completed", "success")
-        };
+        let Self { number, created_at, kind, .. } = self;
+        let (status, sent) = if self.has_failed { ("failed", "failed") } else { ("completed", "success") };
         let payload = match number {
             1000 => r#"{"id":"o","reference":"\u0000"}"#.to_owned(),
             1001 => format!(r#"{{"reference":{}{}}}"#, "[".repeat(2_000), "]".repeat(2_000)),
@@ -92,11 +76,7 @@ async fn compare(distributor: &Distributor, stored: &[Stored], now: i64) {
     let mut stored = stored.to_vec();
     stored.sort_by_key(|each| Reverse((each.created_at, each.number)));
     let select = |is_selected: &dyn Fn(&Stored) -> bool| -> Vec<i64> {
-        stored
-            .iter()
-            .filter(|each| is_selected(each))
-            .map(|each| each.number)
-            .collect()
+        stored.iter().filter(|each| is_selected(each)).map(|each| each.number).collect()
     };
     // Both ends split a minute that has messages.
     let [from, to] = [stored.len() - 50, 30].map(|index| stored[index].created_at / 1_000 * 1_000);
@@ -119,23 +99,14 @@ async fn compare(distributor: &Distributor, stored: &[Stored], now: i64) {
         assert_eq!(found, expected, "{query}");
         for offset in [0, 3, 333, 601, 5_000] {
             let query = query.replace("type", "data_type");
-            let page = distributor
-                .get(&format!("/distribution/list?limit=9&offset={offset}&{query}"))
-                .await;
+            let page = distributor.get(&format!("/distribution/list?limit=9&offset={offset}&{query}")).await;
             assert_eq!(page["pagination"]["total_count"], expected.len(), "{query}");
             let expected: Vec<_> = expected.iter().copied().skip(offset).take(9).collect();
-            assert_eq!(
-                numbers(&page["distributions"], "distribution_id"),
-                expected,
-                "{query} {offset}"
-            );
+            assert_eq!(numbers(&page["distributions"], "distribution_id"), expected, "{query} {offset}");
         }
     }
     let referred = distributor.get("/messages?reference=R123").await;
-    assert_eq!(
-        numbers(&referred["messages"], "webhook_id"),
-        select(&|each| each.number / 10 == 123)
-    );
+    assert_eq!(numbers(&referred["messages"], "webhook_id"), select(&|each| each.number / 10 == 123));
     for hours in [1, 30, 720] {
         let is_recent = |each: &Stored| each.created_at >= now - hours * HOUR_MS;
         let (all, failed) = (select(&is_recent), select(&|each| is_recent(each) && each.has_failed));
@@ -173,10 +144,7 @@ async fn lists_are_exact_after_an_upgrade_and_while_rows_change() {
     distributor.start_again().await;
     compare(&distributor, &stored, now).await;
     let opened = distributor.get("/messages/m1234").await;
-    assert_eq!(
-        json!([opened["order_id"], opened["reference"]]),
-        json!(["order-1234", "R123"])
-    );
+    assert_eq!(json!([opened["order_id"], opened["reference"]]), json!(["order-1234", "R123"]));
 
     // Without its table the background task cannot write, so the readers have to correct what they find.
     let mut changes = "BEGIN; ALTER TABLE list_lock RENAME TO held;".to_owned();
@@ -217,23 +185,10 @@ async fn lists_are_exact_after_an_upgrade_and_while_rows_change() {
 async fn old_audit_entries_of_all_tenants_are_deleted() {
     let mut distributor = Distributor::start().await;
     let now = Clock::system().now();
-    let rows = [
-        ("1", "a", 0),
-        ("2", "b", now),
-        ("3", "default", 0),
-        ("4", "default", now),
-    ];
+    let rows = [("1", "a", 0), ("2", "b", now), ("3", "default", 0), ("4", "default", now)];
     let rows = rows.map(|(id, owner, at)| format!("('{id}', '{owner}', 'add', 'rule', '{id}', '{{}}', {at})"));
     let columns = "id, owner, action, resource_type, resource_id, details, created_at";
-    distributor
-        .restart_after(&format!("INSERT INTO audit_log ({columns}) VALUES {}", rows.join(", ")))
-        .await;
-    eventually("two are left", async || {
-        (distributor.count("audit_log") == 2).then_some(())
-    })
-    .await;
-    assert_eq!(
-        distributor.get("/distribution/audit").await["entries"][0]["resource_id"],
-        "4"
-    );
+    distributor.restart_after(&format!("INSERT INTO audit_log ({columns}) VALUES {}", rows.join(", "))).await;
+    eventually("two are left", async || (distributor.count("audit_log") == 2).then_some(())).await;
+    assert_eq!(distributor.get("/distribution/audit").await["entries"][0]["resource_id"], "4");
 }

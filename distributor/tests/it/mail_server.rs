@@ -134,10 +134,7 @@ fn certificates() -> (TlsAcceptor, NamedTempFile) {
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
-        .with_single_cert(
-            vec![certificate.der().clone()],
-            PrivateKeyDer::Pkcs8(key.serialize_der().into()),
-        );
+        .with_single_cert(vec![certificate.der().clone()], PrivateKeyDer::Pkcs8(key.serialize_der().into()));
     let ca_file = NamedTempFile::new().unwrap();
     std::fs::write(&ca_file, authority.pem()).unwrap();
     (Arc::new(config.unwrap()).into(), ca_file)

@@ -51,16 +51,9 @@ async fn no_rule_template_replay_or_report_reveals_a_masked_value() {
     println!("PROPTEST_RNG_SEED={seed}");
     let rng = &mut StdRng::seed_from_u64(seed);
     let (distributor, masked, plain) = tokio::join!(Distributor::start(), Receiver::start(), Receiver::start());
-    let path = register(
-        &distributor,
-        &masked.url(),
-        json!({ "configuration": { "events": ["delivery_*"] } }),
-    )
-    .await;
+    let path = register(&distributor, &masked.url(), json!({ "configuration": { "events": ["delivery_*"] } })).await;
     distributor.register("plain", &plain.url(), &["delivery_*"]).await;
-    distributor
-        .post_ok(RULES, json!({ "name": "text", "actions": { "priority": "high" } }))
-        .await;
+    distributor.post_ok(RULES, json!({ "name": "text", "actions": { "priority": "high" } })).await;
     let mut reports = subscription("daily", &json!({ "API_WEBHOOK": "shop" }), &[]);
     // Its warning quotes the reference.
     reports["filters"] = json!({ "when": "data.reference > 1 or true" });
@@ -81,12 +74,7 @@ async fn no_rule_template_replay_or_report_reveals_a_masked_value() {
         patch(&distributor, &path, if is_replayed { failing } else { masking.clone() }).await;
         let id = Uuid::now_v7().to_string();
         if rng.random_bool(0.5) {
-            distributor
-                .kv
-                .client()
-                .put(&format!("delivery:{id}"), &marked_order(&id))
-                .await
-                .unwrap();
+            distributor.kv.client().put(&format!("delivery:{id}"), &marked_order(&id)).await.unwrap();
         } else {
             distributor
                 .post_ok(
@@ -98,17 +86,9 @@ async fn no_rule_template_replay_or_report_reveals_a_masked_value() {
         if is_replayed {
             distributor.messages("status=failed", 1).await;
             patch(&distributor, &path, masking.clone()).await;
-            distributor
-                .post_ok(&format!("{path}/replay"), json!({ "from": "2020-01-01" }))
-                .await;
+            distributor.post_ok(&format!("{path}/replay"), json!({ "from": "2020-01-01" })).await;
         }
-        distributor
-            .request_report(
-                "daily",
-                ["RISK_REPORT", "SCHEDULED_REPORT"][case % 2],
-                Some("2020-01-01"),
-            )
-            .await;
+        distributor.request_report("daily", ["RISK_REPORT", "SCHEDULED_REPORT"][case % 2], Some("2020-01-01")).await;
         for received in &masked.wait_for(2 * case + 2).await[2 * case..] {
             assert!(!received.text.contains(marker), "{rule} {masking}: {}", received.text);
         }
@@ -122,17 +102,11 @@ async fn filters_and_masks_on_a_rules_result_work_and_those_that_miss_are_warned
     let fields = json!({ "filter": "data.weight > 5", "configuration": { "events": ["delivery_*"] } });
     let path = register(&distributor, &receiver.url(), fields).await;
     let template = json!({ "text": "New order ${data.reference}", "kilos": "${data.weight}" });
-    let rule = distributor
-        .post_ok(RULES, json!({ "name": "short", "actions": { "template": template } }))
-        .await;
+    let rule = distributor.post_ok(RULES, json!({ "name": "short", "actions": { "template": template } })).await;
     let changed = patch(&distributor, &path, json!({})).await;
     let event = json!({ "data_type": "delivery_pending", "payload": { "reference": "A-1", "weight": 7 } });
     distributor.post_ok("/distribution/submit", event.clone()).await;
-    for warnings in [
-        &rule["warnings"],
-        &changed["warnings"],
-        &distributor.get(&path).await["delivery_warnings"],
-    ] {
+    for warnings in [&rule["warnings"], &changed["warnings"], &distributor.get(&path).await["delivery_warnings"]] {
         assert!(warnings.to_string().contains("reads data.weight"), "{warnings}");
     }
 
@@ -142,10 +116,7 @@ async fn filters_and_masks_on_a_rules_result_work_and_those_that_miss_are_warned
     let change = json!({ "filter": "data.kilos > 5", "transform_config": { "masked_fields": masks } });
     let warnings = &patch(&distributor, &path, change).await["warnings"];
     assert_eq!(warnings.as_array().unwrap().len(), useless.len(), "{warnings}");
-    assert!(
-        useless.iter().all(|mask| warnings.to_string().contains(mask)),
-        "{warnings}"
-    );
+    assert!(useless.iter().all(|mask| warnings.to_string().contains(mask)), "{warnings}");
     distributor.post_ok("/distribution/submit", event).await;
     let expected = json!({ "text": "New order ********", "kilos": "********" });
     assert_eq!(receiver.wait_for(1).await[0].body["data"], expected);
@@ -158,29 +129,19 @@ async fn the_input_of_a_template_is_exported_encrypted_and_erased() {
     let fields =
         json!({ "configuration": { "events": ["note"] }, "transform_config": { "masked_fields": ["data.name"] } });
     register(&distributor, &receiver.url(), fields).await;
-    distributor
-        .post_ok(
-            RULES,
-            json!({ "name": "loud", "actions": { "template": "${data.name|upper}" } }),
-        )
-        .await;
+    distributor.post_ok(RULES, json!({ "name": "loud", "actions": { "template": "${data.name|upper}" } })).await;
     let anna = json!({ "data_subject": "anna" });
     let note = json!({ "data_type": "note", "payload": { "name": "marker-anna" }, "metadata": anna });
     distributor.post_ok("/distribution/submit", note.clone()).await;
     distributor.messages("status=success", 1).await;
     assert!(distributor.stores("marker-anna"));
     distributor.post_ok("/distribution/erase", anna.clone()).await;
-    distributor
-        .restart_with(&["--allow-nets=127.0.0.0/8", "--encrypt-payloads=1"])
-        .await;
+    distributor.restart_with(&["--allow-nets=127.0.0.0/8", "--encrypt-payloads=1"]).await;
     distributor.post_ok("/distribution/submit", note).await;
     assert_eq!(receiver.wait_for(2).await[1].body["data"], "********");
     assert!(!distributor.stores("marker-anna"));
     let export = distributor.post_ok("/distribution/export", anna).await;
-    assert_eq!(
-        export["distributions"][0]["rule_input"],
-        json!({ "name": "marker-anna" })
-    );
+    assert_eq!(export["distributions"][0]["rule_input"], json!({ "name": "marker-anna" }));
 }
 
 fn masks() -> Value {
@@ -189,11 +150,7 @@ fn masks() -> Value {
 
 #[track_caller]
 fn assert_warns(response: &Value, text: &str, is_expected: bool) {
-    assert_eq!(
-        response["warnings"].to_string().contains(text),
-        is_expected,
-        "{response}"
-    );
+    assert_eq!(response["warnings"].to_string().contains(text), is_expected, "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -210,11 +167,7 @@ async fn misplaced_masks_templates_and_filters_are_rejected() {
         json!({ "event_filter": "false" }),
     ] {
         let body = shop(&receiver.url(), fields);
-        for (method, path) in [
-            (Method::POST, "/destinations/register"),
-            (Method::PUT, &path),
-            (Method::PATCH, &path),
-        ] {
+        for (method, path) in [(Method::POST, "/destinations/register"), (Method::PUT, &path), (Method::PATCH, &path)] {
             assert_rejected(&distributor, method, path, body.clone(), "Nothing was done").await;
         }
     }
@@ -270,9 +223,7 @@ async fn a_rule_that_blanks_a_destinations_template_is_warned_of() {
     let path = register(&distributor, &receiver.url(), fields).await;
     let actions = json!({ "destinations": ["shop"], "template": { "kilos": "${data.weight}" } });
     for response in [
-        distributor
-            .post_ok(RULES, json!({ "name": "short", "actions": actions }))
-            .await,
+        distributor.post_ok(RULES, json!({ "name": "short", "actions": actions })).await,
         patch(&distributor, &path, json!({})).await,
     ] {
         assert_warns(&response, "reads data.reference", true);
@@ -288,9 +239,6 @@ async fn two_paths_in_one_string_cause_a_warning() {
     let (_, registered) = distributor.call(Method::POST, "/destinations/register", body).await;
     let path = format!("/destinations/{}", registered["destination_id"].as_str().unwrap());
     for response in [registered, patch(&distributor, &path, masks).await] {
-        assert!(
-            response["warnings"].to_string().contains("is read as one path"),
-            "{response}"
-        );
+        assert!(response["warnings"].to_string().contains("is read as one path"), "{response}");
     }
 }

@@ -21,27 +21,16 @@ async fn listed(distributor: &Distributor, query: &str, field: &str) -> Vec<Valu
 /// The path of a distribution's first message.
 async fn message_of(distributor: &Distributor, distribution: &str) -> String {
     let status = distributor.get(&format!("/distribution/{distribution}/status")).await;
-    format!(
-        "/messages/{}",
-        status["destinations"][0]["webhook_id"].as_str().unwrap()
-    )
+    format!("/messages/{}", status["destinations"][0]["webhook_id"].as_str().unwrap())
 }
 
 async fn resend(distributor: &Distributor, message: &str) -> (u16, Value) {
-    distributor
-        .call(Method::POST, &format!("{message}/resend"), Value::Null)
-        .await
+    distributor.call(Method::POST, &format!("{message}/resend"), Value::Null).await
 }
 
 async fn set_status(distributor: &Distributor, destination: &str, status: &str) {
     let path = format!("/destinations/{destination}");
-    assert_eq!(
-        distributor
-            .call(Method::PUT, &path, json!({ "status": status }))
-            .await
-            .0,
-        200
-    );
+    assert_eq!(distributor.call(Method::PUT, &path, json!({ "status": status })).await.0, 200);
 }
 
 /// Waits until a distribution's status and its first message both give this reason, and its detail has these words.
@@ -57,10 +46,7 @@ async fn waits_for(distributor: &Distributor, distribution: &str, reason: &str, 
 }
 
 fn assert_conflict((status, error): (u16, Value), words: &str) {
-    assert!(
-        status == 409 && error["message"].as_str().unwrap().contains(words),
-        "{status} {error}"
-    );
+    assert!(status == 409 && error["message"].as_str().unwrap().contains(words), "{status} {error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -71,25 +57,13 @@ async fn messages_are_found_by_destination_status_reference_type_and_time() {
     distributor.register("broken", &broken.url(), &[]).await;
     let id = Uuid::now_v7().to_string();
     let record = order(&id, &["pending", "assigned"]);
-    distributor
-        .kv
-        .client()
-        .put(&format!("delivery:{id}"), &record)
-        .await
-        .unwrap();
+    distributor.kv.client().put(&format!("delivery:{id}"), &record).await.unwrap();
     let received = receiver.wait_for(2).await;
     broken.answer_with(&[500]);
-    let failed = distributor
-        .submit("broken", json!({ "reference": 7 }), json!({ "max_retries": 0 }))
-        .await;
+    let failed = distributor.submit("broken", json!({ "reference": 7 }), json!({ "max_retries": 0 })).await;
     distributor.status(&failed, "failed").await;
-    eventually("nothing waits", async || {
-        listed(&distributor, "status=waiting", "type")
-            .await
-            .is_empty()
-            .then_some(())
-    })
-    .await;
+    eventually("nothing waits", async || listed(&distributor, "status=waiting", "type").await.is_empty().then_some(()))
+        .await;
 
     let events = ["delivery_assigned", "delivery_pending"];
     let to_shop = format!("destination_id={}", shop.destination_id);
@@ -107,27 +81,14 @@ async fn messages_are_found_by_destination_status_reference_type_and_time() {
         assert_eq!(listed(&distributor, query, "type").await, types, "{query}");
     }
     for query in ["status=sent", "before=x", "limit=0", "from_date=soon"] {
-        let (status, error) = distributor
-            .call(Method::GET, &format!("/messages?{query}"), Value::Null)
-            .await;
-        assert_eq!(
-            (status, error["details"]["field"].as_str()),
-            (400, query.split('=').next())
-        );
+        let (status, error) = distributor.call(Method::GET, &format!("/messages?{query}"), Value::Null).await;
+        assert_eq!((status, error["details"]["field"].as_str()), (400, query.split('=').next()));
     }
 
-    let opened = distributor
-        .get(&format!("/messages/{}", received[0].header("webhook-id")))
-        .await;
-    assert_eq!(
-        (&opened["payload"], &opened["order_id"]),
-        (&received[0].body["data"], &json!(id))
-    );
+    let opened = distributor.get(&format!("/messages/{}", received[0].header("webhook-id"))).await;
+    assert_eq!((&opened["payload"], &opened["order_id"]), (&received[0].body["data"], &json!(id)));
     assert_eq!(opened["attempt_log"][0]["response_status"], 200);
-    assert_eq!(
-        distributor.call(Method::GET, "/messages/none", Value::Null).await.0,
-        404
-    );
+    assert_eq!(distributor.call(Method::GET, "/messages/none", Value::Null).await.0, 404);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -151,10 +112,7 @@ async fn a_message_is_sent_again_with_its_id_and_its_attempts_go_on() {
     for received in receiver.wait_for(3).await {
         assert!(opened["webhook_id"] == received.header("webhook-id") && received.is_signed_with(&shop.secret));
     }
-    assert_eq!(
-        distributor.get("/distribution/stats").await["destinations"][0]["total"],
-        1
-    );
+    assert_eq!(distributor.get("/distribution/stats").await["destinations"][0]["total"], 1);
 
     // The numbers also go on when the old attempts were deleted.
     distributor.execute("DELETE FROM distribution_attempts");
@@ -187,9 +145,7 @@ async fn only_a_test_reaches_an_inactive_destination() {
     assert_conflict(post(format!("/destinations/{shop}/replay"), period).await, advice);
 
     let (_, test) = post(format!("/destinations/{shop}/test"), Value::Null).await;
-    distributor
-        .status(test["distribution_id"].as_str().unwrap(), "completed")
-        .await;
+    distributor.status(test["distribution_id"].as_str().unwrap(), "completed").await;
 
     distributor.execute("DELETE FROM destinations");
     assert_conflict(resend(&distributor, &message).await, "\"shop\" was deleted");
@@ -208,14 +164,9 @@ async fn a_replay_says_which_destination_it_leaves_out() {
     let (_, accepted) = distributor.call(Method::POST, "/distribution/submit", letter).await;
     let id = accepted["distribution_id"].as_str().unwrap();
     distributor.status(id, "failed").await;
-    let (_, replay) = distributor
-        .call(Method::POST, &format!("/distribution/{id}/replay"), Value::Null)
-        .await;
+    let (_, replay) = distributor.call(Method::POST, &format!("/distribution/{id}/replay"), Value::Null).await;
     assert_eq!(replay["replayed"], 1);
-    assert!(
-        replay["warnings"][0].as_str().unwrap().contains("\"gone\" is inactive"),
-        "{replay}"
-    );
+    assert!(replay["warnings"][0].as_str().unwrap().contains("\"gone\" is inactive"), "{replay}");
     broken.wait_for(2).await;
 }
 
@@ -230,10 +181,7 @@ async fn an_erased_message_has_no_payload_and_no_reference() {
     let id = accepted["distribution_id"].as_str().unwrap();
     distributor.status(id, "completed").await;
     super::lists::written(&distributor).await;
-    assert_eq!(
-        distributor.call(Method::POST, "/distribution/erase", person).await.0,
-        200
-    );
+    assert_eq!(distributor.call(Method::POST, "/distribution/erase", person).await.0, 200);
     assert!(!distributor.stores("for-anna"));
     let message = message_of(&distributor, id).await;
     assert_eq!(distributor.get(&message).await["payload"], Value::Null);
@@ -272,22 +220,10 @@ async fn a_message_says_why_it_waits() {
     let silent = distributor.register("silent", &silent, &[]).await.destination_id;
     let one = json!({ "data_type": "report", "payload": 1, "destinations": [{ "name": "silent" }] });
     let batch = json!({ "distributions": [one, one], "options": { "parallel_execution": false } });
-    assert_eq!(
-        distributor
-            .call(Method::POST, "/distribution/bulk-submit", batch)
-            .await
-            .0,
-        202
-    );
+    assert_eq!(distributor.call(Method::POST, "/distribution/bulk-submit", batch).await.0, 202);
     let to_silent = format!("destination_id={silent}");
     let ids = listed(&distributor, &to_silent, "distribution_id").await;
-    waits_for(
-        &distributor,
-        ids[0].as_str().unwrap(),
-        "sequential_batch",
-        "has not ended",
-    )
-    .await;
+    waits_for(&distributor, ids[0].as_str().unwrap(), "sequential_batch", "has not ended").await;
     waits_for(&distributor, ids[1].as_str().unwrap(), "sending", "being sent").await;
     for (status, ids) in [("pending", &ids[..1]), ("processing", &ids[1..]), ("waiting", &ids)] {
         let query = format!("{to_silent}&status={status}");
@@ -296,13 +232,7 @@ async fn a_message_says_why_it_waits() {
 
     // More than one receiver gets at a time.
     let batch = json!({ "distributions": vec![one; 300] });
-    assert_eq!(
-        distributor
-            .call(Method::POST, "/distribution/bulk-submit", batch)
-            .await
-            .0,
-        202
-    );
+    assert_eq!(distributor.call(Method::POST, "/distribution/bulk-submit", batch).await.0, 202);
     let waiting = listed(&distributor, &to_silent, "waiting").await;
     assert!(waiting.iter().any(|waiting| waiting["reason"] == "queued"));
     let destination = distributor.get(&format!("/destinations/{silent}")).await;
@@ -317,9 +247,7 @@ async fn customers_see_and_resend_only_their_own_messages() {
     for (key, name) in [(ADMIN, "staff"), (CUSTOMER, "shop")] {
         distributor.act_as(key);
         let id = distributor.register(name, &receiver.url(), &[]).await.destination_id;
-        let (_, test) = distributor
-            .call(Method::POST, &format!("/destinations/{id}/test"), Value::Null)
-            .await;
+        let (_, test) = distributor.call(Method::POST, &format!("/destinations/{id}/test"), Value::Null).await;
         let id = test["distribution_id"].as_str().unwrap();
         distributor.status(id, "completed").await;
         messages.push(message_of(&distributor, id).await);

@@ -12,19 +12,13 @@ const MASK: &str = "********";
 /// The registration of `shop`, with further fields. Those of `configuration` are added to its endpoint.
 pub(crate) fn shop(endpoint: &str, mut fields: Value) -> Value {
     (fields["name"], fields["configuration"]["endpoint"]) = (json!("shop"), json!(endpoint));
-    fields
-        .as_object_mut()
-        .unwrap()
-        .entry("protocol")
-        .or_insert(json!("REST"));
+    fields.as_object_mut().unwrap().entry("protocol").or_insert(json!("REST"));
     fields
 }
 
 /// Registers [`shop`]. Returns its path.
 pub(crate) async fn register(distributor: &Distributor, endpoint: &str, fields: Value) -> String {
-    let (status, answer) = distributor
-        .call(Method::POST, "/destinations/register", shop(endpoint, fields))
-        .await;
+    let (status, answer) = distributor.call(Method::POST, "/destinations/register", shop(endpoint, fields)).await;
     assert_eq!(status, 201, "{answer}");
     format!("/destinations/{}", answer["destination_id"].as_str().unwrap())
 }
@@ -44,10 +38,7 @@ pub(crate) async fn assert_rejected(
     expected: &str,
 ) {
     let (status, answer) = distributor.call(method, path, body).await;
-    assert!(
-        matches!(status, 400 | 422) && answer.to_string().contains(expected),
-        "{expected}: {status} {answer}"
-    );
+    assert!(matches!(status, 400 | 422) && answer.to_string().contains(expected), "{expected}: {status} {answer}");
 }
 
 /// Returns the number of receivers.
@@ -55,9 +46,7 @@ async fn publish(distributor: &Distributor, payload: Value) -> usize {
     let body = json!({ "data_type": "parcel", "payload": payload });
     let (status, answer) = distributor.call(Method::POST, "/distribution/submit", body).await;
     assert_eq!(status, 202, "{answer}");
-    let status = distributor
-        .status(answer["distribution_id"].as_str().unwrap(), "completed")
-        .await;
+    let status = distributor.status(answer["distribution_id"].as_str().unwrap(), "completed").await;
     status["destinations"].as_array().unwrap().len()
 }
 
@@ -75,34 +64,18 @@ async fn each_option_is_read_back_changed_alone_and_removed() {
     patch(&distributor, &path, distributor.get(&path).await).await;
     patch(&distributor, &path, json!({ "description": "The shop" })).await;
     let stored = distributor.get(&path).await;
-    for field in [
-        "/filter",
-        "/ordered",
-        "/rate_limit",
-        "/transform_config",
-        "/configuration/endpoints",
-    ] {
+    for field in ["/filter", "/ordered", "/rate_limit", "/transform_config", "/configuration/endpoints"] {
         assert_eq!(stored.pointer(field), options.pointer(field), "{field}");
     }
 
-    patch(
-        &distributor,
-        &path,
-        json!({ "transform_config": { "masked_fields": ["data.b"] } }),
-    )
-    .await;
+    patch(&distributor, &path, json!({ "transform_config": { "masked_fields": ["data.b"] } })).await;
     let mut expected = transform;
     expected["masked_fields"] = json!(["data.b"]);
     assert_eq!(distributor.get(&path).await["transform_config"], expected);
     // A client that knows only field mappings must not remove the masks.
-    let cleared = distributor
-        .call(Method::PUT, &path, json!({ "transform_config": {} }))
-        .await;
+    let cleared = distributor.call(Method::PUT, &path, json!({ "transform_config": {} })).await;
     expected["field_mapping"] = json!({});
-    assert_eq!(
-        (cleared.0, &distributor.get(&path).await["transform_config"]),
-        (200, &expected)
-    );
+    assert_eq!((cleared.0, &distributor.get(&path).await["transform_config"]), (200, &expected));
 
     let removal = json!({
         "filter": null, "ordered": false, "rate_limit": null,
@@ -127,49 +100,18 @@ async fn unusable_options_are_rejected_by_name() {
         (json!({ "filter": "weight > 5" }), "weight"),
         (json!({ "filter": "" }), "filter"),
         (json!({ "filters": "data.weight > 5" }), "did you mean"),
-        (
-            json!({ "masked_fields": ["data.email"] }),
-            "transform_config.masked_fields",
-        ),
-        (
-            json!({ "transform_config": { "mask": ["data.email"] } }),
-            "transform_config.masked_fields",
-        ),
-        (
-            json!({ "transform_config": { "masked_fields": ["email"] } }),
-            "masked_fields[0]",
-        ),
-        (
-            json!({ "transform_config": { "template": "${data." } }),
-            "transform_config.template",
-        ),
+        (json!({ "masked_fields": ["data.email"] }), "transform_config.masked_fields"),
+        (json!({ "transform_config": { "mask": ["data.email"] } }), "transform_config.masked_fields"),
+        (json!({ "transform_config": { "masked_fields": ["email"] } }), "masked_fields[0]"),
+        (json!({ "transform_config": { "template": "${data." } }), "transform_config.template"),
         (json!({ "rate_limit": { "requests": 0 } }), "rate_limit.requests"),
-        (
-            json!({ "rate_limit": { "requests": 1, "window_seconds": 0 } }),
-            "rate_limit.window_seconds",
-        ),
-        (
-            json!({ "rate_limit": { "requests": 1, "window": 60 } }),
-            "window_seconds",
-        ),
-        (
-            json!({ "configuration": { "endpoints": [&url, "no URL"] } }),
-            "configuration.endpoints[1]",
-        ),
+        (json!({ "rate_limit": { "requests": 1, "window_seconds": 0 } }), "rate_limit.window_seconds"),
+        (json!({ "rate_limit": { "requests": 1, "window": 60 } }), "window_seconds"),
+        (json!({ "configuration": { "endpoints": [&url, "no URL"] } }), "configuration.endpoints[1]"),
         (json!({ "configuration": { "endpoints": vec![&url; 10] } }), "at most 9"),
-        (
-            json!({ "protocol": "SLACK", "configuration": { "endpoints": [&url] } }),
-            "REST",
-        ),
+        (json!({ "protocol": "SLACK", "configuration": { "endpoints": [&url] } }), "REST"),
     ] {
-        assert_rejected(
-            &distributor,
-            Method::POST,
-            "/destinations/register",
-            shop(&url, fields),
-            expected,
-        )
-        .await;
+        assert_rejected(&distributor, Method::POST, "/destinations/register", shop(&url, fields), expected).await;
     }
 }
 
@@ -179,15 +121,9 @@ async fn a_filter_selects_events_and_says_when_it_fails() {
     let receiver = Receiver::start().await;
     let fields = json!({ "filter": "10 // data.parts > 2", "configuration": { "events": ["parcel"] } });
     let path = register(&distributor, &receiver.url(), fields).await;
-    distributor
-        .register("all", &Receiver::start().await.url(), &["parcel"])
-        .await;
+    distributor.register("all", &Receiver::start().await.url(), &["parcel"]).await;
     for (parts, receivers) in [(1, 2), (5, 1), (0, 1)] {
-        assert_eq!(
-            publish(&distributor, json!({ "parts": parts })).await,
-            receivers,
-            "{parts}"
-        );
+        assert_eq!(publish(&distributor, json!({ "parts": parts })).await, receivers, "{parts}");
     }
     let warnings = distributor.get(&path).await["delivery_warnings"].to_string();
     assert!(warnings.contains("filter cannot be evaluated"), "{warnings}");
@@ -196,10 +132,7 @@ async fn a_filter_selects_events_and_says_when_it_fails() {
     assert_eq!(receiver.received().len(), 2, "a message that names it is not filtered");
 
     let changed = patch(&distributor, &path, json!({ "configuration": { "events": [] } })).await;
-    assert!(
-        changed["warnings"].to_string().contains("filter has no effect"),
-        "{changed}"
-    );
+    assert!(changed["warnings"].to_string().contains("filter has no effect"), "{changed}");
     assert!(distributor.get(&path).await["delivery_warnings"].is_null());
 }
 
@@ -216,18 +149,10 @@ async fn neither_a_template_nor_a_mapping_reveals_a_masked_field() {
     assert_eq!((&body["to"], &body["data"]), (&json!(MASK), &json!({ "items": items })));
 
     let template = json!({ "text": "${type} for ${payload.email|upper}", "data": { "email": "${data.items}" } });
-    patch(
-        &distributor,
-        &path,
-        json!({ "transform_config": { "template": template } }),
-    )
-    .await;
+    patch(&distributor, &path, json!({ "transform_config": { "template": template } })).await;
     distributor.submit("shop", payload, json!({})).await;
     let body = &receiver.wait_for(2).await[1].body;
-    assert_eq!(
-        *body,
-        json!({ "text": format!("report for {MASK}"), "data": {}, "to": items })
-    );
+    assert_eq!(*body, json!({ "text": format!("report for {MASK}"), "data": {}, "to": items }));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -239,18 +164,12 @@ async fn masks_hold_in_text_for_people() {
     let fields = json!({ "protocol": "SLACK", "transform_config": { "masked_fields": ["data.phone"] } });
     let path = register(&distributor, &slack.url(), fields).await;
     let send = async || {
-        let id = distributor
-            .submit("shop", json!({ "phone": "555-0100" }), json!({}))
-            .await;
+        let id = distributor.submit("shop", json!({ "phone": "555-0100" }), json!({})).await;
         distributor.status(&id, "completed").await;
     };
     send().await;
-    patch(
-        &distributor,
-        &path,
-        json!({ "protocol": "EMAIL", "configuration": { "endpoint": "ops@shop.example" } }),
-    )
-    .await;
+    patch(&distributor, &path, json!({ "protocol": "EMAIL", "configuration": { "endpoint": "ops@shop.example" } }))
+        .await;
     send().await;
     for text in [slack.received()[0].text.clone(), server.mails()[0].join("\n")] {
         assert!(text.contains(MASK) && !text.contains("555-0100"), "{text}");
@@ -282,12 +201,7 @@ async fn a_message_that_cannot_be_transformed_fails_until_it_is_replayed() {
     }
     assert!(receiver.received().is_empty());
 
-    patch(
-        &distributor,
-        &path,
-        json!({ "transform_config": { "template": ["${data.parts}"] } }),
-    )
-    .await;
+    patch(&distributor, &path, json!({ "transform_config": { "template": ["${data.parts}"] } })).await;
     let replay = format!("/distribution/{unfilled}/replay");
     assert_eq!(distributor.call(Method::POST, &replay, Value::Null).await.0, 200);
     assert_eq!(receiver.wait_for(1).await[0].text, "[0]");
@@ -305,17 +219,10 @@ async fn likely_mistakes_in_options_are_warned_of_at_once() {
     let body = shop(&receiver.url(), fields);
     let (status, answer) = distributor.call(Method::POST, "/destinations/register", body).await;
     assert_eq!(status, 201, "{answer}");
-    for expected in [
-        "mean data.weight",
-        "mean data.reference",
-        "is a string",
-        "same header",
-        "belongs to the signature",
-    ] {
-        assert!(
-            answer["warnings"].to_string().contains(expected),
-            "{expected}: {answer}"
-        );
+    for expected in
+        ["mean data.weight", "mean data.reference", "is a string", "same header", "belongs to the signature"]
+    {
+        assert!(answer["warnings"].to_string().contains(expected), "{expected}: {answer}");
     }
 }
 
@@ -325,10 +232,7 @@ async fn a_test_message_suits_a_correct_template() {
     let path = register(&distributor, &receiver.url(), json!({})).await;
     let lines = json!({ "type": "array", "items": { "properties": { "price": { "type": "number" } } } });
     distributor
-        .post_ok(
-            "/data-types",
-            json!({ "name": "invoice", "schema": { "properties": { "lines": lines } } }),
-        )
+        .post_ok("/data-types", json!({ "name": "invoice", "schema": { "properties": { "lines": lines } } }))
         .await;
     for (events, template, status) in [
         (
@@ -336,17 +240,9 @@ async fn a_test_message_suits_a_correct_template() {
             "${type} ${data.status} ${data.weight * 1000} ${data.origin.lat|round(2)}",
             "completed",
         ),
-        (
-            &["delivery_*"],
-            "${sequence + 1} ${60 / (data.delivered_at - data.timestamp)}",
-            "completed",
-        ),
+        (&["delivery_*"], "${sequence + 1} ${60 / (data.delivered_at - data.timestamp)}", "completed"),
         (&["*"], "${data.position.lat + 1}", "completed"),
-        (
-            &["invoice"],
-            "${1 / data.lines|map(attribute='price')|sum}",
-            "completed",
-        ),
+        (&["invoice"], "${1 / data.lines|map(attribute='price')|sum}", "completed"),
         (&["parcel"], "${data.box.sides[1] / 2} ${data.parts|sum}", "completed"),
         (&[], "${data.total / 100}", "completed"),
         (&["delivery_*"], "${data.kilos / 2}", "failed"),
@@ -354,14 +250,8 @@ async fn a_test_message_suits_a_correct_template() {
         let change = json!({ "configuration": { "events": events }, "transform_config": { "template": template } });
         patch(&distributor, &path, change).await;
         let test = distributor.post_ok(&format!("{path}/test"), Value::Null).await;
-        distributor
-            .status(test["distribution_id"].as_str().unwrap(), status)
-            .await;
-        assert_eq!(
-            distributor.get(&path).await["delivery_health"]["state"],
-            "ok",
-            "{template}"
-        );
+        distributor.status(test["distribution_id"].as_str().unwrap(), status).await;
+        assert_eq!(distributor.get(&path).await["delivery_health"]["state"], "ok", "{template}");
     }
     assert!(receiver.received()[0].text.contains("test delivered"));
 }

@@ -37,10 +37,7 @@ impl Shop {
         let (distributor, log) = (Distributor::start().await, Arc::<Mutex<Log>>::default());
         let shared = Arc::clone(&log);
         let take = move |Json(body): Json<Value>| {
-            let event = (
-                body["data"]["id"].as_str().unwrap().to_owned(),
-                body["sequence"].as_u64().unwrap(),
-            );
+            let event = (body["data"]["id"].as_str().unwrap().to_owned(), body["sequence"].as_u64().unwrap());
             let mut log = shared.lock().unwrap();
             if log.rejected.contains(&event) {
                 return std::future::ready(StatusCode::BAD_REQUEST);
@@ -59,19 +56,10 @@ impl Shop {
     /// Places an order with all steps, of which the shop rejects one. Returns its id, which is also its reference.
     async fn place(&self, rejected: Option<u64>) -> String {
         let id = Uuid::now_v7().to_string();
-        self.log
-            .lock()
-            .unwrap()
-            .rejected
-            .extend(rejected.map(|sequence| (id.clone(), sequence)));
+        self.log.lock().unwrap().rejected.extend(rejected.map(|sequence| (id.clone(), sequence)));
         let mut record = order(&id, &STEPS);
         record["reference"] = json!(id);
-        self.distributor
-            .kv
-            .client()
-            .put(&format!("delivery:{id}"), &record)
-            .await
-            .unwrap();
+        self.distributor.kv.client().put(&format!("delivery:{id}"), &record).await.unwrap();
         id
     }
 
@@ -93,13 +81,7 @@ impl Shop {
     }
 
     fn accepted(&self, order: &str) -> Vec<u64> {
-        self.log
-            .lock()
-            .unwrap()
-            .accepted
-            .get(order)
-            .cloned()
-            .unwrap_or_default()
+        self.log.lock().unwrap().accepted.get(order).cloned().unwrap_or_default()
     }
 
     async fn wait_for(&self, order: &str, count: usize) -> Vec<u64> {
@@ -121,13 +103,7 @@ async fn later_events_wait_across_a_crash_and_other_orders_do_not() {
     let (blocked, messages) = shop.place_blocked().await;
     let waiting = &messages[2]["waiting"];
     assert_eq!(waiting["reason"], "ordering");
-    assert!(
-        waiting["detail"]
-            .as_str()
-            .unwrap()
-            .contains(messages[0]["webhook_id"].as_str().unwrap()),
-        "{waiting}"
-    );
+    assert!(waiting["detail"].as_str().unwrap().contains(messages[0]["webhook_id"].as_str().unwrap()), "{waiting}");
     shop.distributor.kill().await;
     shop.distributor.start_again().await;
     assert_eq!(shop.wait_for(&shop.place(None).await, 4).await, [1, 2, 3, 4]);
@@ -143,10 +119,7 @@ async fn a_cancel_or_an_expiry_releases_the_next_event() {
     let mut shop = Shop::start(true).await;
     let (cancelled, messages) = shop.place_blocked().await;
     shop.cancel(&messages[1]).await;
-    assert_eq!(
-        shop.messages(&cancelled, "retry").await[2]["waiting"]["reason"],
-        "ordering"
-    );
+    assert_eq!(shop.messages(&cancelled, "retry").await[2]["waiting"]["reason"], "ordering");
     shop.cancel(&messages[0]).await;
     assert_eq!(shop.wait_for(&cancelled, 2).await, [3, 4]);
 
@@ -166,9 +139,7 @@ async fn an_erase_releases_the_next_event() {
     let first = messages[0]["distribution_id"].as_str().unwrap();
     let about_anna = format!("UPDATE distribution_jobs SET data_subject = 'anna' WHERE id = '{first}'");
     shop.distributor.restart_after(&about_anna).await;
-    shop.distributor
-        .post_ok("/distribution/erase", json!({ "data_subject": "anna" }))
-        .await;
+    shop.distributor.post_ok("/distribution/erase", json!({ "data_subject": "anna" })).await;
     assert_eq!(shop.wait_for(&id, 3).await, [2, 3, 4]);
 }
 
@@ -188,10 +159,7 @@ async fn resuming_a_tenant_releases_only_the_first_event() {
         (list["messages"][3]["waiting"]["reason"] != "ordering").then_some(list["messages"].clone())
     })
     .await;
-    assert!(
-        (0..3).all(|later| messages[later]["waiting"]["reason"] == "ordering"),
-        "{messages}"
-    );
+    assert!((0..3).all(|later| messages[later]["waiting"]["reason"] == "ordering"), "{messages}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -205,12 +173,7 @@ async fn the_option_applies_to_the_backlog_when_it_is_switched() {
     shop.messages(&id, "pending").await;
     switch(json!({ "ordered": true, "rate_limit": null })).await;
     let messages = shop.messages(&id, "retry").await;
-    assert!(
-        messages[1..]
-            .iter()
-            .all(|later| later["waiting"]["reason"] == "ordering"),
-        "{messages:?}"
-    );
+    assert!(messages[1..].iter().all(|later| later["waiting"]["reason"] == "ordering"), "{messages:?}");
     assert_eq!(shop.accepted(&id).len(), 0);
     switch(json!({ "ordered": false })).await;
     shop.wait_for(&id, 3).await;
@@ -231,21 +194,11 @@ async fn a_replay_keeps_the_order_and_a_deletion_ends_all() {
     };
     all_have_failed(4).await;
     patch(distributor, &shop.path, json!({ "status": "active", "ordered": true })).await;
-    let replay = distributor
-        .call(
-            Method::POST,
-            &format!("{}/replay", shop.path),
-            json!({ "from": "2020-01-01" }),
-        )
-        .await;
+    let replay =
+        distributor.call(Method::POST, &format!("{}/replay", shop.path), json!({ "from": "2020-01-01" })).await;
     assert_eq!(replay.1["replayed"], 4);
     let messages = shop.messages(&id, "success").await;
-    assert!(
-        messages[2..]
-            .iter()
-            .all(|later| later["waiting"]["reason"] == "ordering"),
-        "{messages:?}"
-    );
+    assert!(messages[2..].iter().all(|later| later["waiting"]["reason"] == "ordering"), "{messages:?}");
     assert_eq!(shop.accepted(&id), [1]);
     assert_eq!(distributor.call(Method::DELETE, &shop.path, Value::Null).await.0, 200);
     all_have_failed(3).await;
@@ -260,10 +213,8 @@ async fn steps_that_happen_during_deliveries_arrive_in_order_from_all_distributo
     };
     let kv = shop.distributor.kv.client();
     let steps = [["pending", "assigned"]; 4].concat();
-    let orders: Vec<(String, Value)> = (0..8)
-        .map(|_| Uuid::now_v7().to_string())
-        .map(|id| (id.clone(), order(&id, &steps)))
-        .collect();
+    let orders: Vec<(String, Value)> =
+        (0..8).map(|_| Uuid::now_v7().to_string()).map(|id| (id.clone(), order(&id, &steps))).collect();
     for count in 1..=steps.len() {
         for (id, complete) in &orders {
             let mut record = complete.clone();

@@ -17,18 +17,11 @@ const LISTS: [(&str, &str); 3] = [
 ];
 
 async fn start() -> (Distributor, Receiver) {
-    (
-        Distributor::start_closed(&["--allow-nets=127.0.0.0/8"]).await,
-        Receiver::start().await,
-    )
+    (Distributor::start_closed(&["--allow-nets=127.0.0.0/8"]).await, Receiver::start().await)
 }
 
 async fn status_of(distributor: &Distributor, method: Method, path: &str) -> u16 {
-    let body = if method == Method::PATCH {
-        json!({})
-    } else {
-        Value::Null
-    };
+    let body = if method == Method::PATCH { json!({}) } else { Value::Null };
     distributor.call(method, path, body).await.0
 }
 
@@ -36,18 +29,8 @@ async fn status_of(distributor: &Distributor, method: Method, path: &str) -> u16
 async fn create_all(distributor: &Distributor, shop: &Receiver) -> [String; 3] {
     let destination = register(distributor, rest("shop", &json!({ "endpoint": shop.url() }))).await;
     succeed(distributor, Method::POST, "/distribution/rules", rule_to("shop")).await;
-    succeed(
-        distributor,
-        Method::POST,
-        "/reporting/subscribe",
-        subscription_to("shop"),
-    )
-    .await;
-    [
-        destination,
-        "/distribution/rules/heavy".to_owned(),
-        "/reporting/subscription/daily".to_owned(),
-    ]
+    succeed(distributor, Method::POST, "/reporting/subscribe", subscription_to("shop")).await;
+    [destination, "/distribution/rules/heavy".to_owned(), "/reporting/subscription/daily".to_owned()]
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -64,42 +47,24 @@ async fn only_staff_of_the_default_tenant_read_all_tenants() {
         let all = distributor.get(&format!("{list}?all_tenants=true")).await[field].take();
         assert_eq!([&all[0]["tenant"], &all[1]["tenant"]], ["acme", "default"]);
         assert_eq!(all[0]["created_by"]["id"], "derived.workflow-step");
-        let second = distributor
-            .get(&format!("{list}?all_tenants=true&limit=1&offset=1"))
-            .await;
-        assert_eq!(
-            (&second[field], &second["pagination"]["total_count"]),
-            (&json!([all[1]]), &json!(2))
-        );
-        assert_eq!(
-            status_of(&distributor, Method::GET, &format!("{list}?limit=1001")).await,
-            400
-        );
+        let second = distributor.get(&format!("{list}?all_tenants=true&limit=1&offset=1")).await;
+        assert_eq!((&second[field], &second["pagination"]["total_count"]), (&json!([all[1]]), &json!(2)));
+        assert_eq!(status_of(&distributor, Method::GET, &format!("{list}?limit=1001")).await, 400);
 
         let foreign = format!("{path}?tenant=acme");
         assert_eq!(distributor.get(&foreign).await["created_by"], all[0]["created_by"]);
         for method in [Method::PATCH, Method::DELETE] {
-            assert!(
-                [400, 404].contains(&status_of(&distributor, method, &foreign).await),
-                "{foreign}"
-            );
+            assert!([400, 404].contains(&status_of(&distributor, method, &foreign).await), "{foreign}");
         }
         for (name, tenant) in [(CUSTOMER, "default"), (ADMIN, "other")] {
             distributor.act_in(name, tenant);
-            for query in [
-                format!("{list}?all_tenants=true"),
-                format!("{list}?tenant=acme"),
-                foreign.clone(),
-            ] {
+            for query in [format!("{list}?all_tenants=true"), format!("{list}?tenant=acme"), foreign.clone()] {
                 assert_eq!(status_of(&distributor, Method::GET, &query).await, 403, "{query}");
             }
             assert_eq!(distributor.get(list).await[field], json!([]));
             assert_eq!(status_of(&distributor, Method::GET, path).await, 404);
             for method in [Method::PATCH, Method::DELETE] {
-                assert!(
-                    [403, 404].contains(&status_of(&distributor, method, path).await),
-                    "{path}"
-                );
+                assert!([403, 404].contains(&status_of(&distributor, method, path).await), "{path}");
             }
         }
     }
@@ -120,10 +85,7 @@ async fn a_customer_learns_nothing_of_the_staff_who_use_its_destination() {
     assert!(status == 409 && seen.contains("used by the staff"), "{seen}");
     assert!(!seen.contains("heavy") && !seen.contains("daily"), "{seen}");
     distributor.act_as(ADMIN);
-    assert_eq!(
-        distributor.get(&rule).await["actions"]["destinations"],
-        json!(["store"])
-    );
+    assert_eq!(distributor.get(&rule).await["actions"]["destinations"], json!(["store"]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -131,11 +93,8 @@ async fn secrets_follow_a_corrected_path_for_admins_or_if_only_customers_set_the
     let (mut distributor, shop) = start().await;
     let elsewhere = Receiver::start().await;
     distributor.act_as(CUSTOMER);
-    let path = register(
-        &distributor,
-        rest("shop", &json!({ "endpoint": shop.url(), "headers": { "X-A": "1" } })),
-    )
-    .await;
+    let path =
+        register(&distributor, rest("shop", &json!({ "endpoint": shop.url(), "headers": { "X-A": "1" } }))).await;
     let at = |path: &str| json!({ "endpoint": format!("{}/{path}", shop.url()) });
     let moved = json!({ "endpoint": elsewhere.url() });
     for (name, configuration, expected) in [
@@ -159,13 +118,7 @@ async fn secrets_follow_a_corrected_path_for_admins_or_if_only_customers_set_the
     }
     // Nobody knows who set the secrets of an older release's row.
     distributor.execute("UPDATE destinations SET secrets_creator = NULL, created_by = NULL");
-    assert_eq!(
-        distributor
-            .call(Method::PUT, &path, json!({ "configuration": at("f") }))
-            .await
-            .0,
-        400
-    );
+    assert_eq!(distributor.call(Method::PUT, &path, json!({ "configuration": at("f") })).await.0, 400);
 
     let corrected = json!({ "API_WEBHOOK": format!("{}/v2?token={MASK}", shop.url()) });
     let change = json!({ "delivery_preferences": { "notification_settings": corrected } });
@@ -174,16 +127,8 @@ async fn secrets_follow_a_corrected_path_for_admins_or_if_only_customers_set_the
         let subscription = subscription_to(&format!("{}?token=t", shop.url()));
         succeed(&distributor, Method::POST, "/reporting/subscribe", subscription).await;
         distributor.act_as(CUSTOMER);
-        succeed(
-            &distributor,
-            Method::PATCH,
-            "/reporting/subscription/daily",
-            json!({ "status": "paused" }),
-        )
-        .await;
-        let (status, response) = distributor
-            .call(Method::PATCH, "/reporting/subscription/daily", change.clone())
-            .await;
+        succeed(&distributor, Method::PATCH, "/reporting/subscription/daily", json!({ "status": "paused" })).await;
+        let (status, response) = distributor.call(Method::PATCH, "/reporting/subscription/daily", change.clone()).await;
         assert_eq!(status, expected, "{supplier}: {response}");
     }
 }

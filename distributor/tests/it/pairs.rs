@@ -30,26 +30,15 @@ fn delivered_order() -> Value {
 
 async fn sequences(receiver: &Receiver, count: usize) -> Vec<u64> {
     let received = receiver.wait_for(count).await;
-    received
-        .iter()
-        .filter_map(|each| each.body["sequence"].as_u64())
-        .collect()
+    received.iter().filter_map(|each| each.body["sequence"].as_u64()).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_restore_events_and_a_waiting_report_keep_their_ids_and_order() {
-    let (saved, mut restored, receiver) = tokio::join!(
-        Distributor::start_with(&FLAGS),
-        Distributor::start_with(&FLAGS),
-        Receiver::start()
-    );
+    let (saved, mut restored, receiver) =
+        tokio::join!(Distributor::start_with(&FLAGS), Distributor::start_with(&FLAGS), Receiver::start());
     let shop = closed_shop(&saved, &receiver).await;
-    saved
-        .post_ok(
-            SUBSCRIBE,
-            subscription("daily", &json!({ "API_WEBHOOK": "shop" }), &["CSV"]),
-        )
-        .await;
+    saved.post_ok(SUBSCRIBE, subscription("daily", &json!({ "API_WEBHOOK": "shop" }), &["CSV"])).await;
     saved.store_order("2020-01-01T12:00:00Z", "failed", json!({ "reason": "marker-wind" }));
     let report = saved.request_report("daily", "RISK_REPORT", Some("2020-01-01")).await;
     let complete = delivered_order();
@@ -59,11 +48,7 @@ async fn after_a_restore_events_and_a_waiting_report_keep_their_ids_and_order() 
     saved.messages("status=waiting", 3).await;
     restored.restore_from(&saved).await;
     assert!(!restored.stores("marker-wind"));
-    assert!(
-        String::from_utf8(restored.download(&report).await.1)
-            .unwrap()
-            .contains("marker-wind")
-    );
+    assert!(String::from_utf8(restored.download(&report).await.1).unwrap().contains("marker-wind"));
 
     for distributor in [&saved, &restored] {
         store(distributor, &complete).await;
@@ -115,12 +100,8 @@ async fn a_customer_cancels_a_blocking_message_for_its_own_receiver_alone() {
 async fn a_failed_or_cancelled_report_is_announced_once_when_it_arrives() {
     let (distributor, receiver) = (Distributor::start().await, Receiver::start().await);
     let shop = register(&distributor, &receiver.url(), json!({ "status": "inactive" })).await;
-    distributor
-        .register("archive", &receiver.url(), &["report_distributed"])
-        .await;
-    distributor
-        .post_ok(SUBSCRIBE, subscription("daily", &json!({ "API_WEBHOOK": "shop" }), &[]))
-        .await;
+    distributor.register("archive", &receiver.url(), &["report_distributed"]).await;
+    distributor.post_ok(SUBSCRIBE, subscription("daily", &json!({ "API_WEBHOOK": "shop" }), &[])).await;
     distributor.request_report("daily", "RISK_REPORT", None).await;
     distributor.messages("status=failed", 1).await;
     patch(&distributor, &shop, json!({ "status": "maintenance" })).await;
@@ -129,15 +110,8 @@ async fn a_failed_or_cancelled_report_is_announced_once_when_it_arrives() {
     distributor.cancel_message(&reports[1]).await;
     patch(&distributor, &shop, json!({ "status": "active" })).await;
     for (report, announced) in [(&reports[0], 1), (&reports[0], 1), (&reports[1], 2)] {
-        distributor
-            .post_ok(
-                &format!("/messages/{}/resend", report["webhook_id"].as_str().unwrap()),
-                Value::Null,
-            )
-            .await;
-        distributor
-            .status(report["distribution_id"].as_str().unwrap(), "completed")
-            .await;
+        distributor.post_ok(&format!("/messages/{}/resend", report["webhook_id"].as_str().unwrap()), Value::Null).await;
+        distributor.status(report["distribution_id"].as_str().unwrap(), "completed").await;
         distributor.messages("type=report_distributed", announced).await;
     }
 }
@@ -155,14 +129,6 @@ async fn an_erased_report_is_not_replayed() {
     let replay = format!("/distribution/{}/replay", report["report_id"].as_str().unwrap());
     let (status, error) = distributor.call(Method::POST, &replay, Value::Null).await;
     assert!(status == 409 && error.to_string().contains("erased"), "{error}");
-    distributor
-        .post_ok(&format!("{shop}/replay"), json!({ "from": "2020-01-01" }))
-        .await;
-    assert!(
-        !distributor
-            .get("/distribution/audit")
-            .await
-            .to_string()
-            .contains("replay")
-    );
+    distributor.post_ok(&format!("{shop}/replay"), json!({ "from": "2020-01-01" })).await;
+    assert!(!distributor.get("/distribution/audit").await.to_string().contains("replay"));
 }

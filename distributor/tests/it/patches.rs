@@ -31,20 +31,14 @@ fn single_fields(object: &Value) -> Vec<(String, Value)> {
         } else {
             vec![(String::new(), value.clone())]
         };
-        found.extend(
-            inner
-                .into_iter()
-                .map(|(pointer, body)| (format!("/{name}{pointer}"), json!({ name: body }))),
-        );
+        found.extend(inner.into_iter().map(|(pointer, body)| (format!("/{name}{pointer}"), json!({ name: body }))));
     }
     found
 }
 
 async fn settings(distributor: &Distributor, path: &str) -> Value {
     let mut read = distributor.get(path).await;
-    read.as_object_mut()
-        .unwrap()
-        .retain(|name, _| !DERIVED.contains(&name.as_str()));
+    read.as_object_mut().unwrap().retain(|name, _| !DERIVED.contains(&name.as_str()));
     read
 }
 
@@ -80,35 +74,20 @@ async fn each_field_of_a_destination_changes_alone() {
     let path = register(&distributor, &receiver.url(), first).await;
     change_each(&distributor, &path, version(2, "PATCH", "maintenance")).await;
 
-    let misspelt = patch(
-        &distributor,
-        &path,
-        json!({ "transform_config": { "field_maping": 1 }, "rate_limt": 1 }),
-    )
-    .await;
+    let misspelt =
+        patch(&distributor, &path, json!({ "transform_config": { "field_maping": 1 }, "rate_limt": 1 })).await;
     assert_eq!(misspelt["transform_config"]["field_mapping"], json!({ "v2": "to" }));
     assert!(misspelt["warnings"].to_string().contains("rate_limit"), "{misspelt}");
-    let (_, replaced) = distributor
-        .call(Method::PUT, &path, json!({ "rate_limit": { "requests": 5 } }))
-        .await;
+    let (_, replaced) = distributor.call(Method::PUT, &path, json!({ "rate_limit": { "requests": 5 } })).await;
     assert_eq!(replaced["rate_limit"], json!({ "requests": 5, "window_seconds": 1 }));
     patch(&distributor, &path, json!({ "rate_limit": null })).await;
-    for limit in [
-        json!({ "window_seconds": 5 }),
-        json!({ "requests": 0 }),
-        json!({ "requests": null }),
-    ] {
+    for limit in [json!({ "window_seconds": 5 }), json!({ "requests": 0 }), json!({ "requests": null })] {
         let field = rejected_field(&distributor, Method::PATCH, &path, json!({ "rate_limit": limit })).await;
         assert_eq!(field, "rate_limit.requests");
     }
 
     let bucket = json!({ "endpoint": receiver.url(), "region": "a", "access_key": "a", "secret_key": "b", "session_token": "c" });
-    let path = register(
-        &distributor,
-        &receiver.url(),
-        json!({ "protocol": "S3", "configuration": bucket }),
-    )
-    .await;
+    let path = register(&distributor, &receiver.url(), json!({ "protocol": "S3", "configuration": bucket })).await;
     change_each(&distributor, &path, json!({ "configuration": { "region": "b" } })).await;
 }
 

@@ -19,9 +19,7 @@ async fn a_message_arrives_by_mail_as_text() {
     };
     assert_eq!(register("wrong", "https://shop.example/").await.0, 400);
     assert_eq!(register("ops", "ops@shop.example").await.0, 201);
-    let id = distributor
-        .submit("ops", json!({ "orders": 120, "zone": "<b>Centro</b>" }), json!({}))
-        .await;
+    let id = distributor.submit("ops", json!({ "orders": 120, "zone": "<b>Centro</b>" }), json!({})).await;
     let status = distributor.status(&id, "completed").await;
     assert_eq!(status["destinations"][0]["response_status"], 250, "{status}");
     let mail = server.mails().remove(0);
@@ -47,31 +45,19 @@ async fn slack_gets_a_text() {
     let distributor = Distributor::start().await;
     let slack = Receiver::start().await;
     let body = json!({ "name": "ops", "protocol": "SLACK", "configuration": { "endpoint": slack.url(), "events": ["*_report"] } });
-    assert_eq!(
-        distributor.call(Method::POST, "/destinations/register", body).await.0,
-        201
-    );
+    assert_eq!(distributor.call(Method::POST, "/destinations/register", body).await.0, 201);
     let body = json!({ "data_type": "fleet_report", "payload": { "late": "2 < 3" } });
-    assert_eq!(
-        distributor.call(Method::POST, "/distribution/submit", body).await.0,
-        202
-    );
+    assert_eq!(distributor.call(Method::POST, "/distribution/submit", body).await.0, 202);
     let message = &slack.wait_for(1).await[0];
     let text = message.body["text"].as_str().unwrap();
-    assert!(
-        text.starts_with("type: fleet_report\n") && text.contains("late: 2 &lt; 3"),
-        "{text}"
-    );
+    assert!(text.starts_with("type: fleet_report\n") && text.contains("late: 2 &lt; 3"), "{text}");
     assert!(!message.headers.contains_key("webhook-signature"));
 
     let list = distributor.get("/destinations/list?protocol=SLACK").await;
     assert_eq!(list["destinations"][0]["protocol"], "SLACK");
     let mail = json!({ "name": "mail", "protocol": "EMAIL", "configuration": { "endpoint": "ops@shop.example" } });
     let (status, refused) = distributor.call(Method::POST, "/destinations/register", mail).await;
-    assert!(
-        status == 400 && refused["message"].as_str().unwrap().contains("SMTP_URL"),
-        "{refused}"
-    );
+    assert!(status == 400 && refused["message"].as_str().unwrap().contains("SMTP_URL"), "{refused}");
     let none: Value = distributor.get("/destinations/list?protocol=EMAIL").await;
     assert_eq!(none["pagination"]["total_count"], 0);
     eventually("it is used once", async || {

@@ -21,10 +21,7 @@ async fn start(url: &str) -> Distributor {
 
 async fn readiness(distributor: &Distributor) -> Value {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
-    let response = client
-        .get(format!("http://{}/ready", distributor.address()))
-        .send()
-        .await;
+    let response = client.get(format!("http://{}/ready", distributor.address())).send().await;
     response.unwrap().json().await.unwrap()
 }
 
@@ -43,17 +40,11 @@ async fn a_read_only_database_is_not_ready() {
     until("it says why it is not ready", async || {
         distributor.get("/destinations/list").await;
         let check = &readiness(&distributor).await["checks"]["database"];
-        check["ok"] == false
-            && ["read-only", "allow writes"]
-                .iter()
-                .any(|why| check.to_string().contains(why))
+        check["ok"] == false && ["read-only", "allow writes"].iter().any(|why| check.to_string().contains(why))
     })
     .await;
     set("off");
-    until("it is ready", async || {
-        readiness(&distributor).await["status"] == "ready"
-    })
-    .await;
+    until("it is ready", async || readiness(&distributor).await["status"] == "ready").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -93,9 +84,7 @@ async fn a_replay_and_a_restart_take_fewer_round_trips_than_rows() {
     distributor.execute("UPDATE destinations SET status = 'inactive'");
     let place = |distributor: &Distributor| {
         let id = Uuid::now_v7().to_string();
-        distributor
-            .kv
-            .set(&domain::keys::delivery(&id), &order(&id, &["pending"]));
+        distributor.kv.set(&domain::keys::delivery(&id), &order(&id, &["pending"]));
     };
     distributor.kill().await;
     (0..ORDERS).for_each(|_| place(&distributor));
@@ -103,15 +92,11 @@ async fn a_replay_and_a_restart_take_fewer_round_trips_than_rows() {
     let failed = distributor.messages("status=failed", ORDERS).await;
     drop(link.take());
 
-    distributor
-        .restart_after("UPDATE destinations SET status = 'active'")
-        .await;
+    distributor.restart_after("UPDATE destinations SET status = 'active'").await;
     place(&distributor);
     receiver.wait_for(1).await;
     let path = format!("/destinations/{}/replay", failed[0]["destination_id"].as_str().unwrap());
-    let (_, replayed) = distributor
-        .call(Method::POST, &path, json!({ "from": "2020-01-01" }))
-        .await;
+    let (_, replayed) = distributor.call(Method::POST, &path, json!({ "from": "2020-01-01" })).await;
     assert_eq!(replayed["replayed"], ORDERS, "{replayed}");
     distributor.messages("status=success", ORDERS + 1).await;
     let longest = link.take().longest;

@@ -42,12 +42,7 @@ async fn waiting_survives_a_restart_and_is_no_attempt() {
     distributor.kill().await;
     distributor.start_again().await;
     patch(&distributor, &path, hourly.clone()).await;
-    distributor
-        .status(
-            &distributor.submit_to("REST", &other.url(), json!(1)).await,
-            "completed",
-        )
-        .await;
+    distributor.status(&distributor.submit_to("REST", &other.url(), json!(1)).await, "completed").await;
     assert_eq!((receiver.received().len(), paused_lanes(&distributor).await), (1, 0));
     let pending = distributor.get("/messages?status=pending").await;
     assert_eq!(pending["messages"][0]["waiting"]["reason"], "rate_limit", "{pending}");
@@ -58,19 +53,10 @@ async fn waiting_survives_a_restart_and_is_no_attempt() {
 
     // The backlog of a destination that is switched off or deleted fails at once.
     for method in [Method::PATCH, Method::DELETE] {
-        patch(
-            &distributor,
-            &path,
-            json!({ "status": "active", "rate_limit": hourly["rate_limit"] }),
-        )
-        .await;
+        patch(&distributor, &path, json!({ "status": "active", "rate_limit": hourly["rate_limit"] })).await;
         distributor.status(&submit(&distributor).await, "completed").await;
         let waiting = submit(&distributor).await;
-        let body = if method == Method::PATCH {
-            json!({ "status": "inactive" })
-        } else {
-            Value::Null
-        };
+        let body = if method == Method::PATCH { json!({ "status": "inactive" }) } else { Value::Null };
         assert_eq!(distributor.call(method, &path, body).await.0, 200);
         distributor.status(&waiting, "failed").await;
     }

@@ -25,10 +25,7 @@ fn destinations(server: &str) -> [Value; 4] {
         ("REST", json!({ "endpoint": url })),
         ("SLACK", json!({ "endpoint": url })),
         ("S3", json!({ "endpoint": url, "access_key": "a", "secret_key": "s" })),
-        (
-            "SFTP",
-            json!({ "endpoint": format!("sftp://u@{server}/in"), "host_key": host_key, "password": "p" }),
-        ),
+        ("SFTP", json!({ "endpoint": format!("sftp://u@{server}/in"), "host_key": host_key, "password": "p" })),
     ]
     .map(|(protocol, configuration)| json!({ "name": protocol, "protocol": protocol, "configuration": configuration }))
 }
@@ -67,10 +64,7 @@ async fn a_customer_reaches_no_internal_address_by_number_or_by_name() {
     requests.push(("/destinations/register", checked));
     for (path, body) in requests {
         let (status, response) = post(path, body).await;
-        assert!(
-            status == 400 && response.to_string().contains("ALLOW_NETS"),
-            "{response}"
-        );
+        assert!(status == 400 && response.to_string().contains("ALLOW_NETS"), "{response}");
     }
 
     // A name is checked when it is resolved.
@@ -106,17 +100,11 @@ async fn staff_and_rows_without_a_creator_keep_their_reach() {
     let mut distributor = Distributor::start_closed(&[STAFF_NETS]).await;
     distributor.act_as(ADMIN);
     let shop = distributor.register("shop", &receiver.url(), &[]).await;
-    distributor
-        .status(&send_test(&distributor, &shop).await, "completed")
-        .await;
+    distributor.status(&send_test(&distributor, &shop).await, "completed").await;
 
-    distributor
-        .restart_after("UPDATE destinations SET creator = NULL")
-        .await;
+    distributor.restart_after("UPDATE destinations SET creator = NULL").await;
     distributor.act_as(CUSTOMER);
-    distributor
-        .status(&send_test(&distributor, &shop).await, "completed")
-        .await;
+    distributor.status(&send_test(&distributor, &shop).await, "completed").await;
 
     // An address that a customer chooses does not inherit that reach.
     let path = format!("/destinations/{}", shop.destination_id);
@@ -132,8 +120,6 @@ async fn the_operator_can_allow_customers_a_network_or_a_server() {
         let mut distributor = Distributor::start_closed(&[flag]).await;
         distributor.act_as(CUSTOMER);
         let shop = distributor.register("shop", &receiver.url(), &[]).await;
-        distributor
-            .status(&send_test(&distributor, &shop).await, "completed")
-            .await;
+        distributor.status(&send_test(&distributor, &shop).await, "completed").await;
     }
 }

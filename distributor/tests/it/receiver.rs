@@ -34,12 +34,7 @@ impl Received {
     pub(crate) fn is_signed_with(&self, secret: &str) -> bool {
         let key = BASE64_STANDARD.decode(secret.strip_prefix("whsec_").unwrap()).unwrap();
         let key = hmac::Key::new(hmac::HMAC_SHA256, &key);
-        let signed = format!(
-            "{}.{}.{}",
-            self.header("webhook-id"),
-            self.header("webhook-timestamp"),
-            self.text
-        );
+        let signed = format!("{}.{}.{}", self.header("webhook-id"), self.header("webhook-timestamp"), self.text);
         self.header("webhook-signature").split(' ').any(|signature| {
             let tag = BASE64_STANDARD.decode(signature.strip_prefix("v1,").unwrap()).unwrap();
             hmac::verify(&key, signed.as_bytes(), &tag).is_ok()
@@ -66,10 +61,7 @@ impl Receiver {
     }
 
     pub(crate) fn start_on(listener: TcpListener) -> Self {
-        let receiver = Self {
-            inner: Arc::default(),
-            address: Some(listener.local_addr().unwrap()),
-        };
+        let receiver = Self { inner: Arc::default(), address: Some(listener.local_addr().unwrap()) };
         let router = Router::new().fallback(take).with_state(receiver.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
         receiver
@@ -88,10 +80,7 @@ impl Receiver {
     }
 
     pub(crate) async fn wait_for(&self, count: usize) -> Vec<Received> {
-        eventually(&format!("{count} requests"), async || {
-            Some(self.received()).filter(|all| all.len() >= count)
-        })
-        .await
+        eventually(&format!("{count} requests"), async || Some(self.received()).filter(|all| all.len() >= count)).await
     }
 }
 

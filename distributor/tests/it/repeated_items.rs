@@ -25,25 +25,12 @@ struct Shop {
 
 impl Shop {
     async fn start() -> Self {
-        let (distributor, bank, drones, callbacks) = tokio::join!(
-            Distributor::start(),
-            Receiver::start(),
-            Receiver::start(),
-            Receiver::start()
-        );
+        let (distributor, bank, drones, callbacks) =
+            tokio::join!(Distributor::start(), Receiver::start(), Receiver::start(), Receiver::start());
         distributor.register("ship", &drones.url(), &[]).await;
-        let debit = format!(
-            "/destinations/{}",
-            distributor.register("debit", &bank.url(), &[]).await.destination_id
-        );
+        let debit = format!("/destinations/{}", distributor.register("debit", &bank.url(), &[]).await.destination_id);
         patch(&distributor, &debit, json!({ "status": "maintenance" })).await;
-        Self {
-            distributor,
-            bank,
-            drones,
-            callbacks,
-            debit,
-        }
+        Self { distributor, bank, drones, callbacks, debit }
     }
 
     async fn open_bank(&self, answer: u16) {
@@ -77,11 +64,7 @@ async fn an_item_that_has_failed_stops_those_after_it() {
     for (number, (ids, is_parallel, expected)) in (1..).zip([
         (&["debit", "ship-1"][..], false, "failed failed cancelled"),
         (&["ship-2", "debit"], true, "failed cancelled failed"),
-        (
-            &["ship-3", "debit", "debit", "ship-4"],
-            false,
-            "failed completed failed cancelled",
-        ),
+        (&["ship-3", "debit", "debit", "ship-4"], false, "failed completed failed cancelled"),
         (&["debit"], false, "failed failed"),
     ]) {
         let (_, batch) = shop.submit(ids, is_parallel).await;
@@ -94,25 +77,17 @@ async fn an_item_that_has_failed_stops_those_after_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sequence_waits_for_an_item_that_is_under_way() {
-    for (answer, expected, shipped) in [
-        (200, "completed completed completed", 2),
-        (500, "failed failed cancelled", 0),
-    ] {
+    for (answer, expected, shipped) in [(200, "completed completed completed", 2), (500, "failed failed cancelled", 0)]
+    {
         let shop = Shop::start().await;
         let (_, first) = shop.submit(&["debit", "ship-1"], false).await;
         let (_, second) = shop.submit(&["debit", "ship-2"], false).await;
         // Only the first batch starts or cancels this item.
         let (_, third) = shop.submit(&["ship-1"], false).await;
         let waiting = shop.distributor.get("/distribution/ship-2/status").await;
-        assert_eq!(
-            waiting["destinations"][0]["waiting"]["reason"], "sequential_batch",
-            "{waiting}"
-        );
+        assert_eq!(waiting["destinations"][0]["waiting"]["reason"], "sequential_batch", "{waiting}");
         shop.open_bank(answer).await;
-        assert_eq!(
-            [shop.end_of(&first, 3).await, shop.end_of(&second, 3).await],
-            [expected; 2]
-        );
+        assert_eq!([shop.end_of(&first, 3).await, shop.end_of(&second, 3).await], [expected; 2]);
         assert!(expected.ends_with(shop.end_of(&third, 3).await.split(' ').next().unwrap()));
         assert_eq!(shop.drones.received().len(), shipped);
     }

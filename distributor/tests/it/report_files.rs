@@ -23,23 +23,11 @@ async fn a_file_arrives_byte_for_byte() {
     let sshd = Sshd::start().await;
     let (distributor, mail_server) = with_mail().await;
     let (shop, log) = (Receiver::start().await, Receiver::start().await);
-    let secret = distributor
-        .register("shop", &shop.url(), &["GENERATED_REPORT"])
-        .await
-        .secret;
+    let secret = distributor.register("shop", &shop.url(), &["GENERATED_REPORT"]).await.secret;
     distributor.register("log", &log.url(), &["report_distributed"]).await;
-    let archive = sshd.destination(
-        "archive",
-        "/~",
-        &sshd.scan(&[]).await,
-        &sshd.user_key(&["-t", "ed25519"]).await,
-    );
+    let archive = sshd.destination("archive", "/~", &sshd.scan(&[]).await, &sshd.user_key(&["-t", "ed25519"]).await);
     distributor.post_ok("/destinations/register", archive).await;
-    let mut live = subscription(
-        "live",
-        &json!({ "EMAIL": "ops@shop.example", "SFTP": "archive" }),
-        &["HTML", "CSV"],
-    );
+    let mut live = subscription("live", &json!({ "EMAIL": "ops@shop.example", "SFTP": "archive" }), &["HTML", "CSV"]);
     (live["subscription_type"], live["report_types"]) = (json!("REAL_TIME"), json!(["GENERATED_REPORT"]));
     distributor.post_ok(SUBSCRIBE, live).await;
 
@@ -64,14 +52,8 @@ async fn a_file_arrives_byte_for_byte() {
     }
     let announced = log.wait_for(1).await.remove(0).body;
     let metadata = &announced["data"]["metadata"];
-    assert!(
-        metadata["delivery_priority"] == 3 && metadata["retention_days"] == 90,
-        "{metadata}"
-    );
-    assert_eq!(
-        announced["data"]["report_data"]["file_size_bytes"], 1_100_000,
-        "{announced}"
-    );
+    assert!(metadata["delivery_priority"] == 3 && metadata["retention_days"] == 90, "{metadata}");
+    assert_eq!(announced["data"]["report_data"]["file_size_bytes"], 1_100_000, "{announced}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -79,19 +61,11 @@ async fn a_file_for_one_subscription_is_tracked_and_erased() {
     let distributor = Distributor::start().await;
     let (one, other) = (Receiver::start().await, Receiver::start().await);
     distributor.register("other", &other.url(), &["GENERATED_REPORT"]).await;
-    distributor
-        .post_ok(
-            SUBSCRIBE,
-            subscription("one", &json!({ "API_WEBHOOK": one.url() }), &[]),
-        )
-        .await;
+    distributor.post_ok(SUBSCRIBE, subscription("one", &json!({ "API_WEBHOOK": one.url() }), &[])).await;
     let mut request = file(b"the invoice of Anna");
     (request["subscription_id"], request["metadata"]) = (json!("one"), json!({ "data_subject": "anna" }));
     let accepted = distributor.post_ok(FILES, request.clone()).await;
-    let (id, delivery) = (
-        accepted["report_id"].as_str().unwrap(),
-        accepted["delivery_ids"][0].as_str().unwrap(),
-    );
+    let (id, delivery) = (accepted["report_id"].as_str().unwrap(), accepted["delivery_ids"][0].as_str().unwrap());
     distributor.status(id, "completed").await;
     let status = distributor.get(&format!("/reporting/delivery/{delivery}/status")).await;
     assert_eq!(status["subscription_id"], "one");
@@ -99,13 +73,8 @@ async fn a_file_for_one_subscription_is_tracked_and_erased() {
 
     let content = request["content_base64"].as_str().unwrap();
     assert!(distributor.stores(content));
-    distributor
-        .post_ok("/distribution/erase", json!({ "data_subject": "anna" }))
-        .await;
-    assert_eq!(
-        (distributor.download(id).await.0, distributor.stores(content)),
-        (404, false)
-    );
+    distributor.post_ok("/distribution/erase", json!({ "data_subject": "anna" })).await;
+    assert_eq!((distributor.download(id).await.0, distributor.stores(content)), (404, false));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -130,22 +99,10 @@ async fn names_types_and_sizes_are_checked() {
         let mut request = file(b"x");
         request[field] = value;
         let (status, response) = distributor.call(Method::POST, FILES, request).await;
-        assert_eq!(
-            (status, &response["details"]["field"]),
-            (400, &json!(field)),
-            "{response}"
-        );
+        assert_eq!((status, &response["details"]["field"]), (400, &json!(field)), "{response}");
     }
-    let (status, response) = distributor
-        .call(Method::POST, FILES, file(&vec![0; FILE_MAX_BYTES + 1]))
-        .await;
-    assert!(
-        status == 413 && response["message"].as_str().unwrap().contains("10 MiB"),
-        "{response}"
-    );
+    let (status, response) = distributor.call(Method::POST, FILES, file(&vec![0; FILE_MAX_BYTES + 1])).await;
+    assert!(status == 413 && response["message"].as_str().unwrap().contains("10 MiB"), "{response}");
     let accepted = distributor.post_ok(FILES, file(&vec![0; FILE_MAX_BYTES])).await;
-    assert!(
-        accepted["warnings"].to_string().contains("sent to nobody"),
-        "{accepted}"
-    );
+    assert!(accepted["warnings"].to_string().contains("sent to nobody"), "{accepted}");
 }

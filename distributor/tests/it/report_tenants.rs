@@ -29,13 +29,7 @@ async fn only_the_staff_of_the_default_tenant_count_all_orders() {
     let (mut distributor, receiver) = (start().await, Receiver::start().await);
     for (key, tenant) in [(CUSTOMER, "default"), (ADMIN, "acme")] {
         distributor.act_in(key, tenant);
-        assert_eq!(
-            distributor
-                .call(Method::POST, SUBSCRIBE, over_all(&receiver.url()))
-                .await
-                .0,
-            403
-        );
+        assert_eq!(distributor.call(Method::POST, SUBSCRIBE, over_all(&receiver.url())).await.0, 403);
     }
     let mut own = over_all(&receiver.url());
     own["all_tenants"] = json!(false);
@@ -48,59 +42,30 @@ async fn only_the_staff_of_the_default_tenant_count_all_orders() {
         receiver.received().pop().unwrap().body["data"].take()
     };
     let all = report(&distributor, "PERFORMANCE_REPORT", MONTH).await;
-    assert!(
-        all["orders"]["placed"] == 2 && all["tenants"]["acme"]["failed"] == 1,
-        "{all}"
-    );
-    assert_eq!(
-        report(&distributor, "RISK_REPORT", MONTH).await["orders"][0]["tenant"],
-        "acme"
-    );
-    assert_eq!(
-        report(&distributor, "COMPLIANCE_REPORT", None).await["entries"][1]["tenant"],
-        "acme"
-    );
+    assert!(all["orders"]["placed"] == 2 && all["tenants"]["acme"]["failed"] == 1, "{all}");
+    assert_eq!(report(&distributor, "RISK_REPORT", MONTH).await["orders"][0]["tenant"], "acme");
+    assert_eq!(report(&distributor, "COMPLIANCE_REPORT", None).await["entries"][1]["tenant"], "acme");
 
     distributor.act_as(CUSTOMER);
     assert_eq!(distributor.call(Method::POST, SUBSCRIBE, own.clone()).await.0, 409);
     distributor.act_as(ADMIN);
     let path = "/reporting/subscription/all";
-    let (status, response) = distributor
-        .call(Method::PATCH, path, json!({ "creator": "customer" }))
-        .await;
+    let (status, response) = distributor.call(Method::PATCH, path, json!({ "creator": "customer" })).await;
     assert_eq!((status, &response["details"]["field"]), (400, &json!("all_tenants")));
     own["creator"] = json!("customer");
     distributor.post_ok(SUBSCRIBE, own).await;
     distributor.act_as(CUSTOMER);
-    assert_eq!(
-        distributor
-            .call(Method::PATCH, path, json!({ "all_tenants": true }))
-            .await
-            .0,
-        403
-    );
+    assert_eq!(distributor.call(Method::PATCH, path, json!({ "all_tenants": true })).await.0, 403);
     let one = report(&distributor, "PERFORMANCE_REPORT", MONTH).await;
-    assert!(
-        one["orders"]["placed"] == 1 && !one.to_string().contains("acme"),
-        "{one}"
-    );
+    assert!(one["orders"]["placed"] == 1 && !one.to_string().contains("acme"), "{one}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_destination_that_becomes_a_customers_gets_nothing() {
     let (mut distributor, receiver) = (start().await, Receiver::start().await);
-    let path = format!(
-        "/destinations/{}",
-        distributor.register("desk", &receiver.url(), &[]).await.destination_id
-    );
+    let path = format!("/destinations/{}", distributor.register("desk", &receiver.url(), &[]).await.destination_id);
     distributor.post_ok(SUBSCRIBE, over_all("desk")).await;
-    assert_eq!(
-        distributor
-            .call(Method::PUT, &path, json!({ "status": "maintenance" }))
-            .await
-            .0,
-        200
-    );
+    assert_eq!(distributor.call(Method::PUT, &path, json!({ "status": "maintenance" })).await.0, 200);
     let waiting = distributor.request_report("all", "RISK_REPORT", MONTH).await;
     let change = json!({ "status": "active", "creator": "customer" });
     assert_eq!(distributor.call(Method::PUT, &path, change).await.0, 200);
@@ -109,10 +74,7 @@ async fn a_destination_that_becomes_a_customers_gets_nothing() {
 
     distributor.deliver_report("all", "RISK_REPORT", MONTH).await;
     let listed = distributor.get("/reporting/subscriptions/ops").await;
-    assert!(
-        listed[0]["warnings"].to_string().contains("open to customers"),
-        "{listed}"
-    );
+    assert!(listed[0]["warnings"].to_string().contains("open to customers"), "{listed}");
     assert_eq!(distributor.call(Method::POST, SUBSCRIBE, over_all("desk")).await.0, 400);
     assert!(receiver.received().is_empty());
 

@@ -16,10 +16,7 @@ pub(crate) const SUBSCRIBE: &str = "/reporting/subscribe";
 pub(crate) async fn with_mail() -> (Distributor, Arc<MailServer>) {
     let server = MailServer::start(Security::Plain).await;
     let smtp_url = format!("--smtp-url=smtp://{}", server.address);
-    (
-        Distributor::start_with(&["--allow-nets=127.0.0.0/8", &smtp_url]).await,
-        server,
-    )
+    (Distributor::start_with(&["--allow-nets=127.0.0.0/8", &smtp_url]).await, server)
 }
 
 /// A subscription on demand in Rome. `addresses` maps each channel to its address.
@@ -67,8 +64,7 @@ impl Distributor {
 
     /// The status and body of a download.
     pub(crate) async fn download(&self, id: &str) -> (u16, Vec<u8>) {
-        self.bytes(reqwest::Method::GET, &format!("/api/v1/reporting/files/{id}"))
-            .await
+        self.bytes(reqwest::Method::GET, &format!("/api/v1/reporting/files/{id}")).await
     }
 }
 
@@ -105,11 +101,6 @@ impl Mail {
 /// The values of one column of a CSV that begins with a byte-order mark.
 pub(crate) fn column(csv: &[u8], name: &str) -> Vec<String> {
     let mut reader = csv::Reader::from_reader(csv.strip_prefix("\u{feff}".as_bytes()).unwrap());
-    let index = reader
-        .headers()
-        .unwrap()
-        .iter()
-        .position(|column| column == name)
-        .unwrap();
+    let index = reader.headers().unwrap().iter().position(|column| column == name).unwrap();
     reader.records().map(|row| row.unwrap()[index].to_owned()).collect()
 }

@@ -22,11 +22,7 @@ async fn a_report_comes_by_schedule_and_on_demand() {
     let subscribe = |body: Value| distributor.call(Method::POST, "/reporting/subscribe", body);
     let mut often = subscription("often", "SCHEDULED", &["PERFORMANCE_REPORT"], &receiver);
     let (status, refused) = subscribe(often.clone()).await;
-    assert_eq!(
-        (status, &refused["details"]["field"]),
-        (400, &json!("delivery_preferences.schedule")),
-        "{refused}"
-    );
+    assert_eq!((status, &refused["details"]["field"]), (400, &json!("delivery_preferences.schedule")), "{refused}");
     // Every second
     often["delivery_preferences"]["schedule"] = json!("* * * * * *");
     assert_eq!(subscribe(often.clone()).await.0, 201);
@@ -50,15 +46,8 @@ async fn a_report_comes_by_schedule_and_on_demand() {
         (receiver.received().iter().map(failed).sum::<i64>() == 1).then_some(())
     })
     .await;
-    let periods: Vec<Value> = receiver
-        .received()
-        .iter()
-        .map(|one| one.body["data"]["period"].clone())
-        .collect();
-    assert!(
-        periods.windows(2).all(|two| two[0]["to"] == two[1]["from"]),
-        "{periods:?}"
-    );
+    let periods: Vec<Value> = receiver.received().iter().map(|one| one.body["data"]["period"].clone()).collect();
+    assert!(periods.windows(2).all(|two| two[0]["to"] == two[1]["from"]), "{periods:?}");
     for status in ["paused", "active"] {
         often["status"] = json!(status);
         assert_eq!(subscribe(often.clone()).await.0, 200);
@@ -69,21 +58,10 @@ async fn a_report_comes_by_schedule_and_on_demand() {
     assert_eq!(subscribe(often.clone()).await.0, 200);
 
     let other = Receiver::start().await;
-    assert_eq!(
-        subscribe(subscription("asked", "ON_DEMAND", &["RISK_REPORT"], &other))
-            .await
-            .0,
-        201
-    );
+    assert_eq!(subscribe(subscription("asked", "ON_DEMAND", &["RISK_REPORT"], &other)).await.0, 201);
     let list = distributor.get("/reporting/subscriptions/ops").await;
-    assert_eq!(
-        (&list[0]["subscription_id"], &list[1]["status"]),
-        (&json!("asked"), &json!("paused"))
-    );
-    assert!(
-        !list.to_string().contains("/hook"),
-        "an address may be a secret: {list}"
-    );
+    assert_eq!((&list[0]["subscription_id"], &list[1]["status"]), (&json!("asked"), &json!("paused")));
+    assert!(!list.to_string().contains("/hook"), "an address may be a secret: {list}");
     let demand = json!({ "subscription_id": "asked", "report_type": "RISK_REPORT" });
     let (status, accepted) = distributor.call(Method::POST, "/reporting/deliver", demand).await;
     assert_eq!(status, 202, "{accepted}");
@@ -95,15 +73,9 @@ async fn a_report_comes_by_schedule_and_on_demand() {
         (status["status"] == "success").then_some(status)
     })
     .await;
-    assert_eq!(
-        (&status["channel"], &status["subscription_id"]),
-        (&json!("API_WEBHOOK"), &json!("asked"))
-    );
+    assert_eq!((&status["channel"], &status["subscription_id"]), (&json!("API_WEBHOOK"), &json!("asked")));
     let unknown = json!({ "subscription_id": "other", "report_type": "RISK_REPORT" });
-    assert_eq!(
-        distributor.call(Method::POST, "/reporting/deliver", unknown).await.0,
-        404
-    );
+    assert_eq!(distributor.call(Method::POST, "/reporting/deliver", unknown).await.0, 404);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -111,22 +83,13 @@ async fn a_report_counts_an_order_that_was_placed_long_before_its_time() {
     let distributor = Distributor::start().await;
     let receiver = Receiver::start().await;
     let asked = subscription("asked", "ON_DEMAND", &["PERFORMANCE_REPORT"], &receiver);
-    assert_eq!(
-        distributor.call(Method::POST, "/reporting/subscribe", asked).await.0,
-        201
-    );
-    let (id, due_at) = (
-        "01900000-0000-7000-8000-000000000000",
-        service::clock::unix_sec() - 60.0,
-    );
+    assert_eq!(distributor.call(Method::POST, "/reporting/subscribe", asked).await.0, 201);
+    let (id, due_at) = ("01900000-0000-7000-8000-000000000000", service::clock::unix_sec() - 60.0);
     let record = json!({ "id": id, "status": "delivered", "timestamp": 1.7e9, "not_before": due_at, "delivered_at": due_at + 30.0 });
     distributor.kv.set(&domain::keys::delivery(id), &record);
     distributor.kv.set(&domain::keys::due(due_at, id), &true);
     let demand = json!({ "subscription_id": "asked", "report_type": "PERFORMANCE_REPORT" });
-    assert_eq!(
-        distributor.call(Method::POST, "/reporting/deliver", demand).await.0,
-        202
-    );
+    assert_eq!(distributor.call(Method::POST, "/reporting/deliver", demand).await.0, 202);
     let report = receiver.wait_for(1).await.remove(0).body;
     assert_eq!(report["data"]["orders"]["delivered"], 1, "{report}");
     assert!(report.to_string().contains(":0.5"), "it took half a minute: {report}");
@@ -137,19 +100,10 @@ async fn what_programs_submit_reaches_who_listens() {
     let distributor = Distributor::start().await;
     let receiver = Receiver::start().await;
     let listening = subscription("all", "REAL_TIME", &["GENERATED_REPORT"], &receiver);
-    assert_eq!(
-        distributor
-            .call(Method::POST, "/reporting/subscribe", listening)
-            .await
-            .0,
-        201
-    );
+    assert_eq!(distributor.call(Method::POST, "/reporting/subscribe", listening).await.0, 201);
     for kind in ["GENERATED_REPORT", "another"] {
         let body = json!({ "data_type": kind, "payload": { "kind": kind } });
-        assert_eq!(
-            distributor.call(Method::POST, "/distribution/submit", body).await.0,
-            202
-        );
+        assert_eq!(distributor.call(Method::POST, "/distribution/submit", body).await.0, 202);
     }
     assert_eq!(receiver.wait_for(1).await[0].body["data"]["kind"], "GENERATED_REPORT");
     let scheduled = subscription("wrong", "ON_DEMAND", &["GENERATED_REPORT"], &receiver);
@@ -169,19 +123,12 @@ async fn an_event_that_meets_the_filters_asks_for_a_report() {
     trouble["filters"] = json!({ "events": ["delivery_failed"], "when": "data.weight >" });
     let subscribe = |body: Value| distributor.call(Method::POST, "/reporting/subscribe", body);
     let (status, refused) = subscribe(trouble.clone()).await;
-    assert_eq!(
-        (status, &refused["details"]["field"]),
-        (400, &json!("filters.when")),
-        "{refused}"
-    );
+    assert_eq!((status, &refused["details"]["field"]), (400, &json!("filters.when")), "{refused}");
     trouble["filters"]["when"] = json!("data.weight > 5");
     assert_eq!(subscribe(trouble).await.0, 201);
     let kv = distributor.kv.client();
-    for (weight, steps) in [
-        (1.0, ["pending", "failed"]),
-        (9.0, ["pending", "assigned"]),
-        (9.0, ["pending", "failed"]),
-    ] {
+    for (weight, steps) in [(1.0, ["pending", "failed"]), (9.0, ["pending", "assigned"]), (9.0, ["pending", "failed"])]
+    {
         let id = Uuid::now_v7().to_string();
         let mut record = order(&id, &steps);
         (record["weight"], record["timestamp"]) = (json!(weight), record["history"][0]["at"].clone());
@@ -189,11 +136,7 @@ async fn an_event_that_meets_the_filters_asks_for_a_report() {
     }
     let report = receiver.wait_for(1).await.remove(0).body;
     assert_eq!(
-        (
-            &report["type"],
-            &report["data"]["count"],
-            &report["data"]["events"][0]["type"]
-        ),
+        (&report["type"], &report["data"]["count"], &report["data"]["events"][0]["type"]),
         (&json!("SCHEDULED_REPORT"), &json!(1), &json!("delivery_failed")),
         "{report}"
     );
@@ -206,20 +149,13 @@ async fn an_event_that_meets_the_filters_asks_for_a_report() {
     assert_eq!(status["priority"], "high", "{status}");
 
     // The page can read it later.
-    let mut stream = distributor
-        .stream("/reporting/stream?subscription_id=trouble&after=0", None)
-        .await;
+    let mut stream = distributor.stream("/reporting/stream?subscription_id=trouble&after=0", None).await;
     let mut text = String::new();
     while !text.contains("data: ") {
         text.push_str(std::str::from_utf8(&stream.chunk().await.unwrap().unwrap()).unwrap());
     }
-    assert!(
-        text.contains("\"data_type\":\"SCHEDULED_REPORT\"") && text.contains("\"ops\""),
-        "{text}"
-    );
-    let unknown = distributor
-        .call(Method::GET, "/reporting/stream?subscription_id=other", Value::Null)
-        .await;
+    assert!(text.contains("\"data_type\":\"SCHEDULED_REPORT\"") && text.contains("\"ops\""), "{text}");
+    let unknown = distributor.call(Method::GET, "/reporting/stream?subscription_id=other", Value::Null).await;
     assert_eq!(unknown.0, 404);
 }
 
@@ -254,10 +190,7 @@ async fn a_missed_objective_is_told_at_once() {
     assert!(told.is_signed_with(&registered.secret));
     let missed = &told.body["data"]["missed"][0];
     // The period may have ended before the last orders. 20 are needed for a verdict.
-    assert!(
-        missed["verdict"] == "broken" && missed["orders"].as_u64().is_some_and(|orders| orders >= 20),
-        "{missed}"
-    );
+    assert!(missed["verdict"] == "broken" && missed["orders"].as_u64().is_some_and(|orders| orders >= 20), "{missed}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -265,10 +198,7 @@ async fn a_report_counts_orders_that_waited_for_long_among_many_that_did_not() {
     let distributor = Distributor::start().await;
     let receiver = Receiver::start().await;
     let asked = subscription("asked", "ON_DEMAND", &["PERFORMANCE_REPORT"], &receiver);
-    assert_eq!(
-        distributor.call(Method::POST, "/reporting/subscribe", asked).await.0,
-        201
-    );
+    assert_eq!(distributor.call(Method::POST, "/reporting/subscribe", asked).await.0, 201);
     let store = |n: u32, delivered_at: Option<f64>| {
         let id = format!("01900000-{n:04x}-7000-8000-000000000000");
         let status = delivered_at.map_or("pending", |_| "delivered");
@@ -280,10 +210,7 @@ async fn a_report_counts_orders_that_waited_for_long_among_many_that_did_not() {
     for (round, n) in [(1, 1_500), (2, 2_500)] {
         store(n, Some(service::clock::unix_sec() - 60.0));
         let demand = json!({ "subscription_id": "asked", "report_type": "PERFORMANCE_REPORT" });
-        assert_eq!(
-            distributor.call(Method::POST, "/reporting/deliver", demand).await.0,
-            202
-        );
+        assert_eq!(distributor.call(Method::POST, "/reporting/deliver", demand).await.0, 202);
         let report = receiver.wait_for(round).await.remove(round - 1).body["data"].take();
         let found = json!([report["orders"]["late"], report["orders"]["open"], report["complete"]]);
         assert_eq!(found, json!([round, 2 - round, true]));

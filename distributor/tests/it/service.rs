@@ -101,9 +101,7 @@ impl Distributor {
     /// Runs a statement in its database, for states that the API cannot produce.
     pub(crate) fn execute(&self, sql: &str) {
         if let Some(url) = &self.postgres {
-            Server::shared()
-                .unwrap()
-                .administer(url, &format!("SET search_path = distributor; {sql}"));
+            Server::shared().unwrap().administer(url, &format!("SET search_path = distributor; {sql}"));
         } else {
             let database = rusqlite::Connection::open(self.dir.path().join("distributor.db")).unwrap();
             database.execute_batch(sql).unwrap();
@@ -114,12 +112,7 @@ impl Distributor {
     pub(crate) fn count(&self, table: &str) -> usize {
         if let Some(url) = &self.postgres {
             let query = format!("SELECT count(*) FROM distributor.{table}");
-            return Server::shared()
-                .unwrap()
-                .administer(url, &query)
-                .trim()
-                .parse()
-                .unwrap();
+            return Server::shared().unwrap().administer(url, &query).trim().parse().unwrap();
         }
         let database = rusqlite::Connection::open(self.dir.path().join("distributor.db")).unwrap();
         let count = database.query_row(&format!("SELECT count(*) FROM {table}"), [], |row| row.get::<_, i64>(0));
@@ -198,9 +191,7 @@ impl Distributor {
 
     /// Replaces its database with a snapshot of another one, whose key it takes too.
     pub(crate) async fn restore_from(&mut self, source: &Self) {
-        let snapshot = source
-            .client
-            .post(format!("{}/api/v1/distribution/backup/snapshot", source.url));
+        let snapshot = source.client.post(format!("{}/api/v1/distribution/backup/snapshot", source.url));
         let snapshot = snapshot.send().await.unwrap().text().await.unwrap();
         self.kill().await;
         // A restore would wait for the heartbeat of the killed worker.
@@ -261,9 +252,7 @@ impl Distributor {
         }
         let files = std::fs::read_dir(self.dir.path()).unwrap();
         let contents = files.map(|file| std::fs::read(file.unwrap().path()).unwrap());
-        contents
-            .into_iter()
-            .any(|bytes| memchr::memmem::find(&bytes, text.as_bytes()).is_some())
+        contents.into_iter().any(|bytes| memchr::memmem::find(&bytes, text.as_bytes()).is_some())
     }
 
     /// `HOST:PORT`
@@ -275,9 +264,7 @@ impl Distributor {
     pub(crate) async fn stream(&self, path: &str, last: Option<&str>) -> reqwest::Response {
         let request = self.client.get(format!("{}/api/v1{path}", self.url));
         let last = last.map(|id| ("last-event-id", id));
-        let request = last
-            .into_iter()
-            .fold(request, |request, (name, id)| request.header(name, id));
+        let request = last.into_iter().fold(request, |request, (name, id)| request.header(name, id));
         let answer = request.send().await.unwrap();
         assert_eq!(answer.status(), 200);
         answer
@@ -355,10 +342,7 @@ impl Distributor {
         let options = json!({ "idempotency_key": format!("key-{n}") });
         let body =
             json!({ "data_type": "report", "payload": n, "destinations": [{ "name": "shop" }], "options": options });
-        let request = self
-            .client
-            .post(format!("{}/api/v1/distribution/submit", self.url))
-            .json(&body);
+        let request = self.client.post(format!("{}/api/v1/distribution/submit", self.url)).json(&body);
         async move {
             let answer = request.send().await.ok()?;
             assert!(answer.status().is_success(), "{answer:?}");

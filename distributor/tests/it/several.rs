@@ -33,18 +33,12 @@ async fn events_are_sent_once_and_one_takes_over_from_the_other() {
         for one in receiver.received() {
             let text = |value: &serde_json::Value| value.as_str().unwrap_or_default().to_owned();
             let what = (text(&one.body["data"]["id"]), text(&one.body["type"]));
-            arrived
-                .entry(what)
-                .or_default()
-                .insert(one.header("webhook-id").to_owned());
+            arrived.entry(what).or_default().insert(one.header("webhook-id").to_owned());
         }
         (arrived.len() >= 20).then_some(arrived)
     };
     let arrived = eventually("two events of each order", arrived).await;
-    assert!(
-        arrived.values().all(|ids| ids.len() == 1),
-        "an event was made twice: {arrived:?}"
-    );
+    assert!(arrived.values().all(|ids| ids.len() == 1), "an event was made twice: {arrived:?}");
 
     receiver.answer_with(&[500; 3]);
     for n in 0..5 {
@@ -71,14 +65,8 @@ async fn each_tick_of_a_schedule_gives_one_report() {
         "delivery_preferences": { "channels": ["API_WEBHOOK"], "notification_settings": { "API_WEBHOOK": receiver.url() },
             "schedule": "* * * * * *" },
     });
-    assert_eq!(
-        first.call(Method::POST, "/reporting/subscribe", every_second).await.0,
-        201
-    );
+    assert_eq!(first.call(Method::POST, "/reporting/subscribe", every_second).await.0, 201);
     let reports = receiver.wait_for(6).await;
-    let times: BTreeSet<&str> = reports
-        .iter()
-        .map(|one| one.body["timestamp"].as_str().unwrap())
-        .collect();
+    let times: BTreeSet<&str> = reports.iter().map(|one| one.body["timestamp"].as_str().unwrap()).collect();
     assert_eq!(times.len(), reports.len(), "two reports of one second: {times:?}");
 }

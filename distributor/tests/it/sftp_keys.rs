@@ -16,12 +16,7 @@ async fn each_kind_of_key_logs_in_and_folders_are_made() {
     let absolute = format!("{}/from/root/", server.home().display());
     let cases: [(&[&str], &[&str], &str, &str); 7] = [
         (&[], &["-t", "ed25519"], "/~", ""),
-        (
-            &["-t", "rsa"],
-            &["-t", "rsa", "-b", "2048"],
-            "/~/in/new%20orders",
-            "in/new orders/",
-        ),
+        (&["-t", "rsa"], &["-t", "rsa", "-b", "2048"], "/~/in/new%20orders", "in/new orders/"),
         (&["-t", "ecdsa"], &["-t", "ecdsa"], &absolute, "from/root/"),
         (&["-H"], &["-t", "rsa", "-b", "2048", "-m", "PEM"], "/~/a/", "a/"),
         (&[], &["-t", "rsa", "-b", "2048", "-m", "PKCS8"], "/~/b", "b/"),
@@ -36,10 +31,7 @@ async fn each_kind_of_key_logs_in_and_folders_are_made() {
         let id = distributor.submit(&name, json!(number), json!({})).await;
         distributor.status(&id, "completed").await;
         let (files, start) = (server.files(), format!("{folder}report-"));
-        assert!(
-            files.iter().any(|(name, _)| name.starts_with(&start)),
-            "{start}: {files:?}"
-        );
+        assert!(files.iter().any(|(name, _)| name.starts_with(&start)), "{start}: {files:?}");
     }
 }
 
@@ -48,40 +40,25 @@ async fn each_kind_of_key_logs_in_and_folders_are_made() {
 async fn unusable_keys_and_folders_say_why() {
     let server = Sshd::start().await;
     let distributor = Distributor::start().await;
-    let (host_key, key) = (
-        server.scan(&["-t", "ecdsa"]).await,
-        server.user_key(&["-t", "ed25519"]).await,
-    );
+    let (host_key, key) = (server.scan(&["-t", "ecdsa"]).await, server.user_key(&["-t", "ed25519"]).await);
     let locked = server.user_key(&["-t", "ecdsa", "-N", "passphrase"]).await;
     for (host_key, key, why) in [
         ("# 127.0.0.1:22 SSH-2.0-OpenSSH_9.2", &*key, "no such key"),
         ("# a comment\nserver ssh-rsa AAAA", &key, "line 2 is damaged"),
-        (
-            &format!("@revoked {}", host_key.lines().last().unwrap()),
-            &key,
-            "revoked",
-        ),
+        (&format!("@revoked {}", host_key.lines().last().unwrap()), &key, "revoked"),
         (&host_key, &locked, "it has a passphrase"),
         (&host_key, "secret", "private_key: it cannot be read"),
     ] {
         let body = server.destination("wrong", "/~", host_key, key);
         let (status, response) = distributor.call(Method::POST, REGISTER, body).await;
-        assert!(
-            status == 400 && response["message"].as_str().unwrap().contains(why),
-            "{why}: {response}"
-        );
+        assert!(status == 400 && response["message"].as_str().unwrap().contains(why), "{why}: {response}");
     }
 
     let other_key = Sshd::start().await.scan(&[]).await;
     std::fs::write(server.home().join("file"), "").unwrap();
     for (name, path, host_key, why) in [
         ("imposter", "/~", &other_key, "does not match host_key"),
-        (
-            "blocked",
-            "/~/file/below",
-            &host_key,
-            "\"file/below\" cannot be created",
-        ),
+        ("blocked", "/~/file/below", &host_key, "\"file/below\" cannot be created"),
     ] {
         let body = server.destination(name, path, host_key, &key);
         assert_eq!(distributor.call(Method::POST, REGISTER, body).await.0, 201);

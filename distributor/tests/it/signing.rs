@@ -30,9 +30,7 @@ async fn an_own_secret_signs_until_a_rotation_ends_it() {
     let (distributor, shop) = (Distributor::start().await, Receiver::start().await);
     let mut body = rest("shop", &json!({ "endpoint": shop.url() }));
     body["secret"] = json!("whsec_c2hvcnQ=");
-    let (status, response) = distributor
-        .call(Method::POST, "/destinations/register", body.clone())
-        .await;
+    let (status, response) = distributor.call(Method::POST, "/destinations/register", body.clone()).await;
     assert!(status == 400 && !response.to_string().contains("c2hvcnQ"), "{response}");
     body["secret"] = json!(OWN);
     let path = register(&distributor, body).await;
@@ -55,10 +53,7 @@ async fn an_own_secret_signs_until_a_rotation_ends_it() {
     let at_once = json!({ "secret": NEXT, "old_secret_valid_sec": 0 });
     assert_eq!(secret_from(&distributor, Method::POST, &rotate, at_once).await, NEXT);
     let sent = send().await;
-    assert_eq!(
-        [OWN, &random, NEXT].map(|secret| sent.is_signed_with(secret)),
-        [false, false, true]
-    );
+    assert_eq!([OWN, &random, NEXT].map(|secret| sent.is_signed_with(secret)), [false, false, true]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -87,19 +82,10 @@ async fn callbacks_are_signed_with_the_secret_of_their_tenant() {
     assert_eq!(callback.body["type"], "batch.completed");
     assert!(callback.is_signed_with(&secret) && callback.is_signed_with(&second));
 
-    secret_from(
-        &distributor,
-        Method::POST,
-        &rotate,
-        json!({ "secret": OWN, "old_secret_valid_sec": 0 }),
-    )
-    .await;
+    secret_from(&distributor, Method::POST, &rotate, json!({ "secret": OWN, "old_secret_valid_sec": 0 })).await;
     let callback = next_request(&distributor, &program, "/distribution/submit", single).await;
     assert!(callback.is_signed_with(OWN) && !callback.is_signed_with(&second));
     assert!(!distributor.stores(OWN));
     let is_signed = |imitation: &Received| imitation.headers.contains_key("webhook-signature");
-    assert!(
-        !shop.wait_for(3).await.iter().any(is_signed),
-        "a submission is no callback, whatever its type"
-    );
+    assert!(!shop.wait_for(3).await.iter().any(is_signed), "a submission is no callback, whatever its type");
 }

@@ -27,10 +27,7 @@ async fn output(command: &mut Command) -> String {
 impl Sshd {
     /// A server with an Ed25519, an ECDSA and an RSA key.
     pub(crate) async fn start() -> Self {
-        assert!(
-            Path::new(SSHD).exists(),
-            "{SSHD} is missing (Debian package openssh-server)"
-        );
+        assert!(Path::new(SSHD).exists(), "{SSHD} is missing (Debian package openssh-server)");
         let user = output(Command::new("id").arg("-un")).await.trim().to_owned();
         if user == "root" {
             // As root, sshd needs the folder that its service would make.
@@ -73,13 +70,7 @@ impl Sshd {
 
     async fn keygen(&self, name: &str, options: &[&str]) -> PathBuf {
         let file = self.dir.path().join(name);
-        output(
-            Command::new("ssh-keygen")
-                .args(["-q", "-N", "", "-f"])
-                .arg(&file)
-                .args(options),
-        )
-        .await;
+        output(Command::new("ssh-keygen").args(["-q", "-N", "", "-f"]).arg(&file).args(options)).await;
         file
     }
 
@@ -88,23 +79,14 @@ impl Sshd {
         let file = self.keygen(&format!("user{}", options.concat()), options).await;
         let authorized = self.dir.path().join("authorized");
         let known = std::fs::read_to_string(&authorized).unwrap_or_default();
-        std::fs::write(
-            authorized,
-            known + &std::fs::read_to_string(file.with_extension("pub")).unwrap(),
-        )
-        .unwrap();
+        std::fs::write(authorized, known + &std::fs::read_to_string(file.with_extension("pub")).unwrap()).unwrap();
         std::fs::read_to_string(file).unwrap()
     }
 
     /// All that `ssh-keyscan` prints with these options.
     pub(crate) async fn scan(&self, options: &[&str]) -> String {
         let port = self.port.to_string();
-        output(
-            Command::new("ssh-keyscan")
-                .args(options)
-                .args(["-T", "60", "-p", &port, "127.0.0.1"]),
-        )
-        .await
+        output(Command::new("ssh-keyscan").args(options).args(["-T", "60", "-p", &port, "127.0.0.1"])).await
     }
 
     /// The folder in which sessions begin.

@@ -28,12 +28,7 @@ struct EventSource {
 
 impl EventSource {
     fn new(path: &str) -> Self {
-        Self {
-            path: path.to_owned(),
-            last: None,
-            answer: None,
-            unread: String::new(),
-        }
+        Self { path: path.to_owned(), last: None, answer: None, unread: String::new() }
     }
 
     async fn connect(&mut self, distributor: &Distributor) {
@@ -90,10 +85,7 @@ async fn a_stream_that_is_cut_twenty_times_misses_nothing() {
         publish(&distributor, first..first + 50).await;
         for n in (first..first + 50).filter(|n| n % 10 != 9) {
             let event = source.next(&distributor).await;
-            assert_eq!(
-                (&event["data_type"], &event["report_data"]["n"]),
-                (&json!("tick"), &json!(n))
-            );
+            assert_eq!((&event["data_type"], &event["report_data"]["n"]), (&json!("tick"), &json!(n)));
             if n == first + 25 {
                 source.cut();
             }
@@ -103,9 +95,7 @@ async fn a_stream_that_is_cut_twenty_times_misses_nothing() {
             distributor.start_again().await;
         }
     }
-    let (status, refused) = distributor
-        .call(Method::GET, "/reporting/stream?after=x", Value::Null)
-        .await;
+    let (status, refused) = distributor.call(Method::GET, "/reporting/stream?after=x", Value::Null).await;
     assert_eq!((status, &refused["details"]["field"]), (400, &json!("after")));
 }
 
@@ -130,25 +120,14 @@ async fn steps_of_orders_come_over_a_web_socket() {
     let mut socket = WebSocketStream::from_raw_socket(socket, Role::Client, None).await;
     let id = Uuid::now_v7().to_string();
     let kv = distributor.kv.client();
-    kv.put(&format!("delivery:{id}"), &order(&id, &["pending", "assigned"]))
-        .await
-        .unwrap();
+    kv.put(&format!("delivery:{id}"), &order(&id, &["pending", "assigned"])).await.unwrap();
     for expected in ["delivery_pending", "delivery_assigned"] {
         let message = socket.next().await.unwrap().unwrap();
         let event: Value = serde_json::from_str(message.to_text().unwrap()).unwrap();
-        assert_eq!(
-            (&event["data_type"], &event["report_data"]["id"]),
-            (&json!(expected), &json!(id)),
-            "{event}"
-        );
+        assert_eq!((&event["data_type"], &event["report_data"]["id"]), (&json!(expected), &json!(id)), "{event}");
     }
-    futures_util::SinkExt::send(&mut socket, Message::Ping(Bytes::from_static(b"x")))
-        .await
-        .unwrap();
-    assert_eq!(
-        socket.next().await.unwrap().unwrap(),
-        Message::Pong(Bytes::from_static(b"x"))
-    );
+    futures_util::SinkExt::send(&mut socket, Message::Ping(Bytes::from_static(b"x"))).await.unwrap();
+    assert_eq!(socket.next().await.unwrap().unwrap(), Message::Pong(Bytes::from_static(b"x")));
     socket.close(None).await.unwrap();
     assert!(matches!(socket.next().await, Some(Ok(Message::Close(_))) | None));
 }

@@ -21,15 +21,10 @@ async fn failures_are_repeated_under_one_id_until_it_arrives() {
     receiver.answer_with(&[500, 500]);
     let secret = distributor.register("shop", &receiver.url(), &[]).await.secret;
     let callback = Receiver::start().await;
-    let id = distributor
-        .submit("shop", json!({ "n": 1 }), json!({ "callback_url": callback.url() }))
-        .await;
+    let id = distributor.submit("shop", json!({ "n": 1 }), json!({ "callback_url": callback.url() })).await;
     let status = distributor.status(&id, "completed").await;
     assert_eq!(
-        (
-            &status["destinations"][0]["attempts"],
-            &status["metrics"]["retry_count"]
-        ),
+        (&status["destinations"][0]["attempts"], &status["metrics"]["retry_count"]),
         (&json!(3), &json!(2)),
         "{status}"
     );
@@ -37,22 +32,12 @@ async fn failures_are_repeated_under_one_id_until_it_arrives() {
     let ids: BTreeSet<&str> = received.iter().map(|request| request.header("webhook-id")).collect();
     assert_eq!((received.len(), ids.len()), (3, 1));
     assert!(received.iter().all(|request| request.is_signed_with(&secret)));
-    assert_eq!(
-        (&received[2].body["type"], &received[2].body["data"]),
-        (&json!("report"), &json!({ "n": 1 }))
-    );
+    assert_eq!((&received[2].body["type"], &received[2].body["data"]), (&json!("report"), &json!({ "n": 1 })));
     let told = &callback.wait_for(1).await[0].body;
-    assert_eq!(
-        (&told["type"], &told["data"]["distribution_id"]),
-        (&json!("distribution.completed"), &json!(id))
-    );
+    assert_eq!((&told["type"], &told["data"]["distribution_id"]), (&json!("distribution.completed"), &json!(id)));
     let attempts = distributor.get(&format!("/distribution/{id}/attempts")).await;
-    let statuses: Vec<&Value> = attempts["attempts"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|one| &one["response_status"])
-        .collect();
+    let statuses: Vec<&Value> =
+        attempts["attempts"].as_array().unwrap().iter().map(|one| &one["response_status"]).collect();
     assert_eq!(statuses, [500, 500, 200]);
 }
 
@@ -64,31 +49,15 @@ async fn what_is_given_up_can_be_replayed_under_the_same_id() {
     distributor.register("shop", &receiver.url(), &[]).await;
     let id = distributor.submit("shop", json!(1), json!({ "max_retries": 1 })).await;
     let status = distributor.status(&id, "failed").await;
-    assert!(
-        status["destinations"][0]["error_message"]
-            .as_str()
-            .unwrap()
-            .contains("400"),
-        "{status}"
-    );
+    assert!(status["destinations"][0]["error_message"].as_str().unwrap().contains("400"), "{status}");
     let path = |what: &str| format!("/distribution/{id}/{what}");
-    assert_eq!(
-        distributor.call(Method::POST, &path("cancel"), Value::Null).await.0,
-        409,
-        "it has ended"
-    );
+    assert_eq!(distributor.call(Method::POST, &path("cancel"), Value::Null).await.0, 409, "it has ended");
     let (status, answer) = distributor.call(Method::POST, &path("replay"), Value::Null).await;
     assert_eq!((status, &answer["replayed"]), (200, &json!(1)));
     distributor.status(&id, "completed").await;
     let received = receiver.received();
-    assert_eq!(
-        (received.len(), received[0].header("webhook-id")),
-        (3, received[2].header("webhook-id"))
-    );
-    assert_eq!(
-        distributor.call(Method::POST, &path("replay"), Value::Null).await.0,
-        409
-    );
+    assert_eq!((received.len(), received[0].header("webhook-id")), (3, received[2].header("webhook-id")));
+    assert_eq!(distributor.call(Method::POST, &path("replay"), Value::Null).await.0, 409);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -96,9 +65,7 @@ async fn an_outage_is_waited_out_and_does_not_count() {
     let distributor = Distributor::start().await;
     let away = ClosedPort::new();
     let address = away.addr;
-    distributor
-        .register("away", &format!("http://{address}/hook"), &[])
-        .await;
+    distributor.register("away", &format!("http://{address}/hook"), &[]).await;
     let other = Receiver::start().await;
     distributor.register("here", &other.url(), &[]).await;
     let mut ids = Vec::new();
@@ -127,9 +94,7 @@ async fn a_repeated_submission_is_the_first_one() {
     assert_eq!((first, second, other), (202, 200, 422));
     assert_eq!(mine["distribution_id"], again["distribution_id"]);
     assert_eq!(refused["error"], "IDEMPOTENCY_KEY_REUSED");
-    distributor
-        .status(mine["distribution_id"].as_str().unwrap(), "completed")
-        .await;
+    distributor.status(mine["distribution_id"].as_str().unwrap(), "completed").await;
     assert_eq!(receiver.received().len(), 1);
 }
 
@@ -186,26 +151,15 @@ async fn urgent_ones_overtake_and_lists_count() {
     let one = |n: i64, priority: &str| json!({ "data_type": "report", "priority": priority, "payload": n, "destinations": [{ "name": "shop" }] });
     let low: Vec<Value> = (0..1_000).map(|n| one(n, "low")).collect();
     let batch = json!({ "distributions": low });
-    assert_eq!(
-        distributor
-            .call(Method::POST, "/distribution/bulk-submit", batch)
-            .await
-            .0,
-        202
-    );
+    assert_eq!(distributor.call(Method::POST, "/distribution/bulk-submit", batch).await.0, 202);
     let critical = one(-1, "critical");
-    assert_eq!(
-        distributor.call(Method::POST, "/distribution/submit", critical).await.0,
-        202
-    );
+    assert_eq!(distributor.call(Method::POST, "/distribution/submit", critical).await.0, 202);
     pause("active").await;
     let received = receiver.wait_for(1_001).await;
     let place = received.iter().position(|one| one.body["data"] == -1).unwrap();
     assert!(place < 20, "it came as number {place}");
     super::eventually("all have ended", async || {
-        let list = distributor
-            .get("/distribution/list?limit=5&status=completed&from_date=2026-01-01")
-            .await;
+        let list = distributor.get("/distribution/list?limit=5&status=completed&from_date=2026-01-01").await;
         (list["pagination"]["total_count"] == 1_001 && list["distributions"].as_array().unwrap().len() == 5)
             .then_some(())
     })
@@ -262,10 +216,7 @@ async fn a_batch_is_accepted_as_a_whole_and_once() {
     })
     .await;
     assert_eq!(
-        (
-            &ended["summary"]["successful_destinations"],
-            &ended["distributions"][0]["tenant_id"]
-        ),
+        (&ended["summary"]["successful_destinations"], &ended["distributions"][0]["tenant_id"]),
         (&json!(30), &json!("t1")),
         "{ended}"
     );
@@ -278,9 +229,7 @@ async fn a_full_database_refuses_and_says_so() {
     let distributor = Distributor::start_on(None, &["--keep-max-gb=0.000001"]).await;
     let body = json!({ "data_type": "report", "payload": 1 });
     super::eventually("it is full", async || {
-        let (status, answer) = distributor
-            .call(Method::POST, "/distribution/submit", body.clone())
-            .await;
+        let (status, answer) = distributor.call(Method::POST, "/distribution/submit", body.clone()).await;
         (status == 503 && answer["message"].as_str().unwrap().contains("KEEP_MAX_GB")).then_some(())
     })
     .await;
@@ -293,9 +242,7 @@ async fn the_audit_log_tells_who_did_what() {
     distributor.register("shop", &receiver.url(), &[]).await;
     let id = distributor.submit("shop", json!(1), json!({})).await;
     distributor.status(&id, "completed").await;
-    let log: AuditLog = distributor
-        .get_as("/distribution/audit?from_date=2026-01-01&limit=3")
-        .await;
+    let log: AuditLog = distributor.get_as("/distribution/audit?from_date=2026-01-01&limit=3").await;
     let actions: Vec<_> = log.entries.iter().map(|one| one.action.as_str()).collect();
     assert_eq!(actions, ["submit", "register"], "{log:?}");
     assert_eq!(log.entries[0].resource_id, id);
@@ -315,10 +262,7 @@ async fn a_batch_is_sent_one_after_the_other_and_stops_at_a_failure() {
     let (status, accepted) = distributor.call(Method::POST, "/distribution/bulk-submit", body).await;
     assert_eq!(status, 202, "{accepted}");
     let told = caller.wait_for(1).await.remove(0).body;
-    assert_eq!(
-        (&told["type"], &told["data"]["status"]),
-        (&json!("batch.completed"), &json!("failed"))
-    );
+    assert_eq!((&told["type"], &told["data"]["status"]), (&json!("batch.completed"), &json!("failed")));
     let batch = BatchDetails::deserialize(&told["data"]).unwrap();
     let statuses: Vec<_> = batch.distributions.iter().map(|one| one.status.name()).collect();
     assert_eq!(statuses, ["completed", "completed", "failed", "cancelled", "cancelled"]);
@@ -342,22 +286,13 @@ async fn a_replay_or_a_change_does_not_disturb_the_order_of_a_batch() {
     let (_, accepted) = distributor.call(Method::POST, "/distribution/bulk-submit", body).await;
     receiver.wait_for(2).await;
     let first = accepted["distribution_ids"][0].as_str().unwrap();
-    let (status, answer) = distributor
-        .call(Method::POST, &format!("/distribution/{first}/replay"), json!({}))
-        .await;
+    let (status, answer) = distributor.call(Method::POST, &format!("/distribution/{first}/replay"), json!({})).await;
     assert_eq!(status, 200, "{answer}");
-    assert_eq!(
-        distributor.call(Method::PUT, &shop, json!({ "tags": ["new"] })).await.0,
-        200
-    );
+    assert_eq!(distributor.call(Method::PUT, &shop, json!({ "tags": ["new"] })).await.0, 200);
     let told = caller.wait_for(1).await.remove(0).body;
     assert_eq!(told["type"], "batch.completed");
     distributor.status(first, "completed").await;
-    let numbers: Vec<i64> = receiver
-        .received()
-        .iter()
-        .filter_map(|one| one.body["data"].as_i64())
-        .collect();
+    let numbers: Vec<i64> = receiver.received().iter().filter_map(|one| one.body["data"].as_i64()).collect();
     let place = |n| numbers.iter().rposition(|sent| *sent == n);
     assert!(place(1) < place(2) && place(2) < place(3), "{numbers:?}");
 }

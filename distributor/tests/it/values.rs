@@ -17,10 +17,7 @@ async fn a_period_includes_its_last_day() {
     let day_of = |field: &str| status[field].as_str().unwrap()[..10].to_owned();
 
     let day = day_of("submitted_at");
-    for query in [
-        format!("from_date={day}&to_date={day}"),
-        format!("from_date={day}T00:00:00+01:00"),
-    ] {
+    for query in [format!("from_date={day}&to_date={day}"), format!("from_date={day}T00:00:00+01:00")] {
         let list = distributor.get(&format!("/distribution/list?{query}")).await;
         assert_eq!(list["pagination"]["total_count"], 1, "{query}");
         let audit = distributor.get(&format!("/distribution/audit?{query}")).await;
@@ -32,9 +29,7 @@ async fn a_period_includes_its_last_day() {
 
     let day = day_of("completed_at");
     let path = format!("/destinations/{}/replay", registered.destination_id);
-    let replayed = distributor
-        .call(Method::POST, &path, json!({ "from": day, "to": day }))
-        .await;
+    let replayed = distributor.call(Method::POST, &path, json!({ "from": day, "to": day })).await;
     assert_eq!(replayed, (200, json!({ "replayed": 1 })));
 }
 
@@ -49,11 +44,7 @@ async fn numbers_keep_their_digits_in_templates_streams_and_exports() {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let call = async |method: Method, path: &str, body: &'static str| {
         let request = client.request(method, format!("http://{}/api/v1{path}", distributor.address()));
-        let response = request
-            .header("content-type", "application/json")
-            .body(body)
-            .send()
-            .await;
+        let response = request.header("content-type", "application/json").body(body).send().await;
         response.unwrap().error_for_status().unwrap().text().await.unwrap()
     };
     // The unknown field makes the response carry a warning too.
@@ -86,18 +77,9 @@ async fn a_reports_day_is_that_of_its_subscription() {
             "channels": ["API_WEBHOOK"], "notification_settings": { "API_WEBHOOK": receiver.url() }, "timezone": "Europe/Rome",
         },
     });
-    assert_eq!(
-        distributor
-            .call(Method::POST, "/reporting/subscribe", subscription)
-            .await
-            .0,
-        201
-    );
+    assert_eq!(distributor.call(Method::POST, "/reporting/subscribe", subscription).await.0, 201);
     let demand = json!({ "subscription_id": "s", "report_type": "RISK_REPORT", "report_period": "2025-12-01" });
-    assert_eq!(
-        distributor.call(Method::POST, "/reporting/deliver", demand).await.0,
-        202
-    );
+    assert_eq!(distributor.call(Method::POST, "/reporting/deliver", demand).await.0, 202);
     assert_eq!(
         receiver.wait_for(1).await[0].body["data"]["period"],
         json!({ "from": "2025-11-30T23:00:00Z", "to": "2025-12-01T23:00:00Z" })

@@ -56,32 +56,20 @@ async fn a_misspelling_that_would_widen_the_effect_is_rejected() {
         (SUBSCRIBE, &subscription, "state", &json!("paused")),
         (replay.as_str(), &period, "until", &json!("2026-01-02")),
     ] {
-        let (status, error) = distributor
-            .call(Method::POST, path, with(body, field, value.clone()))
-            .await;
+        let (status, error) = distributor.call(Method::POST, path, with(body, field, value.clone())).await;
         assert_eq!((status, &error["details"]["field"]), (400, &json!(field)), "{error}");
     }
     // Items with another unknown field come first, and must not hide it.
     let mut items = vec![with(&invoice, "metadata.source", json!("erp")); 150];
     items.push(with(&invoice, "destination", shop));
-    let (status, error) = distributor
-        .call(Method::POST, BULK_SUBMIT, json!({ "distributions": items }))
-        .await;
-    assert_eq!(
-        (status, &error["details"]["field"]),
-        (400, &json!("distributions[150].destination")),
-        "{error}"
-    );
+    let (status, error) = distributor.call(Method::POST, BULK_SUBMIT, json!({ "distributions": items })).await;
+    assert_eq!((status, &error["details"]["field"]), (400, &json!("distributions[150].destination")), "{error}");
     for parameter in ["event_types", "report_type", "subscription"] {
         let path = format!("/reporting/stream?{parameter}=x");
         assert_eq!(distributor.call(Method::GET, &path, Value::Null).await.0, 400, "{path}");
     }
     let audit = distributor.get("/distribution/audit").await;
-    assert_eq!(
-        audit["entries"].as_array().unwrap().len(),
-        1,
-        "only the registration: {audit}"
-    );
+    assert_eq!(audit["entries"].as_array().unwrap().len(), 1, "only the registration: {audit}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -105,88 +93,22 @@ async fn what_has_no_effect_is_accepted_with_a_warning() {
     let rule = |name: &str| json!({ "name": name, "conditions": { "events": ["never"] }, "actions": { "drop": true } });
     for (path, body, field, value, warning) in [
         (SUBMIT, &invoice, "destinations", json!([]), "destinations is empty"),
-        (
-            SUBMIT,
-            &invoice,
-            "destinations",
-            json!([{ "name": "shop", "method": "PUT" }]),
-            "destinations[0].method",
-        ),
-        (
-            SUBMIT,
-            &invoice,
-            "metadata.data_subjet",
-            json!("Rome"),
-            "metadata.data_subjet",
-        ),
+        (SUBMIT, &invoice, "destinations", json!([{ "name": "shop", "method": "PUT" }]), "destinations[0].method"),
+        (SUBMIT, &invoice, "metadata.data_subjet", json!("Rome"), "metadata.data_subjet"),
         (SUBMIT, &invoice, "options.max_retry", json!(1), "max_retries"),
         (SUBMIT, &named, "destination", json!("Rome"), "destination"),
         (REGISTER, &hook("a"), "configuration.header", json!({}), "headers"),
-        (
-            REGISTER,
-            &hook("b"),
-            "configuration.password",
-            json!("x"),
-            "it is for SFTP",
-        ),
-        (
-            REGISTER,
-            &hook("c"),
-            "configuration.events",
-            json!(["delivery.completed"]),
-            "delivery_completed",
-        ),
-        (
-            REGISTER,
-            &hook("d"),
-            "health_check_config",
-            json!({}),
-            "health_check_config",
-        ),
+        (REGISTER, &hook("b"), "configuration.password", json!("x"), "it is for SFTP"),
+        (REGISTER, &hook("c"), "configuration.events", json!(["delivery.completed"]), "delivery_completed"),
+        (REGISTER, &hook("d"), "health_check_config", json!({}), "health_check_config"),
         (RULES, &rule("a"), "rule_type", json!("filtering"), "rule_type"),
-        (
-            RULES,
-            &rule("b"),
-            "actions.priority",
-            json!("high"),
-            "the other actions",
-        ),
+        (RULES, &rule("b"), "actions.priority", json!("high"), "the other actions"),
         (SUBSCRIBE, &live, "subscriber_type", json!("team"), "subscriber_type"),
-        (
-            SUBSCRIBE,
-            &live,
-            "report_types",
-            json!(["RISK_REPORT"]),
-            "makes no RISK_REPORT",
-        ),
-        (
-            SUBSCRIBE,
-            &live,
-            "delivery_preferences.format_preferences",
-            json!(["CSV"]),
-            "format_preferences",
-        ),
-        (
-            SUBSCRIBE,
-            &live,
-            "delivery_preferences.notification_settings.EMAIL",
-            json!("a@shop.example"),
-            "EMAIL",
-        ),
-        (
-            SUBSCRIBE,
-            &daily,
-            "delivery_preferences.schedule",
-            json!("0 7 * * * *"),
-            "means seconds",
-        ),
-        (
-            SUBSCRIBE,
-            &daily,
-            "filters.events",
-            json!(["delivery_failed"]),
-            "filters.events",
-        ),
+        (SUBSCRIBE, &live, "report_types", json!(["RISK_REPORT"]), "makes no RISK_REPORT"),
+        (SUBSCRIBE, &live, "delivery_preferences.format_preferences", json!(["CSV"]), "format_preferences"),
+        (SUBSCRIBE, &live, "delivery_preferences.notification_settings.EMAIL", json!("a@shop.example"), "EMAIL"),
+        (SUBSCRIBE, &daily, "delivery_preferences.schedule", json!("0 7 * * * *"), "means seconds"),
+        (SUBSCRIBE, &daily, "filters.events", json!(["delivery_failed"]), "filters.events"),
     ] {
         let (status, response) = distributor.call(Method::POST, path, with(body, field, value)).await;
         let is_warned = response["warnings"].to_string().contains(warning);
@@ -210,28 +132,12 @@ async fn what_would_be_lost_or_misread_is_accepted_with_a_warning() {
     let rule = |name: &str, template: Value| json!({ "name": name, "actions": { "template": template } });
     let batch = |items: Value| json!({ "distributions": items, "options": { "parallel_execution": false } });
     let unwanted = with(&invoice(), "data_type", json!("unwanted"));
-    let mixed = with(
-        &batch(json!([invoice(), unwanted, invoice()])),
-        "options.idempotency_key",
-        json!("k"),
-    );
-    let scheduled = with(
-        &subscription(&receiver),
-        "delivery_preferences.schedule",
-        json!("*/90 * * * *"),
-    );
+    let mixed = with(&batch(json!([invoice(), unwanted, invoice()])), "options.idempotency_key", json!("k"));
+    let scheduled = with(&subscription(&receiver), "delivery_preferences.schedule", json!("*/90 * * * *"));
     let scheduled = with(&scheduled, "report_types", json!(["RISK_REPORT"]));
     for (path, body, warning) in [
-        (
-            REGISTER,
-            hook("a", json!({ "data.a": "x", "data.b": "x" })),
-            Some("share the target"),
-        ),
-        (
-            REGISTER,
-            hook("b", json!({ "data.a": "data.b", "data.b": "data.a" })),
-            Some("overwrites"),
-        ),
+        (REGISTER, hook("a", json!({ "data.a": "x", "data.b": "x" })), Some("share the target")),
+        (REGISTER, hook("b", json!({ "data.a": "data.b", "data.b": "data.a" })), Some("overwrites")),
         (REGISTER, hook("c", json!({ "data.a": "x", "data.b": "data.a" })), None),
         (SUBMIT, unwanted, Some("sent to nobody")),
         (BULK_SUBMIT, mixed.clone(), Some("1 of 3")),
@@ -254,9 +160,7 @@ async fn what_would_be_lost_or_misread_is_accepted_with_a_warning() {
 async fn an_offset_that_lost_its_plus_is_rejected_with_the_spelling_that_works() {
     let distributor = Distributor::start().await;
     let list = |day: &str| format!("/distribution/list?from_date={day}");
-    let (status, error) = distributor
-        .call(Method::GET, &list("2026-12-01+01:00"), Value::Null)
-        .await;
+    let (status, error) = distributor.call(Method::GET, &list("2026-12-01+01:00"), Value::Null).await;
     let encoded = "2026-12-01%2B01:00";
     assert!(status == 400 && error.to_string().contains(encoded), "{status} {error}");
     assert_eq!(distributor.call(Method::GET, &list(encoded), Value::Null).await.0, 200);
@@ -276,21 +180,11 @@ async fn the_owner_of_a_filter_sees_its_warnings_and_errors() {
     assert_eq!(distributor.call(Method::POST, SUBMIT, invoice).await.0, 202);
 
     let listed = distributor.get("/reporting/subscriptions/ops").await;
-    assert!(
-        listed[0]["warnings"].to_string().contains("plenty") && listed[0]["warned_at"].is_string(),
-        "{listed}"
-    );
+    assert!(listed[0]["warnings"].to_string().contains("plenty") && listed[0]["warned_at"].is_string(), "{listed}");
     let rules = distributor.get(RULES).await;
-    assert!(
-        rules["rules"][0]["warnings"]
-            .to_string()
-            .contains("cannot be evaluated"),
-        "{rules}"
-    );
+    assert!(rules["rules"][0]["warnings"].to_string().contains("cannot be evaluated"), "{rules}");
 
-    let erased = distributor
-        .call(Method::POST, "/distribution/erase", json!({ "data_subject": "anna" }))
-        .await;
+    let erased = distributor.call(Method::POST, "/distribution/erase", json!({ "data_subject": "anna" })).await;
     assert_eq!(erased.0, 200);
     let listed = distributor.get("/reporting/subscriptions/ops").await;
     assert_eq!(listed[0].get("warnings"), None, "they quote the payload");
@@ -308,10 +202,7 @@ async fn a_stored_rule_beyond_the_limits_fails_alone() {
     distributor.execute(&format!("UPDATE distribution_rules SET body = '{}'", rule(&deep)));
 
     let rules = distributor.get(RULES).await;
-    assert!(
-        rules["rules"][0]["warnings"].to_string().contains("not usable"),
-        "{rules}"
-    );
+    assert!(rules["rules"][0]["warnings"].to_string().contains("not usable"), "{rules}");
     let good = json!({ "name": "good", "actions": { "template": "changed" } });
     assert_eq!(distributor.call(Method::POST, RULES, good).await.0, 201);
     assert_eq!(distributor.call(Method::POST, SUBMIT, invoice()).await.0, 202);
@@ -329,9 +220,8 @@ async fn an_erase_that_fails_halfway_says_that_its_outcome_is_unknown() {
     let overflow = "CREATE INDEX obstacle ON distribution_jobs
         (abs(CASE WHEN id = '2000' AND data_subject IS NULL THEN -9223372036854775807 - 1 END))";
     distributor.execute(&format!("{rows}; {overflow}"));
-    let (status, error) = distributor
-        .call(Method::POST, "/distribution/erase", json!({ "data_subject": "anna" }))
-        .await;
+    let (status, error) =
+        distributor.call(Method::POST, "/distribution/erase", json!({ "data_subject": "anna" })).await;
     assert_eq!((status, &error["outcome"]), (503, &json!("unknown")), "{error}");
     assert!(error["message"].as_str().unwrap().starts_with("1000 "), "{error}");
 }

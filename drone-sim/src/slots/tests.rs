@@ -59,14 +59,7 @@ impl Store {
     fn set(&mut self, drone: Drone) {
         let (version, key) = (self.version(), keys::drone(&drone.id));
         let id = drone.id.clone();
-        self.drones.insert(
-            id,
-            Versioned {
-                value: drone,
-                version,
-                key,
-            },
-        );
+        self.drones.insert(id, Versioned { value: drone, version, key });
     }
 
     /// Applies a write, if it still finds the version that it expects.
@@ -83,8 +76,7 @@ impl Store {
                     return Outcome::Rejected;
                 }
                 let version = self.version();
-                self.boards
-                    .insert(change.key.clone(), (Some(version), change.to.clone()));
+                self.boards.insert(change.key.clone(), (Some(version), change.to.clone()));
             }
         }
         Outcome::Done
@@ -111,12 +103,7 @@ struct Process {
 
 impl Process {
     fn new(part: Part, slots: u32) -> Self {
-        Self {
-            slots: Slots::new(part.clone(), slots),
-            part,
-            fleet: Vec::new(),
-            phase: Phase::Read,
-        }
+        Self { slots: Slots::new(part.clone(), slots), part, fleet: Vec::new(), phase: Phase::Read }
     }
 }
 
@@ -206,10 +193,7 @@ impl World {
         match std::mem::replace(&mut process.phase, Phase::Read) {
             Phase::Read => {
                 let all = self.store.drones.values();
-                process.fleet = all
-                    .filter(|found| process.part.holds(&found.value.id))
-                    .cloned()
-                    .collect();
+                process.fleet = all.filter(|found| process.part.holds(&found.value.id)).cloned().collect();
                 process.slots.see(process.fleet.iter(), &self.zones, self.now);
                 Phase::ReadBoards
             }
@@ -221,10 +205,7 @@ impl World {
             Phase::LookUp(boards) => {
                 let mut since = BTreeMap::new();
                 for id in process.slots.strangers(&boards) {
-                    since.insert(
-                        id.clone(),
-                        self.store.drones.get(&id).and_then(|found| found.value.charge_since),
-                    );
+                    since.insert(id.clone(), self.store.drones.get(&id).and_then(|found| found.value.charge_since));
                 }
                 let gone = gone(&boards, &since);
                 Phase::Decide(boards, gone)
@@ -247,10 +228,7 @@ impl World {
             Phase::Write(places, tick, mut fleet) => {
                 let Some(found) = fleet.pop() else { return Phase::Read };
                 if let Some(to) = self.next(&found.value, &places, tick) {
-                    let write = Write::Drone {
-                        from: found.version.clone(),
-                        to: to.clone(),
-                    };
+                    let write = Write::Drone { from: found.version.clone(), to: to.clone() };
                     match self.send(write) {
                         Outcome::Done => {
                             self.charged += u32::from(to.battery > found.value.battery);
@@ -272,16 +250,9 @@ impl World {
             return None;
         }
         let place = places.get(&drone.id).filter(|place| place.is_of(drone, tick));
-        let placed = drone.placed(
-            place
-                .copied()
-                .filter(|_| chargers::stands_at_charger(drone, &self.zones)),
-        );
+        let placed = drone.placed(place.copied().filter(|_| chargers::stands_at_charger(drone, &self.zones)));
         let target = motion::target(drone, None, &self.zones);
-        let next = self
-            .flight
-            .step(&placed, target, &self.zones, 1.0, tick)
-            .unwrap_or(placed);
+        let next = self.flight.step(&placed, target, &self.zones, 1.0, tick).unwrap_or(placed);
         (next != *drone).then_some(next)
     }
 
@@ -320,10 +291,7 @@ impl World {
             ("charging", 2) => drone.take("d").ok(),
             ("charging", 3) => {
                 self.dormant.insert(drone.id.clone());
-                Some(Drone {
-                    freeze_until: Some(self.now + 0.8),
-                    ..drone.clone()
-                })
+                Some(Drone { freeze_until: Some(self.now + 0.8), ..drone.clone() })
             }
             ("charging", 4) => drone.retire().ok(),
             ("busy", _) => drone.release("d").ok(),

@@ -65,10 +65,7 @@ impl Fleet {
     /// Anywhere but in a no-fly zone.
     fn place(&mut self) -> Point {
         loop {
-            let place = Point::new(
-                self.random.random_range(41.80..41.98),
-                self.random.random_range(12.37..12.60),
-            );
+            let place = Point::new(self.random.random_range(41.80..41.98), self.random.random_range(12.37..12.60));
             if self.known.no_fly.zone_of(place).is_none() {
                 return place;
             }
@@ -76,10 +73,7 @@ impl Fleet {
     }
 
     fn run(&mut self) -> Run {
-        let mut run = Run {
-            least_pct: 100.0,
-            ..Run::default()
-        };
+        let mut run = Run { least_pct: 100.0, ..Run::default() };
         for tick in 0..TICKS {
             let now = f64::from(tick) * self.flight.tick_sec;
             let records = self.drones.iter().map(|(drone, _)| drone);
@@ -89,13 +83,7 @@ impl Fleet {
                 let (drone, mission) = self.decide(drone, mission, &mut run);
                 let place = places.get(&drone.id).copied();
                 let placed = drone.placed(place.filter(|_| chargers::stands_at_charger(&drone, &self.zones)));
-                let goal = mission.map(|mission| {
-                    if mission.is_loaded {
-                        mission.destination
-                    } else {
-                        mission.origin
-                    }
-                });
+                let goal = mission.map(|mission| if mission.is_loaded { mission.destination } else { mission.origin });
                 let target = motion::target(&placed, goal, &self.zones);
                 // Ticks are sometimes late.
                 let ticks = self.random.random_range(0.5..2.5);
@@ -122,10 +110,7 @@ impl Fleet {
                 (drone.release("d").unwrap(), None)
             }
             (DroneStatus::Busy, Some(mission)) if drone.pos == mission.origin => {
-                let loaded = Mission {
-                    is_loaded: true,
-                    ..mission
-                };
+                let loaded = Mission { is_loaded: true, ..mission };
                 (drone, Some(loaded))
             }
             // An order may be cancelled anywhere, even with the parcel on board.
@@ -140,11 +125,7 @@ impl Fleet {
             }
             // The drone is taken from its way or from its slot.
             (DroneStatus::Charging, _) if chance < 0.03 => {
-                let idle = Drone {
-                    status: DroneStatus::Idle,
-                    charge_at: None,
-                    ..drone
-                };
+                let idle = Drone { status: DroneStatus::Idle, charge_at: None, ..drone };
                 (idle.placed(None), None)
             }
             _ => (drone, mission),
@@ -155,11 +136,7 @@ impl Fleet {
         let (origin, destination) = (self.place(), self.place());
         let km = mission_km(drone.pos, origin, destination, &self.known);
         if chance < 0.5 && self.energy.feasible(drone.battery, km) {
-            let mission = Mission {
-                origin,
-                destination,
-                is_loaded: false,
-            };
+            let mission = Mission { origin, destination, is_loaded: false };
             return (drone.take("d").unwrap(), Some(mission));
         }
         if chance > 0.7 {
@@ -179,17 +156,11 @@ fn walled() -> ZonesConfig {
 }
 
 fn cities() -> impl Strategy<Value = ZonesConfig> {
-    prop_oneof![
-        (1..4_u32).prop_map(|side| ZonesConfig::rome(side, side).unwrap()),
-        Just(walled()),
-    ]
+    prop_oneof![(1..4_u32).prop_map(|side| ZonesConfig::rome(side, side).unwrap()), Just(walled()),]
 }
 
 fn models() -> impl Strategy<Value = Model> {
-    prop_oneof![
-        Just(Model::Fraction),
-        (0.2..2.0_f64).prop_map(|base_km_per_sec| Model::Cruise { base_km_per_sec }),
-    ]
+    prop_oneof![Just(Model::Fraction), (0.2..2.0_f64).prop_map(|base_km_per_sec| Model::Cruise { base_km_per_sec }),]
 }
 
 proptest! {
@@ -215,16 +186,10 @@ fn the_test_detects_empty_batteries_and_zone_violations() {
         charge_per_tick_pct: 1.0,
         charger_slots: 1,
     };
-    let energy = EnergyModel {
-        battery_per_km: 2.0,
-        safety_margin_pct: 1.0,
-    };
+    let energy = EnergyModel { battery_per_km: 2.0, safety_margin_pct: 1.0 };
     for zones in [ZonesConfig::rome(2, 2).unwrap(), walled()] {
         let run = Fleet::new(12, zones.clone(), flight(2.0), energy, 7).run();
-        assert!(
-            run.ran_out == 0 && run.inside == 0 && run.delivered > 50 && run.waited > 100,
-            "{run:?}"
-        );
+        assert!(run.ran_out == 0 && run.inside == 0 && run.delivered > 50 && run.waited > 100, "{run:?}");
         assert!(run.least_pct < 5.0, "somebody was near the limit: {run:?}");
         // Checks the test itself: a fleet that spends more energy than planned does run out.
         let run = Fleet::new(12, zones, flight(2.6), energy, 7).run();

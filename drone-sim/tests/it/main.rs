@@ -1,9 +1,6 @@
 //! The fleet as dispatchers and orders see it.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "the helpers of a test may panic as the test itself may"
-)]
+#![expect(clippy::unwrap_used, reason = "the helpers of a test may panic as the test itself may")]
 
 mod energy;
 mod fleet;

@@ -49,10 +49,7 @@ impl World {
             pool: u32::try_from(drones.len()).unwrap(),
             slots,
             simulators: (0..shards).map(|_| None).collect(),
-            now: Now {
-                steady_sec: 100.0,
-                unix_sec: 1_000_000.0,
-            },
+            now: Now { steady_sec: 100.0, unix_sec: 1_000_000.0 },
         };
         (0..world.simulators.len()).for_each(|index| world.launch(index));
         world
@@ -60,16 +57,11 @@ impl World {
 
     /// Starts or restarts a simulator.
     fn launch(&mut self, index: usize) {
-        let options = Options {
-            read_retries: 0,
-            ..Options::default()
-        };
+        let options = Options { read_retries: 0, ..Options::default() };
         let client = Kv::new(&self.kv.url, options).unwrap();
         let metrics = FleetMetrics::new(&Metrics::new("test"));
         let flight = Flight {
-            model: Model::Cruise {
-                base_km_per_sec: KM_PER_SEC,
-            },
+            model: Model::Cruise { base_km_per_sec: KM_PER_SEC },
             tick_sec: TICK_SEC,
             battery_per_km: 1.5,
             charge_per_tick_pct: 10.0,
@@ -138,32 +130,20 @@ impl World {
 fn sent(number: u32, km: f64) -> Drone {
     let charge = zones().zones[0].charge;
     let pos = Point::new(charge.lat + km / 111.2, charge.lon);
-    Drone::new(number, &zones())
-        .moved(pos, 50.0, false)
-        .charge(None)
-        .unwrap()
+    Drone::new(number, &zones()).moved(pos, 50.0, false).charge(None).unwrap()
 }
 
 #[tokio::test]
 async fn each_drone_is_simulated_by_exactly_one_shard() {
     // Only medium drones, so that all are equally fast.
-    let fleet: Vec<Drone> = (1..=14)
-        .map(|number| Drone {
-            id: format!("drone-{number}"),
-            ..sent(2, 5.0)
-        })
-        .collect();
+    let fleet: Vec<Drone> = (1..=14).map(|number| Drone { id: format!("drone-{number}"), ..sent(2, 5.0) }).collect();
     let mut world = World::start(&fleet, 3, 0).await;
     // A drone beyond the pool, and invalid records.
     for number in [99, 200] {
         let id = format!("drone-{number}");
         world.kv.set(&keys::drone(&id), &Drone { id, ..sent(2, 5.0) });
     }
-    for (key, value) in [
-        ("drone:", json!(1)),
-        ("drone:a", json!({"id": "a"})),
-        ("drone:x", json!("x")),
-    ] {
+    for (key, value) in [("drone:", json!(1)), ("drone:a", json!({"id": "a"})), ("drone:x", json!("x"))] {
         world.kv.set(key, &value);
     }
     world.tick().await;
@@ -173,10 +153,7 @@ async fn each_drone_is_simulated_by_exactly_one_shard() {
     assert_eq!(world.kv.count(Call::Scan) - scans, 3, "each reads its own in one call");
     for number in (1..=14).chain([99, 200]) {
         let flown_km = 5.0 - world.drone(number).pos.distance_km(zones().zones[0].charge);
-        assert!(
-            (flown_km - 2.0 * TICK_SEC * KM_PER_SEC).abs() < 1e-2,
-            "drone-{number}: {flown_km} km in two ticks"
-        );
+        assert!((flown_km - 2.0 * TICK_SEC * KM_PER_SEC).abs() < 1e-2, "drone-{number}: {flown_km} km in two ticks");
     }
     assert_eq!(world.kv.value("drone:x"), Some(json!("x")));
 
@@ -191,12 +168,7 @@ async fn each_drone_is_simulated_by_exactly_one_shard() {
     world.launch(1);
     let before = world.fleet();
     world.tick().await;
-    assert!(
-        before
-            .iter()
-            .zip(world.fleet())
-            .all(|(drone, after)| drone.pos != after.pos)
-    );
+    assert!(before.iter().zip(world.fleet()).all(|(drone, after)| drone.pos != after.pos));
 }
 
 #[tokio::test]
@@ -220,9 +192,7 @@ async fn simultaneous_arrivals_in_different_shards_share_the_slots() {
         // First all tick at the same time, then one by one. drone-1 to -3 belong to the first shard, -4 to -6
         // to others.
         for apart_km in [0.0, 0.05] {
-            let fleet: Vec<Drone> = (1..=6)
-                .map(|number| sent(number, apart_km * f64::from(number)))
-                .collect();
+            let fleet: Vec<Drone> = (1..=6).map(|number| sent(number, apart_km * f64::from(number))).collect();
             let mut world = World::start(&fleet, shards, slots).await;
             let mut left: Vec<String> = Vec::new();
             let mut charged: BTreeMap<String, f64> = BTreeMap::new();
@@ -246,14 +216,7 @@ async fn simultaneous_arrivals_in_different_shards_share_the_slots() {
                     break;
                 }
             }
-            let since = |id: &String| {
-                world
-                    .fleet()
-                    .into_iter()
-                    .find(|drone| drone.id == *id)
-                    .unwrap()
-                    .charge_since
-            };
+            let since = |id: &String| world.fleet().into_iter().find(|drone| drone.id == *id).unwrap().charge_since;
             let arrived: Vec<_> = left.iter().map(since).collect();
             assert_eq!(left.len(), 6, "{shards} shards, {slots} slots, {apart_km} km");
             if slots == 1 {
@@ -278,12 +241,7 @@ async fn a_required_charge_preempts_a_top_up_in_another_shard() {
     while world.charging(0) != ["drone-2"] {
         world.tick_in_turn(ticks, World::assert_slots_are_enough).await;
         ticks += 1;
-        assert!(
-            ticks < 8,
-            "{:?} {:?}",
-            world.fleet(),
-            world.kv.value("charger:41.935,12.4275")
-        );
+        assert!(ticks < 8, "{:?} {:?}", world.fleet(), world.kv.value("charger:41.935,12.4275"));
     }
     assert_eq!(world.drone(1).charge_queue, Some(1));
 }
@@ -294,11 +252,7 @@ async fn the_slot_of_a_dead_shards_drone_is_taken_over_when_it_is_lost() {
     while world.charging(0).is_empty() {
         world.tick_in_turn(0, World::assert_slots_are_enough).await;
     }
-    let (holder, waiting) = if world.charging(0) == ["drone-1"] {
-        (1, 2)
-    } else {
-        (2, 1)
-    };
+    let (holder, waiting) = if world.charging(0) == ["drone-1"] { (1, 2) } else { (2, 1) };
     let dead = holder as usize - 1;
     world.simulators[dead] = None;
     for _ in 0..20 {
@@ -306,16 +260,10 @@ async fn the_slot_of_a_dead_shards_drone_is_taken_over_when_it_is_lost() {
         assert_ne!(world.drone(waiting).charge_queue, Some(0), "the slot is still taken");
     }
     let silent = world.drone(holder);
-    world
-        .kv
-        .set(&keys::drone(&silent.id), &silent.lose(&silent.sign()).unwrap());
+    world.kv.set(&keys::drone(&silent.id), &silent.lose(&silent.sign()).unwrap());
     while world.drone(waiting).charge_queue != Some(0) {
         world.tick().await;
-        assert!(
-            world.now.steady_sec < 120.0,
-            "{:?}",
-            world.kv.value("charger:41.935,12.4275")
-        );
+        assert!(world.now.steady_sec < 120.0, "{:?}", world.kv.value("charger:41.935,12.4275"));
     }
     // The drone is back and waits for its turn.
     world.launch(dead);
@@ -337,18 +285,11 @@ async fn a_slot_of_unknown_outcome_is_not_relied_upon() {
         world.kv.fail_next(Call::Batch, 1, fault);
         world.now.steady_sec += TICK_SEC;
         world.now.unix_sec += TICK_SEC;
-        assert!(
-            first.tick(world.now).await.unwrap_err().is_outcome_unknown(),
-            "{fault:?}"
-        );
+        assert!(first.tick(world.now).await.unwrap_err().is_outcome_unknown(), "{fault:?}");
         for turn in 0..40 {
             world.tick_in_turn(turn, World::assert_slots_are_enough).await;
         }
-        assert!(
-            world.fleet().iter().all(|drone| drone.battery >= 100.0),
-            "{fault:?}: {:?}",
-            world.fleet()
-        );
+        assert!(world.fleet().iter().all(|drone| drone.battery >= 100.0), "{fault:?}: {:?}", world.fleet());
     }
 }
 
@@ -368,10 +309,7 @@ async fn a_drone_that_arrives_again_during_a_write_loses_its_queue_position() {
     });
     world.tick().await;
     let rearrived = world.drone(1);
-    assert_ne!(
-        rearrived.charge_since, before.charge_since,
-        "anybody may have taken its slot as gone"
-    );
+    assert_ne!(rearrived.charge_since, before.charge_since, "anybody may have taken its slot as gone");
     assert_ne!(rearrived.charge_queue, Some(0));
     while world.charging(0).is_empty() {
         world.tick().await;
@@ -386,12 +324,7 @@ async fn lists_of_slots_are_kept_only_where_slots_are_shared() {
         for _ in 0..4 {
             world.tick().await;
         }
-        let boards = world
-            .kv
-            .client()
-            .scan_all::<Value>(keys::CHARGER_PREFIX, 10)
-            .await
-            .unwrap();
+        let boards = world.kv.client().scan_all::<Value>(keys::CHARGER_PREFIX, 10).await.unwrap();
         assert_eq!(!boards.items.is_empty(), are_kept, "{shards} shards, {slots} slots");
         if !are_kept {
             continue;
@@ -423,12 +356,7 @@ async fn the_index_is_complete_for_any_registration_order() {
         let kv = FakeKv::start().await;
         let client = kv.client();
         for index in order {
-            assert_eq!(
-                fleet::register(&client, parts[index].numbers(), &zones())
-                    .await
-                    .unwrap(),
-                3
-            );
+            assert_eq!(fleet::register(&client, parts[index].numbers(), &zones()).await.unwrap(), 3);
         }
         assert_eq!(kv.record::<Vec<String>>(keys::DRONES_INDEX), Some(whole.clone()));
     }
@@ -443,11 +371,7 @@ async fn the_index_is_complete_for_any_registration_order() {
     for between in [Call::Batch, Call::Get, Call::Scan, Call::Cas] {
         let kv = FakeKv::start().await;
         let (first, second) = (part(1, 2, 9), part(2, 2, 9));
-        let others: Vec<Drone> = second
-            .numbers()
-            .iter()
-            .map(|number| Drone::new(*number, &grid))
-            .collect();
+        let others: Vec<Drone> = second.numbers().iter().map(|number| Drone::new(*number, &grid)).collect();
         kv.before_next(between, move |store| {
             for drone in &others {
                 store.set(&keys::drone(&drone.id), drone);
@@ -456,29 +380,16 @@ async fn the_index_is_complete_for_any_registration_order() {
             store.set(keys::DRONES_INDEX, &ids);
         });
         fleet::register(&kv.client(), first.numbers(), &grid).await.unwrap();
-        assert_eq!(
-            kv.record::<Vec<String>>(keys::DRONES_INDEX),
-            Some(whole.clone()),
-            "{between:?}"
-        );
+        assert_eq!(kv.record::<Vec<String>>(keys::DRONES_INDEX), Some(whole.clone()), "{between:?}");
     }
 }
 
 /// Stores Bern with two chargers, of one slot and of any number, and lets the simulators read it.
 async fn move_to_bern(world: &mut World) -> ZonesConfig {
-    let charger = |lon, slots| Charger {
-        name: None,
-        pos: Point::new(46.95, lon),
-        slots: Some(slots),
-    };
+    let charger = |lon, slots| Charger { name: None, pos: Point::new(46.95, lon), slots: Some(slots) };
     let bern = City {
         name: None,
-        bounds: Bounds {
-            lat_min: 46.9,
-            lat_max: 47.0,
-            lon_min: 7.35,
-            lon_max: 7.55,
-        },
+        bounds: Bounds { lat_min: 46.9, lat_max: 47.0, lon_min: 7.35, lon_max: 7.55 },
         area: vec![],
         chargers: vec![charger(7.40, 1), charger(7.50, 0)],
         no_fly: Default::default(),
@@ -493,10 +404,7 @@ async fn move_to_bern(world: &mut World) -> ZonesConfig {
 #[tokio::test]
 async fn simulated_drones_are_put_into_a_new_city_and_others_are_not() {
     let mut world = World::start(&[sent(1, 3.0), sent(2, 3.0)], 1, 0).await;
-    let other = Drone {
-        id: "mine".to_owned(),
-        ..Drone::new(1, &zones())
-    };
+    let other = Drone { id: "mine".to_owned(), ..Drone::new(1, &zones()) };
     world.kv.set("drone:mine", &other);
     let bern = move_to_bern(&mut world).await;
     let places: Vec<Point> = world.fleet().iter().map(|drone| drone.pos).collect();
@@ -524,9 +432,6 @@ async fn the_chargers_of_a_city_have_their_own_slots() {
             }
         }
         assert_eq!(most, [1, 3], "{shards} shards");
-        assert!(
-            world.fleet().iter().all(|drone| drone.battery >= 100.0),
-            "{shards} shards"
-        );
+        assert!(world.fleet().iter().all(|drone| drone.battery >= 100.0), "{shards} shards");
     }
 }

@@ -55,10 +55,7 @@ impl Control {
     /// # Errors
     /// There is no free port.
     pub async fn open() -> std::io::Result<Self> {
-        Ok(Self {
-            listener: open().await?,
-            password: format!("{:032x}", rand::random::<u128>()),
-        })
+        Ok(Self { listener: open().await?, password: format!("{:032x}", rand::random::<u128>()) })
     }
 
     /// Its URL with the password, for gateways alone.
@@ -81,9 +78,7 @@ impl Control {
             .route("/chaos", get(list))
             .route("/chaos/{service}/{action}", post(act))
             .with_state(Arc::new(switches.into()))
-            .layer(from_fn(move |request, next| {
-                admit(Arc::clone(&expected), request, next)
-            }));
+            .layer(from_fn(move |request, next| admit(Arc::clone(&expected), request, next)));
         serve_router(self.listener, router, Limits::default(), stop).await;
         Ok(())
     }
@@ -91,15 +86,9 @@ impl Control {
 
 /// Lets requests with the right password pass.
 async fn admit(expected: Arc<str>, request: Request, next: Next) -> Response {
-    let given = request
-        .headers()
-        .get(AUTHORIZATION)
-        .map_or(b"".as_slice(), HeaderValue::as_bytes);
+    let given = request.headers().get(AUTHORIZATION).map_or(b"".as_slice(), HeaderValue::as_bytes);
     // All bytes are compared, so that the time does not reveal how many were right.
-    let differing = given
-        .iter()
-        .zip(expected.as_bytes())
-        .fold(0, |all, (a, b)| all | (a ^ b));
+    let differing = given.iter().zip(expected.as_bytes()).fold(0, |all, (a, b)| all | (a ^ b));
     if given.len() == expected.len() && differing == 0 {
         next.run(request).await
     } else {
@@ -159,10 +148,7 @@ async fn act(
     let switch = switches.fixed.iter().find(|switch| switch.name == service);
     let switch = switch.ok_or_else(|| {
         let names: Vec<_> = switches.rows().into_iter().map(|row| row.name).collect();
-        ApiError::not_found(format!(
-            "service: got {service:?}; one of {} is expected",
-            names.join(", ")
-        ))
+        ApiError::not_found(format!("service: got {service:?}; one of {} is expected", names.join(", ")))
     })?;
     request(switch, &action, &row(switch).actions)?;
     Ok(Json(row(switch)))
@@ -171,9 +157,7 @@ async fn act(
 async fn act_on_fourth(growth: &Growth, action: &str) -> Result<Row, ApiError> {
     if let Some(goal) = Goal::named(action) {
         let begun = growth.request(goal).await;
-        return begun
-            .map(fourth_row)
-            .map_err(|error| ApiError::conflict(format!("{error:#}")));
+        return begun.map(fourth_row).map_err(|error| ApiError::conflict(format!("{error:#}")));
     }
     let absent = || ApiError::conflict(format!("{FOURTH_KVSTORE} does not exist; `join` creates it"));
     let fourth = growth.present().ok_or_else(absent)?;
@@ -184,10 +168,7 @@ async fn act_on_fourth(growth: &Growth, action: &str) -> Result<Row, ApiError> {
 /// Requests the action of this name. `expected` are the names for the error.
 fn request(switch: &Switch, action: &str, expected: &[&str]) -> Result<(), ApiError> {
     let action = Action::named(action).ok_or_else(|| {
-        ApiError::invalid(format!(
-            "action: got {action:?}; one of {} is expected",
-            expected.join(", ")
-        ))
+        ApiError::invalid(format!("action: got {action:?}; one of {} is expected", expected.join(", ")))
     })?;
     switch.request(action).map_err(|refused| match refused {
         ActionError::NotPossible { .. } => ApiError::invalid(refused.to_string()),
@@ -210,25 +191,17 @@ mod tests {
         assert_ne!(control.password, another.password, "another at every start");
         let switch = Switch::new(("drone-1".to_owned(), "drone"), None, DRONE_ACTIONS, None);
         let stop = Shutdown::new();
-        let switches = Switches {
-            fixed: vec![Arc::clone(&switch)],
-            growth: None,
-        };
+        let switches = Switches { fixed: vec![Arc::clone(&switch)], growth: None };
         let served = tokio::spawn(control.serve(switches, stop.clone()));
         let client = reqwest::Client::builder().no_proxy().build().unwrap();
         let pause = async |base: &str| {
-            let answer = client
-                .post(format!("{base}/chaos/drone-1/pause"))
-                .header("x-chaos", "1")
-                .send();
+            let answer = client.post(format!("{base}/chaos/drone-1/pause")).header("x-chaos", "1").send();
             answer.await.unwrap().status().as_u16()
         };
         let wrong = credentials.replace(|digit: char| digit.is_ascii_digit(), "f");
-        for base in [
-            format!("http://{address}"),
-            format!("http://{wrong}@{address}"),
-            format!("http://gateway@{address}"),
-        ] {
+        for base in
+            [format!("http://{address}"), format!("http://{wrong}@{address}"), format!("http://gateway@{address}")]
+        {
             assert_eq!(pause(&base).await, 401, "{base}");
             assert_eq!(client.get(format!("{base}/chaos")).send().await.unwrap().status(), 401);
         }

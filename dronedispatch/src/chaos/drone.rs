@@ -95,9 +95,7 @@ mod tests {
         let following = tokio::spawn(follow(Arc::clone(&switch), fake.client(), stop.clone()));
         switch.request(Action::Pause).unwrap();
         // Its record may come later.
-        kv.put("drone:drone-1", &json!({"id": "drone-1", "battery": 80}))
-            .await
-            .unwrap();
+        kv.put("drone:drone-1", &json!({"id": "drone-1", "battery": 80})).await.unwrap();
         is_frozen(&kv, true).await;
         switch.request(Action::Start).unwrap();
         is_frozen(&kv, false).await;

@@ -47,12 +47,7 @@ impl Fourth {
     /// A node that does not exist yet.
     #[must_use]
     pub fn new(config: kvstore::Config, data_dir: &Path, addr: SocketAddr) -> Self {
-        Self {
-            config,
-            marker: marker_in(data_dir),
-            addr,
-            life: None,
-        }
+        Self { config, marker: marker_in(data_dir), addr, life: None }
     }
 
     /// Its switch, while it exists.
@@ -100,10 +95,7 @@ impl Fourth {
         let switch = Switch::new(names, Some(self.addr), STORE_ACTIONS, Some(config.db_file.clone()));
         let start = Box::new(move |listener, stop| kvstore::run(config.clone(), listener, stop));
         let stop = Shutdown::new();
-        let (own, running) = (
-            Arc::clone(&switch),
-            Arc::clone(&switch).run(listener, start, stop.clone()),
-        );
+        let (own, running) = (Arc::clone(&switch), Arc::clone(&switch).run(listener, start, stop.clone()));
         let task = tokio::spawn(async move {
             if let Err(error) = running.await {
                 status::say_error(&format!("{FOURTH_KVSTORE}: {error:#}; `join` starts it again"));

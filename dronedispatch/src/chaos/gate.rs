@@ -94,10 +94,7 @@ async fn pump(
     loop {
         let read = from.read(&mut chunk).await?;
         // An error means that the service is gone, and then the connection is dropped anyway.
-        let now = passage
-            .wait_for(|passage| *passage != Passage::Held)
-            .await
-            .map(|now| *now);
+        let now = passage.wait_for(|passage| *passage != Passage::Held).await.map(|now| *now);
         if now.is_ok_and(|now| now == Passage::Slow) {
             sleep(SLOW_BY).await;
         }
@@ -153,10 +150,7 @@ mod tests {
         assert!(nothing.is_err(), "{heard:?}");
         set.send_replace(Passage::Slow);
         let begun = Instant::now();
-        timeout(Duration::from_secs(10), stream.read_exact(&mut heard))
-            .await
-            .unwrap()
-            .unwrap();
+        timeout(Duration::from_secs(10), stream.read_exact(&mut heard)).await.unwrap().unwrap();
         assert_eq!(&heard, b"held", "nothing was lost");
         say(&mut stream, b"slow").await;
         assert!(begun.elapsed() >= 2 * SLOW_BY, "{:?}", begun.elapsed());
@@ -164,10 +158,7 @@ mod tests {
         say(&mut stream, b"open").await;
         stop.stop();
         let ended = timeout(Duration::from_secs(10), stream.read(&mut heard)).await.unwrap();
-        assert!(
-            matches!(ended, Ok(0) | Err(_)),
-            "the connection ends with the gate: {ended:?}"
-        );
+        assert!(matches!(ended, Ok(0) | Err(_)), "the connection ends with the gate: {ended:?}");
     }
 
     #[tokio::test]
@@ -182,10 +173,7 @@ mod tests {
         };
         assert!(matches!(ends(stream).await, Ok(0) | Err(_)), "it was connected");
         let late = TcpStream::connect(addr).await.unwrap();
-        assert!(
-            matches!(ends(late).await, Ok(0) | Err(_)),
-            "it came when nobody got through"
-        );
+        assert!(matches!(ends(late).await, Ok(0) | Err(_)), "it came when nobody got through");
         set.send_replace(Passage::Open);
         say(&mut TcpStream::connect(addr).await.unwrap(), b"anew").await;
     }

@@ -57,14 +57,7 @@ pub enum Action {
 
 impl Action {
     /// All there are.
-    const ALL: [Self; 6] = [
-        Self::Stop,
-        Self::Start,
-        Self::Pause,
-        Self::Slow,
-        Self::Isolate,
-        Self::Wipe,
-    ];
+    const ALL: [Self; 6] = [Self::Stop, Self::Start, Self::Pause, Self::Slow, Self::Isolate, Self::Wipe];
 
     /// The action of this name.
     #[must_use]
@@ -201,8 +194,7 @@ impl Switch {
         // Requests to a slow gateway and its answers are already delayed. It makes several calls for each
         // request, and delaying those too would add up.
         let is_gentle = self.kind == "gateway" && inward == Passage::Slow;
-        self.outward
-            .send_replace(if is_gentle { Passage::Open } else { inward });
+        self.outward.send_replace(if is_gentle { Passage::Open } else { inward });
     }
 
     /// The current mode.
@@ -225,11 +217,7 @@ impl Switch {
     pub fn request(&self, action: Action) -> Result<(), ActionError> {
         if !self.actions.contains(&action) {
             let expected: Vec<_> = self.actions.iter().map(|action| action.name()).collect();
-            return Err(ActionError::NotPossible {
-                name: self.name.clone(),
-                action,
-                expected: expected.join(", "),
-            });
+            return Err(ActionError::NotPossible { name: self.name.clone(), action, expected: expected.join(", ") });
         }
         match action.mode() {
             None => self.wipe(),
@@ -365,13 +353,7 @@ mod tests {
 
     use super::*;
 
-    const ACTIONS: &[Action] = &[
-        Action::Stop,
-        Action::Start,
-        Action::Pause,
-        Action::Isolate,
-        Action::Wipe,
-    ];
+    const ACTIONS: &[Action] = &[Action::Stop, Action::Start, Action::Pause, Action::Isolate, Action::Wipe];
 
     /// Sends the number of its start to every client.
     async fn service(life: usize, listener: TcpListener, stop: Shutdown) -> anyhow::Result<()> {
@@ -469,10 +451,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let switch = Switch::new(("a".to_owned(), "gateway"), None, ACTIONS, None);
         let start = |_: TcpListener, _: Shutdown| -> Running { Box::pin(async { Ok(()) }) };
-        let error = switch
-            .run(listener, Box::new(start), Shutdown::new())
-            .await
-            .unwrap_err();
+        let error = switch.run(listener, Box::new(start), Shutdown::new()).await.unwrap_err();
         assert!(error.to_string().contains("unexpectedly"), "{error}");
     }
 }

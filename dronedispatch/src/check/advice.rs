@@ -138,10 +138,7 @@ impl Mistake {
         let mut earlier = history.iter().filter(|other| other.ended < wrong.began);
         if found.is_some() && writer(found).is_none() {
             Self::InventedValue
-        } else if earlier
-            .clone()
-            .any(|other| other.outcome == Outcome::Written && is_newer(other))
-        {
+        } else if earlier.clone().any(|other| other.outcome == Outcome::Written && is_newer(other)) {
             target.unwrap_or(Self::StaleRead)
         } else if earlier.any(|other| other.found().and_then(writer).is_some_and(is_newer)) {
             Self::NoWriteBack

@@ -96,9 +96,7 @@ impl Cluster {
     }
 
     pub(super) async fn restart_node(&self, node: NodeId) -> anyhow::Result<()> {
-        self.stop_node(node)
-            .await
-            .with_context(|| format!("node {node} did not stop"))?;
+        self.stop_node(node).await.with_context(|| format!("node {node} did not stop"))?;
         // Variables such as SECURE are meant for other installations, and must not change a verdict.
         let settings = kvstore::Config::command().mut_args(|arg| arg.env(None));
         let mut config = kvstore::Config::from_arg_matches(&settings.try_get_matches_from(["kvstore"])?)?;

@@ -68,12 +68,7 @@ impl Cut {
 
     pub(super) const fn new(passes: [usize; 3], rest: Fate) -> Self {
         let (last, down) = (Fate::Delivered, None);
-        Self {
-            passes,
-            last,
-            rest,
-            down,
-        }
+        Self { passes, last, rest, down }
     }
 
     /// The fate of a request that has `earlier` ones before it on its link.

@@ -58,14 +58,8 @@ pub(crate) struct Args {
 }
 
 fn find_schedule(name: &str) -> Result<(usize, Schedule), &'static str> {
-    let in_stage = |stage| {
-        Some((
-            stage,
-            of_stage(stage, MAX_DEPTH)
-                .into_iter()
-                .find(|schedule| schedule.name == name)?,
-        ))
-    };
+    let in_stage =
+        |stage| Some((stage, of_stage(stage, MAX_DEPTH).into_iter().find(|schedule| schedule.name == name)?));
     let found = (1..=STAGES.len()).find_map(in_stage);
     found.ok_or("expected the name that a failure has printed, such as partial-put:all-0-0")
 }
@@ -101,21 +95,14 @@ pub(crate) fn main(args: &Args) -> ExitCode {
             (report.verdict, report.error) = (Verdict::None, Some(format!("{error:#}")));
             screen::complain(&format!("no verdict: {error:#}"));
         }
-        Err(Stop::Failed {
-            stage,
-            mut failure,
-            is_repeatable,
-        }) => {
+        Err(Stop::Failed { stage, mut failure, is_repeatable }) => {
             let own = std::env::args_os().next().unwrap_or_default();
             let [own, command] = [&[own][..], &args.command].map(|words| {
                 let words = words.iter().map(|word| quoted(&word.to_string_lossy()).into_owned());
                 words.collect::<Vec<_>>().join(" ")
             });
-            let choice = if is_repeatable {
-                format!("--schedule {}", failure.schedule)
-            } else {
-                format!("--stage {stage}")
-            };
+            let choice =
+                if is_repeatable { format!("--schedule {}", failure.schedule) } else { format!("--stage {stage}") };
             failure.repeat = format!("{own} {NAME} {choice} -- {command}");
             let Failure { lesson, repeat, .. } = &*failure;
             let title = STAGES[stage - 1];
@@ -144,10 +131,7 @@ async fn run(args: &Args, report: &mut Report) -> Result<(), Stop> {
         let mut examiner = Examiner::new(Arc::clone(&cluster));
         if let Some((stage, schedule)) = &args.schedule {
             let runs = examiner.repeat(*stage, schedule).await?;
-            args.print(&format!(
-                "{} passed in all {runs} runs; that is no verdict on its stage",
-                schedule.name
-            ));
+            args.print(&format!("{} passed in all {runs} runs; that is no verdict on its stage", schedule.name));
             return Ok(());
         }
         for stage in 1..=args.stage.map_or(STAGES.len(), usize::from) {

@@ -162,11 +162,7 @@ impl Network {
             let network = Arc::clone(&self);
             let proxy = service_fn(move |request| Arc::clone(&network).forward(copy, node, request));
             // With `half_close`, hyper does not cancel a request whose sender has gone.
-            tokio::spawn(
-                http1::Builder::new()
-                    .half_close(true)
-                    .serve_connection(TokioIo::new(stream), proxy),
-            );
+            tokio::spawn(http1::Builder::new().half_close(true).serve_connection(TokioIo::new(stream), proxy));
         }
     }
 
@@ -178,10 +174,7 @@ impl Network {
         request: http::Request<Incoming>,
     ) -> io::Result<http::Response<Full<Bytes>>> {
         let (mut head, body) = request.into_parts();
-        let body = Limited::new(body, MAX_REQUEST_BYTES)
-            .collect()
-            .await
-            .map_err(io::Error::other)?;
+        let body = Limited::new(body, MAX_REQUEST_BYTES).collect().await.map_err(io::Error::other)?;
         for name in [CONNECTION, CONTENT_LENGTH, EXPECT, HOST, TRANSFER_ENCODING, UPGRADE] {
             head.headers.remove(name);
         }
@@ -206,9 +199,7 @@ impl Network {
             Fate::Lost => None,
             _ => self.deliver(&message, head.headers).await,
         };
-        message.reply = response
-            .as_ref()
-            .map(|response| (response.status(), response.body().clone()));
+        message.reply = response.as_ref().map(|response| (response.status(), response.body().clone()));
         let response = response.filter(|_| message.fate != Fate::ReplyLost);
         lock(&session).finish(message);
         Ok(response.ok_or(io::ErrorKind::ConnectionAborted)?.map(Full::new))
@@ -217,9 +208,7 @@ impl Network {
     /// A request of no running schedule gets a session of its own, which has no faults.
     fn session_of(&self, message: &Message) -> Arc<Mutex<Session>> {
         let (body, routes) = (String::from_utf8_lossy(&message.body), lock(&self.routes));
-        if let Some(route) = routes
-            .iter()
-            .find(|route| message.path.contains(&route.key) || body.contains(&route.key))
+        if let Some(route) = routes.iter().find(|route| message.path.contains(&route.key) || body.contains(&route.key))
         {
             lock(&route.session).has_seen_key = true;
             return Arc::clone(&route.session);
@@ -231,9 +220,7 @@ impl Network {
     async fn deliver(&self, message: &Message, headers: http::HeaderMap) -> Option<http::Response<Bytes>> {
         let url = || lock(&self.node_urls)[message.node.0].clone();
         let node_url = url()?;
-        let request = self
-            .client
-            .request(message.method.clone(), format!("{node_url}{}", message.path));
+        let request = self.client.request(message.method.clone(), format!("{node_url}{}", message.path));
         let reply = request.headers(headers).body(message.body.clone()).send().await.ok()?;
         let mut response = http::Response::new(());
         (*response.status_mut(), *response.headers_mut()) = (reply.status(), reply.headers().clone());

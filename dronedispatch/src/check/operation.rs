@@ -49,12 +49,10 @@ impl Call {
     pub(super) async fn send(self, client: &Client, url: &str, key: &str) -> Outcome {
         let request = match self {
             Self::Get => client.get(format!("{url}/kv/{key}")),
-            Self::Put(value) => client
-                .request(Method::PUT, format!("{url}/kv/{key}"))
-                .json(&json!({ "value": value })),
-            Self::Cas { old, new } => client
-                .post(format!("{url}/kv/cas"))
-                .json(&json!({ "key": key, "old": old, "new": new })),
+            Self::Put(value) => client.request(Method::PUT, format!("{url}/kv/{key}")).json(&json!({ "value": value })),
+            Self::Cas { old, new } => {
+                client.post(format!("{url}/kv/cas")).json(&json!({ "key": key, "old": old, "new": new }))
+            }
         };
         let response = async {
             let response = request.send().await?;
@@ -99,11 +97,7 @@ impl Call {
 
 /// The beginning of a text that the program or a node has sent.
 pub(super) fn one_line(text: &str) -> String {
-    visible_in_line(&to_chars(
-        &text.split_whitespace().collect::<Vec<_>>().join(" "),
-        QUOTED_CHARS,
-    ))
-    .into_owned()
+    visible_in_line(&to_chars(&text.split_whitespace().collect::<Vec<_>>().join(" "), QUOTED_CHARS)).into_owned()
 }
 
 impl Operation {
@@ -127,11 +121,9 @@ impl Operation {
             (Call::Get, found) => Op::Read(found?),
             (Call::Put(value), _) => Op::Write(Some(value)),
             (Call::Cas { old, .. }, Some(found)) => Op::CasMissed { expected: old, found },
-            (Call::Cas { old, new }, None) => Op::Cas {
-                expected: old,
-                new: Some(new),
-                swapped: self.is_known().then_some(true),
-            },
+            (Call::Cas { old, new }, None) => {
+                Op::Cas { expected: old, new: Some(new), swapped: self.is_known().then_some(true) }
+            }
         };
         let returned = if self.is_known() { self.ended as u64 } else { NEVER };
         Some(Entry::new(0, 0, self.began as u64, returned, op))

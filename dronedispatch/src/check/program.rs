@@ -113,13 +113,7 @@ impl Program {
                 kept.tail.drain(..excess);
             }
         });
-        Ok(Self {
-            addr,
-            leader,
-            watchdog,
-            output,
-            reader,
-        })
+        Ok(Self { addr, leader, watchdog, output, reader })
     }
 
     pub(super) fn exit_status(&mut self) -> Option<ExitStatus> {
@@ -136,9 +130,7 @@ impl Program {
         let text = String::from_utf8_lossy(tail.make_contiguous());
         let lines: Vec<&str> = text.lines().collect();
         let shown = lines[lines.len().saturating_sub(SHOWN_LINES)..].iter();
-        let shown: String = shown
-            .map(|line| format!("\n  {}", visible(&to_chars(line, SHOWN_CHARS))))
-            .collect();
+        let shown: String = shown.map(|line| format!("\n  {}", visible(&to_chars(line, SHOWN_CHARS)))).collect();
         match total_bytes {
             0 => format!("{subject} printed nothing."),
             _ => format!("{subject} printed {total_bytes} bytes, which end with:{shown}"),

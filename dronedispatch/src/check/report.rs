@@ -70,26 +70,15 @@ pub(super) fn judge(
         mistake = Mistake::behind(&operations[marked.unwrap_or(last)], operations, schedule.target);
         // The checker needs no write that has reported a mismatch, but the reader does.
         let found = operations[marked.unwrap_or(last)].found().flatten();
-        shown.extend(
-            operations
-                .iter()
-                .position(|other| found.is_some() && other.call.new_value() == found),
-        );
+        shown.extend(operations.iter().position(|other| found.is_some() && other.call.new_value() == found));
         summary = "No order of these operations explains their results. ✗ marks the first impossible one.".to_owned();
         (kind, failed_copy) = (Kind::WrongResult, None);
     } else if let Some((copy, how)) = ended {
-        shown = Vec::from_iter(
-            operations
-                .iter()
-                .position(|operation| operation.copy == copy && !operation.is_known()),
-        );
+        shown = Vec::from_iter(operations.iter().position(|operation| operation.copy == copy && !operation.is_known()));
         (kind, summary, mistake, marked, failed_copy) = (Kind::NoProgress, how, Mistake::Exit, None, Some(copy));
     } else if let Ending::NoProgress(cut) = run.ending {
         let is_unserved = |message: &&Message| {
-            let has_failed = message
-                .reply
-                .as_ref()
-                .is_none_or(|(status, _)| status.is_server_error());
+            let has_failed = message.reply.as_ref().is_none_or(|(status, _)| status.is_server_error());
             has_failed && message.fate == Fate::Delivered && trace.may_have_sent(last, message)
         };
         if let Some(message) = trace.messages().find(is_unserved) {
@@ -133,11 +122,7 @@ pub(super) fn judge(
 /// The starts, messages and ends of these operations, with the crashes and the other writes in between.
 fn events(trace: &Trace, shown: &[usize]) -> Vec<String> {
     let (mut lines, mut messages) = (Vec::new(), vec![0; trace.operations.len()]);
-    let end = shown
-        .iter()
-        .map(|&index| trace.operations[index].ended)
-        .max()
-        .unwrap_or(0);
+    let end = shown.iter().map(|&index| trace.operations[index].ended).max().unwrap_or(0);
     for (position, (at, event)) in trace.events.iter().enumerate() {
         let text = match event {
             Event::Began(index, cut) if shown.contains(index) => {
@@ -151,16 +136,13 @@ fn events(trace: &Trace, shown: &[usize]) -> Vec<String> {
             Event::Message(message) => {
                 let has_sent = |index: &usize| trace.may_have_sent(*index, message);
                 let is_write = message.method != Method::GET && message.reply.is_some();
-                let (index, remark) = match (
-                    shown.iter().copied().rfind(has_sent),
-                    (0..messages.len()).rfind(has_sent),
-                ) {
+                let (index, remark) = match (shown.iter().copied().rfind(has_sent), (0..messages.len()).rfind(has_sent))
+                {
                     (Some(index), _) => (index, String::new()),
                     // Without it, a node's value would change for no visible reason.
-                    (None, Some(index)) if is_write && !lines.is_empty() && position < end => (
-                        index,
-                        format!("  (for another operation: {})", trace.operations[index].call),
-                    ),
+                    (None, Some(index)) if is_write && !lines.is_empty() && position < end => {
+                        (index, format!("  (for another operation: {})", trace.operations[index].call))
+                    }
                     _ => continue,
                 };
                 messages[index] += 1;
@@ -184,29 +166,17 @@ impl fmt::Display for Message {
     /// `copy 1 → a  PUT /kv/key0007 3 → ok`
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let json = |body: &[u8]| serde_json::from_slice::<Value>(body).unwrap_or_default();
-        let (raw, short) = (
-            |body: &[u8]| one_line(&String::from_utf8_lossy(body)),
-            |value: &Value| one_line(&value.to_string()),
-        );
+        let (raw, short) =
+            (|body: &[u8]| one_line(&String::from_utf8_lossy(body)), |value: &Value| one_line(&value.to_string()));
         write!(f, "{} → {}  ", self.copy, self.node)?;
         let request = json(&self.body);
         match (request.get("value"), request.get("new"), request["key"].as_str()) {
             (Some(value), ..) => write!(f, "{} {} {}", self.method, one_line(&self.path), short(value)),
-            (_, Some(new), Some(key)) => write!(
-                f,
-                "CAS {} from {} to {}",
-                one_line(key),
-                short(&request["old"]),
-                short(new)
-            ),
+            (_, Some(new), Some(key)) => {
+                write!(f, "CAS {} from {} to {}", one_line(key), short(&request["old"]), short(new))
+            }
             _ if self.body.is_empty() => write!(f, "{} {}", self.method, one_line(&self.path)),
-            _ => write!(
-                f,
-                "{} {} with the body {}",
-                self.method,
-                one_line(&self.path),
-                raw(&self.body)
-            ),
+            _ => write!(f, "{} {} with the body {}", self.method, one_line(&self.path), raw(&self.body)),
         }?;
         let fault = match self.fate {
             Fate::Lost => return f.write_str("  LOST"),
@@ -231,20 +201,13 @@ impl fmt::Display for Message {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (heading, lines) in [
-            (&*self.summary, &self.operations),
-            ("Their messages and faults:", &self.events),
-        ] {
+        for (heading, lines) in [(&*self.summary, &self.operations), ("Their messages and faults:", &self.events)] {
             if !lines.is_empty() || heading == self.summary {
                 writeln!(f, "\n{heading}")?;
             }
             lines.iter().try_for_each(|line| writeln!(f, "  {line}"))?;
         }
         self.output.iter().try_for_each(|output| writeln!(f, "\n{output}"))?;
-        writeln!(
-            f,
-            "\n{}",
-            service::wrap::wrapped(&format!("Advice: {}", self.advice), ADVICE_COLUMNS)
-        )
+        writeln!(f, "\n{}", service::wrap::wrapped(&format!("Advice: {}", self.advice), ADVICE_COLUMNS))
     }
 }

@@ -63,16 +63,8 @@ pub(super) async fn run(
     is_exclusive: bool,
 ) -> anyhow::Result<Run> {
     let (routes, session) = (&cluster.network.routes, Arc::default());
-    let clients = Clients {
-        cluster: Arc::clone(cluster),
-        key: key.clone(),
-        session: Arc::clone(&session),
-    };
-    lock(routes).push(Route {
-        key,
-        is_exclusive,
-        session,
-    });
+    let clients = Clients { cluster: Arc::clone(cluster), key: key.clone(), session: Arc::clone(&session) };
+    lock(routes).push(Route { key, is_exclusive, session });
     let (mut running, mut ending) = (COPIES.map(|_| JoinSet::new()), Ending::Complete);
     for step in &schedule.steps {
         match clients.take_step(step, &mut running).await? {
@@ -94,11 +86,7 @@ pub(super) async fn run(
     lock(routes).retain(|route| route.key != clients.key);
     let mut session = lock(&clients.session);
     let (trace, has_seen_key) = (std::mem::take(&mut session.trace), session.has_seen_key);
-    Ok(Run {
-        trace,
-        ending,
-        has_seen_key,
-    })
+    Ok(Run { trace, ending, has_seen_key })
 }
 
 impl Clients {
@@ -109,17 +97,11 @@ impl Clients {
                 lock(&self.session).links[copy.0].set_cut(cut);
                 if cut.leaves_quorum() {
                     let has_succeeded = self.repeat_until_success(cut, &[(copy, request)], 1).await;
-                    return Ok(if has_succeeded {
-                        Ending::Complete
-                    } else {
-                        Ending::Inconclusive
-                    });
+                    return Ok(if has_succeeded { Ending::Complete } else { Ending::Inconclusive });
                 }
                 let operation = running[copy.0].spawn(self.clone().operate(copy, request, cut).map(drop));
-                self.wait(RESPONSE_TIMEOUT, |session| {
-                    operation.is_finished() || session.links[copy.0].is_stopped()
-                })
-                .await;
+                self.wait(RESPONSE_TIMEOUT, |session| operation.is_finished() || session.links[copy.0].is_stopped())
+                    .await;
                 self.wait(QUIET_TIMEOUT, |session| session.is_quiet_for(QUIET)).await;
             }
             Step::Release(copy) => {
@@ -149,10 +131,7 @@ impl Clients {
                 Request::Get => Call::Get,
                 Request::Put => Call::Put(new),
                 Request::Cas(old) => Call::Cas { old, new },
-                Request::CasOnLatest => Call::Cas {
-                    old: trace.latest_value(),
-                    new,
-                },
+                Request::CasOnLatest => Call::Cas { old: trace.latest_value(), new },
             };
             (trace.begin(copy, call, cut), call)
         };
@@ -175,11 +154,7 @@ impl Clients {
             session.links[copy.0].set_cut(cut);
         }
         // One timeout may be the fault of a busy machine.
-        if self.repeat_until_success(cut, operations, 2).await {
-            Ending::Complete
-        } else {
-            Ending::NoProgress(cut)
-        }
+        if self.repeat_until_success(cut, operations, 2).await { Ending::Complete } else { Ending::NoProgress(cut) }
     }
 
     /// Requires an unbroken series, so that a program cannot succeed by choosing its nodes at random.
@@ -215,8 +190,7 @@ impl Clients {
         }
         lock(&self.session).random = has_faults.then_some(random);
         let half = RACERS * OPERATIONS_PER_RACER / 2;
-        self.wait(RESPONSE_TIMEOUT, |session| session.trace.operations.len() > half)
-            .await;
+        self.wait(RESPONSE_TIMEOUT, |session| session.trace.operations.len() > half).await;
     }
 
     fn record_fault(&self, text: String) {

@@ -76,30 +76,14 @@ const SETUP: Step = Send(SECOND, Put, Cut::NONE);
 
 /// Gets and puts without faults. Each copy overwrites the other one's value, also after it has written less often.
 fn without_faults() -> Schedule {
-    let turn = |own, other| {
-        [
-            (own, Put),
-            (own, Put),
-            (other, Get),
-            (other, Put),
-            (own, Get),
-            (other, Get),
-        ]
-    };
+    let turn = |own, other| [(own, Put), (own, Put), (other, Get), (other, Put), (own, Get), (other, Get)];
     let operations = [&[(FIRST, Get)][..], &turn(FIRST, SECOND), &turn(SECOND, FIRST)].concat();
-    Schedule::new(
-        "no-faults",
-        Some(Mistake::NotShared),
-        &[&[Progress(Cut::NONE, operations)]],
-    )
+    Schedule::new("no-faults", Some(Mistake::NotShared), &[&[Progress(Cut::NONE, operations)]])
 }
 
 /// Shows that the program still works after the faults of other schedules.
 pub(super) fn recovery() -> Schedule {
-    let steps = [Progress(
-        Cut::NONE,
-        vec![(FIRST, Get), (SECOND, Put), (FIRST, Put), (SECOND, Get)],
-    )];
+    let steps = [Progress(Cut::NONE, vec![(FIRST, Get), (SECOND, Put), (FIRST, Put), (SECOND, Get)])];
     Schedule::new("recovery", Some(Mistake::Stuck), &[&steps])
 }
 
@@ -128,11 +112,7 @@ fn reads(depth: usize) -> Vec<Schedule> {
     }));
     let partial_put = |passes| [SETUP, Send(FIRST, Put, Cut::new(passes, Fate::Lost))];
     for passes in cuts(depth) {
-        all.push(Schedule::new(
-            named("partial-put", passes),
-            None,
-            &[&partial_put(passes), &gets()],
-        ));
+        all.push(Schedule::new(named("partial-put", passes), None, &[&partial_put(passes), &gets()]));
     }
     for (node, count) in nodes_and_counts(depth) {
         let passes = apart(node, ALL, count);
@@ -140,11 +120,7 @@ fn reads(depth: usize) -> Vec<Schedule> {
         for reads in if count > 1 { vec![1, count] } else { vec![1] } {
             let first = Send(SECOND, Get, Cut::new(apart(node.next(), 0, reads), Fate::Lost));
             let name = format!("{}:{reads}", named("partial-get", passes));
-            all.push(Schedule::new(
-                name,
-                None,
-                &[&partial_put(passes), &[first, Send(SECOND, Get, without(node))]],
-            ));
+            all.push(Schedule::new(name, None, &[&partial_put(passes), &[first, Send(SECOND, Get, without(node))]]));
         }
         // The second put cannot see the first one, and may choose the same version. The name of its copy does not prevent that.
         for (kind, copy) in [("two-puts", SECOND), ("next-put", FIRST)] {
@@ -157,10 +133,7 @@ fn reads(depth: usize) -> Vec<Schedule> {
     for (kind, request) in [("late-get", Get), ("late-put", Put)] {
         for (node, count) in nodes_and_counts(depth) {
             let (passes, missed) = (apart(node, count, ALL), node.next());
-            let old = [
-                Send(SECOND, Put, without(node)),
-                Send(FIRST, request, Cut::new(passes, Fate::Held)),
-            ];
+            let old = [Send(SECOND, Put, without(node)), Send(FIRST, request, Cut::new(passes, Fate::Held))];
             let gets = [missed.next(), node].map(|node| Send(SECOND, Get, without(node)));
             let parts: [&[Step]; 3] = [&old, &[Send(SECOND, Put, without(missed)), Release(FIRST)], &gets];
             all.push(Schedule::new(named(kind, passes), Some(Mistake::Overwrite), &parts));
@@ -170,24 +143,10 @@ fn reads(depth: usize) -> Vec<Schedule> {
     // this also works if a program asks its nodes one after the other.
     for (node, count) in nodes_and_counts(depth).filter(|&(_, count)| count > 0) {
         let (old, missed) = (Cut::new(apart(node, count, ALL), Fate::Held), node.next().next());
-        let puts = [
-            Send(FIRST, Put, old),
-            Send(
-                SECOND,
-                Put,
-                Cut {
-                    down: Some(missed),
-                    ..old
-                },
-            ),
-        ];
+        let puts = [Send(FIRST, Put, old), Send(SECOND, Put, Cut { down: Some(missed), ..old })];
         let gets = [node.next(), node].map(|node| Send(SECOND, Get, without(node)));
         let parts: [&[Step]; 4] = [&[SETUP], &puts, &COPIES.map(Release), &gets];
-        all.push(Schedule::new(
-            named("crossed-puts", old.passes),
-            Some(Mistake::IgnoredRejection),
-            &parts,
-        ));
+        all.push(Schedule::new(named("crossed-puts", old.passes), Some(Mistake::IgnoredRejection), &parts));
     }
     all
 }
@@ -197,14 +156,8 @@ fn races(depth: usize) -> Vec<Schedule> {
     let swaps = [(FIRST, Cas(None)), (SECOND, CasOnLatest), (FIRST, Cas(Some(1)))];
     let mixed = [&swaps[..], &[(SECOND, Put), (FIRST, CasOnLatest), (SECOND, Get)]].concat();
     let mut all = vec![
-        Schedule::new(
-            "cas",
-            Some(Mistake::Comparison),
-            &[&[Progress(Cut::NONE, mixed.clone())]],
-        ),
-        in_turn("cas-node-down", target, |node| {
-            vec![Progress(without(node), mixed.clone())]
-        }),
+        Schedule::new("cas", Some(Mistake::Comparison), &[&[Progress(Cut::NONE, mixed.clone())]]),
+        in_turn("cas-node-down", target, |node| vec![Progress(without(node), mixed.clone())]),
     ];
     // Two writes stop at every pair of messages, and then finish one after the other.
     let pairs = [
@@ -224,27 +177,16 @@ fn races(depth: usize) -> Vec<Schedule> {
         // The CAS fails halfway, but may have taken effect.
         let passes = apart(node, ALL, count);
         let cas = Send(FIRST, Cas(Some(1)), Cut::new(passes, Fate::Lost));
-        all.push(Schedule::new(
-            named("partial-cas", passes),
-            target,
-            &[&[SETUP, cas], &gets()],
-        ));
+        all.push(Schedule::new(named("partial-cas", passes), target, &[&[SETUP, cas], &gets()]));
     }
     let [a, b, c] = NODES;
     for passes in cuts(depth).filter(|passes| is_in_step(*passes)) {
         let slow = Send(FIRST, Cas(Some(1)), Cut::new(passes, Fate::Held));
         let rival = [Send(SECOND, Cas(Some(1)), without(c)), Send(SECOND, Get, without(a))];
         let end = [Release(FIRST), Send(SECOND, Get, without(b))];
-        all.push(Schedule::new(
-            named("slow-cas", passes),
-            target,
-            &[&[SETUP, slow], &rival, &end],
-        ));
+        all.push(Schedule::new(named("slow-cas", passes), target, &[&[SETUP, slow], &rival, &end]));
     }
-    all.extend((1..=6).map(|seed| Schedule {
-        target,
-        ..random("race", seed, false, &[])
-    }));
+    all.extend((1..=6).map(|seed| Schedule { target, ..random("race", seed, false, &[]) }));
     all
 }
 
@@ -252,10 +194,7 @@ fn delays(depth: usize) -> Vec<Schedule> {
     let mut all = vec![in_turn("node-silent", None, |node| {
         // A program may wait for its timeout in every round, so these are few.
         let write = if node.0 == 1 { CasOnLatest } else { Put };
-        vec![Progress(
-            Cut::new(apart(node, 0, ALL), Fate::Held),
-            vec![(FIRST, write), (SECOND, Get)],
-        )]
+        vec![Progress(Cut::new(apart(node, 0, ALL), Fate::Held), vec![(FIRST, write), (SECOND, Get)])]
     })];
     // A write takes effect without its sender's knowledge, and is read and overwritten before it can be retried.
     for (kind, write) in [("retried-put", Put), ("retried-cas", Cas(Some(1)))] {
@@ -263,20 +202,9 @@ fn delays(depth: usize) -> Vec<Schedule> {
             let alone = NODES.map(|node| (apart(node, count, count - 1), node.next()));
             for (passes, missed) in alone.into_iter().chain([([count; 3], NODES[0])]) {
                 let cut = Cut::new(passes, Fate::Held);
-                let write = Send(
-                    FIRST,
-                    write,
-                    Cut {
-                        last: Fate::ReplyLost,
-                        ..cut
-                    },
-                );
+                let write = Send(FIRST, write, Cut { last: Fate::ReplyLost, ..cut });
                 let others = [Get, Put].map(|request| Send(SECOND, request, without(missed)));
-                let parts: [&[Step]; 3] = [
-                    &[SETUP, write],
-                    &others,
-                    &[Release(FIRST), Send(SECOND, Get, Cut::NONE)],
-                ];
+                let parts: [&[Step]; 3] = [&[SETUP, write], &others, &[Release(FIRST), Send(SECOND, Get, Cut::NONE)]];
                 all.push(Schedule::new(named(kind, passes), Some(Mistake::Retry), &parts));
             }
         }
@@ -286,33 +214,18 @@ fn delays(depth: usize) -> Vec<Schedule> {
 }
 
 fn crashes(depth: usize) -> Vec<Schedule> {
-    let recovered = [
-        Release(FIRST),
-        Progress(Cut::NONE, vec![(FIRST, Get), (SECOND, Put), (FIRST, CasOnLatest)]),
-    ];
+    let recovered = [Release(FIRST), Progress(Cut::NONE, vec![(FIRST, Get), (SECOND, Put), (FIRST, CasOnLatest)])];
     let mut all = Vec::new();
     // The restarted copy cannot see its own unfinished write, whose other requests arrive later.
     for count in 1..depth {
         let node = NODES[count % NODES.len()];
         let passes = apart(node, ALL, count);
-        let writes = [
-            Send(FIRST, Put, Cut::new(passes, Fate::Held)),
-            Crash(FIRST),
-            Send(FIRST, Put, without(node)),
-        ];
+        let writes = [Send(FIRST, Put, Cut::new(passes, Fate::Held)), Crash(FIRST), Send(FIRST, Put, without(node))];
         let parts: [&[Step]; 5] = [&[SETUP], &writes, &[Release(FIRST)], &gets(), &recovered];
-        all.push(Schedule::new(
-            named("crashed-put", passes),
-            Some(Mistake::Order),
-            &parts,
-        ));
+        all.push(Schedule::new(named("crashed-put", passes), Some(Mistake::Order), &parts));
     }
     for node in NODES {
-        let faults = [
-            &[Restart(node), Crash(COPIES[node.0 % 2]), Release(SECOND)][..],
-            &recovered,
-        ]
-        .concat();
+        let faults = [&[Restart(node), Crash(COPIES[node.0 % 2]), Release(SECOND)][..], &recovered].concat();
         all.push(random("crash", node.0 as u64 + 1, true, &faults));
     }
     all
@@ -324,11 +237,7 @@ fn in_turn(name: &str, target: Option<Mistake>, steps: impl Fn(NodeId) -> Vec<St
 
 fn random(kind: &str, seed: u64, has_faults: bool, meanwhile: &[Step]) -> Schedule {
     let end = [Release(FIRST), Release(SECOND), Send(SECOND, Get, Cut::NONE)];
-    Schedule::new(
-        format!("{kind}:{seed}"),
-        None,
-        &[&[Race { seed, has_faults }], meanwhile, &end],
-    )
+    Schedule::new(format!("{kind}:{seed}"), None, &[&[Race { seed, has_faults }], meanwhile, &end])
 }
 
 /// Gets that miss each node in turn. Wherever a new value is, a get that sees it is followed by one that misses that node.
@@ -363,12 +272,6 @@ fn is_in_step(passes: [usize; 3]) -> bool {
 }
 
 fn named<const N: usize>(kind: &str, passes: [usize; N]) -> String {
-    let counts = passes.map(|count| {
-        if count == ALL {
-            "all".to_owned()
-        } else {
-            count.to_string()
-        }
-    });
+    let counts = passes.map(|count| if count == ALL { "all".to_owned() } else { count.to_string() });
     format!("{kind}:{}", counts.join("-"))
 }

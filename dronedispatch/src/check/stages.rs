@@ -65,17 +65,9 @@ impl Passed {
 impl fmt::Display for Passed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (title, sec) = (STAGES[self.stage - 1], self.duration_ms as f64 / 1e3);
-        write!(
-            f,
-            "stage {} passed: {title} ({} operations, {sec:.1} s",
-            self.stage, self.operations
-        )?;
+        write!(f, "stage {} passed: {title} ({} operations, {sec:.1} s", self.stage, self.operations)?;
         if self.inconclusive > 0 {
-            write!(
-                f,
-                "; {} of {} schedules inconclusive",
-                self.inconclusive, self.schedules
-            )?;
+            write!(f, "; {} of {} schedules inconclusive", self.inconclusive, self.schedules)?;
         }
         f.write_str(")")
     }
@@ -95,14 +87,7 @@ pub(super) struct Examiner {
 
 impl Examiner {
     pub(super) fn new(cluster: Arc<Cluster>) -> Self {
-        Self {
-            cluster,
-            stage: 1,
-            keys: Cell::new(0),
-            depth: MIN_DEPTH,
-            concurrency: 1,
-            is_repeating: false,
-        }
+        Self { cluster, stage: 1, keys: Cell::new(0), depth: MIN_DEPTH, concurrency: 1, is_repeating: false }
     }
 
     pub(super) async fn run_stage(&mut self, stage: usize) -> Result<Passed, Stop> {
@@ -111,9 +96,7 @@ impl Examiner {
         let too_slow = |_| {
             anyhow!("stage {stage} has not ended within {STAGE_TIMEOUT:?}; shorten the program's timeouts and pauses")
         };
-        timeout(STAGE_TIMEOUT, self.run_schedules(&mut passed))
-            .await
-            .map_err(too_slow)??;
+        timeout(STAGE_TIMEOUT, self.run_schedules(&mut passed)).await.map_err(too_slow)??;
         passed.duration_ms = began.elapsed().as_millis();
         Ok(passed)
     }
@@ -152,9 +135,7 @@ impl Examiner {
     async fn run_side_by_side(&self, schedules: &[Schedule], passed: &mut Passed) -> Result<(), Stop> {
         let has_enough = Cell::new(false);
         let waiting = stream::iter(schedules.iter().take_while(|_| !has_enough.get()));
-        let mut runs = waiting
-            .map(|schedule| self.run(schedule))
-            .buffer_unordered(self.concurrency);
+        let mut runs = waiting.map(|schedule| self.run(schedule)).buffer_unordered(self.concurrency);
         while let Some(run) = runs.next().await.transpose()? {
             passed.count(&run);
             has_enough.set(passed.inconclusive > MAX_INCONCLUSIVE);
@@ -198,16 +179,10 @@ impl Examiner {
         let Some(mut failure) = judge(schedule, &run, ended, self.is_repeating)? else {
             return Ok(run);
         };
-        let copies = COPIES
-            .into_iter()
-            .filter(|copy| self.is_repeating || failure.failed_copy == Some(*copy));
+        let copies = COPIES.into_iter().filter(|copy| self.is_repeating || failure.failed_copy == Some(*copy));
         failure.output = copies.filter_map(|copy| self.cluster.output(copy)).collect();
         let is_own_fault = failure.kind == Kind::WrongResult || !has_ended;
         let is_repeatable = is_own_fault && schedule.name != schedules::recovery().name;
-        Err(Stop::Failed {
-            stage: self.stage,
-            failure: Box::new(failure),
-            is_repeatable,
-        })
+        Err(Stop::Failed { stage: self.stage, failure: Box::new(failure), is_repeatable })
     }
 }

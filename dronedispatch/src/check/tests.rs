@@ -25,23 +25,9 @@ fn failure_of(operations: &[(Call, Outcome)]) -> Option<Failure> {
         let index = trace.begin(FIRST, *call, Cut::NONE);
         trace.end(index, outcome.clone());
     }
-    let run = Run {
-        trace,
-        ending: Ending::Complete,
-        has_seen_key: true,
-    };
+    let run = Run { trace, ending: Ending::Complete, has_seen_key: true };
     let (name, steps) = (String::new(), Vec::new());
-    judge(
-        &Schedule {
-            name,
-            steps,
-            target: None,
-        },
-        &run,
-        None,
-        false,
-    )
-    .unwrap()
+    judge(&Schedule { name, steps, target: None }, &run, None, false).unwrap()
 }
 
 #[test]
@@ -75,15 +61,7 @@ fn a_number_may_have_a_fraction_but_no_other_type() {
     let is_right =
         |value| failure_of(&[(Call::Put(1), Outcome::Written), (Call::Get, Outcome::Found(value))]).is_none();
     assert!(is_right(json!(1)) && is_right(json!(1.0)));
-    for value in [
-        json!("1"),
-        json!(1.5),
-        json!(-1),
-        json!(0),
-        json!([1]),
-        json!(true),
-        json!(4_294_967_297_u64),
-    ] {
+    for value in [json!("1"), json!(1.5), json!(-1), json!(0), json!([1]), json!(true), json!(4_294_967_297_u64)] {
         assert!(!is_right(value.clone()), "{value}");
     }
 }
@@ -92,12 +70,8 @@ fn a_number_may_have_a_fraction_but_no_other_type() {
 fn an_unknown_write_may_take_effect_at_any_later_time() {
     let unknown = Outcome::Unknown(String::new());
     for write in [Call::Put(2), CAS] {
-        let history = [
-            (Call::Put(1), Outcome::Written),
-            (write, unknown.clone()),
-            (Call::Get, found(1)),
-            (Call::Get, found(2)),
-        ];
+        let history =
+            [(Call::Put(1), Outcome::Written), (write, unknown.clone()), (Call::Get, found(1)), (Call::Get, found(2))];
         assert!(failure_of(&history).is_none(), "{write}");
     }
 }
@@ -125,43 +99,22 @@ fn a_wrong_history_names_its_lesson() {
 #[test]
 fn a_name_selects_the_same_steps_at_every_depth() {
     let stages = |depth| (1..=STAGES.len()).flat_map(move |stage| of_stage(stage, depth));
-    let steps: HashMap<_, _> = stages(MAX_DEPTH)
-        .map(|schedule| (schedule.name, format!("{:?}", schedule.steps)))
-        .collect();
+    let steps: HashMap<_, _> =
+        stages(MAX_DEPTH).map(|schedule| (schedule.name, format!("{:?}", schedule.steps))).collect();
     assert_eq!(steps.len(), stages(MAX_DEPTH).count());
     for schedule in (MIN_DEPTH..MAX_DEPTH).flat_map(stages) {
-        assert_eq!(
-            steps[&schedule.name],
-            format!("{:?}", schedule.steps),
-            "{}",
-            schedule.name
-        );
+        assert_eq!(steps[&schedule.name], format!("{:?}", schedule.steps), "{}", schedule.name);
         assert_eq!(operator_tools::internal::quoted(&schedule.name), schedule.name);
     }
 }
 
 #[test]
 fn a_cut_counts_each_link_separately() {
-    let cut = Cut {
-        passes: [2, 0, ALL],
-        last: Fate::ReplyLost,
-        rest: Fate::Held,
-        down: None,
-    };
+    let cut = Cut { passes: [2, 0, ALL], last: Fate::ReplyLost, rest: Fate::Held, down: None };
     let fates = NODES.map(|node| [0, 1, 2].map(|earlier| cut.fate(node, earlier)));
-    assert_eq!(
-        fates,
-        [
-            [Fate::Delivered, Fate::ReplyLost, Fate::Held],
-            [Fate::Held; 3],
-            [Fate::Delivered; 3]
-        ]
-    );
+    assert_eq!(fates, [[Fate::Delivered, Fate::ReplyLost, Fate::Held], [Fate::Held; 3], [Fate::Delivered; 3]]);
     let text = "requests to a are delayed, except the first 2; requests to b are delayed";
     assert_eq!(cut.describe().unwrap(), text);
-    assert_eq!(
-        Cut::new([0; 3], Fate::Lost).describe().unwrap(),
-        "requests to all nodes are lost"
-    );
+    assert_eq!(Cut::new([0; 3], Fate::Lost).describe().unwrap(), "requests to all nodes are lost");
     assert_eq!(Cut::NONE.describe(), None);
 }

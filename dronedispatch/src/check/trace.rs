@@ -49,11 +49,7 @@ pub(super) struct Trace {
 impl Default for Trace {
     fn default() -> Self {
         let (began, operations, events) = (Instant::now(), Vec::new(), Vec::new());
-        Self {
-            began,
-            operations,
-            events,
-        }
+        Self { began, operations, events }
     }
 }
 
@@ -75,13 +71,7 @@ impl Trace {
     pub(super) fn begin(&mut self, copy: CopyId, call: Call, cut: Cut) -> usize {
         let (index, began, ended) = (self.operations.len(), self.events.len(), usize::MAX);
         let outcome = Outcome::Unknown("no response yet".to_owned());
-        self.operations.push(Operation {
-            copy,
-            call,
-            outcome,
-            began,
-            ended,
-        });
+        self.operations.push(Operation { copy, call, outcome, began, ended });
         self.record(Event::Began(index, cut));
         index
     }
@@ -93,10 +83,7 @@ impl Trace {
     }
 
     pub(super) fn next_value(&self) -> u32 {
-        let values = self
-            .operations
-            .iter()
-            .filter_map(|operation| operation.call.new_value());
+        let values = self.operations.iter().filter_map(|operation| operation.call.new_value());
         values.max().unwrap_or(0) + 1
     }
 

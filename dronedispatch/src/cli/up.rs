@@ -57,13 +57,7 @@ pub struct UpArgs {
     pub gateways: usize,
 
     /// Use RabbitMQ instead of the in-process bus: comma-separated URLs, amqp://host:port/vhost
-    #[arg(
-        long,
-        env = "RABBIT_URL",
-        value_name = "URL",
-        hide_env_values = true,
-        help_heading = "Message bus"
-    )]
+    #[arg(long, env = "RABBIT_URL", value_name = "URL", hide_env_values = true, help_heading = "Message bus")]
     pub rabbit_url: Option<String>,
 
     /// Who logs in there, and which queues are used
@@ -76,13 +70,7 @@ pub struct UpArgs {
     pub port_base: u16,
 
     /// Address to listen on; 0.0.0.0 opens every service to the network
-    #[arg(
-        long,
-        env = "BIND_ADDR",
-        default_value = "127.0.0.1",
-        value_name = "ADDRESS",
-        help_heading = "Services"
-    )]
+    #[arg(long, env = "BIND_ADDR", default_value = "127.0.0.1", value_name = "ADDRESS", help_heading = "Services")]
     pub bind: IpAddr,
 
     /// Who is let in.
@@ -95,13 +83,7 @@ pub struct UpArgs {
     pub chaos: bool,
 
     /// Log level (error, warn, info, debug, trace), or a filter such as `warn,kvfront=debug`
-    #[arg(
-        long,
-        env = "LOG",
-        default_value = "warn",
-        value_name = "FILTER",
-        help_heading = "Logging and runtime"
-    )]
+    #[arg(long, env = "LOG", default_value = "warn", value_name = "FILTER", help_heading = "Logging and runtime")]
     pub log: String,
 
     /// Log format
@@ -121,9 +103,7 @@ impl UpArgs {
     /// kvfront.
     #[must_use]
     pub fn etcd(&self) -> Option<String> {
-        self.backends
-            .clone()
-            .or_else(|| etcd(&std::env::var("BACKENDS").ok()?).ok())
+        self.backends.clone().or_else(|| etcd(&std::env::var("BACKENDS").ok()?).ok())
     }
 }
 

@@ -16,22 +16,15 @@ use crate::system::layer::Layer;
 use crate::system::wiring::{Services, door, settings};
 
 /// The paths below `/api/v1` that lead to the workflow service. The others lead to the distributor.
-const WORKFLOW_PATHS: [&str; 5] = [
-    "/workflows",
-    "/workflow-definitions",
-    "/events",
-    "/services",
-    "/metrics/performance",
-];
+const WORKFLOW_PATHS: [&str; 5] =
+    ["/workflows", "/workflow-definitions", "/events", "/services", "/metrics/performance"];
 
 /// What this build lacks.
 pub(crate) const NOTICE: Option<&str> = None;
 
 /// Runs `simulate`. `matches` are those of the whole command line.
 pub(crate) fn simulate(args: &dispatch_bench::Args, matches: &clap::ArgMatches) -> anyhow::Result<()> {
-    let origins = matches
-        .subcommand_matches("simulate")
-        .map(dispatch_bench::Origins::from_matches);
+    let origins = matches.subcommand_matches("simulate").map(dispatch_bench::Origins::from_matches);
     dispatch_bench::main_with_origins(args, origins.unwrap_or_default())
 }
 
@@ -58,10 +51,7 @@ impl Services<'_> {
         )?;
         // `dronedispatch receive` and the user's own programs run on this machine. Customers do not get this default, and an
         // ALLOW_NETS that is set replaces it, also an empty one.
-        if ["ALLOW_NETS", "STAFF_NETS"]
-            .iter()
-            .all(|name| std::env::var_os(name).is_none())
-        {
+        if ["ALLOW_NETS", "STAFF_NETS"].iter().all(|name| std::env::var_os(name).is_none()) {
             config.staff_nets = vec!["127.0.0.0/8".parse()?, "::1/128".parse()?];
         }
         config.door = door(args, None);
@@ -76,11 +66,7 @@ impl Services<'_> {
         own: &str,
     ) -> anyhow::Result<::workflow::Config> {
         // Services that call back have no certificate, and only lb lets them in without one.
-        let own = if self.access.tls().is_mutual() {
-            self.lb_url
-        } else {
-            own
-        };
+        let own = if self.access.tls().is_mutual() { self.lb_url } else { own };
         let mut services = vec![format!("gateway={}", self.lb_url), format!("workflow={own}/api/v1")];
         services.extend(distributor.map(|url| format!("distributor={url}/api/v1")));
         let file = |name: &str| args.data_dir.join(name).into_os_string();
@@ -114,10 +100,7 @@ impl Services<'_> {
             Ok(())
         };
         let say = |name: &str, error: BindError| {
-            status::say_error(&format!(
-                "{:#}; the system runs without the {name}",
-                anyhow::Error::from(error)
-            ));
+            status::say_error(&format!("{:#}; the system runs without the {name}", anyhow::Error::from(error)));
         };
         let mut distributor_url = None;
         match distributor {
@@ -126,11 +109,7 @@ impl Services<'_> {
                 lead("", &url)?;
                 let config = self.distributor_settings(args)?;
                 layer.start("distributor", |stop| {
-                    Box::pin(without_failing(
-                        "distributor",
-                        distributor::run(config, listener, stop.clone()),
-                        stop,
-                    ))
+                    Box::pin(without_failing("distributor", distributor::run(config, listener, stop.clone()), stop))
                 });
                 distributor_url = Some(url);
             }
@@ -144,11 +123,7 @@ impl Services<'_> {
                 }
                 let config = self.workflow_settings(args, distributor_url.as_deref(), &url)?;
                 layer.start("workflow", |stop| {
-                    Box::pin(without_failing(
-                        "workflow",
-                        ::workflow::run(config, listener, stop.clone()),
-                        stop,
-                    ))
+                    Box::pin(without_failing("workflow", ::workflow::run(config, listener, stop.clone()), stop))
                 });
             }
             Err(error) => say("workflow service", error),
@@ -163,10 +138,7 @@ impl Services<'_> {
         listeners: ServiceListeners,
     ) -> anyhow::Result<(Layer, String)> {
         let mut addresses = String::new();
-        for (name, listener) in [
-            ("distributor", &listeners.distributor),
-            ("workflow", &listeners.workflow),
-        ] {
+        for (name, listener) in [("distributor", &listeners.distributor), ("workflow", &listeners.workflow)] {
             if let Ok(listener) = listener {
                 addresses += &format!("  {name:<12} {}   (only for backup and restore)\n", url(listener)?);
             }

@@ -71,9 +71,8 @@ pub(super) fn start(
         let (names, database) = ((name.to_owned(), "kvstore"), Some(config.db_file.clone()));
         let switch = switch(&mut board, names, &listener, chaos::STORE_ACTIONS, database)?;
         config.door = door(args, switch.as_ref());
-        nodes.start_switched(name, listener, switch, move |listener, stop| {
-            kvstore::run(config.clone(), listener, stop)
-        });
+        nodes
+            .start_switched(name, listener, switch, move |listener, stop| kvstore::run(config.clone(), listener, stop));
     }
     let mut coordinator = Layer::new();
     for (name, listener) in ["kvfront", "kvfront_2"].into_iter().zip(listeners.fronts) {
@@ -83,9 +82,8 @@ pub(super) fn start(
         let names = (name.to_owned(), "kvfront");
         let switch = switch(&mut board, names, &listener, chaos::SERVICE_ACTIONS, None)?;
         config.door = door(args, switch.as_ref());
-        coordinator.start_switched(name, listener, switch, move |listener, stop| {
-            kvfront::run(config.clone(), listener, stop)
-        });
+        coordinator
+            .start_switched(name, listener, switch, move |listener, stop| kvfront::run(config.clone(), listener, stop));
     }
     Ok(vec![coordinator, nodes])
 }
@@ -102,9 +100,7 @@ fn front_settings(args: &UpArgs, listeners: &KvListeners) -> anyhow::Result<kvfr
     // The names keep each key on its nodes, even if the ports change between starts.
     let named = |(name, store)| url(store).map(|url| format!("{name}={url}"));
     let backends = KVSTORES.into_iter().zip(&listeners.stores).map(named);
-    let backends = args
-        .etcd()
-        .unwrap_or(backends.collect::<Result<Vec<_>, _>>()?.join(","));
+    let backends = args.etcd().unwrap_or(backends.collect::<Result<Vec<_>, _>>()?.join(","));
     let mut config: kvfront::Config = settings("kvfront", [("--backends", backends.into())])?;
     config.has_own_nodes = true;
     // Not in BACKENDS, which is the ring until its first change: the node may have started without joining.

@@ -23,11 +23,7 @@ pub(crate) struct Layer {
 
 impl Layer {
     pub(crate) fn new() -> Self {
-        Self {
-            stop: Shutdown::new(),
-            running: JoinSet::new(),
-            closes_databases: false,
-        }
+        Self { stop: Shutdown::new(), running: JoinSet::new(), closes_databases: false }
     }
 
     pub(crate) fn start(&mut self, name: &'static str, run: impl FnOnce(Shutdown) -> Running) {

@@ -38,10 +38,7 @@ pub(crate) struct Services<'a> {
 /// browsers send the gate's address.
 pub(crate) fn door(args: &UpArgs, switch: Option<&Arc<Switch>>) -> DoorArgs {
     let gate = switch.and_then(|switch| switch.addr).map(Into::into);
-    DoorArgs {
-        published: gate.or_else(|| args.door.published.clone()),
-        ..args.door.clone()
-    }
+    DoorArgs { published: gate.or_else(|| args.door.published.clone()), ..args.door.clone() }
 }
 
 /// A service's settings. In order of precedence: `fixed`, the environment, the demo's values, the service's
@@ -53,9 +50,7 @@ where
     let mut args = vec![OsString::from(service)];
     let command = C::command();
     for (variable, value) in DEMO {
-        let arg = command
-            .get_arguments()
-            .find(|arg| arg.get_env().is_some_and(|env| env == variable));
+        let arg = command.get_arguments().find(|arg| arg.get_env().is_some_and(|env| env == variable));
         if let Some(long) = arg.and_then(|arg| arg.get_long())
             && !is_set(variable)
         {

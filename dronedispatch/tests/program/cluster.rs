@@ -29,12 +29,7 @@ impl Cluster {
         let (listener, kvfront) = listen().await;
         let folder = tempfile::tempdir().unwrap();
         let cluster = Self { folder, kvfront };
-        let backends = [
-            cluster.node("a").await,
-            cluster.node("b").await,
-            cluster.node("c").await,
-        ]
-        .join(",");
+        let backends = [cluster.node("a").await, cluster.node("b").await, cluster.node("c").await].join(",");
         let config = kvfront::Config::parse_from([&["kvfront", "--backends", &backends], flags].concat());
         tokio::spawn(kvfront::run(config, listener, Shutdown::new()));
         let put = || run(&mut program(&["kv", "--url", &cluster.kvfront, "put", "first", "1"])).2;
@@ -52,21 +47,15 @@ impl Cluster {
         let file = self.folder.path().join(name).display().to_string();
         let config = kvstore::Config::parse_from(["kvstore", "--db-file", &file]);
         tokio::spawn(kvstore::run(config, listener, Shutdown::new()));
-        let is_ready = async || {
-            reqwest::get(format!("{url}/ready"))
-                .await
-                .is_ok_and(|response| response.status().is_success())
-        };
+        let is_ready =
+            async || reqwest::get(format!("{url}/ready")).await.is_ok_and(|response| response.status().is_success());
         let runtime = tokio::runtime::Handle::current();
         block_in_place(|| until_blocking("a kvstore is ready", || runtime.block_on(is_ready())));
         format!("{name}={url}")
     }
 
     pub(crate) fn kv(&self) -> Kv {
-        let options = Options {
-            write_retries: 3,
-            ..Options::default()
-        };
+        let options = Options { write_retries: 3, ..Options::default() };
         Kv::new(&self.kvfront, options).unwrap()
     }
 }

@@ -65,12 +65,7 @@ impl Drop for Running {
 /// A candidate whose command prints its fence, and ends with its input.
 fn candidate(url: &str, owner: &str) -> Running {
     let command = "echo $LOCK_FENCE; exec cat";
-    Running::start(
-        url,
-        &[
-            "elect", "boss", "--owner", owner, "--ttl", "600", "--", "sh", "-c", command,
-        ],
-    )
+    Running::start(url, &["elect", "boss", "--owner", owner, "--ttl", "600", "--", "sh", "-c", command])
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -86,10 +81,7 @@ async fn leadership_passes_from_one_candidate_to_the_next() {
     bob.until_said(r#""ann" leads"#);
     assert_eq!(output(url, &["leader", "boss"], 0), "ann\n");
     let listed = output(url, &["locks", "bo"], 0);
-    assert!(
-        listed.starts_with(&format!("boss\t{first}\t")) && listed.ends_with("\tann\n"),
-        "{listed}"
-    );
+    assert!(listed.starts_with(&format!("boss\t{first}\t")) && listed.ends_with("\tann\n"), "{listed}");
     let (_, message, code) = run(&mut kv(url, &["lock", "boss", "--", "true"]));
     assert!(code == Some(75) && message.contains(r#"owner "ann""#), "{message}");
     let locks = Running::start(url, &["locks", "--watch"]);
@@ -101,9 +93,7 @@ async fn leadership_passes_from_one_candidate_to_the_next() {
     assert!(second.parse::<u64>().unwrap() > first.parse().unwrap());
     let terms = [format!("leader\t{first}\tann"), format!("leader\t{second}\tbob")];
     until_blocking("bob is seen", || leaders.lines(1).contains(&terms[1]));
-    until_blocking("bob's lock is seen", || {
-        locks.lines(1).contains(&format!("held\tboss\t{second}\tbob"))
-    });
+    until_blocking("bob's lock is seen", || locks.lines(1).contains(&format!("held\tboss\t{second}\tbob")));
     assert_eq!(bob.finish(), Some(0));
     until_blocking("the vacancy is seen", || leaders.lines(1).last().unwrap() == "none");
     until_blocking("the release is seen", || locks.lines(1).last().unwrap() == "free\tboss");
@@ -118,9 +108,7 @@ async fn leadership_passes_from_one_candidate_to_the_next() {
 async fn a_registration_disappears_after_a_kill() {
     let cluster = Cluster::start(&[]).await;
     let url = cluster.kvfront.as_str();
-    let words = [
-        "register", "web/1", "-s", "host:80", "--ttl", "1", "--wait", "60", "--", "cat",
-    ];
+    let words = ["register", "web/1", "-s", "host:80", "--ttl", "1", "--wait", "60", "--", "cat"];
     let mut server = Running::start(url, &words);
     let get = || run(&mut kv(url, &["get", "-s", "web/1"]));
     until_blocking("it is registered", || get().0 == "host:80");
@@ -155,10 +143,7 @@ async fn a_prefix_takes_several_requests_and_a_failure_says_how_far_it_got() {
     fake.fail_next(Call::DeletePrefix, 1, Fault::UnknownAfter(7));
     let delete = |code| serde_json::from_str::<Value>(&output(&fake.url, &["--json", "del", "--prefix", "a"], code));
     let failure = delete(3).unwrap();
-    assert_eq!(
-        (&failure["deleted"], &failure["outcome"]),
-        (&json!(7), &json!("unknown"))
-    );
+    assert_eq!((&failure["deleted"], &failure["outcome"]), (&json!(7), &json!("unknown")));
     assert_eq!(delete(0).unwrap(), json!({"ok": true, "deleted": 243}));
 }
 
@@ -176,7 +161,5 @@ async fn a_killed_leader_takes_its_command_with_it() {
     assert!(status().contains("State:"));
     leader.process.kill().unwrap();
     // In a container without an init process, it stays as a zombie.
-    until_blocking("the grandchild has ended", || {
-        status().is_empty() || status().contains("zombie")
-    });
+    until_blocking("the grandchild has ended", || status().is_empty() || status().contains("zombie"));
 }

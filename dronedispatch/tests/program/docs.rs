@@ -31,9 +31,7 @@ pub(crate) fn programs() -> Vec<(&'static str, Command)> {
 }
 
 fn page(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../docs/reference")
-        .join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference").join(name)
 }
 
 /// Checks that a page has each of these parts once, and returns it. With `UPDATE_GOLDEN`, it writes them first.
@@ -43,19 +41,11 @@ fn check(name: &str, mut parts: Parts) -> String {
     let mut current = pieces.next().unwrap().to_owned();
     for piece in pieces {
         let (part, _) = piece.split_once(" -->").unwrap();
-        let (_, written) = piece
-            .split_once(END)
-            .unwrap_or_else(|| panic!("{name}: {part} lacks {END}"));
-        let tables = parts
-            .remove(part)
-            .unwrap_or_else(|| panic!("{name}: {part} is unknown or repeated"));
+        let (_, written) = piece.split_once(END).unwrap_or_else(|| panic!("{name}: {part} lacks {END}"));
+        let tables = parts.remove(part).unwrap_or_else(|| panic!("{name}: {part} is unknown or repeated"));
         current += &format!("{BEGIN}{part} -->\n\n{tables}\n{END}{written}");
     }
-    assert!(
-        parts.is_empty(),
-        "{name} needs a section with `{BEGIN}NAME -->` and `{END}` for {:?}",
-        parts.keys()
-    );
+    assert!(parts.is_empty(), "{name} needs a section with `{BEGIN}NAME -->` and `{END}` for {:?}", parts.keys());
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::write(page(name), &current).unwrap();
     } else {
@@ -72,18 +62,12 @@ fn check(name: &str, mut parts: Parts) -> String {
 fn settings_are_those_of_the_programs_and_of_compose() {
     let settings = check("settings.md", reference::settings(&programs()));
     let lines = COMPOSE.lines().filter(|line| !line.trim_start().starts_with('#'));
-    let values = lines
-        .flat_map(|line| line.split("${").skip(1))
-        .filter_map(|rest| rest.split_once('}')?.0.split_once(":-"));
+    let values =
+        lines.flat_map(|line| line.split("${").skip(1)).filter_map(|rest| rest.split_once('}')?.0.split_once(":-"));
     for (variable, default) in values {
         let marked = [variable, default].map(|word| format!("`{word}`"));
-        let is_there = settings
-            .lines()
-            .any(|line| marked.iter().all(|word| line.contains(word)));
-        assert!(
-            is_there,
-            "{variable} of compose.yml, by default {default}, is not on the page"
-        );
+        let is_there = settings.lines().any(|line| marked.iter().all(|word| line.contains(word)));
+        assert!(is_there, "{variable} of compose.yml, by default {default}, is not on the page");
     }
 }
 
@@ -91,9 +75,7 @@ fn settings_are_those_of_the_programs_and_of_compose() {
 fn commands_have_their_flags() {
     let cli = Cli::command();
     // The flags of these two are settings.
-    let commands: Vec<_> = cli
-        .get_subcommands()
-        .filter(|command| !["up", "ordergen"].contains(&command.get_name()))
-        .collect();
+    let commands: Vec<_> =
+        cli.get_subcommands().filter(|command| !["up", "ordergen"].contains(&command.get_name())).collect();
     check("cli.md", reference::commands(&commands));
 }

@@ -19,9 +19,7 @@ async fn service(metrics: String) -> u16 {
         Some(services) if services != "kvstore" => Err(StatusCode::MISDIRECTED_REQUEST),
         _ => Ok(metrics),
     };
-    let router = Router::new()
-        .route("/ready", get(ready))
-        .route("/metrics", get(metrics));
+    let router = Router::new().route("/ready", get(ready)).route("/metrics", get(metrics));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     tokio::spawn(async move { axum::serve(listener, router).await });
@@ -32,9 +30,7 @@ async fn service(metrics: String) -> u16 {
 fn closed_ports(from: u16) -> (u16, Vec<ClosedPort>) {
     const OFFSETS: [u16; 10] = [0, 80, 100, 200, 300, 400, 1_000, 1_001, 1_002, 1_003];
     let reserve = |base: u16| {
-        let ports = OFFSETS
-            .iter()
-            .map(|offset| ClosedPort::at(([127, 0, 0, 1], base + offset).into()).ok());
+        let ports = OFFSETS.iter().map(|offset| ClosedPort::at(([127, 0, 0, 1], base + offset).into()).ok());
         Some((base, ports.collect::<Option<_>>()?))
     };
     (from..from + 80).find_map(reserve).unwrap()
@@ -51,9 +47,7 @@ fn doctor((variable, port): (&str, u16), ps: &str, exec: &str) -> String {
     let mut command = program(&["doctor"]);
     command.current_dir(&folder).env("PATH", folder.path());
     let (base, _ports) = closed_ports(22_000);
-    command
-        .env("COMPOSE_PROJECT_NAME", "here")
-        .env("PORT_BASE", base.to_string());
+    command.env("COMPOSE_PROJECT_NAME", "here").env("PORT_BASE", base.to_string());
     let output = run(command.env(variable, port.to_string())).0;
     assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 2, "it leaves no file");
     output
@@ -72,10 +66,7 @@ async fn only_the_containers_behind_the_examined_ports_count() {
     let lb = service(String::new()).await;
     let others = project("here", 1) + &project("other", 2);
     let output = doctor(("LB_PORT", lb), &others, "");
-    assert!(
-        output.contains("ILL   gateway") && !output.contains("-1: Up"),
-        "{output}"
-    );
+    assert!(output.contains("ILL   gateway") && !output.contains("-1: Up"), "{output}");
     let output = doctor(("LB_PORT", lb), &(others + &project("mine", lb)), "");
     assert!(output.contains("ok    gateway       mine-gateway-1: Up\n"), "{output}");
     assert_eq!(output.matches("rabbitmq-1").count(), 1, "{output}");
@@ -85,26 +76,17 @@ async fn only_the_containers_behind_the_examined_ports_count() {
 async fn an_alarm_of_the_brokers_container_needs_fixing() {
     let lb = service(String::new()).await;
     for (alarms, expected) in [
-        (
-            "Node rabbit@a reported no alarms, local or clusterwide",
-            "ok    rabbitmq",
-        ),
+        ("Node rabbit@a reported no alarms, local or clusterwide", "ok    rabbitmq"),
         ("Memory alarm on node rabbit@a", "ILL   rabbitmq      Memory alarm"),
     ] {
         let output = doctor(("LB_PORT", lb), &project("mine", lb), alarms);
-        assert!(
-            output.contains(expected) && output.matches("  rabbitmq  ").count() == 1,
-            "{output}"
-        );
+        assert!(output.contains(expected) && output.matches("  rabbitmq  ").count() == 1, "{output}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn slow_syncs_come_with_the_settings_that_help() {
-    for (sum_sec, expected) in [
-        (0.1, "ok    syncs         1.0 ms"),
-        (2.0, "hint  syncs         20.0 ms"),
-    ] {
+    for (sum_sec, expected) in [(0.1, "ok    syncs         1.0 ms"), (2.0, "hint  syncs         20.0 ms")] {
         let metrics = format!("kvstore_commit_seconds_sum {sum_sec}\nkvstore_commit_seconds_count 100\n");
         let output = doctor(("KVSTORE_B_PORT", service(metrics).await), "", "");
         assert!(output.contains(expected), "{output}");

@@ -43,10 +43,7 @@ impl Fleet {
     /// Runs the command, checks its exit code, and returns all its output but the line that names the target.
     #[track_caller]
     fn command(&self, line: &str, expected: i32) -> String {
-        let args: Vec<&str> = ["fleet", "--url", &self.url]
-            .into_iter()
-            .chain(line.split_whitespace())
-            .collect();
+        let args: Vec<&str> = ["fleet", "--url", &self.url].into_iter().chain(line.split_whitespace()).collect();
         let (out, err, code) = block_in_place(|| run(&mut program(&args)));
         assert_eq!(code, Some(expected), "{line}: {out}{err}");
         out + err.trim_start_matches(&format!("using the API at {:?}\n", self.url))
@@ -65,11 +62,7 @@ async fn drones_and_the_fleet_go_out_of_service_and_back() {
     assert_eq!(fleet.command("", 0), "fleet: in service\n");
     fleet.prints("stop", 2, "--all");
     fleet.prints("stop drone-9", 1, "404 Not Found: Drone not found");
-    fleet.prints(
-        "stop drone-1 --reason rotor",
-        0,
-        "drone-1: idle, out of service since 20",
-    );
+    fleet.prints("stop drone-1 --reason rotor", 0, "drone-1: idle, out of service since 20");
     fleet.prints("stop --all --reason wind", 0, "Z: wind\n");
     let status: Value = serde_json::from_str(&fleet.command("status --json", 0)).unwrap();
     assert_eq!(status["out_of_service"]["reason"], "wind");
@@ -102,16 +95,9 @@ async fn drones_are_recalled_and_orders_ended() {
     fleet.prints("recall drone-1 --charger roof", 1, "expected one of \"zone 0\"");
     let line = "recall drone-1 --charger 41.935,12.5425";
     fleet.prints(line, 0, "charging, recalled to the charger at 41.93500,12.54250");
-    assert_eq!(
-        fleet.command("recall drone-1 --cancel", 0),
-        "drone-1: charging, in service\n"
-    );
+    assert_eq!(fleet.command("recall drone-1 --cancel", 0), "drone-1: charging, in service\n");
     fleet.prints("recall drone-2", 1, "(--parcel)");
-    fleet.prints(
-        "recall drone-2 --parcel return",
-        0,
-        "has the parcel of order order-2 on board",
-    );
+    fleet.prints("recall drone-2 --parcel return", 0, "has the parcel of order order-2 on board");
 
     fleet.prints("end order-3", 2, "--reason");
     let ended = fleet.command("end order-3 --delivered --reason neighbour", 0);

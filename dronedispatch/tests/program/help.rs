@@ -45,12 +45,7 @@ fn short_help_is_short_and_complete() {
 
 #[test]
 fn long_lists_of_commands_are_grouped() {
-    for args in [
-        &["-h"][..],
-        &["kv", "-h"],
-        &["webhooks", "--help"],
-        &["help", "workflow"],
-    ] {
+    for args in [&["-h"][..], &["kv", "-h"], &["webhooks", "--help"], &["help", "workflow"]] {
         let (help, _, code) = run(&mut program(args));
         assert_eq!(code, Some(0));
         assert!(help.contains("COMMAND") && !help.contains("\nCommands:"), "{help}");

@@ -117,11 +117,7 @@ async fn signals_that_were_turned_off_stay_so_and_the_exit_code_is_known() {
     let command = note.read();
     assert!(send("-HUP", &program.id().to_string()) && send("-HUP", &command));
     drop(program.stdin.take());
-    assert_eq!(
-        program.wait().unwrap().code(),
-        Some(1),
-        "`read` met the end of its input"
-    );
+    assert_eq!(program.wait().unwrap().code(), Some(1), "`read` met the end of its input");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -161,10 +157,8 @@ async fn a_neighbour_in_a_pipeline_keeps_the_terminal() {
     terminal.until_shown("100000");
     assert_eq!(terminal.end(), Some(0));
     // A command in a pipeline gets the terminal when it asks for it.
-    let mut terminal = Terminal::run(&format!(
-        "{} | cat",
-        line(&fake, "", "read name < /dev/tty; echo hel\"\"lo $name")
-    ));
+    let mut terminal =
+        Terminal::run(&format!("{} | cat", line(&fake, "", "read name < /dev/tty; echo hel\"\"lo $name")));
     terminal.press("ann\n");
     terminal.until_shown("hello ann");
     assert_eq!(terminal.end(), Some(0));

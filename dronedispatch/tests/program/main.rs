@@ -1,9 +1,6 @@
 //! The program as users and scripts run it: with real processes, pipes and terminals.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a panic in a test's helpers is the report, as it is in the tests"
-)]
+#![expect(clippy::unwrap_used, reason = "a panic in a test's helpers is the report, as it is in the tests")]
 
 mod cluster;
 mod coordination;
@@ -32,16 +29,9 @@ use test_support::until_blocking;
 /// The program, without the settings in the environment of the tests.
 fn program(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_dronedispatch"));
-    for variable in [
-        "KV_URL",
-        "KVFRONT_URL",
-        "LB_URL",
-        "LB_URL_FILE",
-        "WORKFLOW_API_URL",
-        "PORT_BASE",
-        "RABBIT_URL",
-        "RABBIT_PASS",
-    ] {
+    for variable in
+        ["KV_URL", "KVFRONT_URL", "LB_URL", "LB_URL_FILE", "WORKFLOW_API_URL", "PORT_BASE", "RABBIT_URL", "RABBIT_PASS"]
+    {
         command.env_remove(variable);
     }
     command.args(args).stdin(Stdio::null());
@@ -95,9 +85,7 @@ impl Terminal {
     }
 
     fn until_shown(&self, text: &str) {
-        until_blocking(&format!("{text:?} on the terminal, only {:?}", self.shown()), || {
-            self.shown().contains(text)
-        });
+        until_blocking(&format!("{text:?} on the terminal, only {:?}", self.shown()), || self.shown().contains(text));
     }
 
     /// Waits for the end and returns the exit code.

@@ -39,11 +39,7 @@ async fn a_closed_pipe_is_no_error() {
             _ => String::new(),
         };
         assert_eq!(complaint, target, "{args:?}");
-        assert!(
-            output.status.success() || args[0] == "doctor",
-            "{args:?}: {}",
-            output.status
-        );
+        assert!(output.status.success() || args[0] == "doctor", "{args:?}: {}", output.status);
     }
 }
 
@@ -56,10 +52,7 @@ async fn a_text_comes_out_as_it_went_in() {
         assert_eq!(said, stored);
     }
     fake.set("a", &5);
-    assert_eq!(
-        run(&mut program(&["kv", "--url", &fake.url, "get", "-s", "a"])).0,
-        "5\n"
-    );
+    assert_eq!(run(&mut program(&["kv", "--url", &fake.url, "get", "-s", "a"])).0, "5\n");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -74,11 +67,7 @@ async fn a_terminal_obeys_nothing_that_was_stored() {
         let mut terminal = Terminal::run(&format!("{program} kv --url {} {words}", fake.url));
         assert_eq!(terminal.end(), Some(0));
         terminal.until_shown("\\u001b]0;title\\u0007b");
-        assert!(
-            !terminal.shown().contains(['\x1b', '\x07']),
-            "{words}: {:?}",
-            terminal.shown()
-        );
+        assert!(!terminal.shown().contains(['\x1b', '\x07']), "{words}: {:?}", terminal.shown());
     }
     let (said, ..) = run(&mut program(&["kv", "--url", &fake.url, "scan", "--keys"]));
     assert_eq!(said, format!("{EVIL}\nline\nbreak\n"), "a pipe gets every byte");
@@ -86,11 +75,6 @@ async fn a_terminal_obeys_nothing_that_was_stored() {
 
 #[test]
 fn simulate_reports_its_depots() {
-    let output = program(&["simulate", "--orders", "20", "--depots", "3"])
-        .output()
-        .unwrap();
-    assert!(
-        String::from_utf8_lossy(&output.stdout).contains(", 3 depots, "),
-        "{output:?}"
-    );
+    let output = program(&["simulate", "--orders", "20", "--depots", "3"]).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains(", 3 depots, "), "{output:?}");
 }

@@ -25,9 +25,7 @@ pub(crate) fn settings(programs: &[(&str, Command)]) -> Parts {
         visible(command).map(move |arg| (Row::new(setting_name(arg), arg), format!("`{program}`")))
     });
     let all: Vec<_> = programs.iter().map(|(program, _)| format!("`{program}`")).collect();
-    let (common, own): (Vec<_>, Vec<_>) = merge(rows)
-        .into_iter()
-        .partition(|(_, owners)| owners.len() >= COMMON_FROM);
+    let (common, own): (Vec<_>, Vec<_>) = merge(rows).into_iter().partition(|(_, owners)| owners.len() >= COMMON_FROM);
     let mut parts = Parts::new();
     for (part, is_security) in [("common", false), ("security", true)] {
         let rows = common
@@ -81,10 +79,7 @@ fn command_tables(root: &Command, is_common: impl Fn(&Row) -> bool) -> String {
         .flat_map(|(path, sub)| visible(sub).map(move |arg| (Row::new(flag_name(arg), arg), format!("`{path}`"))));
     let rows = merge(own.chain(of_subcommands).filter(|(row, _)| !is_common(row)));
     if below.is_empty() {
-        return table(
-            "argument | default | meaning",
-            rows.iter().map(|(row, _)| row.line(None)),
-        );
+        return table("argument | default | meaning", rows.iter().map(|(row, _)| row.line(None)));
     }
     let usages = below.iter().map(|(path, sub)| {
         let positionals = visible(sub).filter(|arg| arg.is_positional());
@@ -185,9 +180,7 @@ fn placeholder(arg: &Arg) -> String {
 fn choices(arg: &Arg) -> String {
     let values = arg.get_possible_values();
     let values = values.iter().filter(|value| !value.is_hide_set()).map(|value| {
-        let help = value
-            .get_help()
-            .map(|help| format!(": {}", markdown(&help.to_string())));
+        let help = value.get_help().map(|help| format!(": {}", markdown(&help.to_string())));
         format!("<br>`{}`{}", value.get_name(), help.unwrap_or_default())
     });
     if arg.get_action().takes_values() && arg.get_value_parser().type_id() != TypeId::of::<bool>() {
@@ -243,9 +236,7 @@ fn merge<K: PartialEq>(pairs: impl Iterator<Item = (K, String)>) -> Vec<(K, Vec<
 
 /// Empty if there are no lines.
 fn table(header: &str, lines: impl Iterator<Item = String>) -> String {
-    let body: String = lines
-        .map(|line| format!("| {line} |\n").replace("|  |", "| |"))
-        .collect();
+    let body: String = lines.map(|line| format!("| {line} |\n").replace("|  |", "| |")).collect();
     if body.is_empty() {
         return body;
     }

@@ -12,10 +12,7 @@ impl Cluster {
         let mut command = program(&[&["ring", "--url", &self.kvfront, "--json"], words].concat());
         let (said, complaint, ended) = block_in_place(|| run(&mut command));
         assert_eq!(ended, Some(code), "{words:?}: {said}{complaint}");
-        assert!(
-            !complaint.contains(['\r', '\x1b']),
-            "a pipe gets plain lines: {complaint:?}"
-        );
+        assert!(!complaint.contains(['\r', '\x1b']), "a pipe gets plain lines: {complaint:?}");
         serde_json::from_str(&said).unwrap()
     }
 
@@ -44,10 +41,7 @@ async fn a_ring_grows_heals_and_shrinks() {
     let replaced = cluster.ring(&["replace", "a", &cluster.node("e").await], 0);
     assert_eq!(replaced["switch_off"], json!(["a"]));
     let shrunk = cluster.ring(&["remove", "b", "--rf", "2"], 0);
-    assert_eq!(
-        (names(&shrunk), &shrunk["outcome"]),
-        (vec!["c", "d", "e"], &json!("completed"))
-    );
+    assert_eq!((names(&shrunk), &shrunk["outcome"]), (vec!["c", "d", "e"], &json!("completed")));
     cluster.assert_has_every_key().await;
 }
 

@@ -46,10 +46,7 @@ fn check(command: &str, log: &str, code: i32, expected: &str) -> String {
         program.arg(file.path());
     }
     let (output, errors, found) = run(&mut program);
-    assert!(
-        found == Some(code) && output.contains(expected),
-        "{command}: {found:?}\n{output}{errors}"
-    );
+    assert!(found == Some(code) && output.contains(expected), "{command}: {found:?}\n{output}{errors}");
     output
 }
 
@@ -72,13 +69,7 @@ fn a_followed_file_without_times_must_grow() {
     let [mut log, reports] = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
     log.write_all(untimed(30, "/stats", 200).as_bytes()).unwrap();
     let mut command = program(&["slo", "--follow", "--window", "1h", "--interval", "0.05"]);
-    let _slo = KillOnDrop(
-        command
-            .arg(log.path())
-            .stdout(reports.reopen().unwrap())
-            .spawn()
-            .unwrap(),
-    );
+    let _slo = KillOnDrop(command.arg(log.path()).stdout(reports.reopen().unwrap()).spawn().unwrap());
     until_blocking("a report", || text(reports.path()).contains("30 requests have no time"));
     assert!(!text(reports.path()).contains("verdict: kept"));
     log.write_all(untimed(1, "/stats", 200).as_bytes()).unwrap();
@@ -103,25 +94,10 @@ fn probes_and_rejections_are_no_success() {
             check(&lenient, &log, failed, "ignored: 5000 rate-limited");
         }
         let aborted = untimed(2, "/stats", 499) + &polls;
-        check(
-            command,
-            &aborted,
-            failed,
-            "errors: 2 requests whose client disconnected",
-        );
-        check(
-            &format!("{command} --json"),
-            &aborted,
-            failed,
-            r#""statuses":{"200":25,"499":2}"#,
-        );
+        check(command, &aborted, failed, "errors: 2 requests whose client disconnected");
+        check(&format!("{command} --json"), &aborted, failed, r#""statuses":{"200":25,"499":2}"#);
     }
-    check(
-        "slo-watch - --assert --path ^/health",
-        &(probes + &polls),
-        0,
-        "25 requests with other paths",
-    );
+    check("slo-watch - --assert --path ^/health", &(probes + &polls), 0, "25 requests with other paths");
 }
 
 #[test]
@@ -131,14 +107,7 @@ fn a_saved_log_has_a_row_per_interval() {
         let output = check(command, &log, 0, "total");
         let rows = output.lines().filter(|line| line.contains('Z'));
         let rows: Vec<Vec<_>> = rows.map(|row| row.split_whitespace().take(3).collect()).collect();
-        assert_eq!(
-            rows,
-            [
-                ["05:59:30Z", "4", "0"],
-                ["05:59:40Z", "0", "0"],
-                ["05:59:50Z", "2", "2"]
-            ]
-        );
+        assert_eq!(rows, [["05:59:30Z", "4", "0"], ["05:59:40Z", "0", "0"], ["05:59:50Z", "2", "2"]]);
     }
 }
 
@@ -149,19 +118,11 @@ fn standard_output_has_only_the_access_log() {
         let [data, log, messages] = ["data", "access.log", "messages"].map(|name| folder.path().join(name));
         let mut command = program(&["up", "--port-base", "0", "--orders", "none", "--data-dir"]);
         command.arg(data).env("ACCESS_LOG", format);
-        command
-            .stdout(File::create(&log).unwrap())
-            .stderr(File::create(&messages).unwrap());
+        command.stdout(File::create(&log).unwrap()).stderr(File::create(&messages).unwrap());
         let system = KillOnDrop(command.spawn().unwrap());
         // The first status line takes seconds, so only one format waits for it.
-        let last = if format == "json" {
-            "orders: "
-        } else {
-            "Ctrl-C stops it."
-        };
-        until_blocking(last, || {
-            (text(&messages) + &text(&log)).contains(last) && text(&log).contains("/zones")
-        });
+        let last = if format == "json" { "orders: " } else { "Ctrl-C stops it." };
+        until_blocking(last, || (text(&messages) + &text(&log)).contains(last) && text(&log).contains("/zones"));
         drop(system);
         assert!(text(&messages).contains("/dashboard"), "{format}");
         let (report, ..) = run(program(&["slo", "--json"]).arg(&log));

@@ -62,11 +62,7 @@ fn commands_name_their_target_and_warn_of_what_they_ignore() {
     let variables = [("KVFRONT_URL", default.url.as_str()), ("KV_URL", &other.url)];
     let said = stderr(&format!("ring status --url={}", default.url), &default.url, &variables);
     assert!(!said.contains("warning"), "{said}");
-    let said = stderr(
-        "workflow list",
-        &default.url,
-        &[("LB_URL", "http://me:s3cr3t@127.0.0.1:0")],
-    );
+    let said = stderr("workflow list", &default.url, &[("LB_URL", "http://me:s3cr3t@127.0.0.1:0")]);
     assert!(said.contains("me:***@") && !said.contains("s3cr3t"), "{said}");
 }
 
@@ -140,11 +136,7 @@ async fn the_client_rejects_a_kvstore_for_locks_elections_and_counters() {
     let node = cluster.node("d").await;
     let url = node.trim_start_matches("d=");
     let (kv, ttl) = (Kv::new(url, Options::default()).unwrap(), Duration::from_secs(600));
-    let lock = BatchOp::Lock {
-        key: "job".into(),
-        ttl_sec: None,
-        owner: None,
-    };
+    let lock = BatchOp::Lock { key: "job".into(), ttl_sec: None, owner: None };
     // The kvfront that this one knew first is gone.
     let gone = ClosedPort::new();
     let failing_over = Kv::new(&format!("{},{url}", gone.url), Options::default()).unwrap();

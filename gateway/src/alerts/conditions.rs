@@ -49,10 +49,7 @@ fn violation(spec: &Spec, orders: &[slo::Order], now: f64) -> Option<Alert> {
     let names: Vec<_> = lines.into_iter().map(|line| line.objective.name).collect();
     let names = Some(names.join(", ")).filter(|names| !names.is_empty())?;
     let message = format!("SLO violated: {names}");
-    Some(Alert {
-        detail: Some(names),
-        ..Alert::new(AlertKind::PromiseBroken, message)
-    })
+    Some(Alert { detail: Some(names), ..Alert::new(AlertKind::PromiseBroken, message) })
 }
 
 /// An alert if kvfront responds, but the KV has no quorum.

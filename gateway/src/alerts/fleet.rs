@@ -42,12 +42,7 @@ pub(super) struct Fleet {
 
 impl Fleet {
     pub(super) fn new(silent_sec: f64, now: Now) -> Self {
-        Self {
-            drones: BTreeMap::new(),
-            silent_sec,
-            observed_sec: now.monotonic_sec,
-            last_report: None,
-        }
+        Self { drones: BTreeMap::new(), silent_sec, observed_sec: now.monotonic_sec, last_report: None }
     }
 
     /// Notes that reports may have been impossible or missed until `now`.
@@ -82,17 +77,13 @@ impl Fleet {
     /// When any drone last reported, Unix seconds.
     pub(super) fn reported_at(&self) -> Option<f64> {
         let estimates = self.drones.values().filter_map(|drone| drone.reported_at);
-        self.last_report
-            .map(|at| at.unix_sec)
-            .or_else(|| estimates.max_by(f64::total_cmp))
+        self.last_report.map(|at| at.unix_sec).or_else(|| estimates.max_by(f64::total_cmp))
     }
 
     /// Whether a drone that should report is overdue.
     pub(super) fn is_silent(&self, drone: &TrackedDrone, now: Now) -> bool {
         drone.expected_sec.is_some_and(|expected_sec| {
-            let since_sec = expected_sec
-                .max(self.observed_sec)
-                .max(drone.last_report_sec.unwrap_or(0.0));
+            let since_sec = expected_sec.max(self.observed_sec).max(drone.last_report_sec.unwrap_or(0.0));
             now.monotonic_sec - since_sec > self.silent_sec
         })
     }
@@ -115,20 +106,12 @@ impl Fleet {
 
     /// The longest time that may pass without any report, seconds. The slowest drone decides.
     fn limit_sec(&self, now: Now) -> f64 {
-        let has_recent_report = |drone: &TrackedDrone| {
-            drone
-                .last_report_sec
-                .is_some_and(|sec| now.monotonic_sec - sec <= self.silent_sec)
-        };
+        let has_recent_report =
+            |drone: &TrackedDrone| drone.last_report_sec.is_some_and(|sec| now.monotonic_sec - sec <= self.silent_sec);
         let counts =
             |drone: &&TrackedDrone| has_recent_report(drone) || (drone.expected_sec.is_some() && drone.has_reported());
         let limit_sec = |drone: &TrackedDrone| drone.announced_sec.map_or(self.silent_sec, |sec| sec + LATE_MAX_SEC);
-        let longest = self
-            .drones
-            .values()
-            .filter(counts)
-            .map(limit_sec)
-            .max_by(f64::total_cmp);
+        let longest = self.drones.values().filter(counts).map(limit_sec).max_by(f64::total_cmp);
         longest.map_or(self.silent_sec, |sec| sec.min(self.silent_sec))
     }
 }
@@ -138,8 +121,5 @@ pub(super) fn check_position(drone: &mut TrackedDrone, zones: &NoFly, now: Now) 
     let zone = drone.position().and_then(|pos| zones.applying_at(pos, now.unix_sec));
     let zone = zone.map(|zone| Forbidden::Zone(zone.name.clone()));
     let is_outside = drone.position().is_some_and(|pos| zones.is_outside_area(pos));
-    drone.note_places(
-        zone.into_iter().chain(is_outside.then_some(Forbidden::OutsideArea)),
-        now,
-    );
+    drone.note_places(zone.into_iter().chain(is_outside.then_some(Forbidden::OutsideArea)), now);
 }

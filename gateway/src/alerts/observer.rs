@@ -49,10 +49,7 @@ pub(crate) struct Observer {
 impl Observer {
     /// `silent_sec`: the longest time between two reports of a drone.
     pub(crate) fn new(silent_sec: f64, zones: Arc<Zones>, clock: Clock) -> Self {
-        let now = Now {
-            unix_sec: clock(),
-            monotonic_sec: 0.0,
-        };
+        let now = Now { unix_sec: clock(), monotonic_sec: 0.0 };
         Self {
             fleet: Mutex::new(Fleet::new(silent_sec, now)),
             is_loaded: AtomicBool::new(false),
@@ -168,10 +165,7 @@ impl Observer {
     fn lock(&self) -> (MutexGuard<'_, Fleet>, Now) {
         // Every operation leaves the state consistent, so a poisoned lock is still good.
         let fleet = self.fleet.lock().unwrap_or_else(PoisonError::into_inner);
-        let now = Now {
-            unix_sec: (self.clock)(),
-            monotonic_sec: self.started.elapsed().as_secs_f64(),
-        };
+        let now = Now { unix_sec: (self.clock)(), monotonic_sec: self.started.elapsed().as_secs_f64() };
         (fleet, now)
     }
 }

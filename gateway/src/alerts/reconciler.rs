@@ -34,11 +34,7 @@ const READ_SLOW: Duration = Duration::from_secs(2);
 /// Most alerts that one round raises, ends or moves. The next round continues.
 const CHANGES_MAX: usize = MAX_BATCH_OPS / 2;
 /// The kinds that only a request computes. They have no gauge here, because other metrics cover them.
-const UNMEASURED: [AlertKind; 3] = [
-    AlertKind::KvUnavailable,
-    AlertKind::NoDispatcher,
-    AlertKind::PromiseBroken,
-];
+const UNMEASURED: [AlertKind; 3] = [AlertKind::KvUnavailable, AlertKind::NoDispatcher, AlertKind::PromiseBroken];
 
 /// The background loop of the alerts.
 pub(crate) struct Reconciler {
@@ -112,18 +108,13 @@ impl Reconciler {
     fn update_gauges(&self, snapshot: &Snapshot) {
         let counts = self.alerts.store.list(snapshot, &[], 0, |_| true).counts;
         for kind in AlertKind::ALL.into_iter().filter(|kind| !UNMEASURED.contains(kind)) {
-            let count = counts
-                .get(&kind)
-                .map_or(0, |count| i64::try_from(*count).unwrap_or(i64::MAX));
+            let count = counts.get(&kind).map_or(0, |count| i64::try_from(*count).unwrap_or(i64::MAX));
             self.gauges.get_or_create(&[("kind", kind.name())]).set(count);
         }
     }
 
     fn plan(&self, snapshot: &Snapshot) -> Plan {
-        let plan = self
-            .alerts
-            .observer
-            .evaluate(|fleet, now| Plan::new(&snapshot.stored, fleet, now));
+        let plan = self.alerts.observer.evaluate(|fleet, now| Plan::new(&snapshot.stored, fleet, now));
         plan.unwrap_or_default()
     }
 
@@ -163,9 +154,7 @@ impl Reconciler {
         let ended = plan.end.into_iter().take(CHANGES_MAX);
         let ended = ended.map(|found| (found.key, Some(found.version), found.value.ended(now)));
         let changes: Vec<_> = raised.chain(ended).collect();
-        let ops = changes
-            .iter()
-            .map(|(key, version, alert)| op::cas(key, version.as_ref(), alert));
+        let ops = changes.iter().map(|(key, version, alert)| op::cas(key, version.as_ref(), alert));
         let results = self.alerts.kv.batch(ops.collect::<Result<_, _>>()?, false).await?;
         for ((.., alert), result) in changes.iter().zip(results) {
             if result.into_swap()?.is_done() {
@@ -179,9 +168,8 @@ impl Reconciler {
     async fn move_ended(&self, snapshot: &Snapshot) -> Result<(), KvError> {
         let ended = snapshot.stored.iter().filter(|found| found.value.ended_at.is_some());
         let ended: Vec<&Versioned<Alert>> = ended.take(CHANGES_MAX).collect();
-        let copies = ended
-            .iter()
-            .map(|found| op::put_expiring(keys::ended_alert(&found.value.id.0), &found.value, KEEP_ENDED));
+        let copies =
+            ended.iter().map(|found| op::put_expiring(keys::ended_alert(&found.value.id.0), &found.value, KEEP_ENDED));
         for result in self.alerts.kv.batch(copies.collect::<Result<_, _>>()?, false).await? {
             result.check()?;
         }

@@ -44,10 +44,7 @@ pub(crate) fn routes() -> [Route<Arc<Alerts>>; 3] {
     [
         get("/alerts", Right::View, list)
             .doc("listAlerts", "List what is wrong now")
-            .returns(
-                200,
-                "The alerts. While the KV is down: `kv_unavailable`, and those last read",
-            )
+            .returns(200, "The alerts. While the KV is down: `kv_unavailable`, and those last read")
             .errors(&[422]),
         get("/alerts/{id}", Right::View, show)
             .doc("getAlert", "Get an alert that lasts, or has ended in the last 30 days")
@@ -86,9 +83,7 @@ async fn acknowledge(
     Path(id): Path<AlertId>,
 ) -> Result<Json<Alert>, ApiError> {
     detached(async move {
-        let written = Budget::start()
-            .run(|| acknowledge_parcel(&alerts, &id, &principal.name))
-            .await;
+        let written = Budget::start().run(|| acknowledge_parcel(&alerts, &id, &principal.name)).await;
         let alert = match written {
             Ok(Some(alert)) => alert,
             Ok(None) => find(&alerts, &id).await?,
@@ -123,10 +118,7 @@ async fn active(alerts: &Alerts, limit: usize, is_wanted: impl Fn(&Alert) -> boo
         Ok(Ok((snapshot, no_dispatcher))) => (snapshot, [no_quorum, no_dispatcher, slo_violation]),
         _ => {
             let outage = no_quorum.unwrap_or_else(|| kv_unavailable("the KV does not respond"));
-            (
-                alerts.store.last().unwrap_or_default(),
-                [Some(outage), None, slo_violation],
-            )
+            (alerts.store.last().unwrap_or_default(), [Some(outage), None, slo_violation])
         }
     };
     let more: Vec<Alert> = more.into_iter().flatten().collect();
@@ -141,10 +133,7 @@ async fn ended(alerts: &Alerts) -> Result<(Vec<Alert>, bool), ApiError> {
     let mut items: Vec<Alert> = unmoved.filter(|alert| alert.ended_at.is_some()).cloned().collect();
     let mut after = None;
     loop {
-        let page = alerts
-            .kv
-            .scan::<Alert>(ENDED_ALERT_PREFIX, after.as_deref(), LIMIT_MAX, true)
-            .await;
+        let page = alerts.kv.scan::<Alert>(ENDED_ALERT_PREFIX, after.as_deref(), LIMIT_MAX, true).await;
         let page = page.map_err(|error| api_error(&error))?;
         after.clone_from(&page.next);
         items.extend(page.into_good().map(|found| found.value));
@@ -183,12 +172,7 @@ async fn acknowledge_parcel(alerts: &Alerts, id: &AlertId, by: &str) -> Result<O
         return Ok(Some(found.value));
     }
     let alert = found.value.acknowledged_by(by, (alerts.clock)());
-    if !alerts
-        .kv
-        .cas_version(&key, Some(&found.version), &alert, None)
-        .await?
-        .is_done()
-    {
+    if !alerts.kv.cas_version(&key, Some(&found.version), &alert, None).await?.is_done() {
         let detail = format!("alert {id} changed while it was being acknowledged");
         return Err(KvError::Unavailable { detail });
     }

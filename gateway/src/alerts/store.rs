@@ -48,12 +48,7 @@ impl Snapshot {
 
 impl AlertStore {
     pub(crate) fn new(kv: Kv, zones: Arc<Zones>) -> Self {
-        Self {
-            kv,
-            zones,
-            reads: Coalesced::adaptive(READ_INTERVAL),
-            last: Mutex::default(),
-        }
+        Self { kv, zones, reads: Coalesced::adaptive(READ_INTERVAL), last: Mutex::default() }
     }
 
     /// The alerts for the event stream, without those that a page derives itself. `None` until the KV has been read.
@@ -88,10 +83,7 @@ impl AlertStore {
         limit: usize,
         is_wanted: impl Fn(&Alert) -> bool,
     ) -> AlertList {
-        let (stop, city) = (
-            snapshot.fleet_stop.as_ref().map(stopped),
-            self.zones.problem().map(unusable),
-        );
+        let (stop, city) = (snapshot.fleet_stop.as_ref().map(stopped), self.zones.problem().map(unusable));
         let all = snapshot.active().chain(&stop).chain(&city).chain(more);
         AlertList::new(all.filter(|alert| is_wanted(alert)), limit, snapshot.is_truncated)
     }
@@ -121,8 +113,5 @@ fn stopped(stop: &OutOfService) -> Alert {
 
 fn unusable(problem: String) -> Alert {
     let message = format!("Problem with the city: {problem}");
-    Alert {
-        detail: Some(problem),
-        ..Alert::new(AlertKind::CityUnusable, message)
-    }
+    Alert { detail: Some(problem), ..Alert::new(AlertKind::CityUnusable, message) }
 }

@@ -13,10 +13,7 @@ use super::tracked_drone::{DroneState, Now, TrackedDrone};
 
 const SILENT_SEC: f64 = 12.0;
 const ROUND_SEC: f64 = 0.5;
-const START: Now = Now {
-    unix_sec: 1_000_000.0,
-    monotonic_sec: 0.0,
-};
+const START: Now = Now { unix_sec: 1_000_000.0, monotonic_sec: 0.0 };
 
 /// One gateway, and the alerts that it has stored.
 struct Harness {
@@ -45,8 +42,7 @@ impl Harness {
         self.writes += 1;
         let (version, state) = (self.version(), DroneState::of(record.as_object().unwrap()));
         if !self.fleet.update(id, &version, || state.clone(), self.now) {
-            self.fleet
-                .add(id, TrackedDrone::created(&version, state, self.now), self.now);
+            self.fleet.add(id, TrackedDrone::created(&version, state, self.now), self.now);
         }
         check_position(self.fleet.drones.get_mut(id).unwrap(), &self.zones, self.now);
     }
@@ -164,10 +160,7 @@ fn time_before_a_restart_or_during_an_outage_does_not_count() {
     harness.report("a", "idle");
     assert_eq!(harness.fleet.drones["a"].reported_at, Some(harness.now.unix_sec));
     harness.now.unix_sec += 3_600.0;
-    assert!(
-        harness.pass(10.0).is_empty(),
-        "a jump of the clock does not count either"
-    );
+    assert!(harness.pass(10.0).is_empty(), "a jump of the clock does not count either");
 }
 
 #[test]
@@ -197,17 +190,10 @@ fn a_lost_drone_out_of_service_raises_an_alert_unless_it_is_at_a_charger_or_was_
     harness.write("switched off", &lost(true, true, -1.0));
     assert!(harness.pass(1.0).is_empty());
     harness.write("recalled", &lost(false, false, -1.0));
-    harness.write(
-        "stranded",
-        &json!({"status": "inactive", "stranded": true, "out_of_service": {}}),
-    );
+    harness.write("stranded", &json!({"status": "inactive", "stranded": true, "out_of_service": {}}));
     assert_eq!(harness.pass(1.0), ["+drone_lost", "+drone_stranded"]);
     harness.write("recalled", &lost(false, true, 2.0));
-    assert_eq!(
-        harness.pass(1.0).len(),
-        2,
-        "the stop of the fleet says nothing about this drone"
-    );
+    assert_eq!(harness.pass(1.0).len(), 2, "the stop of the fleet says nothing about this drone");
     harness.write("recalled", &lost(false, false, 3.0));
     assert_eq!(harness.pass(1.0)[2..], ["-drone_lost"]);
 }
@@ -275,31 +261,19 @@ fn each_interruption_is_one_alert_and_holding_on_low_battery_counts_as_stranded(
     let mut harness = Harness::new();
     let mut decide = |status: &str, action: &str, reason: &str| {
         harness.log.clear();
-        harness.write(
-            "a",
-            &json!({"status": status, "trouble": {"action": action, "reason": reason}}),
-        );
+        harness.write("a", &json!({"status": status, "trouble": {"action": action, "reason": reason}}));
         harness.pass(1.0).join(" ")
     };
     assert_eq!(decide("busy", "hold", "no_fly_zone"), "+mission_interrupted");
     assert_eq!(decide("busy", "hold", "no_fly_zone"), "");
-    assert_eq!(
-        decide("busy", "hold", "low_battery"),
-        "-mission_interrupted +drone_stranded +mission_interrupted"
-    );
-    assert_eq!(
-        decide("lost", "hold", "low_battery"),
-        "-drone_stranded -mission_interrupted +drone_lost"
-    );
+    assert_eq!(decide("busy", "hold", "low_battery"), "-mission_interrupted +drone_stranded +mission_interrupted");
+    assert_eq!(decide("lost", "hold", "low_battery"), "-drone_stranded -mission_interrupted +drone_lost");
 }
 
 #[test]
 fn each_fault_is_one_alert_until_it_ends_or_the_drone_is_stopped() {
     let mut harness = Harness::new();
-    harness.write(
-        "a",
-        &json!({"status": "idle", "faults": {"not_moving": true, "battery_limit": 92}}),
-    );
+    harness.write("a", &json!({"status": "idle", "faults": {"not_moving": true, "battery_limit": 92}}));
     assert_eq!(harness.pass(1.0), ["+mission_interrupted"; 2]);
     let mut record = json!({"status": "idle", "faults": {"battery_limit": 92}});
     harness.write("a", &record);

@@ -52,10 +52,7 @@ impl Asset {
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(self.media_type));
         headers.insert(CACHE_CONTROL, HeaderValue::from_static(cache_control));
         headers.insert(VARY, HeaderValue::from_static("accept-encoding"));
-        headers.insert(
-            ETAG,
-            HeaderValue::from_str(&tag).expect("hexadecimal digits in quotes are a valid header"),
-        );
+        headers.insert(ETAG, HeaderValue::from_str(&tag).expect("hexadecimal digits in quotes are a valid header"));
         if is_known {
             return (StatusCode::NOT_MODIFIED, headers).into_response();
         }
@@ -81,10 +78,7 @@ fn tags(value: &HeaderValue) -> impl Iterator<Item = &str> {
 /// Whether the client accepts gzip (RFC 9110, §12.5.3). Only what browsers send is supported: the name, with
 /// a weight above 0.
 fn accepts_gzip(request: &HeaderMap) -> bool {
-    let values = request
-        .get_all(ACCEPT_ENCODING)
-        .iter()
-        .filter_map(|value| value.to_str().ok());
+    let values = request.get_all(ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
     values.flat_map(|value| value.split(',')).any(|one| {
         let mut parts = one.split(';').map(str::trim);
         let is_gzip = parts.next().is_some_and(|name| name.eq_ignore_ascii_case("gzip"));

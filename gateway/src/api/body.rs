@@ -57,8 +57,6 @@ impl BodyLimit {
 
     fn too_large(&self) -> ApiError {
         let Self { what, max_bytes, .. } = self;
-        ApiError::too_large(format!(
-            "the request body is larger than {max_bytes} bytes, the limit for {what}"
-        ))
+        ApiError::too_large(format!("the request body is larger than {max_bytes} bytes, the limit for {what}"))
     }
 }

@@ -9,12 +9,7 @@ use service::http::Warnings;
 
 /// Warns of each `known` field that `json` repeats, and of repeated coordinates in those fields. Unknown fields have their own warning.
 pub(crate) fn warn_of_duplicates(json: &[u8], known: &[&str], warnings: &Warnings) {
-    Object {
-        parent: None,
-        known,
-        warnings,
-    }
-    .scan(json);
+    Object { parent: None, known, warnings }.scan(json);
 }
 
 struct Object<'a> {
@@ -47,15 +42,10 @@ impl<'de> Visitor<'de> for Object<'_> {
             };
             if !seen.insert(name) {
                 let path = self.parent.map_or(key, |parent| format!("{parent}.{name}"));
-                self.warnings
-                    .add(format!("duplicate field {path:?}; only its last value is used"));
+                self.warnings.add(format!("duplicate field {path:?}; only its last value is used"));
             }
             if self.parent.is_none() {
-                let point = Object {
-                    parent: Some(name),
-                    known: &["lat", "lon"],
-                    ..self
-                };
+                let point = Object { parent: Some(name), known: &["lat", "lon"], ..self };
                 point.scan(value.get().as_bytes());
             }
         }

@@ -38,15 +38,7 @@ struct Waiting {
 
 impl Copier {
     pub(crate) fn new(kv: Kv, archive: Arc<Archive>, clock: Clock) -> Self {
-        Self {
-            kv,
-            archive,
-            clock,
-            waiting: Mutex::new(Waiting {
-                has_gap: true,
-                ..Waiting::default()
-            }),
-        }
+        Self { kv, archive, clock, waiting: Mutex::new(Waiting { has_gap: true, ..Waiting::default() }) }
     }
 
     /// Notes that the feed may have missed orders that ended.
@@ -56,10 +48,7 @@ impl Copier {
 
     /// Notes a change of an order's record.
     pub(crate) fn add_change(&self, change: &Change) {
-        let record = change
-            .value
-            .clone()
-            .and_then(|text| Record::read(&change.key, text, change.version.clone()));
+        let record = change.value.clone().and_then(|text| Record::read(&change.key, text, change.version.clone()));
         let Some(record) = record.filter(|record| record.ended_at.is_some()) else {
             return;
         };

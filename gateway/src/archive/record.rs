@@ -33,11 +33,7 @@ impl Record {
     /// `None` for a value that is not an order. Such a value stays in the KV.
     pub(crate) fn read(key: &str, text: Box<RawValue>, version: Version) -> Option<Self> {
         let fields: Fields = serde_json::from_str(text.get()).ok()?;
-        let end = fields
-            .delivered_at
-            .or(fields.failed_at)
-            .or(fields.cancelled_at)
-            .unwrap_or(fields.timestamp);
+        let end = fields.delivered_at.or(fields.failed_at).or(fields.cancelled_at).unwrap_or(fields.timestamp);
         Some(Self {
             id: keys::delivery_id(key)?.to_owned(),
             version,
@@ -50,15 +46,8 @@ impl Record {
 
     /// The next records after the id `after`, and the id to continue after.
     pub(crate) async fn page(kv: &Kv, after: &str) -> Result<(Vec<Self>, Option<String>), KvError> {
-        let page = kv
-            .scan(DELIVERY_PREFIX, Some(&keys::delivery(after)), PAGE, false)
-            .await?;
+        let page = kv.scan(DELIVERY_PREFIX, Some(&keys::delivery(after)), PAGE, false).await?;
         let next = page.next.as_deref().and_then(keys::delivery_id).map(str::to_owned);
-        Ok((
-            page.into_good()
-                .filter_map(|item| Self::read(&item.key, item.value, item.version))
-                .collect(),
-            next,
-        ))
+        Ok((page.into_good().filter_map(|item| Self::read(&item.key, item.value, item.version)).collect(), next))
     }
 }

@@ -9,13 +9,7 @@ pub(super) const KEEP_HOURS_MIN: f64 = 26.0;
 #[derive(Debug, Clone, clap::Args)]
 pub struct HistoryArgs {
     /// PostgreSQL database that archives finished orders; postgres://user:password@host/database?sslmode=require
-    #[arg(
-        long,
-        env = "ARCHIVE_URL",
-        value_name = "URL",
-        hide_env_values = true,
-        help_heading = "Order history"
-    )]
+    #[arg(long, env = "ARCHIVE_URL", value_name = "URL", hide_env_values = true, help_heading = "Order history")]
     pub archive_url: Option<String>,
 
     /// PEM file with additional trusted CAs, for ARCHIVE_URL
@@ -34,10 +28,6 @@ pub struct HistoryArgs {
 struct InvalidRetention;
 
 fn keep_hours(text: &str) -> Result<f64, InvalidRetention> {
-    let hours = text
-        .trim()
-        .parse()
-        .ok()
-        .filter(|hours| (KEEP_HOURS_MIN..f64::INFINITY).contains(hours));
+    let hours = text.trim().parse().ok().filter(|hours| (KEEP_HOURS_MIN..f64::INFINITY).contains(hours));
     hours.ok_or(InvalidRetention)
 }

@@ -57,20 +57,8 @@ impl Archive {
             return Ok(None);
         };
         db::check_url(&url).map_err(|why| SettingError::new("ARCHIVE_URL (--archive-url)", why, db::URL_FORM))?;
-        let tls = client_config(
-            settings
-                .ca_file
-                .as_deref()
-                .map(|path| PemFile::new("CA_FILE", path))
-                .as_ref(),
-        )?;
-        Ok(Some(Self {
-            url,
-            tls,
-            clock,
-            connected: SetOnce::new(),
-            connecting: Mutex::default(),
-        }))
+        let tls = client_config(settings.ca_file.as_deref().map(|path| PemFile::new("CA_FILE", path)).as_ref())?;
+        Ok(Some(Self { url, tls, clock, connected: SetOnce::new(), connecting: Mutex::default() }))
     }
 
     /// Reads the record of an order that is not in the KV.
@@ -99,9 +87,7 @@ impl Archive {
             _ => return Err(ApiError::unavailable("the archive of ended orders does not respond").retry_after_sec(1)),
         };
         // Parsing into `Value` first drops the spaces that PostgreSQL adds.
-        let record = text
-            .map(|text| serde_json::from_str::<Value>(&text).and_then(serde_json::from_value))
-            .transpose();
+        let record = text.map(|text| serde_json::from_str::<Value>(&text).and_then(serde_json::from_value)).transpose();
         record.map_err(|error| {
             ApiError::internal(format!("the archived record of delivery {id} cannot be read: {error}"))
         })
@@ -136,9 +122,7 @@ impl Archive {
                 found => found,
             }
         };
-        let rows = timeout(RETRY_FOR, read)
-            .await
-            .context("the database does not respond")??;
+        let rows = timeout(RETRY_FOR, read).await.context("the database does not respond")??;
         let parsed = |row: Row| Ok((row.key, to_raw_value(&serde_json::from_str::<Value>(&row.text)?)?));
         rows.into_iter().map(parsed).collect()
     }
@@ -156,10 +140,7 @@ impl Archive {
             match self.insert(std::slice::from_ref(&record)).await {
                 Ok(()) => stored.push(record),
                 Err(error) if is_not_encodable(&error) => {
-                    tracing::warn!(
-                        id = record.id,
-                        "this order is not archived, and stays in the KV: {error:#}"
-                    );
+                    tracing::warn!(id = record.id, "this order is not archived, and stays in the KV: {error:#}");
                 }
                 Err(error) => return Err(error),
             }
@@ -172,30 +153,20 @@ impl Archive {
         if !records.is_empty() {
             let row = |record: &Record| format!("[\"{}\",{},{}]", record.id, record.text, json!(record.ended_at));
             let table = &self.connect().await.context("ARCHIVE_URL")?.table;
-            self.query(
-                &upsert(table),
-                format!("[{}]", records.iter().map(row).collect::<Vec<_>>().join(",")),
-            )
-            .await?;
+            self.query(&upsert(table), format!("[{}]", records.iter().map(row).collect::<Vec<_>>().join(","))).await?;
         }
         Ok(())
     }
 
     /// The id up to which all orders have ended and are in the table.
     pub(super) async fn complete_through(&self) -> anyhow::Result<String> {
-        Ok(self
-            .query("SELECT id FROM progress WHERE name = $1", "copied".to_owned())
-            .await?
-            .unwrap_or_default())
+        Ok(self.query("SELECT id FROM progress WHERE name = $1", "copied".to_owned()).await?.unwrap_or_default())
     }
 
     pub(super) async fn set_complete_through(&self, id: String) -> anyhow::Result<()> {
-        self.query(
-            "INSERT INTO progress VALUES ('copied', $1) ON CONFLICT (name) DO UPDATE SET id = excluded.id",
-            id,
-        )
-        .await
-        .map(drop)
+        self.query("INSERT INTO progress VALUES ('copied', $1) ON CONFLICT (name) DO UPDATE SET id = excluded.id", id)
+            .await
+            .map(drop)
     }
 
     /// Runs a statement with one parameter, and returns the first value of its result.
@@ -215,9 +186,7 @@ impl Archive {
             let db = Database::postgres(&self.url, SCHEMA, TABLES, self.tls.clone()).await?;
             let own_table =
                 "SELECT schemaname::text FROM pg_tables WHERE schemaname::text = $1 AND tablename = 'deliveries'";
-            let schema = db
-                .read(move |tx| tx.query_opt::<String>(own_table, params![SCHEMA]))
-                .await?;
+            let schema = db.read(move |tx| tx.query_opt::<String>(own_table, params![SCHEMA])).await?;
             let table = format!("{}.deliveries", schema.as_deref().unwrap_or("public"));
             let _ = self.connected.set(Connected { db, table });
         }
@@ -276,10 +245,7 @@ fn fits(record: &Record) -> bool {
         && !text.replace("\\\\", "").contains("\\u0000")
         && serde_json::from_str::<Value>(text).is_ok();
     if !fits {
-        tracing::debug!(
-            id = record.id,
-            "this record does not fit into the archive, and stays in the KV"
-        );
+        tracing::debug!(id = record.id, "this record does not fit into the archive, and stays in the KV");
     }
     fits
 }
@@ -296,11 +262,7 @@ mod tests {
 
     /// Stores an order that ended long ago, and reads it back.
     async fn store_and_find(url: &str) -> (Archive, String) {
-        let settings = HistoryArgs {
-            archive_url: Some(url.to_owned()),
-            ca_file: None,
-            keep_delivered_hours: None,
-        };
+        let settings = HistoryArgs { archive_url: Some(url.to_owned()), ca_file: None, keep_delivered_hours: None };
         let archive = Archive::new(&settings, Arc::new(|| ENDED_AT + 1e6)).unwrap().unwrap();
         let (id, order) = (id_at(ENDED_AT), json!({"status": "delivered"}));
         let table = &archive.connect().await.unwrap().table;
@@ -366,17 +328,12 @@ mod tests {
         let url = server.new_database();
         let connect = || Database::postgres(&url, SCHEMA, TABLES, client_config(None).unwrap());
         let reader = connect().await.unwrap();
-        server.administer(
-            &url,
-            &format!("ALTER TABLE {SCHEMA}.schema_version REPLICA IDENTITY DEFAULT"),
-        );
+        server.administer(&url, &format!("ALTER TABLE {SCHEMA}.schema_version REPLICA IDENTITY DEFAULT"));
         let ((is_reading, reads), (finish, finished)) = (std::sync::mpsc::channel(), std::sync::mpsc::channel::<()>());
         let finished = std::sync::Mutex::new(finished);
         let reading = tokio::spawn(async move {
             let read = reader.read::<_, db::DbError>(move |tx| {
-                is_reading
-                    .send(tx.query("SELECT version FROM schema_version", &[])?)
-                    .unwrap();
+                is_reading.send(tx.query("SELECT version FROM schema_version", &[])?).unwrap();
                 Ok(finished.lock().unwrap().recv())
             });
             read.await
@@ -384,27 +341,17 @@ mod tests {
         reads.recv().unwrap();
         connect().await.unwrap();
         finish.send(()).unwrap();
-        reading
-            .await
-            .unwrap()
-            .expect("the start did not outwait the reader")
-            .unwrap();
+        reading.await.unwrap().expect("the start did not outwait the reader").unwrap();
     }
 
     #[tokio::test(flavor = "multi_thread")]
     #[ignore = "needs PostgreSQL and PgBouncer"]
     async fn the_archive_works_behind_pgbouncer_and_a_missing_table_gives_500_without_details() {
         let server = Server::shared().expect("PostgreSQL must be installed");
-        let pooler = server
-            .pooler("default_pool_size = 1")
-            .expect("PgBouncer must be installed");
+        let pooler = server.pooler("default_pool_size = 1").expect("PgBouncer must be installed");
         let url = pooler.url(&server.new_database());
         let (archive, id) = store_and_find(&url).await;
-        assert_eq!(
-            server.administer(&url, "SELECT count(*) FROM deliveries"),
-            "1",
-            "it is in `public`"
-        );
+        assert_eq!(server.administer(&url, "SELECT count(*) FROM deliveries"), "1", "it is in `public`");
         server.administer(&url, "DROP TABLE deliveries");
         let error = archive.find::<Value>(&id).await.unwrap_err();
         assert!(error.status == 500 && !error.detail.contains("deliveries"), "{error}");

@@ -112,10 +112,7 @@ pub(super) fn routes() -> [Route<Shared>; 2] {
             .response_header(200, ALLOWED_HEADER, "1 if the caller may inject failures, otherwise 0")
             .errors(&[404]),
         post("/chaos/{service}/{action}", Right::Operate, inject)
-            .doc(
-                "breakService",
-                "Inject a failure into a service, or restore the service",
-            )
+            .doc("breakService", "Inject a failure into a service, or restore the service")
             .required_header::<String>(HEADER, "Any value. It prevents accidental requests")
             .response::<ChaosService>(200, "The service and its mode")
             .errors(&[404, 409, 422]),
@@ -126,11 +123,7 @@ async fn list(State(Shared { view, .. }): State<Shared>, principal: Principal) -
     let url = control_url(&view)?;
     let response = view.external.get(&format!("{url}/chaos")).await?;
     let allowed = HeaderValue::from(u16::from(principal.may(Right::Operate)));
-    Ok((
-        [(ALLOWED_HEADER, allowed)],
-        json_response(response.status, response.body),
-    )
-        .into_response())
+    Ok(([(ALLOWED_HEADER, allowed)], json_response(response.status, response.body)).into_response())
 }
 
 async fn inject(
@@ -143,9 +136,7 @@ async fn inject(
     let is_name =
         |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-".contains(&b));
     if !is_name(&service) || !is_name(&action) {
-        return Err(ApiError::malformed(
-            "names of services and actions consist of letters, digits, `_` and `-`",
-        ));
+        return Err(ApiError::malformed("names of services and actions consist of letters, digits, `_` and `-`"));
     }
     let response = view.external.post(&format!("{url}/chaos/{service}/{action}")).await?;
     Ok(json_response(response.status, response.body))

@@ -72,10 +72,7 @@ impl Input for ChaosEnabled {
 
 pub(super) fn route() -> Route<Shared> {
     post("/chaos/kv", Right::Operate, run)
-        .doc(
-            "runExperimentOperation",
-            "Read, write or lock a key of the guided experiments",
-        )
+        .doc("runExperimentOperation", "Read, write or lock a key of the guided experiments")
         .description(&format!(
             "404 unless the system runs with `CHAOS=1`. Names get the prefix `{PREFIX}`. \
              Keys expire after {KEY_TTL_SEC} s, and locks after {LOCK_TTL_SEC} s."
@@ -89,13 +86,7 @@ async fn run(
     _: ChaosEnabled,
     Json(operation): Json<Operation>,
 ) -> Result<Response, ApiError> {
-    let Operation {
-        op,
-        key,
-        value,
-        old,
-        fence,
-    } = operation;
+    let Operation { op, key, value, old, fence } = operation;
     let key = format!("{PREFIX}{key}");
     kv_api::check_key(&key).map_err(|error| ApiError::invalid(error.to_string()).with_field("key"))?;
     let name = kv_api::encode_key(&key);

@@ -37,11 +37,9 @@ impl FetchError {
     /// The error response for a write, which may have taken effect once its request was sent.
     fn for_write(self) -> ApiError {
         match self {
-            Self::Transport {
-                cause: Error::Timeout | Error::Broken(_),
-                ..
+            Self::Transport { cause: Error::Timeout | Error::Broken(_), .. } | Self::TooLarge { .. } => {
+                ApiError::outcome_unknown(self.to_string())
             }
-            | Self::TooLarge { .. } => ApiError::outcome_unknown(self.to_string()),
             _ => self.into(),
         }
     }
@@ -81,10 +79,7 @@ impl Fetched {
         if self.status.is_success() {
             Ok(self.body)
         } else {
-            Err(FetchError::Status {
-                host: self.host,
-                status: self.status,
-            })
+            Err(FetchError::Status { host: self.host, status: self.status })
         }
     }
 }
@@ -92,10 +87,7 @@ impl Fetched {
 impl Fetcher {
     /// `is_foreign`: for servers that get neither our key nor TLS at an `http://` address.
     pub(super) fn new(credentials: &Credentials, is_foreign: bool) -> Self {
-        let options = Options {
-            is_foreign,
-            ..Options::new(CONNECT_TIMEOUT, FETCH_TIMEOUT)
-        };
+        let options = Options { is_foreign, ..Options::new(CONNECT_TIMEOUT, FETCH_TIMEOUT) };
         Self(Client::new(credentials, options))
     }
 
@@ -123,11 +115,7 @@ impl Fetcher {
         url: &str,
         body: Option<serde_json::Value>,
     ) -> Result<Fetched, ApiError> {
-        let to_error = if method.is_safe() {
-            ApiError::from
-        } else {
-            FetchError::for_write
-        };
+        let to_error = if method.is_safe() { ApiError::from } else { FetchError::for_write };
         let mut request = self.0.request(method, url);
         if let Some(body) = body {
             request = request.json(&body);
@@ -137,21 +125,14 @@ impl Fetcher {
 
     async fn send(&self, url: &str, request: Request<'_>) -> Result<Fetched, FetchError> {
         let host = host_of(url);
-        let failed = |cause| FetchError::Transport {
-            host: host.clone(),
-            cause,
-        };
+        let failed = |cause| FetchError::Transport { host: host.clone(), cause };
         let response = request.send().await.map_err(failed)?;
         let status = response.status();
         let body = response.beginning(RESPONSE_MAX_BYTES + 1).await.map_err(failed)?;
         if body.len() > RESPONSE_MAX_BYTES {
             return Err(FetchError::TooLarge { host });
         }
-        Ok(Fetched {
-            status,
-            body: body.into(),
-            host,
-        })
+        Ok(Fetched { status, body: body.into(), host })
     }
 }
 
@@ -175,19 +156,13 @@ mod tests {
         ] {
             let host = "control:1".to_owned();
             let error = FetchError::Transport { host, cause }.for_write();
-            assert_eq!(
-                (error.status.as_u16(), error.body()["outcome"].as_str()),
-                (503, outcome)
-            );
+            assert_eq!((error.status.as_u16(), error.body()["outcome"].as_str()), (503, outcome));
         }
     }
 
     #[test]
     fn errors_name_no_password() {
-        assert_eq!(
-            host_of("http://drone:secret@rabbitmq:15672/api/queues"),
-            "rabbitmq:15672"
-        );
+        assert_eq!(host_of("http://drone:secret@rabbitmq:15672/api/queues"), "rabbitmq:15672");
         assert_eq!(host_of("http://lb:8080"), "lb:8080");
     }
 }

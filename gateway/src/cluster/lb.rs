@@ -76,10 +76,7 @@ impl LbMetrics {
         if metric.ends_with("_bucket") || self.backends.len() >= BACKENDS_MAX && !self.backends.contains_key(backend) {
             return;
         }
-        self.backends
-            .entry(backend.to_owned())
-            .or_default()
-            .insert(metric.to_owned(), Sample(value));
+        self.backends.entry(backend.to_owned()).or_default().insert(metric.to_owned(), Sample(value));
     }
 }
 
@@ -104,22 +101,13 @@ mod tests {
             lb_backend_picks_total{backend=\"127.0.0.1:8000\"} 7\nlb_backend_picks_total{backend=\"127.0.0.1:8001\"} 6\n\
             lb_backend_seconds_bucket{backend=\"127.0.0.1:8001\",le=\"1\"} 6\nnonsense\nlb_other NaNsense\n# EOF\n";
         let metrics = parse(text);
-        assert_eq!(
-            metrics.requests,
-            BTreeMap::from([("2xx".into(), Sample(12.0)), ("5xx".into(), Sample(1.0))])
-        );
-        assert_eq!(
-            (metrics.retries.0, metrics.ejections.0, metrics.in_flight.0),
-            (2.0, 3.0, 4.0)
-        );
+        assert_eq!(metrics.requests, BTreeMap::from([("2xx".into(), Sample(12.0)), ("5xx".into(), Sample(1.0))]));
+        assert_eq!((metrics.retries.0, metrics.ejections.0, metrics.in_flight.0), (2.0, 3.0, 4.0));
         assert_eq!((metrics.upstream_count, metrics.upstream_seconds), (13.0, 1.5));
         assert_eq!(metrics.orders, BTreeMap::from([("5xx".into(), Sample(1.0))]));
         assert_eq!(metrics.order_seconds, Some(Sample(0.5)));
         let picks = |n| BTreeMap::from([("picks_total".to_owned(), Sample(n))]);
-        let both = [
-            ("127.0.0.1:8000".to_owned(), picks(7.0)),
-            ("127.0.0.1:8001".to_owned(), picks(6.0)),
-        ];
+        let both = [("127.0.0.1:8000".to_owned(), picks(7.0)), ("127.0.0.1:8001".to_owned(), picks(6.0))];
         assert_eq!(metrics.backends, BTreeMap::from(both));
     }
 }

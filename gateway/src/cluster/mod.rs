@@ -177,21 +177,13 @@ impl ClusterView {
     async fn lb_metrics(&self) -> Option<Result<lb::LbMetrics, FetchError>> {
         let url = format!("{}/metrics", self.lb_url.as_ref()?);
         let response = self.fetcher.get(&url).await;
-        Some(
-            response
-                .and_then(Fetched::success)
-                .map(|text| lb::parse(&String::from_utf8_lossy(&text))),
-        )
+        Some(response.and_then(Fetched::success).map(|text| lb::parse(&String::from_utf8_lossy(&text))))
     }
 
     async fn rabbit_queues(&self) -> Option<Result<Vec<rabbit::Queue>, FetchError>> {
         let url = format!("{}{}", self.rabbit_url.as_ref()?, rabbit::PATH);
         let response = self.external.get(&url).await;
-        Some(
-            response
-                .and_then(Fetched::success)
-                .and_then(|body| rabbit::queues(&body)),
-        )
+        Some(response.and_then(Fetched::success).and_then(|body| rabbit::queues(&body)))
     }
 
     async fn fetch_status(&self, now: f64) -> Result<Bytes, ApiError> {
@@ -236,14 +228,9 @@ pub(crate) fn routes(view: ClusterView, kv: Kv, bus: Arc<dyn Bus>, clock: Clock)
             .response::<KvResponse>(200, "kvfront's response to `GET /explain/{key}`")
             .errors(&[404, 422]),
     ];
-    let routes = Routes::new()
-        .group(TAG.0, routes)
-        .group(TAG.0, chaos::routes())
-        .group(TAG.0, [experiment_keys::route()]);
-    routes
-        .with_state(Shared { view, clock })
-        .merge(probes)
-        .group(TAG.0, [dispatchers])
+    let routes =
+        Routes::new().group(TAG.0, routes).group(TAG.0, chaos::routes()).group(TAG.0, [experiment_keys::route()]);
+    routes.with_state(Shared { view, clock }).merge(probes).group(TAG.0, [dispatchers])
 }
 
 /// Only the failure injection routes.
@@ -257,10 +244,7 @@ pub(crate) fn chaos_routes(view: ClusterView, clock: Clock) -> Routes {
 
 async fn status(State(Shared { view, clock }): State<Shared>) -> Result<Response, ApiError> {
     let fetch = || async { view.fetch_status(clock()).await };
-    view.status
-        .recent(fetch)
-        .await
-        .map(|body| json_response(StatusCode::OK, body))
+    view.status.recent(fetch).await.map(|body| json_response(StatusCode::OK, body))
 }
 
 async fn ring(State(Shared { view, .. }): State<Shared>) -> Result<Response, ApiError> {
@@ -272,10 +256,7 @@ async fn ring(State(Shared { view, .. }): State<Shared>) -> Result<Response, Api
             response => Ok(response?.success()?),
         }
     };
-    view.ring
-        .recent(fetch)
-        .await
-        .map(|body| json_response(StatusCode::OK, body))
+    view.ring.recent(fetch).await.map(|body| json_response(StatusCode::OK, body))
 }
 
 async fn explain_key(State(Shared { view, .. }): State<Shared>, uri: Uri) -> Result<Response, ApiError> {
@@ -304,10 +285,7 @@ fn explain_path(path: &str, has_experiments: bool) -> Result<String, ApiError> {
     let is_experiment = has_experiments && key.starts_with(experiment_keys::PREFIX);
     let query = if is_public || is_experiment { "?values=true" } else { "" };
     // A colon is safe in a path, and most keys here contain one.
-    Ok(format!(
-        "/explain/{}{query}",
-        kv_api::encode_key(&key).replace("%3A", ":")
-    ))
+    Ok(format!("/explain/{}{query}", kv_api::encode_key(&key).replace("%3A", ":")))
 }
 
 fn json_response(status: StatusCode, body: Bytes) -> Response {
@@ -324,10 +302,7 @@ mod tests {
     /// The path that kvfront finally gets: URL parsers resolve `..`, percent-encoded or not.
     fn requested_path(raw: &str) -> Result<String, u16> {
         let path = explain_path(&format!("{KEYS_PATH}{raw}"), false).map_err(|error| error.status.as_u16())?;
-        Ok(Url::parse(&format!("http://kvfront:9000{path}"))
-            .unwrap()
-            .path()
-            .to_owned())
+        Ok(Url::parse(&format!("http://kvfront:9000{path}")).unwrap().path().to_owned())
     }
 
     #[test]
@@ -357,15 +332,7 @@ mod tests {
         let has_values = |raw: &str| explain_path(&format!("{KEYS_PATH}{raw}"), false).unwrap().contains('?');
         assert!(["delivery:1", "drone%3A1", "zones_config"].into_iter().all(has_values));
         assert!(
-            ![
-                "idem:1",
-                "mine",
-                "mine%3Fvalues=true",
-                "zones_config2",
-                "chaos:learn:seat"
-            ]
-            .into_iter()
-            .any(has_values)
+            !["idem:1", "mine", "mine%3Fvalues=true", "zones_config2", "chaos:learn:seat"].into_iter().any(has_values)
         );
     }
 

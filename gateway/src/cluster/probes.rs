@@ -100,26 +100,13 @@ impl Prober {
     async fn probe_kvfront(&self, url: &str) -> KvfrontProbe {
         let (address, begun) = (host_of(url), Instant::now());
         let response = timeout(PROBE_TIMEOUT, self.view.kvfronts.get(&format!("{url}/metrics"))).await;
-        let timed_out = |_| {
-            Err(FetchError::Transport {
-                host: address.clone(),
-                cause: http_client::Error::Timeout,
-            })
-        };
+        let timed_out = |_| Err(FetchError::Transport { host: address.clone(), cause: http_client::Error::Timeout });
         let (read, error) = match response.unwrap_or_else(timed_out).and_then(Fetched::success) {
-            Ok(metrics) => (
-                Some(read_metrics(ms_since(begun), &String::from_utf8_lossy(&metrics))),
-                None,
-            ),
+            Ok(metrics) => (Some(read_metrics(ms_since(begun), &String::from_utf8_lossy(&metrics))), None),
             Err(error) => (None, Some(error.to_string())),
         };
         let (operations, figures) = read.unzip();
-        KvfrontProbe {
-            address,
-            operations,
-            error,
-            figures,
-        }
+        KvfrontProbe { address, operations, error, figures }
     }
 }
 
@@ -141,20 +128,14 @@ fn read_metrics(round_trip_ms: f64, metrics: &str) -> (u64, KvfrontFigures) {
             operation_seconds += value.parse().unwrap_or(0.0);
         }
     }
-    let figures = KvfrontFigures {
-        round_trip_ms,
-        failed_operations,
-        operation_seconds,
-    };
+    let figures = KvfrontFigures { round_trip_ms, failed_operations, operation_seconds };
     (operations, figures)
 }
 
 pub(super) fn routes(view: Arc<ClusterView>, bus: Arc<dyn Bus>) -> Routes {
     let route = get("/cluster/probes", Right::View, show).doc("getProbes", "Probe every kvfront and the message bus");
     let last = Coalesced::new(STATUS_INTERVAL);
-    Routes::new()
-        .group(TAG.0, [route])
-        .with_state(Arc::new(Prober { view, bus, last }))
+    Routes::new().group(TAG.0, [route]).with_state(Arc::new(Prober { view, bus, last }))
 }
 
 async fn show(State(prober): State<Arc<Prober>>) -> Result<Json<Arc<Probes>>, ApiError> {
@@ -176,11 +157,7 @@ kvfront_op_seconds_sum{op="get"} 0.5
 kvfront_op_seconds_count{op="get"} 12
 kvfront_op_seconds_sum{op="put"} 2.0
 "#;
-        let figures = KvfrontFigures {
-            round_trip_ms: 4.0,
-            failed_operations: 3,
-            operation_seconds: 2.5,
-        };
+        let figures = KvfrontFigures { round_trip_ms: 4.0, failed_operations: 3, operation_seconds: 2.5 };
         assert_eq!(read_metrics(4.0, metrics), (13, figures));
     }
 }

@@ -58,13 +58,7 @@ pub(super) async fn withdraw(
 ) -> Result<Record<AssignmentRequest>, ApiError> {
     detached(async move {
         let withdraw = |order: &Delivery| request_of(order)?.withdraw(order).map_err(too_late(order));
-        let order = change(
-            &control.orders,
-            &id,
-            "updated to withdraw the requested drone",
-            &withdraw,
-        )
-        .await?;
+        let order = change(&control.orders, &id, "updated to withdraw the requested drone", &withdraw).await?;
         tracing::info!(delivery = id, "request for a drone withdrawn");
         update_open_entry(&control, &order).await
     })

@@ -34,22 +34,11 @@ pub(super) async fn stop_reason(request: Request) -> Option<Note> {
         warnings.add("reason is ignored: got a value that is not a string; expected a short text");
         return None;
     };
-    let line: String = text
-        .trim()
-        .replace(char::is_control, " ")
-        .chars()
-        .take(NOTE_MAX_CHARS)
-        .collect();
+    let line: String = text.trim().replace(char::is_control, " ").chars().take(NOTE_MAX_CHARS).collect();
     let note = line.parse().ok();
     if let Err(error) = text.parse::<Note>() {
-        warnings.add(format!(
-            "reason is {}: {error}",
-            if note.is_some() {
-                "shortened to one line"
-            } else {
-                "ignored"
-            }
-        ));
+        warnings
+            .add(format!("reason is {}: {error}", if note.is_some() { "shortened to one line" } else { "ignored" }));
     }
     note
 }

@@ -76,11 +76,7 @@ pub(crate) fn delivery_routes() -> [Route<Arc<Control>>; 4] {
 /// The routes below `/drones` and `/fleet`.
 pub(crate) fn fleet_routes() -> [Route<Arc<Control>>; 7] {
     let of_drone = |route: Route<Arc<Control>>| route.example("id", "drone-1").errors(&[404, 409, 422]);
-    let (drone, fleet, recall) = (
-        "/drones/{id}/out-of-service",
-        "/fleet/out-of-service",
-        "/drones/{id}/recall",
-    );
+    let (drone, fleet, recall) = ("/drones/{id}/out-of-service", "/fleet/out-of-service", "/drones/{id}/recall");
     [
         of_drone(put(drone, Right::Operate, out_of_service::take_drone_out))
             .effect(Effect::Stop)

@@ -85,9 +85,7 @@ async fn stop_drone(
     if found.is_none() && keys.own.is_none() {
         return Err(no_drone());
     }
-    let earlier = keys
-        .stops()
-        .own_mark(found.as_ref().map_or(&Fields::new(), |found| &found.value));
+    let earlier = keys.stops().own_mark(found.as_ref().map_or(&Fields::new(), |found| &found.value));
     let mark = OutOfService::renewed(earlier.as_ref(), reason, false, control.now());
     // A KV that is short of memory rejects new keys. The mark alone then stops the drone.
     let key = domain::internal::stop_key(id);
@@ -174,10 +172,7 @@ pub(super) async fn show_fleet(State(control): Shared, warnings: Warnings) -> Re
     // The fleet's stop matters most while parts of the KV fail.
     let unmarked = read(|| unmarked_stops(&control, &warnings)).await;
     let unmarked = unmarked.map_err(|error| warnings.add(format!("unmarked is left out: {}", error.detail)));
-    Ok(Json(FleetStops {
-        fleet: FleetService { out_of_service },
-        unmarked: unmarked.unwrap_or_default(),
-    }))
+    Ok(Json(FleetStops { fleet: FleetService { out_of_service }, unmarked: unmarked.unwrap_or_default() }))
 }
 
 async fn unmarked_stops(control: &Control, warnings: &Warnings) -> Result<Vec<UnmarkedStop>, KvError> {
@@ -185,9 +180,8 @@ async fn unmarked_stops(control: &Control, warnings: &Warnings) -> Result<Vec<Un
     if page.next.is_some() {
         warnings.add(format!("unmarked covers only the first {SCANNED_MAX} stopped drones"));
     }
-    let stops: Vec<(String, Stop)> = (page.into_good())
-        .filter_map(|found| Stop::of_key(&found.key, &found.value, found.version.0))
-        .collect();
+    let stops: Vec<(String, Stop)> =
+        (page.into_good()).filter_map(|found| Stop::of_key(&found.key, &found.value, found.version.0)).collect();
     let mut unmarked = Vec::new();
     for stops in stops.chunks(kv_api::MAX_BATCH_OPS) {
         let records = get_all(&control.kv, stops.iter().map(|(id, _)| keys::drone(id)).collect()).await?;
@@ -244,9 +238,7 @@ async fn override_recalls(control: &Control) -> Result<(), ApiError> {
         };
         records::edit(control, &id, &edit).await.map(drop)
     };
-    stream::iter(recalled.collect::<Vec<_>>())
-        .try_for_each_concurrent(CONCURRENT_EDITS, mark)
-        .await
+    stream::iter(recalled.collect::<Vec<_>>()).try_for_each_concurrent(CONCURRENT_EDITS, mark).await
 }
 
 async fn stop_fleet(control: &Control, reason: Option<&Note>) -> Result<OutOfService, KvError> {

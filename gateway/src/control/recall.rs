@@ -96,14 +96,9 @@ async fn return_parcel(
     recalled: &(dyn Fn(&Drone) -> Result<Drone, ApiError> + Sync),
     warnings: &Warnings,
 ) -> Result<(), ApiError> {
-    let parse_note = |text: &str| {
-        text.parse::<Note>()
-            .map_err(|error| ApiError::internal(error.to_string()))
-    };
+    let parse_note = |text: &str| text.parse::<Note>().map_err(|error| ApiError::internal(error.to_string()));
     let carries = format!("has the parcel of order {order_id} on board");
-    let note = reason
-        .cloned()
-        .map_or_else(|| parse_note("the drone brings the parcel to a charger"), Ok)?;
+    let note = reason.cloned().map_or_else(|| parse_note("the drone brings the parcel to a charger"), Ok)?;
     let change = |drone: &Drone| {
         let reason = parse_note(&with_former_reason(&carries, drone))?;
         recalled(&drone.taken_out(Some(&reason), control.now()))
@@ -174,10 +169,7 @@ fn reachable(control: &Control, drone: &Drone, chosen: Option<Point>, zones: &Zo
     let km = zones.km_to_charge(drone.pos, charger);
     let obstacle = if km.is_finite() {
         let needed_pct = control.energy.needed_pct(km);
-        format!(
-            "{km:.1} km need {needed_pct:.0}% of battery, and it has {:.0}%",
-            drone.battery
-        )
+        format!("{km:.1} km need {needed_pct:.0}% of battery, and it has {:.0}%", drone.battery)
     } else {
         "no-fly zones cover it or block every route".to_owned()
     };

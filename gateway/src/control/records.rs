@@ -33,11 +33,7 @@ where
 {
     Budget::start().run(attempt).await.map_err(|failure| {
         let error = api_error(&failure.error);
-        if failure.outcome_unknown {
-            error.with_unknown_outcome()
-        } else {
-            error
-        }
+        if failure.outcome_unknown { error.with_unknown_outcome() } else { error }
     })
 }
 
@@ -78,12 +74,7 @@ async fn attempt(control: &Control, id: &str, edit: &Edit<'_>) -> Result<Result<
     let (mut found, keys) = StopKeys::read_with_record(&control.kv, id).await?;
     let mut first = None;
     for _ in 0..RACES_MAX {
-        let Some(Versioned {
-            key,
-            value: stored,
-            version,
-        }) = found
-        else {
+        let Some(Versioned { key, value: stored, version }) = found else {
             return Ok(Ok((None, keys)));
         };
         if !have_same_marks(first.get_or_insert_with(|| stored.clone()), &stored) {
@@ -104,9 +95,7 @@ async fn attempt(control: &Control, id: &str, edit: &Edit<'_>) -> Result<Result<
             refused => found = refused.found(&key)?.map(with_fields),
         }
     }
-    Err(KvError::Unavailable {
-        detail: format!("drone {id} keeps changing"),
-    })
+    Err(KvError::Unavailable { detail: format!("drone {id} keeps changing") })
 }
 
 pub(super) fn fields_of(drone: &Drone) -> Result<Fields, ApiError> {

@@ -17,11 +17,7 @@ pub(crate) fn routes(pages: page::Pages) -> Routes {
     let track = get("/track/{id}", Right::Public, serve(pages.tracking))
         .doc("trackDelivery", "Show a delivery to its customer")
         .description("The page itself reports an unknown `id`.")
-        .content(
-            200,
-            "text/html",
-            "A page with the status, a map and the estimated time of arrival",
-        )
+        .content(200, "text/html", "A page with the status, a map and the estimated time of arrival")
         .errors(&[404]);
     folder_routes()
         .get("/", Right::Public, async || Redirect::temporary("/dashboard"))
@@ -39,10 +35,6 @@ fn folder_routes() -> Routes {
         let file = move |Path((version, name)): Path<(String, String)>, headers: HeaderMap| async move {
             page::file(&format!("{version}/{folder}/{name}"), &headers)
         };
-        routes.get(
-            &format!("/dashboard/{{version}}/{folder}/{{file}}"),
-            Right::Public,
-            file,
-        )
+        routes.get(&format!("/dashboard/{{version}}/{folder}/{{file}}"), Right::Public, file)
     })
 }

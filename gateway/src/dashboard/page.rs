@@ -40,10 +40,7 @@ const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/dashboard_fil
 
 /// The paths of the dashboard's subfolders.
 pub(crate) fn folders() -> BTreeSet<&'static str> {
-    FILES
-        .iter()
-        .filter_map(|(path, _)| Some(path.rsplit_once('/')?.0))
-        .cold_collect()
+    FILES.iter().filter_map(|(path, _)| Some(path.rsplit_once('/')?.0)).cold_collect()
 }
 
 fn media_type(name: &str) -> &'static str {
@@ -72,17 +69,12 @@ impl Assets {
             let text = content.replace("\"/dashboard/", &own);
             (*name, Asset::new(media_type(name), text))
         });
-        Self {
-            files: files.collect(),
-            version,
-        }
+        Self { files: files.collect(), version }
     }
 
     /// `FOLDER/NAME` is also found as `FOLDER-NAME`, its address in releases without folders.
     fn find(&self, name: &str) -> Option<&Asset> {
-        self.files
-            .get(name)
-            .or_else(|| self.files.get(name.replacen('-', "/", 1).as_str()))
+        self.files.get(name).or_else(|| self.files.get(name.replacen('-', "/", 1).as_str()))
     }
 }
 
@@ -102,11 +94,7 @@ impl Pages {
         let (meta, policy) = match tiles {
             None => (NO_TILES.to_owned(), HeaderValue::from_static(POLICY)),
             Some(Tiles { template, origin }) => (
-                format!(
-                    r#"<meta name="tiles" content="{}" data-by="{}">"#,
-                    escaped(&template),
-                    escaped(attribution)
-                ),
+                format!(r#"<meta name="tiles" content="{}" data-by="{}">"#, escaped(&template), escaped(attribution)),
                 HeaderValue::try_from(format!("{POLICY}; img-src 'self' {origin}"))?,
             ),
         };
@@ -115,10 +103,7 @@ impl Pages {
             let html = String::from_utf8_lossy(&ASSETS.files[name].plain).replace(NO_TILES, &meta);
             Page::new(html, policy.clone())
         };
-        Ok(Self {
-            dashboard: page("index.html"),
-            tracking: page("track.html"),
-        })
+        Ok(Self { dashboard: page("index.html"), tracking: page("track.html") })
     }
 }
 
@@ -152,14 +137,7 @@ pub(crate) fn escaped(text: &str) -> String {
 pub(crate) fn file(path: &str, request: &HeaderMap) -> Response {
     let found = ASSETS.find(path).map(|asset| (asset, REVALIDATE)).or_else(|| {
         let (version, name) = path.split_once('/')?;
-        Some((
-            ASSETS.find(name)?,
-            if version == ASSETS.version {
-                IMMUTABLE
-            } else {
-                REVALIDATE
-            },
-        ))
+        Some((ASSETS.find(name)?, if version == ASSETS.version { IMMUTABLE } else { REVALIDATE }))
     });
     match found {
         Some((asset, cache_control)) => respond(asset, request, cache_control, HeaderValue::from_static(POLICY)),
@@ -189,11 +167,7 @@ mod tests {
     #[test]
     fn a_file_in_a_folder_keeps_its_released_address() {
         let tag = |path: &str| file(path, &HeaderMap::new()).headers()[ETAG].clone();
-        for path in [
-            "webhooks-form-words.js",
-            "0123/webhooks-form-words.js",
-            "0123/webhooks/form-words.js",
-        ] {
+        for path in ["webhooks-form-words.js", "0123/webhooks-form-words.js", "0123/webhooks/form-words.js"] {
             assert_eq!(tag(path), tag("webhooks/form-words.js"), "{path}");
         }
         assert_ne!(tag("webhooks/api.js"), tag("api.js"), "a folder is not a version");
@@ -207,13 +181,9 @@ mod tests {
             }
             assert!(!text.contains("innerHTML"), "{name}: data must not become markup");
             // A namespace, and a command that is shown as text. Neither is fetched.
-            let foreign = text
-                .replace("http://www.w3.org/", "")
-                .replace("ring add kvstore_d=http://kvstore_d:9000", "");
-            assert!(
-                !foreign.contains("http://") && !foreign.contains("https://"),
-                "{name}: own origin only"
-            );
+            let foreign =
+                text.replace("http://www.w3.org/", "").replace("ring add kvstore_d=http://kvstore_d:9000", "");
+            assert!(!foreign.contains("http://") && !foreign.contains("https://"), "{name}: own origin only");
         }
     }
 
@@ -221,12 +191,7 @@ mod tests {
     fn a_matching_etag_gets_304() {
         let first = file("app.js", &HeaderMap::new());
         assert_eq!(first.headers()[X_CONTENT_TYPE_OPTIONS], "nosniff");
-        assert!(
-            first.headers()[CONTENT_SECURITY_POLICY]
-                .to_str()
-                .unwrap()
-                .starts_with("default-src 'self'")
-        );
+        assert!(first.headers()[CONTENT_SECURITY_POLICY].to_str().unwrap().starts_with("default-src 'self'"));
         let mut request = HeaderMap::new();
         request.insert(IF_NONE_MATCH, first.headers()[ETAG].clone());
         assert_eq!(file("app.js", &request).status(), 304);
@@ -244,15 +209,9 @@ mod tests {
         let home = Pages::new(tiles, "© \"A\" & <B>", false).unwrap().dashboard;
         let policy = home.respond(&request).headers()[CONTENT_SECURITY_POLICY].clone();
         let policy = policy.to_str().unwrap();
-        assert_eq!(
-            policy.strip_prefix(POLICY),
-            Some("; img-src 'self' https://tiles.example")
-        );
+        assert_eq!(policy.strip_prefix(POLICY), Some("; img-src 'self' https://tiles.example"));
         let text = String::from_utf8_lossy(&home.asset.plain).into_owned();
-        assert!(
-            text.contains("content=\"https://tiles.example/{z}/{x}/{y}.png?a=1&amp;b=2\""),
-            "{text}"
-        );
+        assert!(text.contains("content=\"https://tiles.example/{z}/{x}/{y}.png?a=1&amp;b=2\""), "{text}");
         assert!(text.contains("data-by=\"© &quot;A&quot; &amp; &lt;B>\""), "{text}");
         assert_ne!(home.asset.tag, plain.asset.tag);
         assert_eq!(file("app.js", &request).headers()[CONTENT_SECURITY_POLICY], POLICY);
@@ -262,15 +221,7 @@ mod tests {
     const ZIPPED_MAX: usize = 170 * 1024;
     /// The files whose names begin so are loaded when their view is first shown. These views share those with `view-`. The experiments
     /// need fault injection too, and `track.` is the customer's page. The code of `cluster` follows the start.
-    const LAZY_PREFIXES: [&str; 7] = [
-        "cluster",
-        "steps/",
-        "webhooks/",
-        "workflows/",
-        "view-",
-        "experiments",
-        "track.",
-    ];
+    const LAZY_PREFIXES: [&str; 7] = ["cluster", "steps/", "webhooks/", "workflows/", "view-", "experiments", "track."];
     /// Largest sum of the files with one of those prefixes, bytes.
     const LAZY_ZIPPED_MAX: usize = 40 * 1024;
 
@@ -283,10 +234,7 @@ mod tests {
         let plain = versioned(&ASSETS.version, "app.js", &request);
         assert_eq!(plain.headers()[CACHE_CONTROL], IMMUTABLE);
         assert!(!plain.headers().contains_key(CONTENT_ENCODING));
-        assert_eq!(
-            versioned("0123", "app.js", &request).headers()[CACHE_CONTROL],
-            REVALIDATE
-        );
+        assert_eq!(versioned("0123", "app.js", &request).headers()[CACHE_CONTROL], REVALIDATE);
         assert_eq!(file("index.html", &request).headers()[CACHE_CONTROL], REVALIDATE);
         request.insert(ACCEPT_ENCODING, HeaderValue::from_static("br, gzip;q=0.5"));
         let zipped = versioned(&ASSETS.version, "app.js", &request);
@@ -300,11 +248,8 @@ mod tests {
     fn the_compressed_files_stay_within_their_size_limits() {
         // The cluster view's markup is in the page, so its texts and styles come at the start.
         let is_early = |name: &str| name.starts_with("cluster") && (name.contains("-words.") || name.contains(".css"));
-        let prefix_of = |name: &str| {
-            LAZY_PREFIXES
-                .into_iter()
-                .find(|prefix| name.starts_with(prefix) && !is_early(name))
-        };
+        let prefix_of =
+            |name: &str| LAZY_PREFIXES.into_iter().find(|prefix| name.starts_with(prefix) && !is_early(name));
         let lazy = LAZY_PREFIXES.map(|prefix| (Some(prefix), LAZY_ZIPPED_MAX));
         for (prefix, limit) in lazy.into_iter().chain([(None, ZIPPED_MAX)]) {
             let files = ASSETS.files.iter().filter(|(name, _)| prefix_of(name) == prefix);

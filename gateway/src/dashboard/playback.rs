@@ -93,18 +93,11 @@ struct PlaybackFrame {
 pub(crate) fn route(recording: Arc<Recording>) -> Route<()> {
     let playback = move |Query(query): Query<PlaybackQuery>| async move {
         let body = recording.read(query.at()?);
-        body.map(raw_json)
-            .map_err(|error| ApiError::internal(format!("the recording cannot be read: {error}")))
+        body.map(raw_json).map_err(|error| ApiError::internal(format!("the recording cannot be read: {error}")))
     };
     get("/playback", Right::View, playback)
-        .doc(
-            "getPlayback",
-            "Get the fleet and the counts at a moment of the last 15 minutes",
-        )
-        .response::<Playback>(
-            200,
-            "The frame of that moment, or else the oldest, and some that follow",
-        )
+        .doc("getPlayback", "Get the fleet and the counts at a moment of the last 15 minutes")
+        .response::<Playback>(200, "The frame of that moment, or else the oldest, and some that follow")
         .errors(&[422])
 }
 
@@ -154,10 +147,7 @@ impl Recording {
     fn push(&self, at: f64, every_sec: f64, counts: Counts, drones: &str) -> io::Result<()> {
         let counts = serde_json::to_string(&counts)?;
         let mut encoder = DeflateEncoder::new(Vec::new(), Compression::fast());
-        write!(
-            encoder,
-            r#"{{"at":{at},"every_sec":{every_sec},"deliveries":{counts},"drones":{drones}}}"#
-        )?;
+        write!(encoder, r#"{{"at":{at},"every_sec":{every_sec},"deliveries":{counts},"drones":{drones}}}"#)?;
         let deflated = encoder.finish()?.into_boxed_slice().into();
         let mut frames = self.lock();
         // The upper end keeps the frames in order when the clock is set back.
@@ -267,12 +257,7 @@ mod tests {
 
     fn times(recording: &Recording, at: f64) -> Vec<u64> {
         let body: Value = serde_json::from_slice(&recording.read(at).unwrap()).unwrap();
-        body["frames"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|frame| frame["at"].as_u64().unwrap())
-            .collect()
+        body["frames"].as_array().unwrap().iter().map(|frame| frame["at"].as_u64().unwrap()).collect()
     }
 
     #[test]

@@ -29,24 +29,17 @@ impl Tiles {
         if template.len() > LEN_MAX {
             return Err("at most 500 bytes are expected");
         }
-        if ["{z}", "{x}", "{y}"]
-            .iter()
-            .any(|part| template.matches(part).count() != 1)
-        {
+        if ["{z}", "{x}", "{y}"].iter().any(|part| template.matches(part).count() != 1) {
             return Err("{z}, {x} and {y} are expected, each once");
         }
-        let address = ["{z}", "{x}", "{y}"]
-            .iter()
-            .fold(template.to_owned(), |rest, part| rest.replace(part, "0"));
+        let address = ["{z}", "{x}", "{y}"].iter().fold(template.to_owned(), |rest, part| rest.replace(part, "0"));
         // Characters that end an attribute or begin another directive must not get into the page or its
         // policy.
         let is_plain = |byte: u8| byte.is_ascii_graphic() && !b"\"'<>;,\\`{}".contains(&byte);
         if !address.bytes().all(is_plain) {
             return Err("expected a URL without quotes, spaces, commas, semicolons or other braces");
         }
-        let uri: Uri = address
-            .parse()
-            .map_err(|_| "an address like https://host/{z}/{x}/{y}.png is expected")?;
+        let uri: Uri = address.parse().map_err(|_| "an address like https://host/{z}/{x}/{y}.png is expected")?;
         let (Some(scheme @ ("http" | "https")), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
             return Err("an address like https://host/{z}/{x}/{y}.png is expected");
         };
@@ -57,10 +50,7 @@ impl Tiles {
         if authority.host().is_empty() || !authority.as_str().bytes().all(is_host) || !template.starts_with(&origin) {
             return Err("expected one host, given by name or IPv4 address, without a password");
         }
-        Ok(Some(Self {
-            template: template.to_owned(),
-            origin,
-        }))
+        Ok(Some(Self { template: template.to_owned(), origin }))
     }
 }
 
@@ -71,9 +61,7 @@ mod tests {
     #[test]
     fn a_tile_url_needs_one_host_and_each_placeholder_once() {
         assert_eq!(Tiles::parse(" "), Ok(None));
-        let tiles = Tiles::parse("https://tiles.example:8443/map/{z}/{x}/{y}.png?key=1")
-            .unwrap()
-            .unwrap();
+        let tiles = Tiles::parse("https://tiles.example:8443/map/{z}/{x}/{y}.png?key=1").unwrap().unwrap();
         assert_eq!(tiles.origin, "https://tiles.example:8443");
         for bad in [
             "https://tiles.example/{z}/{x}.png",
@@ -90,12 +78,6 @@ mod tests {
         ] {
             assert!(Tiles::parse(bad).is_err(), "{bad}");
         }
-        assert!(
-            Tiles::parse(&format!(
-                "https://tiles.example/{{z}}/{{x}}/{{y}}{}",
-                "a".repeat(LEN_MAX)
-            ))
-            .is_err()
-        );
+        assert!(Tiles::parse(&format!("https://tiles.example/{{z}}/{{x}}/{{y}}{}", "a".repeat(LEN_MAX))).is_err());
     }
 }

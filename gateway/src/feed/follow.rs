@@ -240,14 +240,9 @@ type Found = (String, (Version, Record));
 async fn newest(kv: &Kv) -> Result<BTreeMap<String, (Version, Record)>, KvError> {
     let (mut found, mut after) = (BTreeMap::new(), None);
     loop {
-        let page = kv
-            .scan(DELIVERY_PREFIX, after.as_deref(), OTHERS_MAX - found.len(), true)
-            .await?;
+        let page = kv.scan(DELIVERY_PREFIX, after.as_deref(), OTHERS_MAX - found.len(), true).await?;
         after.clone_from(&page.next);
-        found.extend(
-            page.into_good()
-                .map(|item| (item.key, (item.version, Record::new(item.value)))),
-        );
+        found.extend(page.into_good().map(|item| (item.key, (item.version, Record::new(item.value)))));
         if after.is_none() || found.len() >= OTHERS_MAX {
             return Ok(found);
         }
@@ -282,9 +277,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_newest_deliveries_are_read_from_short_pages() {
-        let (fake, key) = (FakeKv::start().await, |number: usize| {
-            keys::delivery(&format!("{number:05}"))
-        });
+        let (fake, key) = (FakeKv::start().await, |number: usize| keys::delivery(&format!("{number:05}")));
         (0..=OTHERS_MAX).for_each(|number| fake.set(&key(number), &Map::new()));
         fake.shorten_pages(300);
         let found = newest(&fake.client()).await.unwrap();

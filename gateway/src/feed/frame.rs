@@ -57,12 +57,8 @@ pub(super) fn changes(changes: &Changes, at: f64, before: &str, id: &str) -> Opt
 /// The event with all drones, deliveries and the cluster's state.
 pub(super) fn snapshot(mirror: &Mirror, at: f64, id: &str) -> Bytes {
     let mut out = format!("retry: {RETRY_MS}\n").into_bytes();
-    let body = SnapshotEvent {
-        at,
-        drones: mirror.drones(),
-        deliveries: mirror.deliveries(),
-        cluster: mirror.cluster(),
-    };
+    let body =
+        SnapshotEvent { at, drones: mirror.drones(), deliveries: mirror.deliveries(), cluster: mirror.cluster() };
     event(&mut out, "snapshot", &json(&body), id);
     Bytes::from(out)
 }
@@ -84,18 +80,10 @@ pub(super) fn of_tenant(frame: &[u8], tenant: &str) -> Bytes {
             return KEEP_ALIVE;
         };
         let orders = matches!(kind, "snapshot" | "deliveries").then(|| serde_json::from_str(data).ok());
-        let Orders { at, mut items } = orders.flatten().unwrap_or(Orders {
-            at: 0.0,
-            items: Vec::new(),
-        });
+        let Orders { at, mut items } = orders.flatten().unwrap_or(Orders { at: 0.0, items: Vec::new() });
         items.retain(|order| belongs_to(order.get(), tenant));
         if kind == "snapshot" {
-            let snapshot = SnapshotEvent {
-                at,
-                drones: [(); 0],
-                deliveries: items,
-                cluster: (),
-            };
+            let snapshot = SnapshotEvent { at, drones: [(); 0], deliveries: items, cluster: () };
             event(&mut out, kind, &json(&snapshot), id);
         } else if items.is_empty() {
             // An id without data is not an event, but a client that reconnects resumes from it.

@@ -131,8 +131,7 @@ impl Samples {
         }
         // The times come from clocks of different machines. A negative duration counts as zero.
         let took_ms = micros(took_sec) / 1_000;
-        self.0
-            .insert(sample_key(id, at), u32::try_from(took_ms).unwrap_or(u32::MAX));
+        self.0.insert(sample_key(id, at), u32::try_from(took_ms).unwrap_or(u32::MAX));
         if self.0.len() > SAMPLES_MAX {
             self.0.pop_first();
         }

@@ -74,12 +74,7 @@ pub(crate) struct LowerBound {
 impl Trips {
     /// `km_per_min`: a medium drone's speed, per minute of clock time.
     pub(super) fn new(window: Duration, km_per_min: f64) -> Self {
-        Self {
-            window,
-            km_per_min,
-            by_end: BTreeMap::new(),
-            last: None,
-        }
+        Self { window, km_per_min, by_end: BTreeMap::new(), last: None }
     }
 
     /// Adds a completed delivery.
@@ -134,10 +129,7 @@ impl Trips {
             })
             .collect();
         // The times come from clocks of different machines. A negative duration counts as zero.
-        let total: f64 = trips
-            .iter()
-            .map(|trip| (trip.delivered_at - trip.due_at()).max(0.0))
-            .sum();
+        let total: f64 = trips.iter().map(|trip| (trip.delivered_at - trip.due_at()).max(0.0)).sum();
         #[expect(clippy::cast_precision_loss, reason = "at most ORDERS_MAX")]
         let mean_sec = total / trips.len() as f64;
         let bound_sec = 60.0 * Bounds::of_work(&work, fleet_km_per_min).best_min();
@@ -172,12 +164,7 @@ mod tests {
 
     fn rounded(gap: LowerBound) -> (usize, Option<f64>, Option<f64>, Option<f64>) {
         let to_micro = |value: Option<f64>| value.map(|value| (value * 1e6).round() / 1e6);
-        (
-            gap.count,
-            to_micro(gap.mean_sec),
-            to_micro(gap.lower_bound_sec),
-            to_micro(gap.gap),
-        )
+        (gap.count, to_micro(gap.mean_sec), to_micro(gap.lower_bound_sec), to_micro(gap.gap))
     }
 
     #[test]
@@ -194,11 +181,7 @@ mod tests {
         trips.note("too old", trip(NOW - 5_000.0, 4_000.0, 8.0, 9.0));
         trips.note("senseless", trip(NOW, f64::NAN, 8.0, 9.0));
         let expected = (3, Some(13.0), Some(8.666_667), Some(0.5));
-        assert_eq!(
-            trips.gap(NOW + 0.5, fleet()),
-            LowerBound::default(),
-            "within a second the same"
-        );
+        assert_eq!(trips.gap(NOW + 0.5, fleet()), LowerBound::default(), "within a second the same");
         assert_eq!(rounded(trips.gap(NOW + 2.0, fleet())), expected);
         assert_eq!(trips.gap(NOW + 901.0, fleet()).count, 0);
     }

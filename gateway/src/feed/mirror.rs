@@ -195,11 +195,7 @@ impl Mirror {
                 known.record = record;
             }
             (None, Some(record)) if has_room => {
-                let drone = Drone {
-                    version: version.clone(),
-                    record,
-                    sent: Map::new(),
-                };
+                let drone = Drone { version: version.clone(), record, sent: Map::new() };
                 self.drones.insert(id.to_owned(), drone);
             }
             (None, _) => return,
@@ -220,10 +216,7 @@ impl Mirror {
             self.flying.remove(id);
             self.others.remove(id);
             let id = id.to_owned();
-            let gone = DeliveryChange::Deleted {
-                id: id.clone(),
-                deleted: true,
-            };
+            let gone = DeliveryChange::Deleted { id: id.clone(), deleted: true };
             self.changed_deliveries.insert(id, gone);
             return;
         };
@@ -237,12 +230,8 @@ impl Mirror {
         {
             self.latencies.note_trip(id, trip);
         }
-        self.changed_deliveries
-            .insert(id.to_owned(), DeliveryChange::Updated(record.clone()));
-        let seen = Delivery {
-            version: version.clone(),
-            record,
-        };
+        self.changed_deliveries.insert(id.to_owned(), DeliveryChange::Updated(record.clone()));
+        let seen = Delivery { version: version.clone(), record };
         if progress.status.has_drone() {
             self.others.remove(id);
             self.flying.insert(id.to_owned(), seen);
@@ -273,9 +262,7 @@ impl Mirror {
         Changes {
             drones: drones.iter().filter_map(|id| self.drone_changes(id)).collect(),
             deliveries: std::mem::take(&mut self.changed_deliveries).into_values().collect(),
-            cluster: std::mem::take(&mut self.is_cluster_new)
-                .then(|| self.cluster.clone())
-                .flatten(),
+            cluster: std::mem::take(&mut self.is_cluster_new).then(|| self.cluster.clone()).flatten(),
         }
     }
 

@@ -129,9 +129,7 @@ impl Feed {
 
     fn change_delivery(&self, change: Change) {
         if let Some(id) = domain::keys::delivery_id(&change.key) {
-            self.lock()
-                .mirror
-                .put_delivery(id, &change.version, change.value.map(Record::new));
+            self.lock().mirror.put_delivery(id, &change.version, change.value.map(Record::new));
         }
     }
 
@@ -190,10 +188,7 @@ impl Feed {
         let position = after.and_then(|id| inner.ring.position_of(id));
         let missed = position.and_then(|position| inner.ring.after(position));
         Some(match missed {
-            Some(frames) => Batch {
-                frames,
-                at: inner.ring.head(),
-            },
+            Some(frames) => Batch { frames, at: inner.ring.head() },
             None => self.snapshot(&mut inner, now),
         })
     }

@@ -25,13 +25,7 @@ pub(super) struct Ring {
 
 impl Ring {
     pub(super) fn new(epoch: u32) -> Self {
-        Self {
-            epoch,
-            frames: VecDeque::new(),
-            bytes: 0,
-            head: 0,
-            snapshot: None,
-        }
+        Self { epoch, frames: VecDeque::new(), bytes: 0, head: 0, snapshot: None }
     }
 
     /// Number of the newest frame, 0 before the first.
@@ -101,12 +95,7 @@ mod tests {
     use super::*;
 
     fn numbers(frames: Option<Vec<Bytes>>) -> Option<Vec<String>> {
-        frames.map(|frames| {
-            frames
-                .iter()
-                .map(|frame| String::from_utf8_lossy(frame).into_owned())
-                .collect()
-        })
+        frames.map(|frames| frames.iter().map(|frame| String::from_utf8_lossy(frame).into_owned()).collect())
     }
 
     #[test]
@@ -134,11 +123,7 @@ mod tests {
         }
         assert!(ring.after(12).is_some() && ring.after(11).is_none());
         ring.push(Bytes::from(vec![b'x'; BYTES_MAX + 1]));
-        assert_eq!(
-            ring.after(20).map(|frames| frames.len()),
-            Some(1),
-            "the newest is always there"
-        );
+        assert_eq!(ring.after(20).map(|frames| frames.len()), Some(1), "the newest is always there");
     }
 
     #[test]

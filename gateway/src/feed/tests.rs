@@ -45,9 +45,7 @@ fn events(batch: &Batch) -> Vec<(String, Value)> {
 
 fn events_in(text: &str) -> Vec<(String, Value)> {
     let field = |event: &str, name: &str| {
-        let mut lines = event
-            .lines()
-            .filter_map(|line| line.strip_prefix(name).map(str::to_owned));
+        let mut lines = event.lines().filter_map(|line| line.strip_prefix(name).map(str::to_owned));
         lines.next()
     };
     text.split("\n\n")
@@ -59,30 +57,17 @@ fn events_in(text: &str) -> Vec<(String, Value)> {
 }
 
 fn ids(items: &Value) -> Vec<&str> {
-    items
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|item| item["id"].as_str().unwrap())
-        .collect()
+    items.as_array().unwrap().iter().map(|item| item["id"].as_str().unwrap()).collect()
 }
 
 #[test]
 fn a_drone_event_has_only_the_changed_fields() {
     let feed = feed();
-    drone(
-        &feed,
-        "drone-1",
-        1,
-        Some(&json!({"id": "drone-1", "battery": 80, "freeze_until": 5})),
-    );
+    drone(&feed, "drone-1", 1, Some(&json!({"id": "drone-1", "battery": 80, "freeze_until": 5})));
     assert!(feed.flush(NOW, false) && !feed.flush(NOW, false));
     let begin = feed.begin(None, NOW).unwrap();
     let (name, first) = events(&begin).remove(0);
-    assert_eq!(
-        (name.as_str(), &first["drones"][0]["battery"]),
-        ("snapshot", &json!(80))
-    );
+    assert_eq!((name.as_str(), &first["drones"][0]["battery"]), ("snapshot", &json!(80)));
 
     drone(&feed, "drone-1", 2, Some(&json!({"id": "drone-1", "battery": 79})));
     drone(&feed, "drone-1", 1, Some(&json!({"id": "drone-1", "battery": 100})));
@@ -113,10 +98,7 @@ fn a_frame_has_only_the_latest_version_of_each_record() {
     drone(&feed, "drone-1", 1, Some(&json!({"id": "drone-1"})));
     feed.flush(NOW, false);
     let received = events(&feed.next(begin.at, NOW));
-    assert_eq!(
-        (received[0].0.as_str(), received[1].0.as_str()),
-        ("drones", "deliveries")
-    );
+    assert_eq!((received[0].0.as_str(), received[1].0.as_str()), ("drones", "deliveries"));
     let items = &received[1].1["items"];
     assert_eq!((ids(items), &items[0]["status"]), (vec!["a", "b"], &json!("assigned")));
 }
@@ -163,12 +145,7 @@ fn a_stream_that_is_cut_after_any_byte_resumes_without_a_gap() {
     let feed = feed();
     let begin = feed.begin(None, NOW).unwrap();
     for round in 1..=3_u32 {
-        delivery(
-            &feed,
-            "a",
-            round.into(),
-            ["pending", "assigned", "in_flight"][round as usize - 1],
-        );
+        delivery(&feed, "a", round.into(), ["pending", "assigned", "in_flight"][round as usize - 1]);
         delivery(&feed, &format!("b{round}"), 1, "pending");
         let record = json!({"id": format!("drone-{round}"), "status": "idle"});
         drone(&feed, &format!("drone-{round}"), 1, Some(&record));
@@ -216,10 +193,7 @@ fn a_slow_viewer_gets_a_snapshot() {
     let received = events(&batch);
     assert_eq!((received.len(), received[0].0.as_str()), (1, "snapshot"));
     assert_eq!(received[0].1["deliveries"][0]["status"], "assigned");
-    assert!(
-        feed.next(batch.at, NOW).frames.is_empty(),
-        "it continues after the snapshot"
-    );
+    assert!(feed.next(batch.at, NOW).frames.is_empty(), "it continues after the snapshot");
 }
 
 #[test]
@@ -240,10 +214,7 @@ fn after_a_reload_every_viewer_gets_a_snapshot() {
     let seen = feed.lock().ring.id(begin.at);
     feed.reload(|mirror| mirror.load_deliveries(std::iter::empty()));
     let received = events(&feed.next(begin.at, NOW));
-    assert_eq!(
-        (received[0].0.as_str(), &received[0].1["deliveries"]),
-        ("snapshot", &json!([]))
-    );
+    assert_eq!((received[0].0.as_str(), &received[0].1["deliveries"]), ("snapshot", &json!([])));
     assert_eq!(events(&feed.begin(Some(&seen), NOW).unwrap())[0].0, "snapshot");
 }
 
@@ -256,10 +227,7 @@ fn the_mirror_keeps_assigned_deliveries_and_the_newest_others() {
     }
     let snapshot = &events(&feed.begin(None, NOW).unwrap())[0].1;
     let kept = ids(&snapshot["deliveries"]);
-    assert_eq!(
-        (kept.len(), kept[0], kept[1]),
-        (mirror::OTHERS_MAX + 1, "000000", "000006")
-    );
+    assert_eq!((kept.len(), kept[0], kept[1]), (mirror::OTHERS_MAX + 1, "000000", "000006"));
     feed.flush(NOW, false);
     let at = feed.lock().ring.head();
     // A delivery that the mirror does not keep is still reported.

@@ -99,13 +99,7 @@ impl Viewer {
             let detail = "drones and deliveries have not been read from the KV yet";
             return Err(ApiError::unavailable(detail).retry_after_sec(RETRY_AFTER_SEC));
         };
-        Ok(Self {
-            head,
-            at,
-            waiting: frames.into(),
-            feed,
-            clock,
-        })
+        Ok(Self { head, at, waiting: frames.into(), feed, clock })
     }
 
     /// The next frame, when there is one; `None` when the gateway stops.

@@ -39,21 +39,13 @@ struct LastRead<T> {
 impl<T: Clone> Coalesced<T> {
     /// Reads start at least `min_interval` apart.
     pub(crate) fn new(min_interval: Duration) -> Self {
-        Self {
-            min_interval,
-            adaptive: false,
-            last: Mutex::new(None),
-            reads: AtomicU64::new(0),
-        }
+        Self { min_interval, adaptive: false, last: Mutex::new(None), reads: AtomicU64::new(0) }
     }
 
     /// After a read, the next one waits for as long as the read took, but at most until `max_interval` after its
     /// start. So quick reads may follow each other quickly.
     pub(crate) fn adaptive(max_interval: Duration) -> Self {
-        Self {
-            adaptive: true,
-            ..Self::new(max_interval)
-        }
+        Self { adaptive: true, ..Self::new(max_interval) }
     }
 
     /// Returns the last result if it is younger than the interval or arrived during this call, and otherwise calls
@@ -85,11 +77,7 @@ impl<T: Clone> Coalesced<T> {
             if last.number > earlier_reads {
                 return last.result.clone();
             }
-            let interval = if self.adaptive {
-                self.min_interval.min(last.took * 2)
-            } else {
-                self.min_interval
-            };
+            let interval = if self.adaptive { self.min_interval.min(last.took * 2) } else { self.min_interval };
             sleep_until(last.started + interval).await;
         }
         read_into(&mut last, &self.reads, read).await
@@ -105,12 +93,7 @@ where
 {
     let (number, started) = (reads.fetch_add(1, Ordering::SeqCst) + 1, Instant::now());
     let result = read().await;
-    *last = Some(LastRead {
-        number,
-        started,
-        took: started.elapsed(),
-        result: result.clone(),
-    });
+    *last = Some(LastRead { number, started, took: started.elapsed(), result: result.clone() });
     result
 }
 
@@ -137,9 +120,7 @@ mod tests {
         };
         let first = tokio::spawn(ask(Arc::clone(&shared), Arc::clone(&reads)));
         tokio::time::sleep(Duration::from_millis(5)).await;
-        let viewers: Vec<_> = (0..100)
-            .map(|_| tokio::spawn(ask(Arc::clone(&shared), Arc::clone(&reads))))
-            .collect();
+        let viewers: Vec<_> = (0..100).map(|_| tokio::spawn(ask(Arc::clone(&shared), Arc::clone(&reads)))).collect();
         assert_eq!(first.await.unwrap(), 1);
         for viewer in viewers {
             assert_eq!(viewer.await.unwrap(), 2, "called during the first read");
@@ -147,10 +128,7 @@ mod tests {
         assert_eq!(reads.load(Ordering::SeqCst), 2);
         let start = Instant::now();
         assert_eq!(ask(Arc::clone(&shared), Arc::clone(&reads)).await, 3);
-        assert!(
-            start.elapsed() >= Duration::from_millis(40),
-            "reads start at least the interval apart"
-        );
+        assert!(start.elapsed() >= Duration::from_millis(40), "reads start at least the interval apart");
     }
 
     #[tokio::test(start_paused = true)]
@@ -193,10 +171,7 @@ mod tests {
     #[tokio::test]
     async fn a_failure_is_shared_too() {
         let shared = Coalesced::<u8>::new(Duration::ZERO);
-        let error = shared
-            .get(|| async { Err(ApiError::unavailable("no quorum")) })
-            .await
-            .unwrap_err();
+        let error = shared.get(|| async { Err(ApiError::unavailable("no quorum")) }).await.unwrap_err();
         assert_eq!(error.status, 503);
         assert_eq!(shared.get(|| async { Ok(1) }).await.unwrap(), 1);
     }

@@ -75,10 +75,7 @@ impl Quorum {
 
     /// Whether every key has a quorum of nodes that are alive. False when kvfront does not respond in time.
     pub(crate) async fn is_alive(&self, kv: &Kv) -> bool {
-        self.0
-            .recent(|| async { Ok(is_alive(kv).await) })
-            .await
-            .unwrap_or(false)
+        self.0.recent(|| async { Ok(is_alive(kv).await) }).await.unwrap_or(false)
     }
 }
 
@@ -105,16 +102,11 @@ pub(crate) fn no_quorum_reason(cluster: &RawValue) -> Option<String> {
     let all = cluster.members().count();
     let up = cluster.members().filter(|node| node.up).count();
     // As many nodes could be missing from one zone without harm.
-    let zones: BTreeSet<&str> = (cluster.members())
-        .filter(|node| !node.up)
-        .filter_map(|node| node.zone.as_deref())
-        .cold_collect();
+    let zones: BTreeSet<&str> =
+        (cluster.members()).filter(|node| !node.up).filter_map(|node| node.zone.as_deref()).cold_collect();
     let place = match zones.len() {
         0 | 1 => String::new(),
-        _ => format!(
-            ", and the others are in several availability zones ({})",
-            Vec::from_iter(zones).join(", ")
-        ),
+        _ => format!(", and the others are in several availability zones ({})", Vec::from_iter(zones).join(", ")),
     };
     Some(format!("only {up} of {all} KV nodes respond{place}"))
 }
@@ -152,13 +144,7 @@ mod tests {
 
     #[test]
     fn a_leaving_node_counts_for_the_quorum_and_a_joining_one_does_not() {
-        let roles = [
-            ("a", "member"),
-            ("b", "member"),
-            ("c", "leaving"),
-            ("d", "joining"),
-            ("e", "joining"),
-        ];
+        let roles = [("a", "member"), ("b", "member"), ("c", "leaving"), ("d", "joining"), ("e", "joining")];
         for (down, expected) in [("de", true), ("ade", true), ("cd", true), ("ac", false), ("ab", false)] {
             let nodes =
                 roles.map(|(name, role)| serde_json::json!({ "name": name, "role": role, "up": !down.contains(name) }));

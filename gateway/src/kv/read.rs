@@ -15,14 +15,11 @@ where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<T, KvError>>,
 {
-    Budget::start()
-        .run(attempt)
-        .await
-        .map_err(|failure| match failure.error {
-            // A read changes nothing, so an unknown outcome only means "not available now".
-            KvError::Unknown { detail } => api_error(&KvError::Unavailable { detail }),
-            error => api_error(&error),
-        })
+    Budget::start().run(attempt).await.map_err(|failure| match failure.error {
+        // A read changes nothing, so an unknown outcome only means "not available now".
+        KvError::Unknown { detail } => api_error(&KvError::Unavailable { detail }),
+        error => api_error(&error),
+    })
 }
 
 /// The values of those keys that exist.
@@ -39,7 +36,5 @@ pub(crate) async fn get_all(kv: &Kv, keys: Vec<String>) -> Result<Vec<(String, V
 pub(crate) fn json_body(list: &impl Serialize) -> Result<Bytes, KvError> {
     serde_json::to_vec(list)
         .map(Bytes::from)
-        .map_err(|error| KvError::Decode {
-            detail: format!("a list cannot be written as JSON: {error}"),
-        })
+        .map_err(|error| KvError::Decode { detail: format!("a list cannot be written as JSON: {error}") })
 }

@@ -52,19 +52,13 @@ pub(crate) struct RetryError {
 impl<'a> Budget<'a> {
     /// A budget that starts now.
     pub(crate) fn start() -> Self {
-        Self {
-            start: Instant::now(),
-            is_alive: None,
-        }
+        Self { start: Instant::now(), is_alive: None }
     }
 
     /// A budget that starts now and lasts up to [`EXTENDED_TIMEOUT`] as long as the KV is alive. If the KV is not
     /// alive, the request fails as early as with a normal budget.
     pub(crate) fn extendable(is_alive: &'a IsAlive<'a>) -> Self {
-        Self {
-            is_alive: Some(is_alive),
-            ..Self::start()
-        }
+        Self { is_alive: Some(is_alive), ..Self::start() }
     }
 
     /// Repeats `attempt` after transient errors, until it succeeds or the time is up.
@@ -162,9 +156,7 @@ mod tests {
     use super::*;
 
     fn unavailable() -> KvError {
-        KvError::Unavailable {
-            detail: "1 of 3".to_owned(),
-        }
+        KvError::Unavailable { detail: "1 of 3".to_owned() }
     }
 
     #[tokio::test(start_paused = true)]
@@ -173,29 +165,19 @@ mod tests {
         let result = Budget::start()
             .run(|| {
                 tries.set(tries.get() + 1);
-                let result = if tries.get() < 3 {
-                    Err(unavailable())
-                } else {
-                    Ok(tries.get())
-                };
+                let result = if tries.get() < 3 { Err(unavailable()) } else { Ok(tries.get()) };
                 async move { result }
             })
             .await;
         assert_eq!(result.unwrap(), 3);
 
         let start = Instant::now();
-        let failure = Budget::start()
-            .run(|| async { Err::<(), _>(unavailable()) })
-            .await
-            .unwrap_err();
+        let failure = Budget::start().run(|| async { Err::<(), _>(unavailable()) }).await.unwrap_err();
         assert!(!failure.outcome_unknown && failure.error.is_retryable());
         assert!(start.elapsed() <= Duration::from_millis(1_500));
 
         let start = Instant::now();
-        let failure = Budget::start()
-            .run(std::future::pending::<Result<(), KvError>>)
-            .await
-            .unwrap_err();
+        let failure = Budget::start().run(std::future::pending::<Result<(), KvError>>).await.unwrap_err();
         assert!(failure.outcome_unknown);
         assert!(start.elapsed() <= Duration::from_millis(2_001));
     }
@@ -206,12 +188,7 @@ mod tests {
         let failure = Budget::start()
             .run(|| {
                 tries.set(tries.get() + 1);
-                async {
-                    Err::<(), _>(KvError::Rejected {
-                        status: 413,
-                        detail: String::new(),
-                    })
-                }
+                async { Err::<(), _>(KvError::Rejected { status: 413, detail: String::new() }) }
             })
             .await
             .unwrap_err();
@@ -269,12 +246,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_extendable_budget_does_not_retry_a_slow_attempt() {
         let sec = Duration::from_secs;
-        for (alive_for, takes, expected) in [
-            (60, 7, (true, 7)),
-            (60, 60, (false, 10)),
-            (3, 7, (false, 4)),
-            (0, 7, (false, 2)),
-        ] {
+        for (alive_for, takes, expected) in
+            [(60, 7, (true, 7)), (60, 60, (false, 10)), (3, 7, (false, 4)), (0, 7, (false, 2))]
+        {
             let (start, tries) = (Instant::now(), Cell::new(0));
             let is_alive = move || -> BoxFuture<'_, bool> { Box::pin(async move { start.elapsed() < sec(alive_for) }) };
             let attempt = || async {

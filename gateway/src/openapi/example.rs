@@ -82,20 +82,9 @@ mod tests {
         let html = "{\"lat\":41.89,\"lon\":12.49} é 141.89 41.891";
         let rome = ZonesConfig::rome(2, 2).unwrap();
         assert_eq!(Places::of(&rome, true).fill(html), html);
-        let bounds = Bounds {
-            lat_min: -34.0,
-            lat_max: -33.9,
-            lon_min: 18.4,
-            lon_max: 18.5,
-        };
+        let bounds = Bounds { lat_min: -34.0, lat_max: -33.9, lon_min: 18.4, lon_max: 18.5 };
         let city = ZonesConfig::build(bounds, 1, 1).unwrap();
-        assert_eq!(
-            Places::of(&city, false).fill(html),
-            "{\"lat\":-33.95,\"lon\":18.4554} é 141.89 41.891"
-        );
-        assert_eq!(
-            Places::of(&city, true).fill(html),
-            "{\"lat\":LAT,\"lon\":LON} é 141.89 41.891"
-        );
+        assert_eq!(Places::of(&city, false).fill(html), "{\"lat\":-33.95,\"lon\":18.4554} é 141.89 41.891");
+        assert_eq!(Places::of(&city, true).fill(html), "{\"lat\":LAT,\"lon\":LON} é 141.89 41.891");
     }
 }

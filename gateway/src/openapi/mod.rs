@@ -23,8 +23,10 @@ pub(crate) fn routes(zones: Arc<Zones>, is_closed: bool) -> [Route<()>; 2] {
     let docs = move |headers: HeaderMap| async move { reference.respond(&zones.known(), &headers) };
     [
         document("/openapi.json", DOCUMENT),
-        get("/docs", Right::Public, docs)
-            .doc("getDocs", "Show the reference of all four APIs")
-            .content(200, "text/html", "A page"),
+        get("/docs", Right::Public, docs).doc("getDocs", "Show the reference of all four APIs").content(
+            200,
+            "text/html",
+            "A page",
+        ),
     ]
 }

@@ -140,16 +140,8 @@ impl Api {
     }
 
     fn reference(&self) -> String {
-        let Self {
-            name,
-            prefix,
-            served,
-            document,
-        } = self;
-        let errors = self
-            .operations()
-            .next()
-            .map_or_else(String::new, |(_, any)| self.responses(any, true));
+        let Self { name, prefix, served, document } = self;
+        let errors = self.operations().next().map_or_else(String::new, |(_, any)| self.responses(any, true));
         let operations = self.by_tag(
             |tag| format!("<h3>{}</h3>{}", text(&tag["name"]), markdown(&tag["description"])),
             |call, operation| self.operation(call, operation),
@@ -208,11 +200,7 @@ impl Api {
             let response = error.unwrap_or(response);
             out += &self.body(&escaped(status), response, &notes(response));
             for (name, header) in fields(&response["headers"]) {
-                let name = format!(
-                    "<code>{}</code> <small>header of {}</small>",
-                    escaped(name),
-                    escaped(status)
-                );
+                let name = format!("<code>{}</code> <small>header of {}</small>", escaped(name), escaped(status));
                 out += &row(&name, &kind(&header["schema"], self.prefix), &notes(header));
             }
         }
@@ -242,11 +230,7 @@ mod tests {
     fn the_page_has_every_operation_and_schema_and_only_local_links() {
         let apis = apis();
         let page = page(&apis);
-        let values = |attribute| {
-            page.split(attribute)
-                .skip(1)
-                .map(|rest| rest.split('"').next().unwrap())
-        };
+        let values = |attribute| page.split(attribute).skip(1).map(|rest| rest.split('"').next().unwrap());
         let mut anchors = BTreeSet::new();
         for id in values(" id=\"") {
             assert!(anchors.insert(id), "{id} occurs twice");
@@ -254,10 +238,7 @@ mod tests {
         for api in &apis {
             for (call, operation) in api.operations() {
                 let id = text(&operation["operationId"]);
-                assert!(
-                    page.contains(&format!("id=\"{}{id}\"><code>{call}</code>", api.prefix)),
-                    "{call}"
-                );
+                assert!(page.contains(&format!("id=\"{}{id}\"><code>{call}</code>", api.prefix)), "{call}");
             }
             for (name, _) in fields(&api.document["components"]["schemas"]) {
                 assert!(anchors.contains(format!("{}{name}", api.prefix).as_str()), "{name}");
@@ -267,11 +248,7 @@ mod tests {
             assert!(anchors.contains(released), "{released}");
         }
         for link in values(" href=\"") {
-            assert!(
-                link.strip_prefix('#')
-                    .map_or(link.starts_with('/'), |id| anchors.contains(id)),
-                "{link}"
-            );
+            assert!(link.strip_prefix('#').map_or(link.starts_with('/'), |id| anchors.contains(id)), "{link}");
         }
         assert!(!page.contains("<script") && !page.contains(" src=") && !page.contains('`'));
         assert_eq!(page.matches("<table>").count(), page.matches("</table>").count());

@@ -29,9 +29,8 @@ const COMBINATIONS: [(&str, &str); 3] = [("oneOf", " or "), ("anyOf", " or "), (
 
 /// The type in a few words, with its constraints. `prefix` begins the anchors of the schema's document.
 pub(super) fn kind(schema: &Value, prefix: &str) -> String {
-    let constraints = CONSTRAINTS
-        .iter()
-        .filter_map(|(keyword, label)| Some(format!("{label} {}", code(schema.get(keyword)?))));
+    let constraints =
+        CONSTRAINTS.iter().filter_map(|(keyword, label)| Some(format!("{label} {}", code(schema.get(keyword)?))));
     let nested = [("propertyNames", "keys:"), ("not", "not")].into_iter();
     // A rule about several fields does not fit into a few words.
     let nested = nested.filter(|(keyword, _)| schema[keyword]["properties"].is_null());
@@ -97,35 +96,21 @@ pub(super) fn rows(schema: &Value, path: &str, prefix: &str) -> String {
     let mut properties: Vec<_> = fields(&schema["properties"]).collect();
     properties.cold_sort_by_key(|(name, _)| is_optional(name));
     for (name, field) in properties {
-        let optional = if is_optional(name) {
-            " <small>optional</small>"
-        } else {
-            ""
-        };
+        let optional = if is_optional(name) { " <small>optional</small>" } else { "" };
         let path = child(name);
-        out += &row(
-            &format!("<code>{path}</code>{optional}"),
-            &kind(field, prefix),
-            &notes(field),
-        );
+        out += &row(&format!("<code>{path}</code>{optional}"), &kind(field, prefix), &notes(field));
         out += &rows(field, &path, prefix);
     }
     for (keyword, path) in [("items", format!("{path}[]")), ("additionalProperties", child("*"))] {
         out.extend(schema.get(keyword).map(|inner| rows(inner, &path, prefix)));
     }
     for (keyword, _) in COMBINATIONS {
-        let variants: Vec<_> = items(&schema[keyword])
-            .iter()
-            .filter(|it| it["type"] != "null")
-            .collect();
+        let variants: Vec<_> = items(&schema[keyword]).iter().filter(|it| it["type"] != "null").collect();
         let has_details = |variant: &&Value| !(notes(variant).is_empty() && rows(variant, path, prefix).is_empty());
         let is_choice = keyword != "allOf" && variants.len() > 1 && variants.iter().any(has_details);
         for (number, variant) in (1..).zip(&variants) {
             if is_choice {
-                let name = format!(
-                    "<code>{path}</code> <strong>variant {number} of {}</strong>",
-                    variants.len()
-                );
+                let name = format!("<code>{path}</code> <strong>variant {number} of {}</strong>", variants.len());
                 out += &row(&name, &kind(variant, prefix), &notes(variant));
             }
             out += &rows(variant, path, prefix);
@@ -179,10 +164,7 @@ mod tests {
         let html = rows(schema_for!(Tree).as_value(), "", "kv-");
         assert!(html.contains(r##"<a href="#kv-Node">Node</a>"##), "{html}");
         let html = html.replace("</td><td>", " | ");
-        let text: String = html
-            .split('<')
-            .filter_map(|part| Some(part.split_once('>')?.1))
-            .collect();
+        let text: String = html.split('<').filter_map(|part| Some(part.split_once('>')?.1)).collect();
         for line in [
             "children | map of array of Node | ",
             "depth optional | number or null (format double, min 1, max 9) | At most &lt;9&gt;.",

@@ -57,11 +57,7 @@ impl Indexed {
             let hash = stable_hash(reference.as_bytes());
             let own = Some(self.tenant()).filter(|tenant| check_tenant(tenant).is_ok());
             let shared = (self.tenant() != DEFAULT_TENANT).then_some(OTHER_TENANTS);
-            all.extend(
-                own.into_iter()
-                    .chain(shared)
-                    .map(|list| keys::references(&hash, list) + id),
-            );
+            all.extend(own.into_iter().chain(shared).map(|list| keys::references(&hash, list) + id));
         }
         let later = self.not_before.filter(|_| self.not_before > self.timestamp);
         all.extend(later.map(|at| keys::due(at, id)));
@@ -95,19 +91,13 @@ impl<'a> Filter<'a> {
             );
             return Err(ApiError::invalid(detail).with_field("reference"));
         }
-        Ok(Self {
-            reference,
-            tenant,
-            status,
-        })
+        Ok(Self { reference, tenant, status })
     }
 
     /// The prefixes of the lists that have every matching order.
     pub(super) fn lists(&self) -> Vec<String> {
         let hash = stable_hash(self.reference.as_bytes());
-        let lists = self
-            .tenant
-            .map_or_else(|| vec![DEFAULT_TENANT, OTHER_TENANTS], |tenant| vec![tenant]);
+        let lists = self.tenant.map_or_else(|| vec![DEFAULT_TENANT, OTHER_TENANTS], |tenant| vec![tenant]);
         lists.into_iter().map(|list| keys::references(&hash, list)).collect()
     }
 

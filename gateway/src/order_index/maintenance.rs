@@ -77,11 +77,7 @@ impl IndexMaintainer {
                 break;
             }
             if progress != before {
-                match self
-                    .kv
-                    .cas_version(ORDER_INDEX_PROGRESS, version.as_ref(), &progress, None)
-                    .await?
-                {
+                match self.kv.cas_version(ORDER_INDEX_PROGRESS, version.as_ref(), &progress, None).await? {
                     Swap::Done(written) => version = Some(written),
                     _ => break,
                 }
@@ -93,9 +89,7 @@ impl IndexMaintainer {
 
     /// Checks the next page of orders. Returns true if no further ones are old enough.
     async fn index_next_page(&self, progress: &mut Progress, now: f64) -> Result<bool, KvError> {
-        let (through, is_last) = self
-            .add_missing(&progress.filled, &id_at(now - CHECK_AFTER_SEC))
-            .await?;
+        let (through, is_last) = self.add_missing(&progress.filled, &id_at(now - CHECK_AFTER_SEC)).await?;
         if progress.filled.is_empty() && !through.is_empty() {
             progress.settled = id_at(now - SETTLED_AFTER_SEC);
             progress.audit_at = now + AUDIT_EVERY_SEC;
@@ -124,16 +118,11 @@ impl IndexMaintainer {
     async fn add_missing(&self, after: &str, before: &str) -> Result<(String, bool), KvError> {
         let OrderPage { mut records, next } = OrderPage::after(&self.kv, after).await?;
         records.retain(|(id, _)| id.as_str() < before);
-        let wanted: Vec<String> = (records.iter())
-            .flat_map(|(id, record)| Indexed::read(record).keys(id))
-            .collect();
+        let wanted: Vec<String> = (records.iter()).flat_map(|(id, record)| Indexed::read(record).keys(id)).collect();
         for wanted in wanted.chunks(BATCH_KEYS) {
             let exist = self.exist(wanted).await?;
             let missing = wanted.iter().zip(exist).filter(|(_, exists)| !exists);
-            let written = self
-                .kv
-                .batch(puts(missing.map(|(key, _)| key.clone()).collect())?, false)
-                .await?;
+            let written = self.kv.batch(puts(missing.map(|(key, _)| key.clone()).collect())?, false).await?;
             written.into_iter().try_for_each(OpResult::check)?;
         }
         Ok(match next.filter(|next| next.as_str() < before) {
@@ -144,10 +133,7 @@ impl IndexMaintainer {
 
     /// Removes the keys without a record from one page, if their ids are before `settled`. Returns the key to continue after.
     async fn prune(&self, after: &str, settled: &str) -> Result<Option<String>, KvError> {
-        let page = self
-            .kv
-            .scan::<IgnoredAny>(ORDER_INDEX_PREFIX, Some(after), PAGE, false)
-            .await?;
+        let page = self.kv.scan::<IgnoredAny>(ORDER_INDEX_PREFIX, Some(after), PAGE, false).await?;
         let next = page.next.clone();
         let (records, deletions): (Vec<_>, Vec<_>) = (page.into_good())
             .filter_map(|item| {
@@ -157,10 +143,7 @@ impl IndexMaintainer {
             .unzip();
         let exist = self.exist(&records).await?;
         let orphans = deletions.into_iter().zip(exist).filter(|(_, exists)| !exists);
-        let deleted = self
-            .kv
-            .batch(orphans.map(|(deletion, _)| deletion).collect(), false)
-            .await?;
+        let deleted = self.kv.batch(orphans.map(|(deletion, _)| deletion).collect(), false).await?;
         deleted.into_iter().try_for_each(OpResult::check)?;
         Ok(next)
     }

@@ -32,12 +32,7 @@ impl Progress {
     /// The stored progress and its version. A value that cannot be read counts as no progress.
     pub(super) async fn load(kv: &Kv) -> Result<(Self, Option<Version>), KvError> {
         let found = kv.get::<Value>(ORDER_INDEX_PROGRESS).await?;
-        let read = found.map(|found| {
-            (
-                serde_json::from_value(found.value).unwrap_or_default(),
-                Some(found.version),
-            )
-        });
+        let read = found.map(|found| (serde_json::from_value(found.value).unwrap_or_default(), Some(found.version)));
         Ok(read.unwrap_or_default())
     }
 }
@@ -45,16 +40,9 @@ impl Progress {
 impl OrderPage {
     /// One page of the orders after the id `after`.
     pub(super) async fn after(kv: &Kv, after: &str) -> Result<Self, KvError> {
-        let page = kv
-            .scan(DELIVERY_PREFIX, Some(&keys::delivery(after)), PAGE, false)
-            .await?;
+        let page = kv.scan(DELIVERY_PREFIX, Some(&keys::delivery(after)), PAGE, false).await?;
         let next = page.next.as_deref().and_then(keys::delivery_id).map(str::to_owned);
-        let records = page
-            .into_good()
-            .filter_map(|item| Some((keys::delivery_id(&item.key)?.to_owned(), item.value)));
-        Ok(Self {
-            records: records.collect(),
-            next,
-        })
+        let records = page.into_good().filter_map(|item| Some((keys::delivery_id(&item.key)?.to_owned(), item.value)));
+        Ok(Self { records: records.collect(), next })
     }
 }

@@ -62,21 +62,12 @@ struct Candidates {
 impl Search<'_> {
     /// The matching orders with ids below `after`.
     pub(crate) async fn run(&self, after: Option<&str>) -> Result<Found, KvError> {
-        let mut found = Found {
-            next: after.map(str::to_owned),
-            ..Found::default()
-        };
+        let mut found = Found { next: after.map(str::to_owned), ..Found::default() };
         let unchecked = self.unchecked(&mut found.gaps).await?;
         for page in 0..PAGES_MAX {
             // Without a status nearly every id matches, and one more shows whether there is a next page.
-            let size = if page == 0 && self.filter.status.is_none() {
-                PAGE.min(self.limit + 1)
-            } else {
-                PAGE
-            };
-            let candidates = self
-                .candidates(found.next.as_deref(), size, &unchecked, &mut found.gaps)
-                .await?;
+            let size = if page == 0 && self.filter.status.is_none() { PAGE.min(self.limit + 1) } else { PAGE };
+            let candidates = self.candidates(found.next.as_deref(), size, &unchecked, &mut found.gaps).await?;
             found.next.clone_from(&candidates.floor);
             let mut matches = self.matches(candidates).await?.into_iter().peekable();
             while let Some((id, record)) = matches.next() {
@@ -113,9 +104,7 @@ impl Search<'_> {
         gaps: &mut Vec<Gap>,
     ) -> Result<Candidates, KvError> {
         let mut all = Candidates::default();
-        let below = unchecked
-            .iter()
-            .filter(|id| after.is_none_or(|after| id.as_str() < after));
+        let below = unchecked.iter().filter(|id| after.is_none_or(|after| id.as_str() < after));
         all.by_id.extend(below.map(|id| (id.clone(), None)));
         let lists = self.filter.lists();
         for (ids, next) in try_join_all(lists.iter().map(|list| self.listed(list, after, size))).await? {
@@ -124,16 +113,11 @@ impl Search<'_> {
         }
         // An order enters the archive before it leaves the KV, so reading in this order misses none.
         if let Some(archive) = self.archive.filter(|_| !gaps.contains(&Gap::Archive)) {
-            let Filter {
-                reference,
-                tenant,
-                status,
-            } = self.filter;
+            let Filter { reference, tenant, status } = self.filter;
             match archive.by_reference(reference, tenant, status, after, size).await {
                 Ok(rows) => {
                     all.floor = all.floor.max(rows.get(size - 1).map(|(id, _)| id.clone()));
-                    all.by_id
-                        .extend(rows.into_iter().map(|(id, record)| (id, Some(record))));
+                    all.by_id.extend(rows.into_iter().map(|(id, record)| (id, Some(record))));
                 }
                 Err(error) => {
                     tracing::warn!("search skips the archive: {error:#}");
@@ -171,11 +155,7 @@ impl Search<'_> {
         let mut matches = Vec::new();
         for ((id, archived), stored) in candidates.by_id.into_iter().zip(stored).rev() {
             let record = stored?.map(|stored| stored.value).or(archived);
-            matches.extend(
-                record
-                    .filter(|record| self.filter.matches(record))
-                    .map(|record| (id, record)),
-            );
+            matches.extend(record.filter(|record| self.filter.matches(record)).map(|record| (id, record)));
         }
         Ok(matches)
     }

@@ -37,13 +37,8 @@ fn index_keys(kv: &FakeKv) -> Vec<String> {
 }
 
 async fn search(kv: &FakeKv, reference: &str, now: f64) -> (usize, Vec<Gap>) {
-    let search = Search {
-        kv: &kv.client(),
-        archive: None,
-        filter: Filter::new(reference, None, None).unwrap(),
-        limit: 30,
-        now,
-    };
+    let search =
+        Search { kv: &kv.client(), archive: None, filter: Filter::new(reference, None, None).unwrap(), limit: 30, now };
     let found = search.run(None).await.unwrap();
     (found.items.len(), found.gaps)
 }
@@ -117,12 +112,7 @@ async fn a_tenant_reads_only_its_own_list_and_staff_read_all() {
         kv.set(&keys::delivery(&id_at(NOW - DAY + f64::from(n))), &record);
     }
     maintainer(&kv, NOW).round().await.unwrap();
-    for (tenant, count, scans) in [
-        (Some("a"), 1, 2),
-        (Some("default"), 1, 2),
-        (Some("c"), 0, 2),
-        (None, 602, 5),
-    ] {
+    for (tenant, count, scans) in [(Some("a"), 1, 2), (Some("default"), 1, 2), (Some("c"), 0, 2), (None, 602, 5)] {
         let search = Search {
             kv: &kv.client(),
             archive: None,
@@ -132,9 +122,6 @@ async fn a_tenant_reads_only_its_own_list_and_staff_read_all() {
         };
         let before = kv.count(Call::Scan);
         let found = search.run(None).await.unwrap();
-        assert_eq!(
-            (found.items.len(), found.next, kv.count(Call::Scan) - before),
-            (count, None, scans)
-        );
+        assert_eq!((found.items.len(), found.next, kv.count(Call::Scan) - before), (count, None, scans));
     }
 }

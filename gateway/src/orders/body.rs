@@ -18,9 +18,7 @@ use crate::api::json::read_json;
 /// 400 for invalid JSON, 422 naming the field for everything else.
 pub(crate) fn parse_order(body: &[u8], warnings: &Warnings) -> Result<NewOrder, ApiError> {
     if body.is_empty() {
-        return Err(ApiError::malformed(
-            "the request body is empty; a JSON object is expected",
-        ));
+        return Err(ApiError::malformed("the request body is empty; a JSON object is expected"));
     }
     let (mut value, json) = read_json(body)?;
     warn_of_duplicates(&json, &NewOrder::FIELDS, warnings);
@@ -42,24 +40,16 @@ pub(crate) fn parse_order(body: &[u8], warnings: &Warnings) -> Result<NewOrder, 
 
 /// The order in one fixed form, whatever the spelling of its JSON: `80` equals `80.0`, and `0` equals `-0`.
 pub(crate) fn canonical(order: &NewOrder) -> String {
-    let [a, b, c, d, weight] = [
-        order.origin.lat,
-        order.origin.lon,
-        order.destination.lat,
-        order.destination.lon,
-        order.weight,
-    ]
-    .map(|number| number + 0.0);
+    let [a, b, c, d, weight] =
+        [order.origin.lat, order.origin.lon, order.destination.lat, order.destination.lon, order.weight]
+            .map(|number| number + 0.0);
     // A missing priority equals `normal`. It is written as `0` because stored idempotency entries were hashed
     // with that form.
     let priority = match order.priority.unwrap_or_default() {
         Priority::Normal => "0",
         other => other.name(),
     };
-    let deadline = order
-        .deadline
-        .map(|deadline| format!(",{deadline:?}"))
-        .unwrap_or_default();
+    let deadline = order.deadline.map(|deadline| format!(",{deadline:?}")).unwrap_or_default();
     let not_before = order.not_before.map(|at| format!(",from {at:?}")).unwrap_or_default();
     format!("{a:?},{b:?},{c:?},{d:?},{weight:?},{priority}{deadline}{not_before}")
 }
@@ -113,10 +103,7 @@ mod tests {
             br#"{"weight":NaN,"origin":{"lat":41.9,"lon":12.5},"destination":{"lat":41.8,"lon":12.5},"weight":2}"#;
         let warnings = Warnings::default();
         assert_eq!(super::parse_order(body, &warnings).unwrap().weight.to_string(), "2");
-        assert_eq!(
-            warnings.texts(),
-            [r#"duplicate field "weight"; only its last value is used"#]
-        );
+        assert_eq!(warnings.texts(), [r#"duplicate field "weight"; only its last value is used"#]);
     }
 
     #[test]
@@ -138,10 +125,7 @@ mod tests {
             r#"{"weight":8e1,"x":1,"destination":{"lon":12.50,"lat":41.9},"origin":{"lat":-0.0,"lon":12.5},"priority":0}"#,
         );
         assert_eq!(plain, other);
-        assert_eq!(
-            plain, "0.0,12.5,41.9,12.5,80.0,0",
-            "stored idempotency entries have this form"
-        );
+        assert_eq!(plain, "0.0,12.5,41.9,12.5,80.0,0", "stored idempotency entries have this form");
         let heavier = order(r#"{"origin":{"lat":0,"lon":12.5},"destination":{"lat":41.9,"lon":12.5},"weight":80.5}"#);
         assert_ne!(plain, heavier);
         let with_fields = |with_fields: &str| {
@@ -149,10 +133,7 @@ mod tests {
             order(&format!(r#"{{{places},"weight":80,{with_fields}}}"#))
         };
         assert_eq!(with_fields(r#""priority":"normal""#), plain);
-        assert_eq!(
-            with_fields(r#""deadline":1.8e9"#),
-            with_fields(r#""deadline":1800000000"#)
-        );
+        assert_eq!(with_fields(r#""deadline":1.8e9"#), with_fields(r#""deadline":1800000000"#));
         let all = [
             r#""priority":"low""#,
             r#""priority":"high""#,

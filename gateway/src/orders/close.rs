@@ -98,10 +98,8 @@ async fn write(orders: &Orders, id: &str, done: &str, transition: &Transition<'_
     match Budget::start().run(|| close_record(orders, id, done, transition)).await {
         Ok(outcome) => outcome,
         Err(failure) if failure.outcome_unknown => {
-            let detail = format!(
-                "it is not known whether delivery {id} was {done} ({}); retry the request",
-                failure.error
-            );
+            let detail =
+                format!("it is not known whether delivery {id} was {done} ({}); retry the request", failure.error);
             Err(outcome_unknown(id, detail))
         }
         Err(failure) => Err(api_error(&failure.error)),
@@ -128,13 +126,8 @@ async fn close_record(
         repeated_or_rejected => return Ok(repeated_or_rejected.map(|record| Closed { record, is_new: false })),
     };
     match orders.kv.cas_version(&key, version.as_ref(), &closed, None).await? {
-        Swap::Done(_) => Ok(Ok(Closed {
-            record: closed,
-            is_new: true,
-        })),
-        _ => Err(KvError::Unavailable {
-            detail: format!("delivery {id} keeps changing while it is being {done}"),
-        }),
+        Swap::Done(_) => Ok(Ok(Closed { record: closed, is_new: true })),
+        _ => Err(KvError::Unavailable { detail: format!("delivery {id} keeps changing while it is being {done}") }),
     }
 }
 
@@ -152,16 +145,9 @@ async fn free_drone(orders: &Orders, drone_id: &str, delivery_id: &str) -> Resul
         let Ok(idle) = drone.relieved(delivery_id, &orders.zones.known(), orders.now()) else {
             return Ok(());
         };
-        if orders
-            .kv
-            .cas_version(&key, Some(&found.version), &idle, None)
-            .await?
-            .is_done()
-        {
+        if orders.kv.cas_version(&key, Some(&found.version), &idle, None).await?.is_done() {
             return Ok(());
         }
     }
-    Err(KvError::Unavailable {
-        detail: format!("drone {drone_id} keeps changing"),
-    })
+    Err(KvError::Unavailable { detail: format!("drone {drone_id} keeps changing") })
 }

@@ -34,10 +34,7 @@ const BATCH_DELAY_FACTOR: u32 = 9;
 /// ... but no longer than this.
 const BATCH_DELAY_MAX: Duration = Duration::from_millis(60);
 /// How often a gateway may write the list. A script that places a few orders sees them at once.
-const WRITE_RATE: Limit = Limit {
-    rate_per_sec: 1.0,
-    burst: 10.0,
-};
+const WRITE_RATE: Limit = Limit { rate_per_sec: 1.0, burst: 10.0 };
 /// Mean first pause after a failed write; doubles each time, with ±50 % of jitter.
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 /// Longest pause between attempts.
@@ -170,11 +167,7 @@ fn take_token(writes: &mut Bucket) -> Duration {
     if writes.has_token() {
         writes.take();
     }
-    if writes.has_token() {
-        Duration::ZERO
-    } else {
-        Duration::from_secs(writes.wait_sec(1.0, WRITE_RATE))
-    }
+    if writes.has_token() { Duration::ZERO } else { Duration::from_secs(writes.wait_sec(1.0, WRITE_RATE)) }
 }
 
 /// Adds ids by compare-and-swap.
@@ -193,10 +186,7 @@ impl Writer {
         let mut after = None;
         loop {
             let left = DELIVERIES_INDEX_MAX - ids.len();
-            let page = self
-                .kv
-                .scan::<IgnoredAny>(DELIVERY_PREFIX, after.as_deref(), left, true)
-                .await?;
+            let page = self.kv.scan::<IgnoredAny>(DELIVERY_PREFIX, after.as_deref(), left, true).await?;
             after = page.next.clone();
             let found = page.into_good().take(left);
             ids.extend(found.filter_map(|item| keys::delivery_id(&item.key).map(str::to_owned)));
@@ -212,23 +202,14 @@ impl Writer {
     async fn add(&mut self, ids: &[String]) -> Result<bool, KvError> {
         let (list, version) = match self.known.take() {
             Some(known) => known,
-            None => read(
-                self.kv
-                    .get::<Value>(DELIVERIES_INDEX)
-                    .await?
-                    .map(|item| (item.value, item.version)),
-            ),
+            None => read(self.kv.get::<Value>(DELIVERIES_INDEX).await?.map(|item| (item.value, item.version))),
         };
         let merged = merge(&list, ids);
         if merged == list && version.is_some() {
             return Ok(true);
         }
         // After an unknown outcome `known` stays empty, so the next attempt reads the list to see whether this write took effect.
-        match self
-            .kv
-            .cas_version(DELIVERIES_INDEX, version.as_ref(), &merged, None)
-            .await?
-        {
+        match self.kv.cas_version(DELIVERIES_INDEX, version.as_ref(), &merged, None).await? {
             Swap::Done(_) => Ok(true),
             conflict => {
                 let found = conflict.found::<Value>(DELIVERIES_INDEX)?;
@@ -274,11 +255,7 @@ mod tests {
     fn a_merge_keeps_the_newest_ids_without_duplicates() {
         assert_eq!(merge(&ids([1, 3]), &ids([3, 2])), ids([1, 2, 3]));
         assert_eq!(merge(&ids(0..1_000), &ids([1_000, 1_001])), ids(2..1_002));
-        assert_eq!(
-            merge(&ids(5..1_005), &ids([1])),
-            ids(5..1_005),
-            "older than all of a full list"
-        );
+        assert_eq!(merge(&ids(5..1_005), &ids([1])), ids(5..1_005), "older than all of a full list");
     }
 
     #[test]
@@ -301,11 +278,7 @@ mod tests {
         let seen = async |number: usize| {
             let deadline = Instant::now() + Duration::from_secs(10);
             let wanted = ids([number])[0].clone();
-            while !fake
-                .record::<Vec<String>>(DELIVERIES_INDEX)
-                .unwrap_or_default()
-                .contains(&wanted)
-            {
+            while !fake.record::<Vec<String>>(DELIVERIES_INDEX).unwrap_or_default().contains(&wanted) {
                 assert!(Instant::now() < deadline, "{wanted} is not written");
                 sleep(Duration::from_millis(1)).await;
             }
@@ -318,11 +291,7 @@ mod tests {
             queue.push(ids([number])[0].clone());
             seen(number).await;
         }
-        assert!(
-            begun.elapsed() >= Duration::from_millis(3 * 60),
-            "{:?}",
-            begun.elapsed()
-        );
+        assert!(begun.elapsed() >= Duration::from_millis(3 * 60), "{:?}", begun.elapsed());
         assert_eq!(fake.count(Call::Cas) - before, 4);
         drained.stop();
         writer.await.unwrap();
@@ -334,15 +303,9 @@ mod tests {
             let took = Duration::from_millis(took_ms);
             let (delay, share) = (delay_after(took), took.div_duration_f64(took + delay_after(took)));
             // An id that arrives right after a write waits for the pause and the next write: at most 100 ms in all.
-            assert!(
-                took_ms > 40 || delay + took <= Duration::from_millis(100),
-                "{took_ms} ms: {delay:?}"
-            );
+            assert!(took_ms > 40 || delay + took <= Duration::from_millis(100), "{took_ms} ms: {delay:?}");
             assert!(took_ms > 6 || share <= 0.101, "{took_ms} ms are {share} of the time");
-            assert!(
-                delay >= Duration::from_millis(took_ms.min(50)),
-                "{took_ms} ms: {delay:?}"
-            );
+            assert!(delay >= Duration::from_millis(took_ms.min(50)), "{took_ms} ms: {delay:?}");
         }
     }
 

@@ -83,11 +83,7 @@ pub(crate) struct Deliveries<'a, T> {
 
 impl Listing {
     pub(crate) fn new(kv: Kv, archive: Option<Arc<Archive>>) -> Self {
-        Self {
-            kv,
-            archive,
-            newest: Mutex::default(),
-        }
+        Self { kv, archive, newest: Mutex::default() }
     }
 
     /// The shared read of the newest `limit` deliveries; `None` when there are too many different limits.
@@ -96,9 +92,7 @@ impl Listing {
         if !newest.contains_key(&limit) && newest.len() >= SHARED_LIMITS_MAX {
             return None;
         }
-        let shared = newest
-            .entry(limit)
-            .or_insert_with(|| Arc::new(Coalesced::adaptive(READ_INTERVAL)));
+        let shared = newest.entry(limit).or_insert_with(|| Arc::new(Coalesced::adaptive(READ_INTERVAL)));
         Some(Arc::clone(shared))
     }
 
@@ -115,14 +109,10 @@ impl Listing {
     ) -> Result<Bytes, ApiError> {
         let limit = match &query.limit {
             None => LIMIT_DEFAULT,
-            Some(text) => text
-                .parse()
-                .ok()
-                .filter(|limit| (1..=LIMIT_MAX).contains(limit))
-                .ok_or_else(|| {
-                    let detail = format!("limit: got {text:?}; expected a whole number from 1 to {LIMIT_MAX}");
-                    ApiError::invalid(detail).with_field("limit")
-                })?,
+            Some(text) => text.parse().ok().filter(|limit| (1..=LIMIT_MAX).contains(limit)).ok_or_else(|| {
+                let detail = format!("limit: got {text:?}; expected a whole number from 1 to {LIMIT_MAX}");
+                ApiError::invalid(detail).with_field("limit")
+            })?,
         };
         if let Some(after) = &query.after
             && after.chars().count() > AFTER_MAX
@@ -191,9 +181,7 @@ pub(crate) fn no_delivery() -> ApiError {
 
 async fn newest(kv: &Kv, after: Option<&str>, limit: usize) -> Result<Bytes, KvError> {
     let after = after.map(keys::delivery);
-    let page = kv
-        .scan::<Box<RawValue>>(DELIVERY_PREFIX, after.as_deref(), limit, true)
-        .await?;
+    let page = kv.scan::<Box<RawValue>>(DELIVERY_PREFIX, after.as_deref(), limit, true).await?;
     let next = page.next.clone();
     let items: Vec<_> = page.into_good().map(|item| item.value).collect();
     page_body(&items, next.as_deref().and_then(keys::delivery_id))
@@ -226,9 +214,7 @@ async fn filtered(
         let page = kv.scan::<Value>(prefix, after.as_deref(), FILTER_PAGE, true).await?;
         after = page.next.clone();
         let records = if is_open {
-            let ids = page
-                .into_good()
-                .filter_map(|item| keys::open_id(&item.key).map(keys::delivery));
+            let ids = page.into_good().filter_map(|item| keys::open_id(&item.key).map(keys::delivery));
             get_all(kv, ids.collect()).await?
         } else {
             page.into_good().map(|item| (item.key, item.value)).collect()
@@ -257,10 +243,5 @@ async fn filtered(
 }
 
 fn page_body<T: Serialize>(items: &[T], next: Option<&str>) -> Result<Bytes, KvError> {
-    json_body(&Deliveries {
-        count: items.len(),
-        items,
-        next,
-        complete: None,
-    })
+    json_body(&Deliveries { count: items.len(), items, next, complete: None })
 }

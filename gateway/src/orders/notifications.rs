@@ -106,10 +106,7 @@ pub(crate) async fn run(
                         return beat.ok();
                     }
                     Ok(Err(error)) => (code_of(&error), error.to_string()),
-                    Err(_) => (
-                        FAILED,
-                        format!("no confirmation within {} s", PUBLISH_TIMEOUT.as_secs()),
-                    ),
+                    Err(_) => (FAILED, format!("no confirmation within {} s", PUBLISH_TIMEOUT.as_secs())),
                 };
                 dropped.inc();
                 fail_check(beat, code, failure.clone());

@@ -28,11 +28,8 @@ use crate::api::handler::{EXAMPLE_ID, Id, Record, only_tenant, raw_json, record}
 
 /// Largest order, in bytes. A typical one has about 150.
 pub(crate) const ORDER_MAX_BYTES: usize = 64 * 1024;
-const ORDER_BODY: BodyLimit = BodyLimit {
-    what: "an order",
-    max_bytes: ORDER_MAX_BYTES,
-    timeout: Duration::from_secs(10),
-};
+const ORDER_BODY: BodyLimit =
+    BodyLimit { what: "an order", max_bytes: ORDER_MAX_BYTES, timeout: Duration::from_secs(10) };
 
 /// A parcel's route around the no-fly zones.
 #[derive(Serialize, JsonSchema)]
@@ -109,17 +106,9 @@ async fn create_delivery(
     if reference.is_some() && reference.as_deref() != kept {
         warnings.add("reference is ignored: the Idempotency-Key belongs to an earlier order with another reference");
     }
-    let status = if accepted.is_new {
-        StatusCode::CREATED
-    } else {
-        StatusCode::OK
-    };
-    let location = HeaderValue::try_from(format!("/deliveries/{}", accepted.record.id)).map_err(|_| {
-        ApiError::internal(format!(
-            "the stored id {:?} is not a valid order id",
-            accepted.record.id
-        ))
-    })?;
+    let status = if accepted.is_new { StatusCode::CREATED } else { StatusCode::OK };
+    let location = HeaderValue::try_from(format!("/deliveries/{}", accepted.record.id))
+        .map_err(|_| ApiError::internal(format!("the stored id {:?} is not a valid order id", accepted.record.id)))?;
     Ok((status, [(LOCATION, location)], record(accepted.record)))
 }
 
@@ -129,11 +118,7 @@ async fn list_deliveries(
     warnings: Warnings,
     Query(query): Query<ListQuery>,
 ) -> Result<Response, ApiError> {
-    orders
-        .listing
-        .deliveries(query, only_tenant(&principal), orders.now(), &warnings)
-        .await
-        .map(raw_json)
+    orders.listing.deliveries(query, only_tenant(&principal), orders.now(), &warnings).await.map(raw_json)
 }
 
 async fn get_delivery(
@@ -151,9 +136,7 @@ async fn delivery_route(
     Path(Id(id)): Path<Id>,
 ) -> Result<Json<DeliveryRoute>, ApiError> {
     let record = visibility::delivery(&orders.listing, &principal, &id).await?;
-    let Delivery {
-        origin, destination, ..
-    } = serde_json::from_str(record.get())
+    let Delivery { origin, destination, .. } = serde_json::from_str(record.get())
         .map_err(|error| ApiError::internal(format!("the record of delivery {id} cannot be read: {error}")))?;
     orders.zones.wait_until_read().await?;
     let zones = orders.zones.in_force(orders.now());
@@ -173,7 +156,5 @@ async fn cancel_delivery(
     Path(Id(id)): Path<Id>,
 ) -> Result<Record<Delivery>, ApiError> {
     visibility::check_cancellation(&orders.listing, &principal, &id).await?;
-    detached(async move { cancel::cancel(&orders, &id).await })
-        .await
-        .map(record)
+    detached(async move { cancel::cancel(&orders, &id).await }).await.map(record)
 }

@@ -179,10 +179,7 @@ async fn check_and_store(
             let record = new_record(orders, sender, id, order, orders.now());
             store(orders, budget, &record, false, false)
                 .await
-                .map(|stored| Accepted {
-                    record: stored.into_record(record),
-                    is_new: true,
-                })
+                .map(|stored| Accepted { record: stored.into_record(record), is_new: true })
         }
         Some(key) => store_with_key(orders, sender, budget, order, key, id).await,
     }
@@ -193,38 +190,28 @@ fn check_allowed(orders: &Orders, order: &NewOrder) -> Result<(), ApiError> {
     order
         .check_exchanged(&zones.bounds)
         .map_err(|error| ApiError::invalid(error.to_string()).with_field(error.field))?;
-    order
-        .check_no_fly_when_due(&zones.no_fly, orders.now())
-        .map_err(|error| {
-            let due = due_at(orders.now(), order.not_before);
-            let is_temporary = [order.origin, order.destination]
-                .into_iter()
-                .filter_map(|end| zones.no_fly.zone_in_force_at(end, due))
-                .all(|index| !zones.no_fly.zones()[index].is_permanent());
-            let alternative = if is_temporary {
-                ", or a not_before after the zone has ended"
-            } else {
-                ""
-            };
-            ApiError::invalid(format!("{error}{alternative}")).with_field(error.field)
-        })?;
+    order.check_no_fly_when_due(&zones.no_fly, orders.now()).map_err(|error| {
+        let due = due_at(orders.now(), order.not_before);
+        let is_temporary = [order.origin, order.destination]
+            .into_iter()
+            .filter_map(|end| zones.no_fly.zone_in_force_at(end, due))
+            .all(|index| !zones.no_fly.zones()[index].is_permanent());
+        let alternative = if is_temporary { ", or a not_before after the zone has ended" } else { "" };
+        ApiError::invalid(format!("{error}{alternative}")).with_field(error.field)
+    })?;
     orders.weight_limit.check(order.weight)
 }
 
 fn new_record(orders: &Orders, sender: &Sender, id: String, order: &NewOrder, at: f64) -> Delivery {
     let mut record = with_trace_context(Delivery::new(id, order, &orders.zones.known(), at));
     if sender.principal.tenant != DEFAULT_TENANT {
-        record
-            .extra
-            .insert(TENANT_FIELD.to_owned(), sender.principal.tenant.as_str().into());
+        record.extra.insert(TENANT_FIELD.to_owned(), sender.principal.tenant.as_str().into());
     }
     if let Some(chain) = &sender.chain {
         record.extra.insert(CHAIN_FIELD.to_owned(), chain.as_str().into());
     }
     if let Some(seconds) = sender.pause_sec {
-        record
-            .extra
-            .insert(PAUSE_FIELD.to_owned(), (at + f64::from(seconds)).into());
+        record.extra.insert(PAUSE_FIELD.to_owned(), (at + f64::from(seconds)).into());
     }
     record
 }
@@ -238,13 +225,9 @@ async fn valid_entry(
     let Some(key) = key.map(keys::idem) else {
         return Ok(None);
     };
-    let found = budget
-        .run(|| orders.kv.get::<IdempotencyEntry>(&key))
-        .await
-        .map_err(|failure| api_error(&failure.error))?;
-    Ok(found
-        .map(|found| found.value)
-        .filter(|entry| entry.is_valid(orders.now())))
+    let found =
+        budget.run(|| orders.kv.get::<IdempotencyEntry>(&key)).await.map_err(|failure| api_error(&failure.error))?;
+    Ok(found.map(|found| found.value).filter(|entry| entry.is_valid(orders.now())))
 }
 
 async fn store_with_key(
@@ -283,9 +266,7 @@ async fn store_with_key(
             return Ok(Accepted { record, is_new: false });
         }
     };
-    let record = store(orders, budget, &record, true, may_have_written)
-        .await?
-        .into_record(record);
+    let record = store(orders, budget, &record, true, may_have_written).await?.into_record(record);
     Ok(Accepted { record, is_new: true })
 }
 
@@ -322,10 +303,8 @@ async fn claim(
             None => expected = None,
         }
     }
-    Err(
-        ApiError::unavailable("the idempotency key changed while it was being read; send the order again")
-            .retry_after_sec(1),
-    )
+    Err(ApiError::unavailable("the idempotency key changed while it was being read; send the order again")
+        .retry_after_sec(1))
 }
 
 /// Claims the key if its entry has the version `expected`, and stores the order in the same batch.
@@ -352,10 +331,7 @@ async fn try_claim(
 
 async fn find(orders: &Orders, budget: Budget<'_>, id: &str) -> Result<Option<Delivery>, ApiError> {
     let key = keys::delivery(id);
-    let found = budget
-        .run(|| orders.kv.get::<Delivery>(&key))
-        .await
-        .map_err(|failure| api_error(&failure.error))?;
+    let found = budget.run(|| orders.kv.get::<Delivery>(&key)).await.map_err(|failure| api_error(&failure.error))?;
     orders.listing.or_archived(found, id).await
 }
 
@@ -386,13 +362,10 @@ async fn store(
         publish(orders, record);
         return Ok(StoreOutcome::Created);
     }
-    let found = swap
-        .found::<Delivery>(&record.id)
-        .map_err(|error| api_error(&error))?
-        .map(|found| found.value);
+    let found = swap.found::<Delivery>(&record.id).map_err(|error| api_error(&error))?.map(|found| found.value);
     let Some(found) = found else {
         return Err(
-            ApiError::unavailable(format!("order {} changed while it was being stored", record.id)).retry_after_sec(1),
+            ApiError::unavailable(format!("order {} changed while it was being stored", record.id)).retry_after_sec(1)
         );
     };
     if may_have_written.load(Ordering::Relaxed) {
@@ -412,10 +385,7 @@ async fn try_store(orders: &Orders, record: &Delivery) -> StoreResult {
 
 /// The operations that store an order, in their order.
 fn store_ops(orders: &Orders, record: &Delivery) -> Result<Vec<BatchOp>, KvError> {
-    let open = OpenEntry {
-        id: record.id.clone(),
-        timestamp: orders.now(),
-    };
+    let open = OpenEntry { id: record.id.clone(), timestamp: orders.now() };
     let mut ops = order_index::puts(Indexed::of(record).keys(&record.id))?;
     ops.push(op::put(keys::open(&record.id), &open)?);
     ops.push(op::cas(keys::delivery(&record.id), None, record)?);
@@ -444,17 +414,13 @@ fn store_results(results: impl Iterator<Item = OpResult>) -> StoreResult {
 }
 
 fn unexpected(op: &str, result: Option<&OpResult>) -> KvError {
-    KvError::Decode {
-        detail: format!("batch: the result of a {op} was expected, not {result:?}"),
-    }
+    KvError::Decode { detail: format!("batch: the result of a {op} was expected, not {result:?}") }
 }
 
 fn publish(orders: &Orders, record: &Delivery) {
     tracing::info!("[gateway] NEW delivery id={} weight={}", record.id, record.weight);
     orders.index.push(record.id.clone());
-    orders
-        .notifications
-        .send(Message::Accepted(DeliveryRequest::of(record)));
+    orders.notifications.send(Message::Accepted(DeliveryRequest::of(record)));
 }
 
 fn not_stored(id: &str, failure: &RetryError, has_key: bool) -> ApiError {

@@ -19,11 +19,7 @@ pub(crate) async fn delivery(
         order["drone_id"].as_str().is_some_and(|id| principal.is_drone(id))
     };
     let is_its_customer = || principal.may(Right::ReadOwn) && belongs_to(record.get(), &principal.tenant);
-    if principal.may(Right::View) || is_its_customer() || is_its_drone() {
-        Ok(record)
-    } else {
-        Err(no_delivery())
-    }
+    if principal.may(Right::View) || is_its_customer() || is_its_drone() { Ok(record) } else { Err(no_delivery()) }
 }
 
 /// Only operators may cancel the order of another tenant. An order's tenant never changes.

@@ -15,10 +15,7 @@ impl WeightLimit {
     pub(crate) fn check(self, kg: f64) -> Result<(), ApiError> {
         match self.0 {
             Some(max_kg) if kg > max_kg => {
-                let detail = format!(
-                    "weight: got {}; expected at most {max_kg} kg (MAX_WEIGHT_KG)",
-                    shown(kg)
-                );
+                let detail = format!("weight: got {}; expected at most {max_kg} kg (MAX_WEIGHT_KG)", shown(kg));
                 Err(ApiError::invalid(detail).with_field("weight"))
             }
             _ => Ok(()),

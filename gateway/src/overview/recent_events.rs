@@ -43,15 +43,9 @@ pub(crate) struct RecentEvents {
 
 impl RecentEvents {
     pub(crate) fn new(metrics: &Metrics) -> Self {
-        let counts = metrics.register(
-            "delivery_events",
-            "Delivery status changes received, by type",
-            Family::default(),
-        );
-        Self {
-            events: Arc::default(),
-            counts,
-        }
+        let counts =
+            metrics.register("delivery_events", "Delivery status changes received, by type", Family::default());
+        Self { events: Arc::default(), counts }
     }
 
     fn add(&self, received: ReceivedEvent) {

@@ -78,9 +78,7 @@ impl Sweeper {
 
     async fn remove(&self, due_before: f64, read_until: f64) -> anyhow::Result<()> {
         let found = self.kv.get::<Removed>(REMOVED_DELIVERIES).await?;
-        let (mut removed, mut version) = found
-            .map(|found| (found.value, Some(found.version)))
-            .unwrap_or_default();
+        let (mut removed, mut version) = found.map(|found| (found.value, Some(found.version))).unwrap_or_default();
         self.delete_listed(&mut removed).await?;
 
         let mut next = Some(String::new());
@@ -96,10 +94,7 @@ impl Sweeper {
             if records.is_empty() {
                 continue;
             }
-            let unread = records
-                .iter()
-                .filter(|record| record.ended_at > Some(read_until))
-                .count();
+            let unread = records.iter().filter(|record| record.ended_at > Some(read_until)).count();
             records.into_iter().for_each(|record| list(&mut removed, record));
             removed.sweeping_at = Some((self.clock)());
             let Some(written) = self.save(version.as_ref(), &removed).await? else {
@@ -151,16 +146,9 @@ impl Sweeper {
     async fn delete_listed(&self, removed: &mut Removed) -> Result<(), KvError> {
         self.delete_index_keys(removed).await?;
         let listed = std::mem::take(&mut removed.deleting);
-        let ops = listed
-            .iter()
-            .map(|(id, (_, version))| op::delete_version(keys::delivery(id), &Version(version.clone())));
-        for (result, (status, _)) in self
-            .kv
-            .batch(ops.collect(), false)
-            .await?
-            .into_iter()
-            .zip(listed.values())
-        {
+        let ops =
+            listed.iter().map(|(id, (_, version))| op::delete_version(keys::delivery(id), &Version(version.clone())));
+        for (result, (status, _)) in self.kv.batch(ops.collect(), false).await?.into_iter().zip(listed.values()) {
             match result {
                 OpResult::Deleted => drop(self.removed.inc()),
                 // The record was written again. It stays for the next sweep.

@@ -58,11 +58,7 @@ async fn dies_after(mut polls: usize, sweeper: Sweeper) {
     let mut sweep = Box::pin(sweeper.sweep());
     std::future::poll_fn(|cx| {
         polls -= 1;
-        if polls == 0 {
-            Poll::Ready(())
-        } else {
-            sweep.as_mut().poll(cx).map(Result::unwrap)
-        }
+        if polls == 0 { Poll::Ready(()) } else { sweep.as_mut().poll(cx).map(Result::unwrap) }
     })
     .await;
 }
@@ -97,11 +93,7 @@ async fn a_listed_record_is_counted_once_even_if_it_was_written_again() {
     let removed = json!({"delivered": 0, "failed": 1, "cancelled": 0, "through": id, "last_end": START, "deleting": deleting, "sweeping_at": NOW});
     kv.set(keys::REMOVED_DELIVERIES, &removed);
     assert!(!stats(&kv, NOW).refresh().await.unwrap().complete);
-    assert_eq!(
-        stats(&kv, NOW + 60.0).refresh().await.unwrap(),
-        before,
-        "the sweep has timed out"
-    );
+    assert_eq!(stats(&kv, NOW + 60.0).refresh().await.unwrap(), before, "the sweep has timed out");
     sweeper(&kv).sweep().await.unwrap();
     assert_eq!(stats(&kv, NOW).refresh().await.unwrap(), before);
 }

@@ -111,10 +111,7 @@ impl Reports {
             arrive_eps_km: config.arrive_eps_km,
             charger_slots: config.charger_slots,
             accepted: counter("reports_accepted", "Reports of drones that were stored"),
-            rejected: counter(
-                "reports_rejected",
-                "Reports of drones that were invalid, or found the fleet full",
-            ),
+            rejected: counter("reports_rejected", "Reports of drones that were invalid, or found the fleet full"),
         }
     }
 
@@ -147,12 +144,7 @@ impl Reports {
             }
         };
         let stored = Budget::start().run(attempt).await;
-        let Stored {
-            drone,
-            decision,
-            jump,
-            verdict,
-        } = stored.map_err(|failure| api_error(&failure.error))??;
+        let Stored { drone, decision, jump, verdict } = stored.map_err(|failure| api_error(&failure.error))??;
         if let Some(jump) = jump {
             warnings.add(jump.to_string());
         }
@@ -183,9 +175,7 @@ impl Reports {
             check_id(id).map_err(invalid)?;
             self.fleet.check_room().await?;
         }
-        let fields = found
-            .as_ref()
-            .and_then(|found| serde_json::from_str(found.value.get()).ok());
+        let fields = found.as_ref().and_then(|found| serde_json::from_str(found.value.get()).ok());
         let fields: Map<String, Value> = fields.unwrap_or_default();
         let now = (self.clock)();
         let (mut drone, jump) = merge(id, &fields, report, &self.jumps, zones, now)
@@ -215,12 +205,7 @@ impl Reports {
         if found.is_none() {
             tracing::info!(drone = id, class = drone.kind.name(), "a drone has registered");
         }
-        Ok(Stored {
-            drone,
-            decision,
-            jump,
-            verdict,
-        })
+        Ok(Stored { drone, decision, jump, verdict })
     }
 
     /// Checks the confirmation, and puts a new one into the record.

@@ -35,9 +35,7 @@ pub(super) fn merge(
     now: f64,
 ) -> Result<(Drone, Option<Jump>), serde_json::Error> {
     let mut valid = Drone::from_fields(id, stored).ok();
-    let jump = valid
-        .as_mut()
-        .and_then(|before| jumps.screen(before, report.pos, zones, now));
+    let jump = valid.as_mut().and_then(|before| jumps.screen(before, report.pos, zones, now));
     let before = valid.map_or_else(|| repair(stored, zones), Ok)?;
     let pos = if jump.is_some() { before.pos } else { report.pos };
     let mut charge_points = before.charge_at.into_iter().chain(zones.charge_points());

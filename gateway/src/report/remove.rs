@@ -45,7 +45,5 @@ async fn attempt(kv: &Kv, id: &str) -> Result<Result<(), ApiError>, KvError> {
     if kv.delete_version(&found.key, &found.version).await? {
         return Ok(Ok(()));
     }
-    Err(KvError::Unavailable {
-        detail: format!("drone {id:?} keeps changing while it is being deleted"),
-    })
+    Err(KvError::Unavailable { detail: format!("drone {id:?} keeps changing while it is being deleted") })
 }

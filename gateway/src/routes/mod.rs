@@ -21,9 +21,7 @@ use crate::{alerts, control, drones, feed, openapi, orders, overview, report, sc
 /// All routes. The first argument of `group` is their tag in the OpenAPI document.
 pub(crate) fn routes(app: App, config: &Config, access: &Access, bus: Arc<dyn Bus>) -> Routes {
     let orders = Routes::new().group("deliveries", orders::routes::routes());
-    let control = Routes::new()
-        .group("deliveries", control::delivery_routes())
-        .group("fleet", control::fleet_routes());
+    let control = Routes::new().group("deliveries", control::delivery_routes()).group("fleet", control::fleet_routes());
     let zones = Routes::new().group("fleet", zones::routes());
     let drones = Routes::new().group("fleet", drones::routes());
     let alerts = Routes::new().group("alerts", alerts::routes());
@@ -47,12 +45,7 @@ pub(crate) fn routes(app: App, config: &Config, access: &Access, bus: Arc<dyn Bu
 
 /// The liveness probe. It names the KV's cluster, by which lb recognises the gateways of its installation.
 fn health(kv_urls: String) -> Route<()> {
-    let respond = async move || {
-        (
-            cluster_headers(kv_urls.split(',').find_map(cluster_at)),
-            Json(Health::OK),
-        )
-    };
+    let respond = async move || (cluster_headers(kv_urls.split(',').find_map(cluster_at)), Json(Health::OK));
     get("/health", Right::Public, respond)
         .doc("getHealth", "Check that the process is alive")
         .returns(200, "It is alive")

@@ -15,14 +15,12 @@ const PAGE_FOLDER: &str = "/dashboard/";
 
 /// The same routes, with surplus slashes allowed.
 pub(crate) fn normalize_paths(router: Router) -> Router {
-    Router::new()
-        .fallback_service(router)
-        .layer(map_request(|mut request: Request| async {
-            if let Some(uri) = normalized(request.uri()) {
-                *request.uri_mut() = uri;
-            }
-            request
-        }))
+    Router::new().fallback_service(router).layer(map_request(|mut request: Request| async {
+        if let Some(uri) = normalized(request.uri()) {
+            *request.uri_mut() = uri;
+        }
+        request
+    }))
 }
 
 /// The address without surplus slashes; `None` when there are none.

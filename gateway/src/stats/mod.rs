@@ -94,18 +94,12 @@ impl Stats {
 
     /// The feed starts again and may have missed changes.
     pub(crate) fn feed_restarted(&self) {
-        *self.lock_changes() = Changes {
-            has_gap: true,
-            ..Changes::default()
-        };
+        *self.lock_changes() = Changes { has_gap: true, ..Changes::default() };
     }
 
     /// Records a change of a delivery's record.
     pub(crate) fn add_change(&self, change: &Change) {
-        let field = change
-            .value
-            .as_deref()
-            .map(|raw| serde_json::from_str::<StatusField>(raw.get()));
+        let field = change.value.as_deref().map(|raw| serde_json::from_str::<StatusField>(raw.get()));
         if let Some(id) = keys::delivery_id(&change.key) {
             self.set_status(id, field.and_then(Result::ok).map(|field| field.status));
         }
@@ -140,26 +134,19 @@ impl Stats {
         let (tally, changes) = (self.tally.try_lock().ok()?, self.lock_changes());
         let is_unchanged = changes.is_followed && !changes.has_gap && changes.changed.is_empty();
         drop(changes);
-        (is_unchanged && tally.is_idle())
-            .then(|| tally.counts())
-            .filter(|counts| counts.complete)
+        (is_unchanged && tally.is_idle()).then(|| tally.counts()).filter(|counts| counts.complete)
     }
 
     async fn refresh_to(&self, freshness: Freshness) -> Result<Counts, ApiError> {
         let mut tally = self.tally.lock().await;
-        let refreshed = tally
-            .refresh(&self.kv, (self.clock)(), freshness, || self.take_changes())
-            .await;
+        let refreshed = tally.refresh(&self.kv, (self.clock)(), freshness, || self.take_changes()).await;
         refreshed.map_err(|error| api_error(&error))?;
         Ok(tally.counts())
     }
 
     fn take_changes(&self) -> Changes {
         let mut changes = self.lock_changes();
-        let next = Changes {
-            is_followed: changes.is_followed,
-            ..Changes::default()
-        };
+        let next = Changes { is_followed: changes.is_followed, ..Changes::default() };
         std::mem::replace(&mut *changes, next)
     }
 
@@ -177,11 +164,7 @@ pub(crate) async fn run(stats: Arc<Stats>, beat: Heartbeat, shutdown: Shutdown) 
         let pause = match stats.refresh().await {
             Ok(counts) => {
                 beat.ok();
-                if counts.complete {
-                    IDLE_REFRESH
-                } else {
-                    REFRESH_INTERVAL
-                }
+                if counts.complete { IDLE_REFRESH } else { REFRESH_INTERVAL }
             }
             Err(error) => {
                 beat.failed(error.detail);

@@ -28,10 +28,7 @@ impl Part {
         let mut parts: Vec<Self> = ended.chunks(PART_MAX).map(Self::of).collect();
         match parts.last_mut() {
             Some(last) => through.clone_into(&mut last.through),
-            None => parts.push(Self {
-                through: through.to_owned(),
-                ..Self::default()
-            }),
+            None => parts.push(Self { through: through.to_owned(), ..Self::default() }),
         }
         parts
     }
@@ -93,10 +90,7 @@ impl Parts {
     pub(super) fn replace(&mut self, index: usize, ended: &[(String, DeliveryStatus)]) -> bool {
         let known = &self.0[index];
         let through = known.through.clone();
-        let counted = Part {
-            through: through.clone(),
-            ..Part::of(ended)
-        };
+        let counted = Part { through: through.clone(), ..Part::of(ended) };
         if counted == *known {
             return false;
         }
@@ -136,9 +130,7 @@ mod tests {
     use super::*;
 
     fn ended(numbers: std::ops::Range<usize>) -> Vec<(String, DeliveryStatus)> {
-        numbers
-            .map(|number| (format!("{number:07}"), DeliveryStatus::Delivered))
-            .collect()
+        numbers.map(|number| (format!("{number:07}"), DeliveryStatus::Delivered)).collect()
     }
 
     #[test]

@@ -159,13 +159,8 @@ impl Tally {
         });
         let mut open = Vec::new();
         if !parts.through().is_empty() {
-            let range = KeyRange {
-                after: None,
-                through: Some(keys::open(parts.through())),
-            };
-            let entries = kv
-                .scan_range::<IgnoredAny>(OPEN_PREFIX, &range, PAGE, RECENT_MAX)
-                .await?;
+            let range = KeyRange { after: None, through: Some(keys::open(parts.through())) };
+            let entries = kv.scan_range::<IgnoredAny>(OPEN_PREFIX, &range, PAGE, RECENT_MAX).await?;
             let ids = entries.items.iter().filter_map(|entry| keys::open_id(key_of(entry)));
             let keys: Vec<String> = ids.map(keys::delivery).collect();
             for some in keys.chunks(MAX_BATCH_OPS) {
@@ -187,11 +182,7 @@ impl Tally {
     /// Adopts the counts of orders that sweeps have removed, unless a sweep is under way.
     async fn follow_removals(&mut self, kv: &Kv, now_sec: f64) -> Result<(), KvError> {
         let found = kv.get::<Removed>(REMOVED_DELIVERIES).await?;
-        if let Some(Versioned {
-            value: removed,
-            version,
-            ..
-        }) = found
+        if let Some(Versioned { value: removed, version, .. }) = found
             && Some(&version) != self.removed_version.as_ref()
         {
             let through = removed.through.clone();
@@ -200,20 +191,10 @@ impl Tally {
                 return Ok(());
             }
             // A part is counted as a whole, so the range is extended to the end of its last part.
-            let through = self
-                .parts
-                .find(&through)
-                .map_or(through.clone(), |(_, _, end, _)| end.to_owned());
-            let range = KeyRange {
-                after: None,
-                through: Some(keys::delivery(&through)),
-            };
+            let through = self.parts.find(&through).map_or(through.clone(), |(_, _, end, _)| end.to_owned());
+            let range = KeyRange { after: None, through: Some(keys::delivery(&through)) };
             let left = kv.scan_range(DELIVERY_PREFIX, &range, PAGE, usize::MAX).await?;
-            if kv
-                .get::<IgnoredAny>(REMOVED_DELIVERIES)
-                .await?
-                .is_none_or(|again| again.version != version)
-            {
+            if kv.get::<IgnoredAny>(REMOVED_DELIVERIES).await?.is_none_or(|again| again.version != version) {
                 return Ok(());
             }
             (self.removed, self.removed_version) = (removed, Some(version));
@@ -229,9 +210,8 @@ impl Tally {
 
     /// The ids and statuses of a page, without the orders that are counted as removed already.
     fn statuses(&self, page: Page<StatusField>) -> Vec<(String, DeliveryStatus)> {
-        let all = page
-            .into_good()
-            .filter_map(|item| Some((keys::delivery_id(&item.key)?.to_owned(), item.value.status)));
+        let all =
+            page.into_good().filter_map(|item| Some((keys::delivery_id(&item.key)?.to_owned(), item.value.status)));
         all.filter(|(id, _)| !self.removed.deleting.contains_key(id)).collect()
     }
 
@@ -275,17 +255,13 @@ impl Tally {
         if let Some(unread) = &self.unread_after {
             after = after.min(unread.clone());
         }
-        after = after
-            .max(self.parts.through().to_owned())
-            .max(self.swept_through.clone().unwrap_or_default());
+        after = after.max(self.parts.through().to_owned()).max(self.swept_through.clone().unwrap_or_default());
         for _ in 0..PAGES_MAX {
             if self.recent.len() >= RECENT_MAX {
                 break;
             }
             let from = keys::delivery(&after);
-            let page = kv
-                .scan::<StatusField>(DELIVERY_PREFIX, Some(&from), PAGE, false)
-                .await?;
+            let page = kv.scan::<StatusField>(DELIVERY_PREFIX, Some(&from), PAGE, false).await?;
             let end = page.next.as_deref().and_then(keys::delivery_id).map(str::to_owned);
             self.replace_range(&after, end.as_deref(), self.statuses(page));
             let Some(end) = end else {
@@ -301,9 +277,8 @@ impl Tally {
     /// Replaces the recent deliveries after `after`, up to and including `through`, with `found`.
     fn replace_range(&mut self, after: &str, through: Option<&str>, found: Vec<(String, DeliveryStatus)>) {
         let end = through.map_or(Unbounded, Included);
-        let known: Vec<String> = (self.recent.range::<str, _>((Excluded(after), end)))
-            .map(|(id, _)| id.clone())
-            .collect();
+        let known: Vec<String> =
+            (self.recent.range::<str, _>((Excluded(after), end))).map(|(id, _)| id.clone()).collect();
         for id in &known {
             self.recent.remove(id);
         }
@@ -347,18 +322,10 @@ impl Tally {
             return Ok(None);
         };
         let (before, through) = (before.to_owned(), through.to_owned());
-        let range = KeyRange {
-            after: Some(keys::delivery(&before)),
-            through: Some(keys::delivery(&through)),
-        };
+        let range = KeyRange { after: Some(keys::delivery(&before)), through: Some(keys::delivery(&through)) };
         let expected = usize::try_from(counted).unwrap_or(PAGE);
-        let page = kv
-            .scan_range::<StatusField>(DELIVERY_PREFIX, &range, expected, usize::MAX)
-            .await?;
-        let (open, ended): (Vec<_>, Vec<_>) = self
-            .statuses(page)
-            .into_iter()
-            .partition(|(_, status)| status.is_open());
+        let page = kv.scan_range::<StatusField>(DELIVERY_PREFIX, &range, expected, usize::MAX).await?;
+        let (open, ended): (Vec<_>, Vec<_>) = self.statuses(page).into_iter().partition(|(_, status)| status.is_open());
         self.replace_range(&before, Some(&through), open);
         self.is_unsaved |= self.parts.replace(index, &ended);
         Ok(Some(through))
@@ -367,18 +334,13 @@ impl Tally {
     /// Moves deliveries that ended long ago into parts.
     fn settle(&mut self, now_sec: f64) {
         let limit = id_at(now_sec - SETTLED_AFTER_SEC);
-        let limit = self
-            .unread_after
-            .as_ref()
-            .map_or(limit.clone(), |unread| limit.min(unread.clone()));
+        let limit = self.unread_after.as_ref().map_or(limit.clone(), |unread| limit.min(unread.clone()));
         loop {
             let through = self.parts.through();
             if limit.as_str() <= through {
                 return;
             }
-            let old = self
-                .recent
-                .range::<str, _>((Excluded(through), Excluded(limit.as_str())));
+            let old = self.recent.range::<str, _>((Excluded(through), Excluded(limit.as_str())));
             let ended: Vec<_> = old
                 .filter(|(_, status)| !status.is_open())
                 .take(PART_MAX)
@@ -401,10 +363,7 @@ impl Tally {
         if !self.is_unsaved {
             return Ok(());
         }
-        match kv
-            .cas_version(CHECKPOINT, self.version.as_ref(), &self.parts, None)
-            .await?
-        {
+        match kv.cas_version(CHECKPOINT, self.version.as_ref(), &self.parts, None).await? {
             Swap::Done(version) => {
                 self.version = Some(version);
                 self.is_unsaved = false;

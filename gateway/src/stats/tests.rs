@@ -28,11 +28,7 @@ fn id(second: u32) -> String {
 impl World {
     async fn start() -> Self {
         let fake = FakeKv::start().await;
-        Self {
-            kv: fake.client(),
-            fake,
-            changed: BTreeMap::new(),
-        }
+        Self { kv: fake.client(), fake, changed: BTreeMap::new() }
     }
 
     /// A KV with this many old deliveries, one per second.
@@ -74,19 +70,12 @@ impl World {
 
     /// Everything that the feed has reported since the last call.
     fn changes(&mut self) -> Changes {
-        Changes {
-            is_followed: true,
-            has_gap: false,
-            changed: std::mem::take(&mut self.changed),
-        }
+        Changes { is_followed: true, has_gap: false, changed: std::mem::take(&mut self.changed) }
     }
 
     /// How many records of each status a full list has.
     fn listed(&self) -> Counts {
-        let mut counts = Counts {
-            complete: true,
-            ..Counts::default()
-        };
+        let mut counts = Counts { complete: true, ..Counts::default() };
         self.fake.with(|store| {
             for key in store.keys(keys::DELIVERY_PREFIX) {
                 let record = store.value(&key).unwrap();
@@ -107,9 +96,7 @@ impl World {
     async fn refresh(&mut self, tally: &mut Tally, second: u32) -> Result<Counts, KvError> {
         let changes = self.changes();
         let now_sec = START_SEC + f64::from(second);
-        tally
-            .refresh(&self.kv, now_sec, Freshness::Accepted, || changes)
-            .await?;
+        tally.refresh(&self.kv, now_sec, Freshness::Accepted, || changes).await?;
         Ok(tally.counts())
     }
 }
@@ -146,10 +133,7 @@ async fn without_the_feed_each_refresh_reads_all_recent_records() {
     let mut tally = Tally::default();
     for (second, status) in [(100, "pending"), (3, "pending"), (100, "assigned")] {
         world.put(second, DeliveryStatus::from_name(status).unwrap());
-        tally
-            .refresh(&world.kv, START_SEC + 200.0, Freshness::Reported, Changes::default)
-            .await
-            .unwrap();
+        tally.refresh(&world.kv, START_SEC + 200.0, Freshness::Reported, Changes::default).await.unwrap();
         assert_eq!(tally.counts(), world.listed());
     }
 }
@@ -189,17 +173,11 @@ async fn changes_made_while_no_gateway_ran_are_counted() {
     world.put(1_500, DeliveryStatus::Failed);
     world.changed.clear();
     let mut tally = Tally::default();
-    let mut changes = Changes {
-        has_gap: true,
-        ..world.changes()
-    };
+    let mut changes = Changes { has_gap: true, ..world.changes() };
     for second in 0..100 {
         let changes = std::mem::replace(&mut changes, world.changes());
         let now_sec = START_SEC + 5_010.0 + f64::from(second);
-        tally
-            .refresh(&world.kv, now_sec, Freshness::Reported, || changes)
-            .await
-            .unwrap();
+        tally.refresh(&world.kv, now_sec, Freshness::Reported, || changes).await.unwrap();
     }
     assert_eq!(tally.counts(), world.listed());
 }

@@ -90,10 +90,7 @@ mod tests {
         let no_fly = "41.88,12.47 41.88,12.49 41.90,12.48".parse().unwrap();
         let other_settings = ZonesConfig::rome(4, 4).unwrap().with_no_fly(no_fly).unwrap();
         assert!(!is_custom(&other_settings, &configured));
-        let named = ZonesConfig {
-            name: Some("Roma".to_owned()),
-            ..configured.clone()
-        };
+        let named = ZonesConfig { name: Some("Roma".to_owned()), ..configured.clone() };
         let wider = ZonesConfig::build(Bounds { lon_max: 13.0, ..ROME }, 2, 2).unwrap();
         assert!(is_custom(&named, &configured) && is_custom(&wider, &configured));
     }

@@ -28,12 +28,8 @@ const IDLE_SWEEP_EVERY: Duration = Duration::from_mins(10);
 /// Starts the loops. Their checks in `/ready` are `kv`, which is required, and `city` and `city sweep`, which only show errors.
 pub(crate) fn start(zones: &Arc<Zones>, tasks: &Tasks) {
     let city = tasks.check("city", Duration::MAX);
-    tasks.spawn("kv", KV_MAX_SILENCE, |kv, shutdown| {
-        follow(Arc::clone(zones), kv, city, shutdown)
-    });
-    tasks.spawn("city sweep", Duration::MAX, |beat, shutdown| {
-        sweep(Arc::clone(zones), beat, shutdown)
-    });
+    tasks.spawn("kv", KV_MAX_SILENCE, |kv, shutdown| follow(Arc::clone(zones), kv, city, shutdown));
+    tasks.spawn("city sweep", Duration::MAX, |beat, shutdown| sweep(Arc::clone(zones), beat, shutdown));
 }
 
 /// Other loops use these methods to notice an outage of the KV without reading it themselves.

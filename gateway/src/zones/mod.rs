@@ -71,10 +71,7 @@ impl Zones {
     /// The grid that the settings describe, until the KV has been read.
     pub(crate) fn new(kv: Kv, configured: ZonesConfig, battery_per_km: f64, clock: Clock) -> Self {
         let follower = Follower::new(configured.clone());
-        let current = Current {
-            snapshot: follower.snapshot().clone(),
-            body: Arc::default(),
-        };
+        let current = Current { snapshot: follower.snapshot().clone(), body: Arc::default() };
         Self {
             kv,
             clock,
@@ -121,10 +118,7 @@ impl Zones {
         if !self.is_read() {
             let _ = timeout(CATCH_UP_TIMEOUT, self.until(Snapshot::is_known)).await;
         }
-        self.current()
-            .snapshot
-            .require_known()
-            .map_err(|error| api_error(&error))
+        self.current().snapshot.require_known().map_err(|error| api_error(&error))
     }
 
     /// Looks for a newer city if `order` does not fit the known one. Its sender may just have stored one through another gateway.
@@ -149,11 +143,7 @@ impl Zones {
     async fn until(&self, holds: impl Fn(&Snapshot) -> bool) {
         self.wake.notify_one();
         // It fails only without a sender, which `self` is.
-        let _ = self
-            .current
-            .subscribe()
-            .wait_for(|current| holds(&current.snapshot))
-            .await;
+        let _ = self.current.subscribe().wait_for(|current| holds(&current.snapshot)).await;
     }
 
     fn current(&self) -> Arc<Current> {
@@ -172,11 +162,7 @@ impl Zones {
     /// The city that the KV has now. Requests for an unchanged one do not wait for each other.
     async fn load(&self) -> Result<Arc<Current>, KvError> {
         let known = self.current();
-        if self.is_outdated(&known).await? {
-            self.refresh(|_| {}).await
-        } else {
-            Ok(known)
-        }
+        if self.is_outdated(&known).await? { self.refresh(|_| {}).await } else { Ok(known) }
     }
 
     /// Calls `prepare` with the follower, and reads the city.
@@ -196,9 +182,7 @@ impl Zones {
         match store(&self.kv, follower.snapshot(), self.configured.clone()).await {
             Ok(_) | Err(StoreError::Changed) => follower.refresh(&self.kv, (self.clock)()).await,
             Err(StoreError::Kv(error)) => Err(error),
-            Err(error) => Err(KvError::Invalid {
-                detail: format!("the city of the settings: {error}"),
-            }),
+            Err(error) => Err(KvError::Invalid { detail: format!("the city of the settings: {error}") }),
         }
     }
 

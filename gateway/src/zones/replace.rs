@@ -109,21 +109,14 @@ mod tests {
     use super::*;
 
     fn named(city: &ZonesConfig) -> ZonesConfig {
-        ZonesConfig {
-            name: Some("Roma".to_owned()),
-            ..city.clone()
-        }
+        ZonesConfig { name: Some("Roma".to_owned()), ..city.clone() }
     }
 
     /// Names the city while each attempt is overtaken, the last one by `last_rival`. Returns whether that is reported as a success.
     async fn succeeds_against(last_rival: fn(&ZonesConfig) -> ZonesConfig) -> bool {
         let fake = FakeKv::start().await;
         let zones = Zones::new(fake.client(), ZonesConfig::rome(2, 2).unwrap(), 2.0, Arc::new(|| 0.0));
-        let change = Change {
-            is_dry_run: false,
-            is_reset: false,
-            headers: HeaderMap::new(),
-        };
+        let change = Change { is_dry_run: false, is_reset: false, headers: HeaderMap::new() };
         let attempts = AtomicU32::new(1);
         let make = move |current: &ZonesConfig| {
             let rival = match attempts.fetch_add(1, Ordering::Relaxed) {

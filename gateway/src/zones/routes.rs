@@ -150,15 +150,8 @@ async fn set(
 ) -> Result<Json<Report>, ApiError> {
     // Rejects other compressions than gzip, which `city_file` unpacks itself.
     body_text(packed(&headers), &[], CITY_BODY.max_bytes)?;
-    let options = Options {
-        name: query.name,
-        now: (zones.clock)(),
-    };
-    let change = Change {
-        is_dry_run: query.dry_run,
-        is_reset: false,
-        headers,
-    };
+    let options = Options { name: query.name, now: (zones.clock)() };
+    let change = Change { is_dry_run: query.dry_run, is_reset: false, headers };
     let (report, findings) = detached(async move { upload(&zones, &change, body, options).await }).await?;
     for Warning { message, .. } in findings {
         warnings.add(format!("{message}; see notes"));
@@ -207,11 +200,7 @@ async fn reset(
     Query(query): Query<ResetQuery>,
     headers: HeaderMap,
 ) -> Result<Json<Status>, ApiError> {
-    let change = Change {
-        is_dry_run: query.dry_run,
-        is_reset: true,
-        headers,
-    };
+    let change = Change { is_dry_run: query.dry_run, is_reset: true, headers };
     detached(async move {
         let configured = zones.configured.clone();
         zones.replace(&change, move |_| Ok((configured.clone(), ()))).await?;

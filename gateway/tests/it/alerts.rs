@@ -13,11 +13,7 @@ use tokio::time::sleep;
 use crate::world::{World, status_and_json};
 
 fn set_drone(kv: &FakeKv, number: u32, status: DroneStatus, seen_at: f64) {
-    let drone = Drone {
-        status,
-        seen_at: Some(seen_at),
-        ..Drone::new(number, &ZonesConfig::rome(2, 2).unwrap())
-    };
+    let drone = Drone { status, seen_at: Some(seen_at), ..Drone::new(number, &ZonesConfig::rome(2, 2).unwrap()) };
     kv.set(&keys::drone(&drone.id), &drone);
 }
 
@@ -82,11 +78,7 @@ async fn a_thousand_lost_drones_are_counted_and_a_few_listed() {
     let world = World::on(kv, 2, &[]).await;
     let is_measured = async || {
         let metrics = world.client.get(world.url("/metrics")).send().await.unwrap();
-        metrics
-            .text()
-            .await
-            .unwrap()
-            .contains("gateway_alerts{kind=\"drone_lost\"} 1000\n")
+        metrics.text().await.unwrap().contains("gateway_alerts{kind=\"drone_lost\"} 1000\n")
     };
     world.until("all are counted", is_measured).await;
     let list = until_count(&world, "kind=drone_lost", 1_000).await;
@@ -94,20 +86,14 @@ async fn a_thousand_lost_drones_are_counted_and_a_few_listed() {
     for query in ["limit=1001", "limit=x", "kind=lost", "ended=perhaps"] {
         let (status, error) = world.get(&format!("/alerts?{query}")).await;
         let field = query.split('=').next().unwrap();
-        assert!(
-            status == 422 && error["detail"].as_str().unwrap().contains(field),
-            "{error}"
-        );
+        assert!(status == 422 && error["detail"].as_str().unwrap().contains(field), "{error}");
     }
 }
 
 #[tokio::test]
 async fn a_lost_parcel_alert_is_listed_until_it_is_acknowledged_even_during_an_outage() {
     let world = World::start().await;
-    let alert = Alert {
-        id: AlertId("order-1".to_owned()),
-        ..Alert::new(AlertKind::ParcelLost, "Lost.")
-    };
+    let alert = Alert { id: AlertId("order-1".to_owned()), ..Alert::new(AlertKind::ParcelLost, "Lost.") };
     world.kv.set(&lost_parcel_key(&alert.id), &alert);
     let ancient = json!({"id": "00-a", "status": "failed", "reason": "drone_lost", "timestamp": 1});
     world.kv.set("delivery:00-a", &ancient);
@@ -115,10 +101,7 @@ async fn a_lost_parcel_alert_is_listed_until_it_is_acknowledged_even_during_an_o
 
     world.kv.outage(Some(Fault::Unavailable));
     let (status, list) = world.get("/alerts").await;
-    assert_eq!(
-        (status, &list["counts"]),
-        (200, &json!({"kv_unavailable": 1, "parcel_lost": 1}))
-    );
+    assert_eq!((status, &list["counts"]), (200, &json!({"kv_unavailable": 1, "parcel_lost": 1})));
     assert_eq!(acknowledge(&world, "order-1").await.0, 503);
     world.kv.outage(None);
 

@@ -39,9 +39,7 @@ async fn a_cancellation_is_published_once_even_if_its_write_had_an_unknown_outco
     let (first, _) = assigned(&world).await;
     let second = world.order().await["id"].as_str().unwrap().to_owned();
     // The index is written with a CAS too, so wait for that first.
-    world
-        .until("the index has them", async || world.index().len() == 2)
-        .await;
+    world.until("the index has them", async || world.index().len() == 2).await;
     for _ in 0..2 {
         assert_eq!(world.delete(&format!("/deliveries/{first}")).await.0, 200);
     }

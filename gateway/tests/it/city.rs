@@ -39,10 +39,7 @@ fn zone() -> Value {
 }
 
 fn put(world: &World, query: &str, body: &Value) -> RequestBuilder {
-    world
-        .client
-        .put(world.url(&format!("/zones{query}")))
-        .body(body.to_string())
+    world.client.put(world.url(&format!("/zones{query}"))).body(body.to_string())
 }
 
 async fn send(request: RequestBuilder) -> (u16, Value) {
@@ -80,9 +77,7 @@ async fn a_large_city_is_stored_served_whole_and_reset() {
     let zones = |gateway: usize| world.client.get(format!("{}/zones", world.urls[gateway]));
     let packed = zones(0).header("accept-encoding", "gzip").send().await.unwrap();
     let mut text = String::new();
-    GzDecoder::new(&*packed.bytes().await.unwrap())
-        .read_to_string(&mut text)
-        .unwrap();
+    GzDecoder::new(&*packed.bytes().await.unwrap()).read_to_string(&mut text).unwrap();
     let plain = zones(0).send().await.unwrap();
     let tag = plain.headers()["etag"].clone();
     assert!(plain.text().await.unwrap() == text);
@@ -102,10 +97,7 @@ async fn a_bad_file_a_dry_run_and_a_failed_condition_change_nothing() {
     let world = World::start().await;
     let version = || world.kv.with(|store| store.version("zones_config"));
     let (before, good) = (version(), json!([area(20), charger()]));
-    let line = feature(
-        "no_fly",
-        &json!({"type": "Polygon", "coordinates": [[[7.4, 46.9], [7.5, 46.9]]]}),
-    );
+    let line = feature("no_fly", &json!({"type": "Polygon", "coordinates": [[[7.4, 46.9], [7.5, 46.9]]]}));
     for (request, expected) in [
         (put(&world, "?dry_run=true", &good), 200),
         (put(&world, "?dryrun=true", &good), 400),
@@ -160,17 +152,10 @@ async fn a_misplaced_or_misspelt_add_does_not_replace_the_zones() {
         ("?add=true", json!({"no_fly": []}), 400),
         ("", json!({"ad": true, "no_fly": []}), 422),
         ("", feature, 422),
-        (
-            "",
-            json!({"add": true, "role": "zones", "document": {"no_fly": []}}),
-            422,
-        ),
+        ("", json!({"add": true, "role": "zones", "document": {"no_fly": []}}), 422),
     ] {
         let (status, error) = send(put(&world, query, &body)).await;
-        assert!(
-            status == expected && error.to_string().contains("add"),
-            "{status} {error}"
-        );
+        assert!(status == expected && error.to_string().contains("add"), "{status} {error}");
     }
     assert_eq!(world.get("/zones").await.1, before);
 }
@@ -199,10 +184,9 @@ async fn adding_and_removing_keep_a_zone_that_was_added_concurrently() {
     let world = World::start().await;
     set_bern(&world, 20).await;
     let over_the_charger = json!([circle(7.42, 46.95, 0.004, 12), {"add": true, "zone_name": "Fire"}]);
-    for (edit, rival, expected) in [
-        (over_the_charger, "A", ["no_fly", "A", "Fire"]),
-        (json!({"remove": ["no_fly"]}), "B", ["A", "Fire", "B"]),
-    ] {
+    for (edit, rival, expected) in
+        [(over_the_charger, "A", ["no_fly", "A", "Fire"]), (json!({"remove": ["no_fly"]}), "B", ["A", "Fire", "B"])]
+    {
         let mut other = world.kv.value("zones_config").unwrap();
         let zone = json!({"name": rival, "vertices": other["no_fly"][0]["vertices"]});
         other["no_fly"].as_array_mut().unwrap().push(zone);
@@ -210,18 +194,11 @@ async fn adding_and_removing_keep_a_zone_that_was_added_concurrently() {
             store.set("zones_config", &other);
         });
         let (status, report) = send(put(&world, "", &edit)).await;
-        assert_eq!(
-            (status, &report["notes"][0]["kind"]),
-            (200, &json!("charger_closed")),
-            "{report}"
-        );
+        assert_eq!((status, &report["notes"][0]["kind"]), (200, &json!("charger_closed")), "{report}");
         assert!(report["warnings"][0].is_string(), "{report}");
         let city = world.get("/zones").await.1;
         let zones = city["no_fly"].as_array().unwrap().iter();
-        assert_eq!(
-            zones.map(|zone| zone["name"].as_str().unwrap()).collect::<Vec<_>>(),
-            expected
-        );
+        assert_eq!(zones.map(|zone| zone["name"].as_str().unwrap()).collect::<Vec<_>>(), expected);
     }
 }
 

@@ -78,14 +78,7 @@ async fn concurrent_viewers_see_all_sources_and_share_the_requests_to_them() {
     let rabbit = serve(Router::new().route("/api/queues", get(move || async move { axum::Json(queues) }))).await;
     // The first of two kvfronts is down.
     let kvs = format!("{},{kv}", unused_url().await);
-    let flags = [
-        "--kv-url",
-        &kvs,
-        "--lb-status-url",
-        &lb,
-        "--rabbit-management-url",
-        &rabbit,
-    ];
+    let flags = ["--kv-url", &kvs, "--lb-status-url", &lb, "--rabbit-management-url", &rabbit];
     let gateway = gateway(&flags).await;
     let url = format!("{gateway}/cluster");
     for (status, body) in futures_util::future::join_all((0..50).map(|_| get_json(&url))).await {
@@ -104,10 +97,7 @@ async fn concurrent_viewers_see_all_sources_and_share_the_requests_to_them() {
     // No key leads to kvfront's other paths.
     let key = format!("{gateway}/cluster/keys/..%2Fring");
     assert_eq!(get_json(&key).await.1["path"], "/explain/..%2Fring");
-    assert_eq!(
-        raw_get(&gateway, "/cluster/keys/../ring").await["path"],
-        "/explain/..%2Fring"
-    );
+    assert_eq!(raw_get(&gateway, "/cluster/keys/../ring").await["path"], "/explain/..%2Fring");
 }
 
 #[tokio::test]
@@ -176,16 +166,11 @@ async fn fault_injection_needs_chaos_url_and_its_header() {
         .route("/chaos/{service}/{action}", post(act));
     let demo = gateway(&["--kv-url", &kv, "--chaos-url", &serve(control).await]).await;
     assert_eq!(get_json(&format!("{demo}/cluster")).await.1["chaos"], true);
-    assert_eq!(
-        get_json(&format!("{demo}/chaos")).await,
-        (200, json!({ "services": [] }))
-    );
+    assert_eq!(get_json(&format!("{demo}/chaos")).await, (200, json!({ "services": [] })));
     // A form of another origin cannot send the header.
     assert_eq!(stop(&demo).send().await.unwrap().status(), 400);
     let stopped = status_and_json(stop(&demo).header("X-Chaos", "1").send().await.unwrap()).await;
     assert_eq!(stopped, (200, json!(["kvstore_b", "stop"])));
-    let odd = client
-        .post(format!("{demo}/chaos/a%2F..%2Fb/stop"))
-        .header("X-Chaos", "1");
+    let odd = client.post(format!("{demo}/chaos/a%2F..%2Fb/stop")).header("X-Chaos", "1");
     assert_eq!(odd.send().await.unwrap().status(), 400);
 }

@@ -44,11 +44,7 @@ async fn flying(world: &World, loaded: bool) -> String {
 
 /// Sends `body` unless it is null.
 async fn send(world: &World, method: Method, path: &str, body: Value) -> (u16, Value) {
-    let body = if body.is_null() {
-        String::new()
-    } else {
-        body.to_string()
-    };
+    let body = if body.is_null() { String::new() } else { body.to_string() };
     let request = world.client.request(method, world.url(path)).body(body);
     status_and_json(request.send().await.unwrap()).await
 }
@@ -70,11 +66,7 @@ async fn a_request_for_a_drone_is_made_read_changed_and_withdrawn() {
     assert_rejected(world.get(&path).await, 404, "no drone was requested");
     assert_rejected(world.delete(&path).await, 404, "no drone was requested");
     for drone_id in ["drone-9", "", &"é".repeat(200), &"x".repeat(2_000)] {
-        assert_rejected(
-            put(&world, &path, json!({"drone_id": drone_id})).await,
-            422,
-            "drone_id: got",
-        );
+        assert_rejected(put(&world, &path, json!({"drone_id": drone_id})).await, 422, "drone_id: got");
     }
     let name = async |drone_id: &str| put(&world, &path, json!({"drone_id": drone_id})).await;
     let first = name("drone-1").await;
@@ -91,10 +83,7 @@ async fn a_request_for_a_drone_is_made_read_changed_and_withdrawn() {
 
     explain();
     let (_, read) = world.get(&path).await;
-    assert_eq!(
-        [&read["drone_id"], &read["detail"]],
-        ["drone-2", "the requested drone is busy"]
-    );
+    assert_eq!([&read["drone_id"], &read["detail"]], ["drone-2", "the requested drone is busy"]);
 
     for _ in 0..2 {
         assert_eq!(world.delete(&path).await.1["state"], "withdrawn");
@@ -113,11 +102,7 @@ async fn a_drone_is_requested_only_for_an_order_that_is_not_picked_up() {
     let choice = json!({"drone_id": "drone-1"});
     let path = format!("/deliveries/{}/assignment", flying(&world, true).await);
     assert_rejected(put(&world, &path, choice.clone()).await, 409, "the parcel is on board");
-    assert_rejected(
-        put(&world, "/deliveries/none/assignment", choice).await,
-        404,
-        "Delivery",
-    );
+    assert_rejected(put(&world, "/deliveries/none/assignment", choice).await, 404, "Delivery");
 }
 
 #[tokio::test]
@@ -126,10 +111,7 @@ async fn releasing_names_the_drone_that_still_has_the_order() {
     world.kv.set("drone:drone-2", &Drone::new(2, &rome()));
     let id = flying(&world, false).await;
     let path = format!("/deliveries/{id}/assignment");
-    assert_eq!(
-        put(&world, &path, json!({"drone_id": "drone-2"})).await.1["releasing"],
-        "drone-1"
-    );
+    assert_eq!(put(&world, &path, json!({"drone_id": "drone-2"})).await.1["releasing"], "drone-1");
     let order: Delivery = world.kv.record(&keys::delivery(&id)).unwrap();
     world.kv.set(&keys::delivery(&id), &order.at_origin(1.0).unwrap());
     let (_, late) = world.get(&path).await;
@@ -139,10 +121,7 @@ async fn releasing_names_the_drone_that_still_has_the_order() {
 
 #[track_caller]
 pub(crate) fn assert_rejected((status, body): (u16, Value), expected: u16, words: &str) {
-    assert!(
-        status == expected && body["detail"].as_str().unwrap().contains(words),
-        "{status} {body}"
-    );
+    assert!(status == expected && body["detail"].as_str().unwrap().contains(words), "{status} {body}");
 }
 
 #[tokio::test]
@@ -155,11 +134,7 @@ async fn a_drone_goes_out_of_service_and_back_despite_a_concurrent_write() {
     });
     let (status, first) = put(&world, OUT, json!({"reason": " rotor "})).await;
     assert_eq!((status, &first["out_of_service"]["reason"]), (200, &json!("rotor")));
-    assert_eq!(
-        first["battery"],
-        Value::Null,
-        "even a broken record is marked, and kept"
-    );
+    assert_eq!(first["battery"], Value::Null, "even a broken record is marked, and kept");
     assert_eq!(put(&world, OUT, Value::Null).await, (200, first));
     for _ in 0..2 {
         let (status, back) = world.delete(OUT).await;
@@ -178,20 +153,10 @@ async fn a_stop_with_an_unusable_body_stops_and_warns() {
     ] {
         let world = with_drone().await;
         for path in [OUT, FLEET] {
-            let response = world
-                .client
-                .put(world.url(path))
-                .body(body.to_string())
-                .send()
-                .await
-                .unwrap();
+            let response = world.client.put(world.url(path)).body(body.to_string()).send().await.unwrap();
             assert!(response.headers().contains_key("x-warning"), "{body}");
             let (status, stopped) = status_and_json(response).await;
-            assert_eq!(
-                (status, &stopped["out_of_service"]["reason"]),
-                (200, &stored),
-                "{stopped}"
-            );
+            assert_eq!((status, &stopped["out_of_service"]["reason"]), (200, &stored), "{stopped}");
             assert!(stopped["out_of_service"]["since"].is_number(), "{stopped}");
         }
     }
@@ -200,13 +165,9 @@ async fn a_stop_with_an_unusable_body_stops_and_warns() {
 #[tokio::test]
 async fn an_order_may_have_custom_fields_that_look_like_conditions() {
     let world = with_drone().await;
-    for (field, status) in [
-        ("if_not_home", 201),
-        ("condition", 201),
-        ("unless_raining", 201),
-        ("dry_run", 400),
-        ("ifMatch", 400),
-    ] {
+    for (field, status) in
+        [("if_not_home", 201), ("condition", 201), ("unless_raining", 201), ("dry_run", 400), ("ifMatch", 400)]
+    {
         let order = json!({"origin": {"lat": 41.85, "lon": 12.45}, "destination": {"lat": 41.9, "lon": 12.5}, "weight": 1, field: "x"});
         let (got, response) = post(&world, "/deliveries", order).await;
         assert_eq!(got, status, "{field}: {response}");
@@ -227,10 +188,7 @@ async fn bad_requests_change_nothing() {
     }
     assert_rejected(put(&world, "/drones/x/out-of-service", Value::Null).await, 404, "Drone");
     assert_rejected(post(&world, "/drones/x/recall", Value::Null).await, 404, "Drone");
-    assert_eq!(
-        (drone(&world), world.kv.value(keys::FLEET_OUT_OF_SERVICE)),
-        (before, None)
-    );
+    assert_eq!((drone(&world), world.kv.value(keys::FLEET_OUT_OF_SERVICE)), (before, None));
 }
 
 #[tokio::test]
@@ -286,10 +244,7 @@ async fn a_recall_needs_a_decision_about_a_parcel_on_board() {
     assert_eq!((status, &returns["status"]), (200, &json!("charging")), "{returns}");
     assert!(returns["out_of_service"]["reason"].as_str().unwrap().contains(&id));
     let (_, order) = world.get(&format!("/deliveries/{id}")).await;
-    assert_eq!(
-        [&order["status"], &order["reason"], &order["operator_note"]],
-        ["failed", "drone_recalled", "hail"]
-    );
+    assert_eq!([&order["status"], &order["reason"], &order["operator_note"]], ["failed", "drone_recalled", "hail"]);
 }
 
 #[tokio::test]
@@ -310,10 +265,7 @@ async fn an_order_is_ended_once_and_its_drone_is_freed() {
         assert_eq!(ended["reason"], code);
         let published = json!({"type": event, "delivery_id": id, "drone_id": "drone-1"});
         assert_eq!(statuses.next().await, published);
-        assert_eq!(
-            (drone(&world).status, world.kv.value(&keys::open(&id))),
-            (DroneStatus::Idle, None)
-        );
+        assert_eq!((drone(&world).status, world.kv.value(&keys::open(&id))), (DroneStatus::Idle, None));
         let again = post(&world, &end, json!({"status": status, "reason": "again"})).await;
         assert_eq!(again, (200, ended));
         let contrary = post(&world, &end, json!({"status": other, "reason": "no"})).await;

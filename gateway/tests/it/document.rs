@@ -25,10 +25,7 @@ fn assert_described(document: &Value, schema: &Value, value: &Value, at: &str) {
         Value::Object(_) => &["object"],
     };
     let allowed = schema["type"].to_string();
-    assert!(
-        kinds.iter().any(|kind| allowed.contains(kind)),
-        "{at} is {value}, not {allowed}"
-    );
+    assert!(kinds.iter().any(|kind| allowed.contains(kind)), "{at} is {value}, not {allowed}");
     for name in schema["required"].as_array().into_iter().flatten() {
         assert!(value.get(name.as_str().unwrap()).is_some(), "{at} lacks {name}");
     }
@@ -57,24 +54,13 @@ async fn raw_json_responses_match_their_schemas() {
     world.until("the drone is recorded", is_recorded).await;
 
     let (_, document) = world.get("/openapi.json").await;
-    let paths = [
-        "/deliveries",
-        "/deliveries?status=pending",
-        "/deliveries/{id}",
-        "/drones",
-        "/playback?at=1e11",
-        "/cluster",
-    ];
+    let paths =
+        ["/deliveries", "/deliveries?status=pending", "/deliveries/{id}", "/drones", "/playback?at=1e11", "/cluster"];
     for path in paths {
         let (status, body) = world.get(&path.replace("{id}", delivery["id"].as_str().unwrap())).await;
         assert!(status == 200 && body["count"] != 0, "{path}: {body}");
         let response = &document["paths"][path.split('?').next().unwrap()]["get"]["responses"]["200"];
-        assert_described(
-            &document,
-            &response["content"]["application/json"]["schema"],
-            &body,
-            path,
-        );
+        assert_described(&document, &response["content"]["application/json"]["schema"], &body, path);
     }
 }
 
@@ -83,10 +69,7 @@ async fn the_example_of_the_page_gets_the_response_that_is_shown() {
     let world = World::start().await;
     let page = world.client.get(world.url("/docs")).send().await.unwrap();
     let page = page.text().await.unwrap();
-    let mut blocks = page
-        .split("<pre><code>")
-        .skip(1)
-        .map(|rest| rest.split('<').next().unwrap());
+    let mut blocks = page.split("<pre><code>").skip(1).map(|rest| rest.split('<').next().unwrap());
     let command: Vec<_> = blocks.next().unwrap().split('\'').collect();
     let shown: Value = serde_json::from_str(blocks.next().unwrap()).unwrap();
 

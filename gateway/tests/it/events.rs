@@ -36,10 +36,7 @@ impl Viewer {
         assert_eq!(response.headers()["content-type"], "text/event-stream");
         assert_eq!(response.headers()["x-accel-buffering"], "no");
         assert_eq!(response.headers()["cache-control"], "no-store");
-        Self {
-            response,
-            text: String::new(),
-        }
+        Self { response, text: String::new() }
     }
 
     /// The text up to the next empty line; `None` at the end of the stream.
@@ -50,9 +47,7 @@ impl Viewer {
                 self.text = rest;
                 return Some(block);
             }
-            let piece = timeout(DEADLINE, self.response.chunk())
-                .await
-                .expect("an event in time");
+            let piece = timeout(DEADLINE, self.response.chunk()).await.expect("an event in time");
             self.text.push_str(std::str::from_utf8(&piece.unwrap()?).unwrap());
         }
     }
@@ -60,12 +55,7 @@ impl Viewer {
     async fn next(&mut self) -> Event {
         loop {
             let block = self.block().await.expect("the stream goes on");
-            let field = |name: &str| {
-                block
-                    .lines()
-                    .find_map(|line| line.strip_prefix(name))
-                    .map(str::to_owned)
-            };
+            let field = |name: &str| block.lines().find_map(|line| line.strip_prefix(name)).map(str::to_owned);
             if let Some(data) = field("data: ") {
                 return Event {
                     id: field("id: ").unwrap(),
@@ -125,10 +115,7 @@ async fn a_viewer_gets_a_snapshot_and_then_changes() {
     })
     .await;
     let (mut viewer, first) = viewer(&world).await;
-    assert_eq!(
-        (&first.data["drones"][0]["zone"], ids(&first.data["deliveries"])),
-        (&json!("zone 0"), vec!["00-old"])
-    );
+    assert_eq!((&first.data["drones"][0]["zone"], ids(&first.data["deliveries"])), (&json!("zone 0"), vec!["00-old"]));
     assert!(first.data["at"].as_f64().unwrap() > 1.7e9);
 
     let order = world.order().await;
@@ -145,10 +132,7 @@ async fn a_viewer_gets_a_snapshot_and_then_changes() {
             break event;
         }
     };
-    assert_eq!(
-        (ids(&moved.data["items"]), &moved.data["items"][0]["zone"]),
-        (vec!["drone-2"], &json!("zone 2"))
-    );
+    assert_eq!((ids(&moved.data["items"]), &moved.data["items"][0]["zone"]), (vec!["drone-2"], &json!("zone 2")));
     assert_eq!(world.delete(&format!("/deliveries/{id}")).await.0, 200);
     viewer.until(id, "cancelled").await;
 }
@@ -165,18 +149,13 @@ async fn a_reconnecting_viewer_misses_nothing() {
 
     let mut again = Viewer::open(&world, Some(&seen)).await;
     let event = again.until(&missed, "cancelled").await;
-    assert_eq!(
-        (event.name.as_str(), ids(&event.data["items"])),
-        ("deliveries", vec![missed.as_str()])
-    );
+    assert_eq!((event.name.as_str(), ids(&event.data["items"])), ("deliveries", vec![missed.as_str()]));
     // Ids of another gateway, or from long ago.
     let mut other = Viewer::open(&world, Some("00000000-1")).await;
     assert_eq!(other.next().await.name, "snapshot");
     let path = format!("/events?after={seen}");
-    let mut by_query = Viewer {
-        response: world.client.get(world.url(&path)).send().await.unwrap(),
-        text: String::new(),
-    };
+    let mut by_query =
+        Viewer { response: world.client.get(world.url(&path)).send().await.unwrap(), text: String::new() };
     by_query.until(&missed, "cancelled").await;
 }
 
@@ -196,10 +175,7 @@ async fn viewers_cost_the_kv_nothing_and_are_limited() {
         viewers.push(viewer);
     }
     let rejected = world.client.get(world.url("/events")).send().await.unwrap();
-    assert_eq!(
-        (rejected.status().as_u16(), &rejected.headers()["retry-after"]),
-        (503, &"2".parse().unwrap())
-    );
+    assert_eq!((rejected.status().as_u16(), &rejected.headers()["retry-after"]), (503, &"2".parse().unwrap()));
     let body: Value = rejected.json().await.unwrap();
     assert!(body["detail"].as_str().unwrap().contains("20 clients"), "{body}");
     let id = world.order().await["id"].as_str().unwrap().to_owned();
@@ -208,11 +184,7 @@ async fn viewers_cost_the_kv_nothing_and_are_limited() {
     }
     assert_eq!(calls(Call::Watch), before.0);
     // The index and the counts read now and then, with or without viewers.
-    assert!(
-        calls(Call::Scan) < before.1 + 10,
-        "{} scans",
-        calls(Call::Scan) - before.1
-    );
+    assert!(calls(Call::Scan) < before.1 + 10, "{} scans", calls(Call::Scan) - before.1);
     viewers.clear();
     world
         .until("their slots are free again", async || {
@@ -239,10 +211,7 @@ async fn viewers_get_the_status_of_the_cluster() {
         }
     };
     let healthy = until(true).await;
-    assert_eq!(
-        (&healthy["cluster"]["status"], &healthy["error"]),
-        (&json!("serving"), &Value::Null)
-    );
+    assert_eq!((&healthy["cluster"]["status"], &healthy["error"]), (&json!("serving"), &Value::Null));
     world.kv.outage(Some(Fault::Unavailable));
     let failed = until(false).await;
     assert!(failed["error"].as_str().unwrap().contains("made to fail"), "{failed}");

@@ -23,10 +23,7 @@ async fn weigh(world: &World, kg: f64) -> (u16, Vec<String>) {
 async fn a_scheduled_order_shows_why_it_waits_and_can_be_cancelled() {
     let world = World::start().await;
     let (status, record) = world.order_with_key("k", &order_with("not_before", 4e9)).await;
-    assert_eq!(
-        (status, &record["status"], &record["not_before"]),
-        (201, &json!("pending"), &json!(4e9))
-    );
+    assert_eq!((status, &record["status"], &record["not_before"]), (201, &json!("pending"), &json!(4e9)));
     assert_eq!(record["waits_for"], "scheduled for later (not_before)");
     let id = record["id"].as_str().unwrap();
     assert!(world.kv.value(&format!("index:due:004000000000:{id}")).is_some());
@@ -51,28 +48,15 @@ async fn latencies_count_from_not_before() {
     let world = World::start().await;
     let mut record = world.order().await;
     let now = record["timestamp"].as_f64().unwrap().floor();
-    for (field, at) in [
-        ("timestamp", -500.0),
-        ("not_before", -50.0),
-        ("assigned_at", -48.0),
-        ("delivered_at", -10.0),
-    ] {
+    for (field, at) in [("timestamp", -500.0), ("not_before", -50.0), ("assigned_at", -48.0), ("delivered_at", -10.0)] {
         record[field] = json!(now + at);
     }
     record["status"] = json!("delivered");
-    world
-        .kv
-        .set(&format!("delivery:{}", record["id"].as_str().unwrap()), &record);
+    world.kv.set(&format!("delivery:{}", record["id"].as_str().unwrap()), &record);
     let latency = async || world.get("/stats").await.1["latency"].take();
-    world
-        .until("it is counted", async || latency().await["bound"]["count"] == 1)
-        .await;
+    world.until("it is counted", async || latency().await["bound"]["count"] == 1).await;
     let latency = latency().await;
-    let latencies = [
-        &latency["assign"]["max_sec"],
-        &latency["deliver"]["max_sec"],
-        &latency["bound"]["mean_sec"],
-    ];
+    let latencies = [&latency["assign"]["max_sec"], &latency["deliver"]["max_sec"], &latency["bound"]["mean_sec"]];
     assert_eq!(latencies.map(Value::as_f64), [Some(2.0), Some(40.0), Some(40.0)]);
 }
 
@@ -81,10 +65,7 @@ async fn a_heavy_order_gets_a_warning_or_is_rejected() {
     let world = World::start().await;
     assert_eq!(weigh(&world, 100.0).await, (201, vec![]));
     let (status, warnings) = weigh(&world, 1_500.0).await;
-    assert!(
-        status == 201 && warnings[0].starts_with("weight: 1500 kg is above 100 kg"),
-        "{warnings:?}"
-    );
+    assert!(status == 201 && warnings[0].starts_with("weight: 1500 kg is above 100 kg"), "{warnings:?}");
     let heavy = order_with("weight", 1_500);
     assert_eq!(world.order_with_key("before", &heavy).await.0, 201);
 
@@ -92,10 +73,7 @@ async fn a_heavy_order_gets_a_warning_or_is_rejected() {
     assert_eq!(weigh(&world, 250.0).await, (201, vec![]));
     let (status, error) = world.order_with_key("after", &heavy).await;
     assert_eq!((status, &error["field"]), (422, &json!("weight")));
-    assert_eq!(
-        error["detail"],
-        "weight: got 1500; expected at most 250 kg (MAX_WEIGHT_KG)"
-    );
+    assert_eq!(error["detail"], "weight: got 1500; expected at most 250 kg (MAX_WEIGHT_KG)");
     assert_eq!(world.order_with_key("before", &heavy).await.0, 200);
 }
 

@@ -23,10 +23,7 @@ async fn an_order_is_stored_published_and_listed() {
         (&record["status"], &record["drone_id"], &record["leg"]),
         (&json!("pending"), &Value::Null, &Value::Null)
     );
-    assert_eq!(
-        (&record["origin_zone"], &record["destination_zone"]),
-        (&json!("zone 0"), &json!("zone 3"))
-    );
+    assert_eq!((&record["origin_zone"], &record["destination_zone"]), (&json!("zone 0"), &json!("zone 3")));
     assert_eq!((&record["weight"], record.get("colour")), (&json!(2.5), None));
     assert!(record["timestamp"].as_f64().unwrap() > 1.6e9);
 
@@ -60,10 +57,7 @@ async fn ignored_fields_of_an_order_get_warnings() {
     let world = World::start().await;
     let long = format!(r#""reference":"{}","#, "x".repeat(1_025));
     for (fields, warning) in [
-        (
-            r#""priorty":"high","#,
-            r#""priorty" is ignored; did you mean "priority"?"#,
-        ),
+        (r#""priorty":"high","#, r#""priorty" is ignored; did you mean "priority"?"#),
         (r#""reference":{"id":1},"#, "reference is ignored: got an object"),
         (&long, "reference is ignored: got 1025 bytes"),
     ] {
@@ -130,17 +124,9 @@ async fn an_order_may_have_a_byte_order_mark_or_be_utf16_or_gzip() {
         (packed, "br", 415),
         (large, "gzip", 413),
     ] {
-        let request = world
-            .client
-            .post(world.url("/deliveries"))
-            .header("content-encoding", encoding);
+        let request = world.client.post(world.url("/deliveries")).header("content-encoding", encoding);
         let response = request.body(body).send().await.unwrap();
-        assert_eq!(
-            response.status(),
-            status,
-            "{encoding}: {}",
-            response.text().await.unwrap()
-        );
+        assert_eq!(response.status(), status, "{encoding}: {}", response.text().await.unwrap());
     }
 }
 
@@ -151,22 +137,12 @@ async fn an_order_keeps_the_trace_context_of_its_request() {
     let mut notifications = world.bus.subscribe(&Topic::work("delivery_requests"), 10).await;
     let order = |headers: &[(&'static str, &'static str)]| {
         let request = world.client.post(world.url("/deliveries")).body(an_order().to_string());
-        headers
-            .iter()
-            .fold(request, |request, (name, value)| request.header(*name, *value))
+        headers.iter().fold(request, |request, (name, value)| request.header(*name, *value))
     };
-    let headers = [
-        ("traceparent", PARENT),
-        ("tracestate", "team=drones"),
-        ("x-request-id", "id-7"),
-    ];
+    let headers = [("traceparent", PARENT), ("tracestate", "team=drones"), ("x-request-id", "id-7")];
     let record: Value = order(&headers).send().await.unwrap().json().await.unwrap();
     // Tracing is off, so the trace context is passed on as it came.
-    for (field, value) in [
-        ("traceparent", PARENT),
-        ("tracestate", "team=drones"),
-        ("request_id", "id-7"),
-    ] {
+    for (field, value) in [("traceparent", PARENT), ("tracestate", "team=drones"), ("request_id", "id-7")] {
         assert_eq!(record[field], value, "{record}");
     }
     let notification = notifications.next().await.unwrap();
@@ -174,11 +150,7 @@ async fn an_order_keeps_the_trace_context_of_its_request() {
     assert_eq!(notification.context.request_id.as_deref(), Some("id-7"));
     notification.ack().await;
     // Invalid values are left out, and missing ones are not invented.
-    let headers = [
-        ("traceparent", "00-xyz"),
-        ("tracestate", "team=drones"),
-        ("x-request-id", "id 7"),
-    ];
+    let headers = [("traceparent", "00-xyz"), ("tracestate", "team=drones"), ("x-request-id", "id 7")];
     let record: Value = order(&headers).send().await.unwrap().json().await.unwrap();
     for field in ["traceparent", "tracestate", "request_id"] {
         assert!(record.get(field).is_none(), "{record}");
@@ -196,21 +168,13 @@ async fn an_invalid_order_gets_an_error_that_names_the_problem() {
     let text = an_order().to_string();
     let cases: Vec<(String, u16, &str)> = vec![
         (with(|o| o["origin"]["lat"] = json!(91)), 422, "origin.lat"),
-        (
-            with(|o| o["destination"]["lon"] = json!(-180.01)),
-            422,
-            "destination.lon",
-        ),
+        (with(|o| o["destination"]["lon"] = json!(-180.01)), 422, "destination.lon"),
         (with(|o| o["weight"] = json!(0)), 422, "weight"),
         (with(|o| o["weight"] = json!(-1)), 422, "weight"),
         (with(|o| o["weight"] = json!("heavy")), 422, "weight"),
         (with(|o| o["weight"] = Value::Null), 422, "weight"),
         (with(|o| o["origin"] = json!("Rome")), 422, "origin"),
-        (
-            with(|o| drop(o.as_object_mut().unwrap().remove("destination"))),
-            422,
-            "destination",
-        ),
+        (with(|o| drop(o.as_object_mut().unwrap().remove("destination"))), 422, "destination"),
         (text.replace(":2.5", ":NaN"), 422, "weight"),
         (text.replace(":41.9", ":1e999"), 422, "origin.lat"),
         ("[]".to_owned(), 422, "body"),
@@ -288,14 +252,9 @@ async fn an_idempotency_key_accepts_an_equivalent_body_and_rejects_a_different_o
     assert_ne!(another["id"], first["id"]);
     for bad in [" ", &"k".repeat(256)] {
         let (status, rejected) = world.order_with_key(bad, &other).await;
-        assert!(
-            status == 422 && rejected["detail"].as_str().unwrap().contains("Idempotency-Key"),
-            "{rejected}"
-        );
+        assert!(status == 422 && rejected["detail"].as_str().unwrap().contains("Idempotency-Key"), "{rejected}");
     }
-    world
-        .until("both are in the index", async || world.index().len() == 2)
-        .await;
+    world.until("both are in the index", async || world.index().len() == 2).await;
     // The repeat shows the record as it is now.
     let id = first["id"].as_str().unwrap();
     let mut flying = first.clone();
@@ -303,11 +262,7 @@ async fn an_idempotency_key_accepts_an_equivalent_body_and_rejects_a_different_o
     world.kv.set(&format!("delivery:{id}"), &flying);
     world.kv.with(|store| store.remove(&format!("open:{id}")));
     assert_eq!(world.order_with_key("k", &an_order()).await, (200, flying));
-    assert_eq!(
-        world.kv.value(&format!("open:{id}")),
-        None,
-        "an ended order is not opened again"
-    );
+    assert_eq!(world.kv.value(&format!("open:{id}")), None, "an ended order is not opened again");
 }
 
 /// Sends one order with one key from `senders` clients at once, to all three gateways. Returns the ids in the
@@ -359,9 +314,7 @@ async fn a_retry_completes_a_partly_written_order() {
         let (status, body) = world.order_with_key(&key, &an_order()).await;
         assert_eq!((status, &body["outcome"]), (503, &json!("unknown")), "{writes}: {body}");
         let remembered = world.kv.value(&format!("idem:{key}"));
-        let id = remembered
-            .as_ref()
-            .map(|entry| entry["id"].as_str().unwrap().to_owned());
+        let id = remembered.as_ref().map(|entry| entry["id"].as_str().unwrap().to_owned());
         assert_eq!(id.is_some(), writes > 0);
         if let Some(id) = &id {
             let stored = [format!("open:{id}"), format!("delivery:{id}")].map(|key| world.kv.value(&key).is_some());
@@ -373,10 +326,7 @@ async fn a_retry_completes_a_partly_written_order() {
         let (status, record) = order_with_key(&world.client, &world.urls[1], &key, &an_order()).await;
         assert_eq!(status, if writes == 0 { 201 } else { 200 }, "{writes}: {record}");
         let is_new = writes < 3;
-        assert_eq!(
-            world.kv.with(|store| store.keys("delivery:").len()),
-            records + usize::from(is_new)
-        );
+        assert_eq!(world.kv.with(|store| store.keys("delivery:").len()), records + usize::from(is_new));
         let found = record["id"].as_str().unwrap();
         if let (Some(id), Some(remembered)) = (&id, &remembered) {
             assert_eq!((found, &record["timestamp"]), (id.as_str(), &remembered["at"]));
@@ -384,9 +334,7 @@ async fn a_retry_completes_a_partly_written_order() {
         assert!(world.kv.value(&format!("open:{found}")).is_some());
         assert_eq!(world.kv.value(&format!("delivery:{found}")).unwrap(), record);
         if is_new {
-            world
-                .until("the index has it", async || world.index().len() == indexed + 1)
-                .await;
+            world.until("the index has it", async || world.index().len() == indexed + 1).await;
         }
         let mut other = an_order();
         other["weight"] = json!(3);
@@ -406,9 +354,7 @@ async fn a_lost_kv_response_after_any_write_is_hidden_from_the_client() {
         assert_eq!((status, &second["id"]), (200, &first["id"]), "{writes}");
         let records = world.kv.with(|store| store.keys("delivery:").len());
         assert_eq!(records, writes + 1, "each order exists once");
-        world
-            .until("it is in the index, once", async || world.index().len() == writes + 1)
-            .await;
+        world.until("it is in the index, once", async || world.index().len() == writes + 1).await;
     }
 }
 
@@ -426,10 +372,7 @@ async fn an_order_with_a_new_key_costs_one_kv_request() {
     let after = calls();
     let batches = after[2] - before[2];
     assert!((100..120).contains(&batches), "{batches} batches");
-    assert!(
-        after[0] - before[0] < 50 && after[1] == before[1],
-        "{before:?} {after:?}"
-    );
+    assert!(after[0] - before[0] < 50 && after[1] == before[1], "{before:?} {after:?}");
 }
 
 #[tokio::test]
@@ -451,16 +394,9 @@ async fn an_idempotency_key_expires_after_a_day() {
 #[tokio::test]
 async fn transient_kv_errors_are_hidden_from_the_client() {
     let world = World::start().await;
-    for fault in [
-        Fault::Unavailable,
-        Fault::UnknownNotDone,
-        Fault::UnknownDone,
-        Fault::LostAnswer,
-    ] {
-        let (before, key) = (
-            world.get("/deliveries?limit=1000").await.1["count"].as_u64().unwrap(),
-            format!("{fault:?}"),
-        );
+    for fault in [Fault::Unavailable, Fault::UnknownNotDone, Fault::UnknownDone, Fault::LostAnswer] {
+        let (before, key) =
+            (world.get("/deliveries?limit=1000").await.1["count"].as_u64().unwrap(), format!("{fault:?}"));
         world.kv.fail_next(Call::Batch, 2, fault);
         world.order().await;
         world.kv.fail_next(Call::Batch, 1, fault);
@@ -472,9 +408,7 @@ async fn transient_kv_errors_are_hidden_from_the_client() {
         let after = world.get("/deliveries?limit=1000").await.1["count"].as_u64().unwrap();
         assert_eq!(after - before, 2, "{fault:?}: each order exists once");
     }
-    world
-        .until("all are in the index, once", async || world.index().len() == 8)
-        .await;
+    world.until("all are in the index, once", async || world.index().len() == 8).await;
 }
 
 #[tokio::test]
@@ -494,10 +428,7 @@ async fn an_order_with_a_key_waits_out_a_stall_while_a_quorum_is_alive() {
     let before = world.kv.count(Call::Batch);
     let (status, body) = world.order_with_key("away", &an_order()).await;
     assert_eq!((status, &body["outcome"]), (503, &json!("unknown")), "without a quorum");
-    assert!(
-        world.kv.count(Call::Batch) - before < 20,
-        "the deadline is not extended"
-    );
+    assert!(world.kv.count(Call::Batch) - before < 20, "the deadline is not extended");
     assert_eq!(world.kv.with(|store| store.keys("delivery:").len()), 1);
 }
 
@@ -505,10 +436,7 @@ async fn an_order_with_a_key_waits_out_a_stall_while_a_quorum_is_alive() {
 async fn an_outage_gives_503_in_time_with_the_correct_outcome() {
     test_support::idle_clock::start();
     let world = World::start().await;
-    for (fault, outcome) in [
-        (Fault::Unavailable, Value::Null),
-        (Fault::UnknownNotDone, json!("unknown")),
-    ] {
+    for (fault, outcome) in [(Fault::Unavailable, Value::Null), (Fault::UnknownNotDone, json!("unknown"))] {
         world.kv.outage(Some(fault));
         let start = Instant::now();
         let (status, body) = world.post_text(an_order().to_string()).await;
@@ -516,10 +444,7 @@ async fn an_outage_gives_503_in_time_with_the_correct_outcome() {
         assert_eq!((status, &body["outcome"]), (503, &outcome), "{body}");
         if outcome == "unknown" {
             let detail = body["detail"].as_str().unwrap();
-            assert!(
-                detail.contains(body["id"].as_str().unwrap()) && detail.contains("Idempotency-Key"),
-                "{detail}"
-            );
+            assert!(detail.contains(body["id"].as_str().unwrap()) && detail.contains("Idempotency-Key"), "{detail}");
         }
     }
     // The KV is silent: the response still comes within the request's time.
@@ -539,9 +464,8 @@ async fn orders_do_not_wait_for_broker_or_index() {
     // The index cannot be written, because every single CAS fails as long as these faults last.
     world.kv.fail_next(Call::Cas, 5, Fault::Unavailable);
     let start = Instant::now();
-    let ids: Vec<_> = [world.order().await, world.order().await]
-        .map(|order| order["id"].as_str().unwrap().to_owned())
-        .into();
+    let ids: Vec<_> =
+        [world.order().await, world.order().await].map(|order| order["id"].as_str().unwrap().to_owned()).into();
     assert!(start.elapsed() < Duration::from_secs(1), "{:?}", start.elapsed());
     world.until("the index catches up", async || world.index() == ids).await;
 }
@@ -554,23 +478,14 @@ async fn the_index_keeps_the_newest_thousand_of_all_gateways() {
     let mut ids = Vec::new();
     for round in 0..20 {
         let url = format!("{}/deliveries", world.urls[round % 2]);
-        let (status, body) = crate::world::status_and_json(
-            world
-                .client
-                .post(url)
-                .body(an_order().to_string())
-                .send()
-                .await
-                .unwrap(),
-        )
-        .await;
+        let (status, body) =
+            crate::world::status_and_json(world.client.post(url).body(an_order().to_string()).send().await.unwrap())
+                .await;
         assert_eq!(status, 201);
         ids.push(body["id"].as_str().unwrap().to_owned());
     }
     ids.sort();
-    world
-        .until("all are in the index", async || world.index()[980..] == ids)
-        .await;
+    world.until("all are in the index", async || world.index()[980..] == ids).await;
     assert_eq!(world.index()[..980], old[20..]);
 }
 
@@ -602,10 +517,8 @@ async fn a_busy_concurrent_writer_does_not_keep_ids_out_of_the_index() {
     world.kv.delay(Duration::from_millis(1));
     let append = |number: usize| {
         world.kv.with(|store| {
-            let mut ids: Vec<Value> = store
-                .value("deliveries_index")
-                .and_then(|list| list.as_array().cloned())
-                .unwrap_or_default();
+            let mut ids: Vec<Value> =
+                store.value("deliveries_index").and_then(|list| list.as_array().cloned()).unwrap_or_default();
             ids.push(json!(format!("00000000-{number:04}")));
             store.set("deliveries_index", &ids);
         });
@@ -618,10 +531,7 @@ async fn a_busy_concurrent_writer_does_not_keep_ids_out_of_the_index() {
         if world.index().contains(&id) {
             break;
         }
-        assert!(
-            start.elapsed() < Duration::from_secs(2),
-            "kept out by {number} other writes"
-        );
+        assert!(start.elapsed() < Duration::from_secs(2), "kept out by {number} other writes");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }

@@ -16,25 +16,13 @@ async fn lists_are_newest_first_limited_and_paged() {
     }
     ids.reverse();
     let shown = |list: &Value| -> Vec<String> {
-        list["items"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|item| item["id"].as_str().unwrap().to_owned())
-            .collect()
+        list["items"].as_array().unwrap().iter().map(|item| item["id"].as_str().unwrap().to_owned()).collect()
     };
     let (status, list) = world.get("/deliveries?limit=2").await;
-    assert_eq!(
-        (status, &list["count"], shown(&list)),
-        (200, &json!(2), ids[..2].to_vec())
-    );
-    let (_, older) = world
-        .get(&format!("/deliveries?limit=2&after={}", list["next"].as_str().unwrap()))
-        .await;
+    assert_eq!((status, &list["count"], shown(&list)), (200, &json!(2), ids[..2].to_vec()));
+    let (_, older) = world.get(&format!("/deliveries?limit=2&after={}", list["next"].as_str().unwrap())).await;
     assert_eq!(shown(&older), ids[2..4]);
-    let (_, rest) = world
-        .get(&format!("/deliveries?after={}", older["next"].as_str().unwrap()))
-        .await;
+    let (_, rest) = world.get(&format!("/deliveries?after={}", older["next"].as_str().unwrap())).await;
     assert_eq!((shown(&rest), &rest["next"]), (ids[4..].to_vec(), &Value::Null));
 
     let key = format!("delivery:{}", ids[1]);
@@ -46,39 +34,24 @@ async fn lists_are_newest_first_limited_and_paged() {
     let (_, pending) = world.get("/deliveries?status=pending&limit=2").await;
     assert_eq!(shown(&pending), [ids[0].clone(), ids[2].clone()]);
     let next = pending["next"].as_str().unwrap();
-    assert_eq!(
-        shown(&world.get(&format!("/deliveries?status=pending&after={next}")).await.1),
-        ids[3..]
-    );
+    assert_eq!(shown(&world.get(&format!("/deliveries?status=pending&after={next}")).await.1), ids[3..]);
 
     for (query, named) in [
         ("limit=0", "limit"),
         ("limit=1001", "limit"),
         ("limit=x", "limit"),
         ("status=lost", "status"),
-        (
-            "after=00000000-0000-7000-8000-00000000000000000-0000-7000-8000-0000000000000",
-            "after",
-        ),
+        ("after=00000000-0000-7000-8000-00000000000000000-0000-7000-8000-0000000000000", "after"),
     ] {
         let (status, body) = world.get(&format!("/deliveries?{query}")).await;
-        assert!(
-            status == 422 && body["detail"].as_str().unwrap().contains(named),
-            "{query}: {status} {body}"
-        );
+        assert!(status == 422 && body["detail"].as_str().unwrap().contains(named), "{query}: {status} {body}");
     }
     let (status, body) = world.get("/deliveries?limit=1&limit=2").await;
     assert_eq!((status, &body["field"]), (422, &json!("limit")), "{body}");
     let (status, body) = world.get("/deliveries/%ff").await;
-    assert!(
-        status == 400 && body["detail"].as_str().unwrap().contains("path"),
-        "{body}"
-    );
+    assert!(status == 400 && body["detail"].as_str().unwrap().contains("path"), "{body}");
     assert_eq!(world.get("/deliveries?limit=1000").await.0, 200);
-    assert_eq!(
-        world.get("/deliveries/none").await,
-        (404, json!({"detail": "Delivery not found"}))
-    );
+    assert_eq!(world.get("/deliveries/none").await, (404, json!({"detail": "Delivery not found"})));
 }
 
 #[tokio::test]
@@ -101,23 +74,10 @@ async fn drones_are_listed_by_number_with_their_zones() {
         .iter()
         .map(|drone| (drone["id"].as_str().unwrap(), drone["zone"].as_str()))
         .collect();
-    assert_eq!(
-        shown,
-        [
-            ("drone-2", Some("zone 2")),
-            ("drone-3", None),
-            ("drone-10", Some("zone 0"))
-        ]
-    );
+    assert_eq!(shown, [("drone-2", Some("zone 2")), ("drone-3", None), ("drone-10", Some("zone 0"))]);
     let (status, drone) = world.get("/drones/drone-2").await;
-    assert_eq!(
-        (status, &drone["zone"], &drone["wind"]),
-        (200, &json!("zone 2"), &json!(3))
-    );
-    assert_eq!(
-        world.get("/drones/drone-99").await,
-        (404, json!({"detail": "Drone not found"}))
-    );
+    assert_eq!((status, &drone["zone"], &drone["wind"]), (200, &json!("zone 2"), &json!(3)));
+    assert_eq!(world.get("/drones/drone-99").await, (404, json!({"detail": "Drone not found"})));
 }
 
 #[tokio::test]
@@ -160,10 +120,7 @@ async fn health_readiness_stats_and_events() {
     let world = World::start().await;
     assert_eq!(world.get("/health").await, (200, json!({"status": "ok"})));
     world.order().await;
-    world.kv.set(
-        "drone:drone-1",
-        &json!({"id": "drone-1", "status": "busy", "pos": {"lat": 41.9, "lon": 12.4}}),
-    );
+    world.kv.set("drone:drone-1", &json!({"id": "drone-1", "status": "busy", "pos": {"lat": 41.9, "lon": 12.4}}));
     let event = json!({"type": "delivery_assigned", "delivery_id": "d", "drone_id": "drone-1"});
     let topic = Topic::broadcast("delivery_status");
     world
@@ -172,18 +129,11 @@ async fn health_readiness_stats_and_events() {
             world.get("/stats").await.1["recent_events"][0]["delivery_id"] == "d"
         })
         .await;
-    world
-        .bus
-        .publish(&topic, Bytes::from_static(b"not JSON"))
-        .await
-        .unwrap();
+    world.bus.publish(&topic, Bytes::from_static(b"not JSON")).await.unwrap();
     let (status, stats) = world.get("/stats").await;
     assert_eq!(status, 200);
     let counts = &stats["deliveries"];
-    assert_eq!(
-        (&counts["pending"], &counts["delivered"], &counts["complete"]),
-        (&json!(1), &json!(0), &json!(true))
-    );
+    assert_eq!((&counts["pending"], &counts["delivered"], &counts["complete"]), (&json!(1), &json!(0), &json!(true)));
     assert_eq!(stats["fleet"], json!({"busy": 1}));
     assert_eq!(stats["latency"]["deliver"]["p99_sec"], Value::Null);
     let now = stats["now"].as_f64().unwrap();
@@ -197,20 +147,9 @@ async fn health_readiness_stats_and_events() {
                 == [Some(2.0), Some(30.0), Some(50.0)]
         })
         .await;
-    let metrics = world
-        .client
-        .get(world.url("/metrics"))
-        .send()
-        .await
-        .unwrap()
-        .text()
-        .await
-        .unwrap();
+    let metrics = world.client.get(world.url("/metrics")).send().await.unwrap().text().await.unwrap();
     assert!(metrics.contains("gateway_orders_created_total 1"), "{metrics}");
-    assert!(
-        metrics.contains("gateway_delivery_events_total{type=\"delivery_assigned\"}"),
-        "{metrics}"
-    );
+    assert!(metrics.contains("gateway_delivery_events_total{type=\"delivery_assigned\"}"), "{metrics}");
 }
 
 #[tokio::test]
@@ -228,9 +167,7 @@ async fn an_order_whose_record_comes_late_is_counted() {
     let key = format!("delivery:{late}");
     world.kv.set(&key, &json!({"id": late, "status": "pending"}));
     for gateway in 0..2 {
-        world
-            .until("it is counted", async || counted(gateway).await["total"] == 2)
-            .await;
+        world.until("it is counted", async || counted(gateway).await["total"] == 2).await;
     }
     world.kv.with(|store| store.remove(&key));
     for gateway in 0..2 {
@@ -283,35 +220,17 @@ async fn the_page_is_served_with_its_policy() {
     let response = world.client.get(world.url("/")).send().await.unwrap();
     assert_eq!((response.url().path(), response.status().as_u16()), ("/dashboard", 200));
     let headers = response.headers().clone();
-    assert!(
-        headers["content-security-policy"]
-            .to_str()
-            .unwrap()
-            .starts_with("default-src 'self'")
-    );
+    assert!(headers["content-security-policy"].to_str().unwrap().starts_with("default-src 'self'"));
     assert_eq!(
         (&headers["x-content-type-options"], &headers["content-type"]),
-        (
-            &"nosniff".parse().unwrap(),
-            &"text/html; charset=utf-8".parse().unwrap()
-        )
+        (&"nosniff".parse().unwrap(), &"text/html; charset=utf-8".parse().unwrap())
     );
-    let again = world
-        .client
-        .get(world.url("/dashboard"))
-        .header("If-None-Match", &headers["etag"])
-        .send()
-        .await
-        .unwrap();
+    let again =
+        world.client.get(world.url("/dashboard")).header("If-None-Match", &headers["etag"]).send().await.unwrap();
     assert_eq!(again.status(), 304);
     let script = world.client.get(world.url("/dashboard/app.js")).send().await.unwrap();
     assert_eq!(script.headers()["content-type"], "text/javascript; charset=utf-8");
-    for path in [
-        "0123/webhooks/view.js",
-        "0123/webhooks-view.js",
-        "0123/webhooks.js",
-        "webhooks/view.js",
-    ] {
+    for path in ["0123/webhooks/view.js", "0123/webhooks-view.js", "0123/webhooks.js", "webhooks/view.js"] {
         let request = world.client.get(world.url(&format!("/dashboard/{path}")));
         assert_eq!(request.send().await.unwrap().status(), 200, "{path}");
     }

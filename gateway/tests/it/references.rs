@@ -35,10 +35,7 @@ async fn ids(world: &World, reference: &str, more: &str) -> Vec<String> {
 
 /// Claims that every order is checked, so that only index keys can find one.
 fn trust_the_index(kv: &FakeKv) {
-    kv.set(
-        "gateway:index_progress",
-        &json!({"filled": "g", "settled": "g", "audit_at": 9e9}),
-    );
+    kv.set("gateway:index_progress", &json!({"filled": "g", "settled": "g", "audit_at": 9e9}));
 }
 
 /// Stores an order that ended years ago, without index keys, and returns its id.
@@ -54,16 +51,7 @@ fn old_order(kv: &FakeKv, n: u32, reference: &str) -> String {
 async fn any_text_finds_exactly_its_orders() {
     let world = World::prepared(&[], trust_the_index).await;
     let (long, longer) = ("é".repeat(511), "é".repeat(512));
-    let references = [
-        "A-1",
-        "a-1",
-        "A-1 ",
-        "A-1:default:",
-        "&=?/#%+ 😀",
-        "a\0\nb",
-        &long,
-        &longer,
-    ];
+    let references = ["A-1", "a-1", "A-1 ", "A-1:default:", "&=?/#%+ 😀", "a\0\nb", &long, &longer];
     let mut placed = Vec::new();
     for reference in references {
         placed.push(place(&world, reference).await);
@@ -149,10 +137,7 @@ async fn archived_orders_are_merged_with_those_in_the_kv() {
     old_order(&kv, 7, &format!("{reference}!"));
     // An old order that is still open lies among the archived ones.
     let open = format!("delivery:{}", all[3]);
-    kv.set(
-        &open,
-        &json!({"id": all[3], "status": "pending", "timestamp": 1.7e9, "reference": reference}),
-    );
+    kv.set(&open, &json!({"id": all[3], "status": "pending", "timestamp": 1.7e9, "reference": reference}));
     let world = World::on(kv, 1, &["--archive-url", &url, "--keep-delivered-hours", "26"]).await;
     let is_swept = async || world.kv.with(|store| store.keys("delivery:")) == [open.clone()];
     world.until("the ended ones have left the KV", is_swept).await;
@@ -160,17 +145,11 @@ async fn archived_orders_are_merged_with_those_in_the_kv() {
     for limit in [1, 3, 30] {
         assert_eq!(ids(&world, &reference, &format!("&limit={limit}")).await, all);
     }
-    assert_eq!(
-        ids(&world, &reference, "&status=failed").await,
-        [all[2].clone(), all[6].clone()]
-    );
+    assert_eq!(ids(&world, &reference, "&status=failed").await, [all[2].clone(), all[6].clone()]);
     assert!(ids(&world, "\0", "&after=%00").await.is_empty());
 
     server.administer(&url, "DROP TABLE deliveries");
     let (status, partial) = search(&world, &reference, "").await;
-    assert_eq!(
-        (status, &partial["count"], &partial["complete"]),
-        (200, &json!(2), &json!(false))
-    );
+    assert_eq!((status, &partial["count"], &partial["complete"]), (200, &json!(2), &json!(false)));
     assert!(partial["warnings"][0].as_str().unwrap().contains("archive"));
 }

@@ -43,9 +43,7 @@ fn edit_order(world: &World, id: &str, edit: impl FnOnce(Delivery) -> Delivery) 
 async fn assign(world: &World) -> String {
     let id = world.order().await["id"].as_str().unwrap().to_owned();
     edit_drone(world, "a", |drone| drone.take(&id).unwrap());
-    edit_order(world, &id, |order| {
-        order.assign("a", 1.0).unwrap().first_movement(2.0).unwrap()
-    });
+    edit_order(world, &id, |order| order.assign("a", 1.0).unwrap().first_movement(2.0).unwrap());
     id
 }
 
@@ -67,13 +65,7 @@ async fn the_first_report_registers_a_drone_and_later_ones_keep_concurrent_chang
         (drone["status"], drone["wind"]) = (json!("charging"), json!(3));
         store.set(KEY, &drone);
     });
-    let response = report(
-        &world,
-        "a",
-        BETWEEN,
-        json!({"batery": 1, "condition": "good", "weather": 1}),
-    )
-    .await;
+    let response = report(&world, "a", BETWEEN, json!({"batery": 1, "condition": "good", "weather": 1})).await;
     assert_eq!(response["goal"]["action"], "charge");
     assert!(response["warnings"][0].as_str().unwrap().contains("batery"));
     assert!(response["warnings"][1].as_str().unwrap().ends_with("loaded, unloaded"));
@@ -132,10 +124,7 @@ async fn an_invalid_record_is_shown_without_its_bad_values_until_a_report_repair
     record["at_charge"] = json!("no");
     world.kv.set(KEY, &record);
     world.kv.set("drone:b", &json!("?"));
-    for shown in [
-        &world.get("/drones").await.1["items"][0],
-        &world.get("/drones/a").await.1,
-    ] {
+    for shown in [&world.get("/drones").await.1["items"][0], &world.get("/drones/a").await.1] {
         assert!(shown.get("pos").is_none() && shown.get("battery").is_none(), "{shown}");
         assert!(shown["telemetry_error"].as_str().unwrap().starts_with("pos: got"));
     }
@@ -158,31 +147,19 @@ async fn a_confirmation_counts_once_at_its_place_and_for_its_order() {
         (ORIGIN, json!({"loaded": "another"}), "does not fly"),
     ] {
         let response = report(&world, "a", pos, body).await;
-        assert_eq!(
-            (&response["confirmation"], confirmed()),
-            (&json!("rejected"), Value::Null)
-        );
+        assert_eq!((&response["confirmation"], confirmed()), (&json!("rejected"), Value::Null));
         assert!(response["warnings"][0].as_str().unwrap().contains(why), "{response}");
         assert_eq!(world.kv.value(KEY).unwrap()["pos"], json!(pos));
     }
-    assert_eq!(
-        report(&world, "a", ORIGIN, json!({})).await["goal"]["confirm"],
-        "loaded"
-    );
+    assert_eq!(report(&world, "a", ORIGIN, json!({})).await["goal"]["confirm"], "loaded");
     for pos in [ORIGIN, BETWEEN] {
-        assert_eq!(
-            report(&world, "a", pos, json!({"loaded": id})).await["confirmation"],
-            "accepted"
-        );
+        assert_eq!(report(&world, "a", pos, json!({"loaded": id})).await["confirmation"], "accepted");
         assert_eq!(confirmed(), json!({"delivery_id": id, "state": "loaded"}));
     }
 
     edit_order(&world, &id, |order| order.at_origin(3.0).unwrap());
     let goal = &report(&world, "a", ORIGIN, json!({})).await["goal"];
-    assert_eq!(
-        json!([goal["action"], goal["waypoints"]]),
-        json!(["deliver", [DESTINATION]])
-    );
+    assert_eq!(json!([goal["action"], goal["waypoints"]]), json!(["deliver", [DESTINATION]]));
     report(&world, "a", DESTINATION, json!({"unloaded": id})).await;
     report(&world, "a", DESTINATION, json!({"loaded": id})).await;
     assert_eq!(confirmed()["state"], "unloaded");
@@ -192,18 +169,12 @@ async fn a_confirmation_counts_once_at_its_place_and_for_its_order() {
     edit_drone(&world, "a", |drone| drone.release(&id).unwrap());
     let next = assign(&world).await;
     let response = report(&world, "a", ORIGIN, json!({"loaded": id})).await;
-    assert_eq!(
-        (&response["confirmation"], confirmed()),
-        (&json!("accepted"), Value::Null)
-    );
+    assert_eq!((&response["confirmation"], confirmed()), (&json!("accepted"), Value::Null));
     assert_eq!(response["goal"]["delivery_id"], next);
 
     world.delete(&format!("/deliveries/{next}")).await;
     let response = report(&world, "a", ORIGIN, json!({"loaded": next})).await;
-    assert!(
-        response["warnings"][0].as_str().unwrap().contains("cancelled"),
-        "{response}"
-    );
+    assert!(response["warnings"][0].as_str().unwrap().contains("cancelled"), "{response}");
 }
 
 #[tokio::test]
@@ -232,11 +203,7 @@ async fn waypoints_avoid_the_zones_in_force_and_an_unreachable_goal_holds() {
     for (from, to) in [BETWEEN].iter().chain(&waypoints).zip(&waypoints) {
         let mut places = (0..=1_000).map(|step| from.move_fraction(*to, f64::from(step) / 1e3));
         // About 4 m to each side.
-        let is_clear = |place| {
-            square(place, 0.00004)
-                .iter()
-                .all(|near| city.no_fly.zone_of(*near).is_none())
-        };
+        let is_clear = |place| square(place, 0.00004).iter().all(|near| city.no_fly.zone_of(*near).is_none());
         assert!(places.all(is_clear), "{goal}");
     }
 
@@ -249,10 +216,7 @@ async fn waypoints_avoid_the_zones_in_force_and_an_unreachable_goal_holds() {
         (json!({"vertices": cover, "holes": [square(ORIGIN, 0.002)]}), "no_route"),
     ] {
         let (goal, _) = goal_with(zone).await;
-        assert_eq!(
-            json!([goal["action"], goal["reason"], goal["waypoints"]]),
-            json!(["hold", reason, []])
-        );
+        assert_eq!(json!([goal["action"], goal["reason"], goal["waypoints"]]), json!(["hold", reason, []]));
     }
 
     let (_, city) = goal_with(json!({"vertices": cover})).await;
@@ -263,10 +227,7 @@ async fn waypoints_avoid_the_zones_in_force_and_an_unreachable_goal_holds() {
         let goal = &report(&world, id, inside, json!({})).await["goal"];
         let [exit]: [Point; 1] = serde_json::from_value(goal["waypoints"].clone()).unwrap();
         assert_eq!(goal["action"], action);
-        assert!(
-            city.no_fly.zone_of(exit).is_none() && exit.distance_km(inside) < 0.13,
-            "{goal}"
-        );
+        assert!(city.no_fly.zone_of(exit).is_none() && exit.distance_km(inside) < 0.13, "{goal}");
     }
 }
 
@@ -287,11 +248,7 @@ async fn drones_take_turns_at_a_charger_with_one_slot() {
         edit_drone(&world, id, |drone| drone.charge(None).unwrap());
         turn(id).await;
     }
-    assert_eq!(
-        turn("b").await,
-        (false, Some(1)),
-        "c does not know yet that it must give way"
-    );
+    assert_eq!(turn("b").await, (false, Some(1)), "c does not know yet that it must give way");
     assert_eq!(turn("c").await, (false, Some(2)));
     assert_eq!([turn("b").await, turn("a").await], [(true, Some(0)), (false, Some(1))]);
     edit_drone(&world, "b", |drone| drone.charged(80.0).unwrap());
@@ -308,10 +265,7 @@ async fn a_full_fleet_takes_a_new_drone_after_one_without_an_order_is_deleted() 
         world.kv.set(&format!("drone:{number}"), &json!(0));
     }
     let (status, error) = post(&world, "new", json!({"pos": BETWEEN, "battery": 1}).to_string()).await;
-    assert!(
-        status == 409 && error["detail"].as_str().unwrap().contains("5000"),
-        "{error}"
-    );
+    assert!(status == 409 && error["detail"].as_str().unwrap().contains("5000"), "{error}");
     report(&world, "a", BETWEEN, json!({})).await;
 
     assert_eq!(world.delete("/drones/a").await.0, 409);
@@ -331,11 +285,7 @@ async fn a_low_drone_charges_with_its_parcel_and_resumes_without_a_dispatcher() 
     let at = async |pos: Point, battery: u8| {
         let (_, response) = post(&world, "a", json!({"pos": pos, "battery": battery}).to_string()).await;
         assert_eq!(response["goal"]["delivery_id"], id);
-        json!([
-            response["goal"]["action"],
-            response["goal"]["pos"],
-            response["may_charge"]
-        ])
+        json!([response["goal"]["action"], response["goal"]["pos"], response["may_charge"]])
     };
     assert_eq!(at(ORIGIN, 15).await, json!(["charge", charger(), false]));
     assert_eq!(at(charger(), 6).await, json!(["charge", charger(), true]));

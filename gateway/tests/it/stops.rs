@@ -94,27 +94,14 @@ async fn a_stop_outlives_the_record_even_if_it_was_only_a_mark() {
         if has_key {
             stop(&world, OUT).await;
         } else {
-            edit_record(&world, |record| {
-                record["out_of_service"] = json!({"since": 1, "reason": "rotor"})
-            });
+            edit_record(&world, |record| record["out_of_service"] = json!({"since": 1, "reason": "rotor"}));
         }
-        let remove = async || {
-            world
-                .client
-                .delete(world.url("/drones/a"))
-                .send()
-                .await
-                .unwrap()
-                .status()
-        };
+        let remove = async || world.client.delete(world.url("/drones/a")).send().await.unwrap().status();
         assert_eq!(remove().await, 204);
         let (_, fleet) = world.get(FLEET).await;
         let listed = &fleet["unmarked"][0];
         assert_eq!([&listed["id"], &listed["out_of_service"]["reason"]], ["a", "rotor"]);
-        assert_eq!(
-            put(&world, OUT, Value::Null).await.1["out_of_service"],
-            listed["out_of_service"]
-        );
+        assert_eq!(put(&world, OUT, Value::Null).await.1["out_of_service"], listed["out_of_service"]);
 
         post(&world, "/drones/a/report", at_charger()).await;
         assert!(is_marked(&world));
@@ -133,9 +120,7 @@ async fn a_stop_outlives_the_record_even_if_it_was_only_a_mark() {
 async fn a_resume_by_an_older_gateway_lifts_the_stop() {
     let world = with_landed_drone().await;
     stop(&world, OUT).await;
-    edit_record(&world, |record| {
-        drop(record.as_object_mut().unwrap().remove("out_of_service"))
-    });
+    edit_record(&world, |record| drop(record.as_object_mut().unwrap().remove("out_of_service")));
     takes_off(&world).await;
     assert!(!is_marked(&world));
     assert_eq!(world.get(FLEET).await.1, json!({"out_of_service": null}));
@@ -174,12 +159,7 @@ async fn a_stop_says_so_if_the_record_is_not_marked_and_holds_anyway() {
     world.kv.fail_next(Call::Cas, 200, Fault::Unavailable);
     let response = world.client.put(world.url(OUT)).send().await.unwrap();
     assert_eq!(response.status(), 202);
-    assert!(
-        response.headers()["x-warning"]
-            .to_str()
-            .unwrap()
-            .contains("not marked yet")
-    );
+    assert!(response.headers()["x-warning"].to_str().unwrap().contains("not marked yet"));
     assert_eq!(world.get(FLEET).await.1["unmarked"][0]["id"], "a");
     let kv = world.kv.client();
     while kv.cas_version("other", None, &1, None).await.is_err() {}
@@ -212,10 +192,7 @@ async fn an_unreadable_mark_is_shown_and_kept_as_a_stop() {
         edit_record(&world, |record| record["out_of_service"] = mark);
         let (_, shown) = world.get("/drones/a").await;
         assert_eq!(
-            (
-                shown.get("out_of_service").map(Value::is_object),
-                shown.get("telemetry_error")
-            ),
+            (shown.get("out_of_service").map(Value::is_object), shown.get("telemetry_error")),
             (is_stop.then_some(true), None)
         );
         takes_off(&world).await;

@@ -45,10 +45,7 @@ fn operations(method: &Method, uri: &Uri, body: &[u8]) -> Vec<String> {
         "/health" => Vec::new(),
         "/kv/batch" => json()["ops"].as_array().unwrap().iter().map(of_json).collect(),
         "/kv/cas" => vec![of_json(&json())],
-        "/kv" => vec![named(
-            "scan",
-            &Query::<BTreeMap<String, String>>::try_from_uri(uri).unwrap()["prefix"],
-        )],
+        "/kv" => vec![named("scan", &Query::<BTreeMap<String, String>>::try_from_uri(uri).unwrap()["prefix"])],
         path => {
             let key = kv_api::decode_key(path.trim_start_matches("/kv/")).unwrap();
             vec![named(&method.as_str().to_lowercase(), &key)]
@@ -67,12 +64,7 @@ async fn counted() -> (World, Counts) {
         for name in operations(&method, &uri, &body) {
             *seen.lock().unwrap().entry(name).or_default() += 1;
         }
-        let response = client
-            .request(method, format!("{target}{uri}"))
-            .body(body)
-            .send()
-            .await
-            .unwrap();
+        let response = client.request(method, format!("{target}{uri}")).body(body).send().await.unwrap();
         http::Response::from(response).map(Body::new)
     });
     tokio::spawn(axum::serve(listener, proxy).into_future());
@@ -85,17 +77,11 @@ async fn counted() -> (World, Counts) {
 
 /// Checks the rates of the [`POLLS`], and returns all other operations.
 fn beyond_polls(counts: &Counts, since: Instant) -> BTreeMap<String, u32> {
-    let (mut counts, seconds) = (
-        std::mem::take(&mut *counts.lock().unwrap()),
-        since.elapsed().as_secs_f64(),
-    );
+    let (mut counts, seconds) = (std::mem::take(&mut *counts.lock().unwrap()), since.elapsed().as_secs_f64());
     for (name, per_sec) in POLLS {
         let count = counts.remove(name).unwrap_or(0);
         // Up to two loops make the same read, and each may begin with one.
-        assert!(
-            f64::from(count) <= per_sec * seconds + 2.0,
-            "{count} times {name} in {seconds} s"
-        );
+        assert!(f64::from(count) <= per_sec * seconds + 2.0, "{count} times {name} in {seconds} s");
     }
     counts
 }
@@ -113,21 +99,13 @@ async fn idle_seconds_and_accepted_orders() {
     for number in 0..ORDERS {
         assert_eq!(world.order_with_key(&number.to_string(), &an_order()).await.0, 201);
         notifications.next().await.unwrap().ack().await;
-        assert!(
-            timeout(Duration::from_millis(40), notifications.next()).await.is_err(),
-            "one message for each order"
-        );
+        assert!(timeout(Duration::from_millis(40), notifications.next()).await.is_err(), "one message for each order");
     }
-    world
-        .until("all are in the index", async || world.index().len() == ORDERS as usize)
-        .await;
+    world.until("all are in the index", async || world.index().len() == ORDERS as usize).await;
     let mut work = beyond_polls(&counts, since);
     for name in ["get deliveries_index", "cas deliveries_index"] {
         let count = work.remove(name).unwrap();
-        assert!(
-            u64::from(count) <= 10 + since.elapsed().as_secs(),
-            "{count} times {name}"
-        );
+        assert!(u64::from(count) <= 10 + since.elapsed().as_secs(), "{count} times {name}");
     }
     let expected = ["cas idem:", "put open:", "cas delivery:"].map(|name| (name.to_owned(), ORDERS));
     assert_eq!(work, expected.into());

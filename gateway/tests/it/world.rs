@@ -85,8 +85,7 @@ impl World {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         self.urls.push(format!("http://{}", listener.local_addr().unwrap()));
         let bus = Arc::clone(&self.bus);
-        self.running
-            .push(tokio::spawn(gateway::run(config, listener, bus, self.shutdown.child())));
+        self.running.push(tokio::spawn(gateway::run(config, listener, bus, self.shutdown.child())));
     }
 
     pub(crate) fn url(&self, path: &str) -> String {
@@ -102,15 +101,7 @@ impl World {
     }
 
     pub(crate) async fn post_text(&self, body: impl Into<reqwest::Body>) -> (u16, Value) {
-        status_and_json(
-            self.client
-                .post(self.url("/deliveries"))
-                .body(body)
-                .send()
-                .await
-                .unwrap(),
-        )
-        .await
+        status_and_json(self.client.post(self.url("/deliveries")).body(body).send().await.unwrap()).await
     }
 
     pub(crate) async fn order(&self) -> Value {
@@ -124,10 +115,7 @@ impl World {
     }
 
     pub(crate) async fn until(&self, what: &str, holds: impl AsyncFnMut() -> bool) {
-        Wait::up_to(DEADLINE)
-            .every(Duration::from_millis(5))
-            .until(what, holds)
-            .await;
+        Wait::up_to(DEADLINE).every(Duration::from_millis(5)).until(what, holds).await;
     }
 
     pub(crate) async fn statuses(&self) -> Statuses {
@@ -148,10 +136,7 @@ impl World {
 }
 
 pub(crate) async fn order_with_key(client: &Client, url: &str, key: &str, order: &Value) -> (u16, Value) {
-    let request = client
-        .post(format!("{url}/deliveries"))
-        .header("Idempotency-Key", key)
-        .body(order.to_string());
+    let request = client.post(format!("{url}/deliveries")).header("Idempotency-Key", key).body(order.to_string());
     status_and_json(request.send().await.unwrap()).await
 }
 

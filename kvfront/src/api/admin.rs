@@ -65,19 +65,14 @@ struct Range {
 }
 
 pub(super) async fn health(State(api): State<Api>) -> (HeaderMap, Json<Health>) {
-    let health = Health {
-        alive: service::http::Health::OK,
-        backends: api.ops.engine.backends(),
-        rf: api.ops.engine.rf(),
-    };
+    let health =
+        Health { alive: service::http::Health::OK, backends: api.ops.engine.backends(), rf: api.ops.engine.rf() };
     (cluster_headers(api.ops.engine.cluster_id()), Json(health))
 }
 
 pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
     let (coordinator, workers) = match &api.ops.engine {
-        Engine::Nodes {
-            coordinators, workers, ..
-        } => (coordinators.current(), workers),
+        Engine::Nodes { coordinators, workers, .. } => (coordinators.current(), workers),
         Engine::Etcd(etcd) => return Json(etcd.report()),
     };
     let change = ring_change::status(&coordinator, workers.progress(&coordinator));
@@ -108,11 +103,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
                 standing: status.standing.map(Into::into),
                 filling: refills[node],
                 generation: members[node].as_ref().map(|status| status.generation),
-                error: coordinator
-                    .transport
-                    .why_not_refillable(node)
-                    .filter(|_| !status.suspected)
-                    .or(status.error),
+                error: coordinator.transport.why_not_refillable(node).filter(|_| !status.suspected).or(status.error),
                 code: coordinator.transport.set_back(node).map(|_| CLOCK_SET_BACK),
                 last_answer_ms_ago: status.last_answer_ms_ago,
                 read_ms: timing.typical_ms(Access::Read),
@@ -135,11 +126,7 @@ pub(super) async fn cluster(State(api): State<Api>) -> Json<Cluster> {
         .collect();
     Json(Cluster {
         engine: EngineName::Kvstore,
-        status: if coordinator.is_ready() {
-            Phase::Serving
-        } else {
-            Phase::Starting
-        },
+        status: if coordinator.is_ready() { Phase::Serving } else { Phase::Starting },
         backends: nodes.len(),
         up: nodes.iter().filter(|node| node.up).count(),
         rf: ring.rf(),

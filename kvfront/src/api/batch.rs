@@ -52,10 +52,7 @@ pub(super) async fn batch(
     headers.check_batch()?;
     let ops = body.ops.len();
     if ops > kv_api::MAX_BATCH_OPS {
-        let detail = format!(
-            "ops: got {ops} operations; at most {} are allowed",
-            kv_api::MAX_BATCH_OPS
-        );
+        let detail = format!("ops: got {ops} operations; at most {} are allowed", kv_api::MAX_BATCH_OPS);
         return Err(ApiError::too_large(detail).with("field", "ops"));
     }
     for ReceivedOp { op, .. } in &body.ops {
@@ -65,10 +62,8 @@ pub(super) async fn batch(
     let all = named_ops(&api.ops, &headers, body.ops)?;
     let budget = ResponseBudget::of_request();
     let response = if body.ordered {
-        api.run_sized(1, move |ops| async move {
-            Ok(response_body(&all, run_ordered(&ops, &all, &budget).await))
-        })
-        .await?
+        api.run_sized(1, move |ops| async move { Ok(response_body(&all, run_ordered(&ops, &all, &budget).await)) })
+            .await?
     } else {
         let groups = group_by_key(&all);
         let at_once = groups.len().min(BATCH_PARALLEL_KEYS);
@@ -148,10 +143,7 @@ async fn run_waves(all: &Ops, ops: &[Op], indexes: Vec<usize>, budget: &Response
             results[index] = Some(response.and_then(|response| reserved(response, budget)));
         }
         if let Err(full) = budget.check() {
-            for (index, command) in std::mem::take(&mut positions)
-                .into_iter()
-                .zip(std::mem::take(&mut commands))
-            {
+            for (index, command) in std::mem::take(&mut positions).into_iter().zip(std::mem::take(&mut commands)) {
                 if command.command.is_read() {
                     results[index] = Some(Err(full.into()));
                 } else {
@@ -275,27 +267,13 @@ mod tests {
     #[test]
     fn the_manual_serialization_matches_serde() {
         let version = "0000000000000001-0000000000000002".parse().unwrap();
-        let found = OpResponse::Found(Found {
-            value: "7".into(),
-            version,
-        });
-        let results = vec![
-            Some(Ok(found)),
-            Some(Ok(OpResponse::Ok(OkAnswer { ok: true }))),
-            Some(Err(OpError::NotFound)),
-            None,
-        ];
+        let found = OpResponse::Found(Found { value: "7".into(), version });
+        let results =
+            vec![Some(Ok(found)), Some(Ok(OpResponse::Ok(OkAnswer { ok: true }))), Some(Err(OpError::NotFound)), None];
         let body = response_body(&vec![(Operation::Get("a".to_owned()), None); 4], results);
-        let item = Item {
-            key: "a".to_owned(),
-            value: stored_value("7").unwrap(),
-            version: Some(version.into()),
-        };
+        let item = Item { key: "a".to_owned(), value: stored_value("7").unwrap(), version: Some(version.into()) };
         let expected = [
-            json!(WithStatus {
-                body: item,
-                status: 200
-            }),
+            json!(WithStatus { body: item, status: 200 }),
             json!({"ok": true, "status": 200}),
             json!({"detail": kv_api::KEY_NOT_FOUND, "status": 404}),
             json!({"detail": "not run: operation 2 of this ordered batch failed or was refused", "status": 424}),

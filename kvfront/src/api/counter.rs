@@ -20,7 +20,5 @@ pub(super) async fn incr(
     rights::check(&principal, &body.key, Action::Increment)?;
     let attempt = headers.attempt(&api.ops)?;
     checks.unconditional(Call::Incr)?;
-    api.run(move |ops| async move { ops.incr(&body, attempt).await })
-        .await
-        .map(Json)
+    api.run(move |ops| async move { ops.incr(&body, attempt).await }).await.map(Json)
 }

@@ -24,9 +24,7 @@ pub(super) async fn list(State(api): State<Api>) -> Result<Json<DamageReport>, A
     let _permit = coordinator.admit(1).await.map_err(|e| not_started(&e))?;
     let (mut listing, mut report, started) = (DamageListing::new(coordinator), DamageReport::default(), Instant::now());
     while let Some(page) = listing.next().await {
-        report
-            .keys
-            .extend(page.iter().map(|damaged| entry(coordinator, damaged)));
+        report.keys.extend(page.iter().map(|damaged| entry(coordinator, damaged)));
         report.keys.cold_sort_by_key(|key| key.restorable);
         report.truncated |= report.keys.len() > MAX_DAMAGE_REPORT_KEYS;
         report.keys.truncate(MAX_DAMAGE_REPORT_KEYS);

@@ -22,19 +22,8 @@ impl From<OpError> for ApiError {
             OpError::NotAnInteger(_) => Self::conflict(detail).with("field", "key"),
             OpError::Overflow { .. } => Self::conflict(detail).with("field", "by"),
             OpError::NotStarted(reason) => not_started(&reason),
-            OpError::Unavailable {
-                answered,
-                needed,
-                of,
-                silent,
-                ..
-            } => Self::unavailable(detail)
-                .with_fields(&QuorumFailure {
-                    answered,
-                    needed,
-                    replicas: of,
-                    silent,
-                })
+            OpError::Unavailable { answered, needed, of, silent, .. } => Self::unavailable(detail)
+                .with_fields(&QuorumFailure { answered, needed, replicas: of, silent })
                 .retry_after_sec(RETRY_AFTER_SEC),
             OpError::Refused(_) => Self::unavailable(detail).retry_after_sec(RETRY_AFTER_SEC),
             OpError::Unknown(_) => Self::outcome_unknown(detail),
@@ -51,11 +40,7 @@ impl From<ResponseFull> for OpError {
 
 /// A validation error: 400 if the input is malformed, 422 if it is well-formed but not allowed.
 pub(super) fn rule_error(rule: &ApiRuleError) -> ApiError {
-    if rule.is_malformed() {
-        ApiError::malformed(rule.to_string())
-    } else {
-        ApiError::invalid(rule.to_string())
-    }
+    if rule.is_malformed() { ApiError::malformed(rule.to_string()) } else { ApiError::invalid(rule.to_string()) }
 }
 
 /// 503: nothing was started.

@@ -126,10 +126,7 @@ pub(super) async fn explain(
     let _permit = coordinator.admit(1).await.map_err(|e| not_started(&e))?;
     let key = Key::data(&name);
     let partition = partition_of(&key);
-    let (settled, next) = (
-        coordinator.ring.settled_list(partition),
-        coordinator.ring.next_list(partition),
-    );
+    let (settled, next) = (coordinator.ring.settled_list(partition), coordinator.ring.next_list(partition));
     let next_nodes = next.iter().flat_map(|next| next.nodes);
     let joining = next_nodes.filter(|node| !settled.nodes.contains(node));
     let reads = settled.nodes.iter().chain(joining).map(|&node| {
@@ -141,11 +138,7 @@ pub(super) async fn explain(
     let newest = nodes.iter().filter_map(|copy| copy.ballot).max();
     for copy in &mut nodes {
         if copy.ballot.is_some() {
-            copy.has = if copy.ballot == newest {
-                Held::Newest
-            } else {
-                Held::Older
-            };
+            copy.has = if copy.ballot == newest { Held::Newest } else { Held::Older };
         }
     }
     Ok(Json(Explained {
@@ -203,11 +196,7 @@ async fn copy_of(
 /// The record of exactly this key, as the node holds it.
 async fn read_record(coordinator: &Coordinator, key: &Key, node: usize) -> Result<Option<PageRecord>, NodeError> {
     // The key sorts before all others that begin with it. Unlike a read, a page also names a hint's target node.
-    let list = List::Keys {
-        prefix: key.as_text().to_owned(),
-        after: None,
-        reverse: false,
-    };
+    let list = List::Keys { prefix: key.as_text().to_owned(), after: None, reverse: false };
     let page = coordinator.transport.key_page(node, list, 1).await?;
     if page.damaged.contains(key) {
         return Err(NodeError::DamagedRecord);
@@ -225,9 +214,6 @@ impl NodeCopy {
         self.written_at = Some(state.version.time.unix_sec());
         self.deleted = state.value.is_none();
         self.value_bytes = state.value.as_ref().map(|value| value.len());
-        self.value = state
-            .value
-            .filter(|_| with_value)
-            .and_then(|value| RawValue::from_string(value.to_string()).ok());
+        self.value = state.value.filter(|_| with_value).and_then(|value| RawValue::from_string(value.to_string()).ok());
     }
 }

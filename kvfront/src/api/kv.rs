@@ -40,18 +40,13 @@ impl<S: Sync> FromRequestParts<S> for PathKey {
             .iter()
             .find_map(|prefix| path.strip_prefix(prefix))
             .unwrap_or_default();
-        kv_api::decode_key(raw)
-            .map(|key| Self(key.into_owned()))
-            .map_err(|e| rule_error(&e))
+        kv_api::decode_key(raw).map(|key| Self(key.into_owned())).map_err(|e| rule_error(&e))
     }
 }
 
 impl Input for PathKey {
     fn describe<S>(route: Route<S>) -> Route<S> {
-        route
-            .path::<kv_api::schema::Key>()
-            .example("key", "greeting")
-            .errors(&[422])
+        route.path::<kv_api::schema::Key>().example("key", "greeting").errors(&[422])
     }
 }
 
@@ -131,11 +126,9 @@ pub(super) async fn delete_key(
     let attempt = headers.attempt(&api.ops)?;
     let precondition = checks.conditional(Call::Delete)?;
     let slots = api.ops.engine.take_slots(rights::cost(&principal, &key, 1));
-    api.run_admitted(slots, move |ops| async move {
-        ops.delete(&key, &query, precondition, attempt).await
-    })
-    .await
-    .and_then(cas_response)
+    api.run_admitted(slots, move |ops| async move { ops.delete(&key, &query, precondition, attempt).await })
+        .await
+        .and_then(cas_response)
 }
 
 pub(super) async fn cas(
@@ -148,17 +141,13 @@ pub(super) async fn cas(
     rights::check(&principal, &body.key, Action::Write(&body.new))?;
     let attempt = headers.attempt(&api.ops)?;
     checks.unconditional(Call::Cas)?;
-    api.run(move |ops| async move { ops.cas(&body, attempt).await })
-        .await
-        .and_then(cas_response)
+    api.run(move |ops| async move { ops.cas(&body, attempt).await }).await.and_then(cas_response)
 }
 
 /// A failed condition returns the current value and has changed nothing, so it can be rejected like a read.
 fn cas_response(response: CasAnswer) -> Result<Json<CasAnswer>, ApiError> {
     if let Some(current) = response.current.as_ref().filter(|_| !response.ok) {
-        ResponseBudget::of_request()
-            .reserve(current.get().len())
-            .map_err(OpError::from)?;
+        ResponseBudget::of_request().reserve(current.get().len()).map_err(OpError::from)?;
     }
     Ok(Json(response))
 }
@@ -175,10 +164,9 @@ pub(super) async fn scan(
     let limit = limit_of(query.limit)?;
     let range = range_of(query)?;
     let response = api
-        .run_sized(
-            rights::cost(&principal, &range.prefix, SCAN_OPERATIONS),
-            move |ops| async move { ops.engine.scan(range, limit).await },
-        )
+        .run_sized(rights::cost(&principal, &range.prefix, SCAN_OPERATIONS), move |ops| async move {
+            ops.engine.scan(range, limit).await
+        })
         .await?;
     Ok(([(CONTENT_TYPE, "application/json")], response).into_response())
 }
@@ -196,17 +184,10 @@ pub(super) async fn export(
     }
     checks.unconditional(Call::List)?;
     if query.limit.is_some() {
-        checks
-            .warnings
-            .add("limit is ignored; an export sets its own page size");
+        checks.warnings.add("limit is ignored; an export sets its own page size");
     }
     let range = range_of(query)?;
-    api.run_sized(
-        SCAN_OPERATIONS,
-        move |ops| async move { ops.engine.export(range).await },
-    )
-    .await
-    .map(Json)
+    api.run_sized(SCAN_OPERATIONS, move |ops| async move { ops.engine.export(range).await }).await.map(Json)
 }
 
 pub(super) fn limit_of(limit: Option<usize>) -> Result<usize, ApiError> {
@@ -226,12 +207,7 @@ pub(super) fn range_of(query: ScanQuery) -> Result<ScanRange, ApiError> {
             return Err(ApiError::invalid(detail).with("field", field));
         }
     }
-    Ok(ScanRange {
-        space: KeySpace::Data,
-        prefix: query.prefix,
-        after: query.after,
-        reverse: query.reverse,
-    })
+    Ok(ScanRange { space: KeySpace::Data, prefix: query.prefix, after: query.after, reverse: query.reverse })
 }
 
 /// Converts the API's consistency level to the protocol's.

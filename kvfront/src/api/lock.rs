@@ -25,20 +25,14 @@ pub(super) async fn acquire(
     rights::check(&principal, &name, Action::Change)?;
     checks.unconditional(Call::Acquire)?;
     let attempt = headers.attempt(&api.ops)?;
-    let WaitingAcquireQuery {
-        ttl_sec,
-        owner,
-        wait_sec,
-    } = query;
+    let WaitingAcquireQuery { ttl_sec, owner, wait_sec } = query;
     let wait = kv_api::lock_wait(wait_sec.unwrap_or_default()).map_err(|e| rule_error(&e).with("field", "wait_sec"))?;
     if !wait.is_zero() {
         let command = acquisition(&name, ttl_sec, owner.as_deref(), attempt)?;
         let acquisition = Acquisition::new(command, wait, api.ops.engine.clocks());
         return Ok(Json(api.waiters.acquire(acquisition).await?));
     }
-    api.run(move |ops| async move { ops.acquire(&name, ttl_sec, owner.as_deref(), attempt).await })
-        .await
-        .map(Json)
+    api.run(move |ops| async move { ops.acquire(&name, ttl_sec, owner.as_deref(), attempt).await }).await.map(Json)
 }
 
 pub(super) async fn release(
@@ -52,9 +46,7 @@ pub(super) async fn release(
     rights::check(&principal, &name, Action::Change)?;
     checks.unconditional(Call::Release)?;
     let attempt = headers.attempt(&api.ops)?;
-    let released = api
-        .run(move |ops| async move { ops.release(&name, query.token.as_deref(), attempt).await })
-        .await?;
+    let released = api.run(move |ops| async move { ops.release(&name, query.token.as_deref(), attempt).await }).await?;
     Ok(Json(OkAnswer { ok: released }))
 }
 
@@ -70,7 +62,5 @@ pub(super) async fn renew(
     checks.unconditional(Call::Renew)?;
     let attempt = headers.attempt(&api.ops)?;
     let RenewQuery { token, ttl_sec } = query;
-    api.run(move |ops| async move { ops.renew(&name, &token, ttl_sec, attempt).await })
-        .await
-        .map(Json)
+    api.run(move |ops| async move { ops.renew(&name, &token, ttl_sec, attempt).await }).await.map(Json)
 }

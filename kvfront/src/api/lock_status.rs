@@ -29,13 +29,10 @@ impl<S: Sync> FromRequestParts<S> for LockName {
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
         let raw = parts.uri.path().strip_prefix("/lock/").unwrap_or_default();
         if let Some((verb, _)) = raw.split_once('/').filter(|(verb, _)| VERBS.contains(verb)) {
-            Warnings::of(&parts.extensions).add(format!(
-                "this shows the lock whose name begins with \"{verb}/\"; to {verb} a lock, use POST"
-            ));
+            Warnings::of(&parts.extensions)
+                .add(format!("this shows the lock whose name begins with \"{verb}/\"; to {verb} a lock, use POST"));
         }
-        kv_api::decode_key(raw)
-            .map(|name| Self(name.into_owned()))
-            .map_err(|e| rule_error(&e))
+        kv_api::decode_key(raw).map(|name| Self(name.into_owned())).map_err(|e| rule_error(&e))
     }
 }
 
@@ -53,9 +50,7 @@ pub(super) async fn show(
 ) -> Result<Json<LockStatus>, ApiError> {
     rights::check(&principal, &name, Action::Read)?;
     checks.unconditional(Call::Get)?;
-    api.run(move |ops| async move { status::show(&ops.engine, name).await })
-        .await
-        .map(Json)
+    api.run(move |ops| async move { status::show(&ops.engine, name).await }).await.map(Json)
 }
 
 pub(super) async fn list(
@@ -68,18 +63,9 @@ pub(super) async fn list(
     rights::check(&principal, &prefix, Action::List)?;
     checks.unconditional(Call::List)?;
     let limit = limit_of(limit)?;
-    let query = ScanQuery {
-        prefix,
-        after,
-        ..ScanQuery::default()
-    };
-    let range = ScanRange {
-        space: KeySpace::Locks,
-        ..range_of(query)?
-    };
-    api.run_sized(SCAN_OPERATIONS, move |ops| async move {
-        status::page(&ops.engine, range, limit).await
-    })
-    .await
-    .map(Json)
+    let query = ScanQuery { prefix, after, ..ScanQuery::default() };
+    let range = ScanRange { space: KeySpace::Locks, ..range_of(query)? };
+    api.run_sized(SCAN_OPERATIONS, move |ops| async move { status::page(&ops.engine, range, limit).await })
+        .await
+        .map(Json)
 }

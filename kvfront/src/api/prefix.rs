@@ -29,11 +29,7 @@ pub(super) async fn count(
     rights::check(&principal, &prefix, Action::List)?;
     checks.unconditional(Call::List)?;
     let range = forward(prefix, after)?;
-    api.run_sized(SCAN_OPERATIONS, move |ops| async move {
-        prefix::count(&ops.engine, range).await
-    })
-    .await
-    .map(Json)
+    api.run_sized(SCAN_OPERATIONS, move |ops| async move { prefix::count(&ops.engine, range).await }).await.map(Json)
 }
 
 pub(super) async fn delete(
@@ -66,9 +62,7 @@ pub(super) async fn delete(
     }
     let ended = api.run_sized(SCAN_OPERATIONS.max(prefix::STEP_KEYS), move |ops| async move {
         let ended = prefix::delete(&ops.engine, range.clone()).await;
-        let deleted = ended
-            .as_ref()
-            .map_or_else(|stopped| stopped.progress.deleted, |response| response.deleted);
+        let deleted = ended.as_ref().map_or_else(|stopped| stopped.progress.deleted, |response| response.deleted);
         if deleted > 0 {
             tracing::info!(prefix = ?range.prefix, deleted, by = ?principal.name, "keys were deleted by prefix");
         }
@@ -78,11 +72,7 @@ pub(super) async fn delete(
 }
 
 fn forward(prefix: String, after: Option<String>) -> Result<ScanRange, ApiError> {
-    range_of(ScanQuery {
-        prefix,
-        after,
-        ..ScanQuery::default()
-    })
+    range_of(ScanQuery { prefix, after, ..ScanQuery::default() })
 }
 
 impl From<Interrupted> for ApiError {

@@ -51,14 +51,12 @@ impl RequestHeaders {
     /// The attempt of a single write; `None` without a request id.
     pub(super) fn attempt(&self, ops: &Ops) -> Result<Option<Attempt>, OpError> {
         let name = self.id.as_deref();
-        name.map(|name| ops.attempt(REQUEST_ID_HEADER, name, self.is_first))
-            .transpose()
+        name.map(|name| ops.attempt(REQUEST_ID_HEADER, name, self.is_first)).transpose()
     }
 
     /// The attempt of one operation in a batch, which has its own request id.
     pub(super) fn attempt_in_batch(&self, ops: &Ops, name: Option<&str>) -> Result<Option<Attempt>, OpError> {
-        name.map(|name| ops.attempt("request_id", name, self.is_first))
-            .transpose()
+        name.map(|name| ops.attempt("request_id", name, self.is_first)).transpose()
     }
 
     /// Rejects a request id for a whole batch: each operation needs its own.

@@ -67,10 +67,7 @@ pub(super) fn check(principal: &Principal, key: &str, action: Action<'_>) -> Res
             && !prefixes.iter().any(|prefix| key.starts_with(*prefix)) =>
         {
             let prefixes: Vec<String> = prefixes.iter().map(|prefix| format!("{prefix:?}")).collect();
-            format!(
-                "prefix: got {key:?}; one that begins with {} is expected",
-                prefixes.join(" or ")
-            )
+            format!("prefix: got {key:?}; one that begins with {} is expected", prefixes.join(" or "))
         }
         _ if is_reserved(key, action) => {
             format!("{key:?} reaches into {AUTH_PREFIX} or {AUDIT_PREFIX}, which need the role admin")
@@ -90,9 +87,9 @@ pub(super) fn check(principal: &Principal, key: &str, action: Action<'_>) -> Res
 fn allows(role: &Role, key: &str, action: Action<'_>) -> bool {
     match role {
         Role::Admin | Role::Service => true,
-        Role::Kv(_) => role
-            .kv_prefix(action.access())
-            .is_some_and(|prefix| key.starts_with(prefix) && !is_reserved(key, action)),
+        Role::Kv(_) => {
+            role.kv_prefix(action.access()).is_some_and(|prefix| key.starts_with(prefix) && !is_reserved(key, action))
+        }
         Role::Drone(id) => {
             let is_own = keys::drone_id(key) == Some(id);
             match action {
@@ -119,9 +116,7 @@ fn is_city(key: &str) -> bool {
 }
 
 fn is_reserved(key: &str, action: Action<'_>) -> bool {
-    RESERVED
-        .iter()
-        .any(|prefix| key.starts_with(prefix) || action.is_by_prefix() && prefix.starts_with(key))
+    RESERVED.iter().any(|prefix| key.starts_with(prefix) || action.is_by_prefix() && prefix.starts_with(key))
 }
 
 /// Whether a drone requests an order. Ownership can only be checked after the read: see [`is_flown_by`].
@@ -141,11 +136,7 @@ fn field(record: &str, name: &str) -> Option<Value> {
 /// How many `operations` a request counts as. Our services' requests for API keys count as none, so that a key which overloads the KV can
 /// still be revoked.
 pub(super) fn cost(principal: &Principal, key: &str, operations: usize) -> usize {
-    if key.starts_with(AUTH_PREFIX) && principal.roles == [Role::Service] {
-        0
-    } else {
-        operations
-    }
+    if key.starts_with(AUTH_PREFIX) && principal.roles == [Role::Service] { 0 } else { operations }
 }
 
 #[cfg(test)]
@@ -157,10 +148,8 @@ mod tests {
     #[test]
     fn a_rejected_list_names_the_prefixes_that_the_sender_may_use() {
         let detail = |roles: &[&str], prefix| {
-            let identity = Identity {
-                roles: roles.iter().map(|role| role.parse().unwrap()).collect(),
-                ..Identity::default()
-            };
+            let identity =
+                Identity { roles: roles.iter().map(|role| role.parse().unwrap()).collect(), ..Identity::default() };
             check(&identity.into(), prefix, Action::List).unwrap_err().detail
         };
         let expected = r#"prefix: got ""; one that begins with "app:" or "web:" is expected"#;

@@ -45,10 +45,7 @@ pub(super) async fn begin(
     Json(body): Json<RingBody>,
 ) -> Result<Accepted, ApiError> {
     reject_options(&warnings, USE_IF_NUMBER)?;
-    run(api, async move |coordinators| {
-        request::begin(&coordinators, &body).await
-    })
-    .await
+    run(api, async move |coordinators| request::begin(&coordinators, &body).await).await
 }
 
 pub(super) async fn preview(State(api): State<Api>, Json(body): Json<RingBody>) -> Result<Json<RingPreview>, ApiError> {
@@ -153,10 +150,7 @@ pub(super) fn status(coordinator: &Coordinator, progress: Progress) -> ZonedStat
                 // This status has no field for the memory.
                 .or_else(|| (state.view().room == SpaceStatus::MemoryFull).then(|| MEMORY_FULL.to_owned())),
             standing: health.standing.map(Into::into),
-            records: coordinator
-                .transport
-                .ring_report(node)
-                .map(|report| report.reply.records),
+            records: coordinator.transport.ring_report(node).map(|report| report.reply.records),
             disk: state.capacity.disk,
             damage: state.damage(),
             share: share(&homes, node),

@@ -62,12 +62,9 @@ fn table(api: Api, access: &Access) -> Routes {
     // A key may be named `cas`, `incr` or `batch`, and an empty one gets its own error.
     let special = |path| Routes::new().group("keys", one_key(path)).hidden();
     let unless_busy = from_fn_with_state(api.clone(), overload::reject_batch_when_busy);
-    let batch = Routes::new()
-        .group("keys", [run_batch()])
-        .layered(|router| router.route_layer(unless_busy));
-    let batch = special("/kv/batch")
-        .merge(batch)
-        .layered(|router| router.layer(DefaultBodyLimit::max(BATCH_BODY_MAX_BYTES)));
+    let batch = Routes::new().group("keys", [run_batch()]).layered(|router| router.route_layer(unless_busy));
+    let batch =
+        special("/kv/batch").merge(batch).layered(|router| router.layer(DefaultBodyLimit::max(BATCH_BODY_MAX_BYTES)));
     let health = get("/health", Right::Public, admin::health).doc("getHealth", "Check that the process is alive");
     Routes::new()
         .group(SERVICE_TAG, [health, route::document("/openapi.json", DOCUMENT)])
@@ -146,9 +143,7 @@ fn by_prefix() -> [Route<Api>; 2] {
     let in_steps = "Not atomic. A request works for about 3 s at most; until it is `complete`, repeat it with `next` as `after`, and add up.";
     let strict = "A `Request-Id` gives 400. After an error, continue at its `next`.";
     [
-        get("/count", Right::Kv, prefix::count)
-            .doc("countKeys", "Count the keys with a prefix")
-            .description(in_steps),
+        get("/count", Right::Kv, prefix::count).doc("countKeys", "Count the keys with a prefix").description(in_steps),
         delete("/kv", Right::Kv, prefix::delete)
             .effect(Effect::Bulk)
             .doc("deletePrefix", "Delete the keys with a prefix")
@@ -203,12 +198,8 @@ fn lock_reads() -> [Route<Api>; 3] {
 
 /// A lock may be named `acquire/x`, and an empty name gets its own error.
 fn odd_lock_names() -> impl Iterator<Item = Route<Api>> {
-    let paths = lock_status::VERBS
-        .into_iter()
-        .map(|verb| format!("/lock/{verb}/{{*key}}"));
-    paths
-        .chain(["/lock/".to_owned()])
-        .map(|path| get(&path, Right::Kv, lock_status::show))
+    let paths = lock_status::VERBS.into_iter().map(|verb| format!("/lock/{verb}/{{*key}}"));
+    paths.chain(["/lock/".to_owned()]).map(|path| get(&path, Right::Kv, lock_status::show))
 }
 
 fn cluster() -> [Route<Api>; 9] {
@@ -337,9 +328,6 @@ mod tests {
         let waiters = Waiters::new(Arc::clone(&ops), 1, &Metrics::new("kvfront"), Shutdown::new());
         let routes = table(Api { ops, waiters }, &Access::default());
         let document = Document::derive::<ErrorBody<ErrorFields>>(&about, [routes.table()]);
-        check(
-            &document,
-            &Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/kv-openapi.json"),
-        );
+        check(&document, &Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/kv-openapi.json"));
     }
 }

@@ -29,12 +29,10 @@ impl Api {
     /// Like [`Self::coordinator`], for requests that may span several ring documents.
     pub(super) fn nodes(&self) -> Result<(&Arc<CoordinatorHandle>, &Workers), ApiError> {
         match &self.ops.engine {
-            Engine::Nodes {
-                coordinators, workers, ..
-            } => Ok((coordinators, workers)),
-            Engine::Etcd(_) => Err(ApiError::not_found(
-                "this kvfront runs on etcd, which has no ring: every member holds every key",
-            )),
+            Engine::Nodes { coordinators, workers, .. } => Ok((coordinators, workers)),
+            Engine::Etcd(_) => {
+                Err(ApiError::not_found("this kvfront runs on etcd, which has no ring: every member holds every key"))
+            }
         }
     }
 

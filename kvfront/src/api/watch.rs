@@ -60,10 +60,7 @@ async fn stream(
     }
     // A client reconnects with its original URL, so the header has the newer position.
     let (field, after) = match headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty()) {
-        Some(id) => (
-            "Last-Event-ID",
-            Some(String::from_utf8_lossy(id.as_bytes()).into_owned()),
-        ),
+        Some(id) => ("Last-Event-ID", Some(String::from_utf8_lossy(id.as_bytes()).into_owned())),
         None => ("after", query.after),
     };
     let events = match &api.ops.engine {
@@ -101,9 +98,6 @@ fn position<P: FromStr<Err = ParsePositionError>>(
     field: &'static str,
     text: Option<String>,
 ) -> Result<Option<P>, ApiError> {
-    let position = text
-        .filter(|text| !text.is_empty())
-        .map(|text| text.parse())
-        .transpose();
+    let position = text.filter(|text| !text.is_empty()).map(|text| text.parse()).transpose();
     position.map_err(|e| ApiError::invalid(format!("{field}: {e}")).with("field", field))
 }

@@ -127,9 +127,7 @@ impl Worker for AntiEntropy {
         if self.coordinator.is_ready() && self.coordinator.ring.stage() != Stage::Joint && !self.change.is_cleaning_up()
         {
             let counts = self.compare().await;
-            self.coordinator
-                .metrics
-                .compared(counts.partitions_differing, counts.strays);
+            self.coordinator.metrics.compared(counts.partitions_differing, counts.strays);
             if counts.keys_repaired + counts.keys_failed + counts.strays > 0 {
                 tracing::info!(?counts, "replicas differed");
             }
@@ -183,10 +181,7 @@ impl AntiEntropy {
             let Some(preference) = self.coordinator.ring.preference_of_partition(partition) else {
                 break;
             };
-            let sums: Vec<Option<u64>> = roots
-                .iter()
-                .map(|roots| roots.as_ref()?.get(partition).copied())
-                .collect();
+            let sums: Vec<Option<u64>> = roots.iter().map(|roots| roots.as_ref()?.get(partition).copied()).collect();
             let differs = differs(preference, &sums, self.may_drop());
             counts.partitions_compared += usize::from(differs.is_some());
             if differs == Some(true) {
@@ -200,9 +195,7 @@ impl AntiEntropy {
     async fn differing_leaves(&self, partitions: &[u16]) -> Vec<u32> {
         let mut differing = Vec::new();
         for chunk in partitions.chunks(LEAVES_OF_PARTITIONS) {
-            let trees = self
-                .hashes(Some(chunk.to_vec()), chunk.len() * LEAVES_PER_PARTITION)
-                .await;
+            let trees = self.hashes(Some(chunk.to_vec()), chunk.len() * LEAVES_PER_PARTITION).await;
             for (index, partition) in chunk.iter().map(|partition| usize::from(*partition)).enumerate() {
                 let Some(preference) = self.coordinator.ring.preference_of_partition(partition) else {
                     continue;
@@ -240,12 +233,7 @@ impl AntiEntropy {
         loop {
             let pages = self.pages(&leaves, after.as_deref()).await;
             // A page says nothing about keys after its last record.
-            let bound = pages
-                .iter()
-                .flatten()
-                .filter_map(KeyPage::continues_after)
-                .min()
-                .cloned();
+            let bound = pages.iter().flatten().filter_map(KeyPage::continues_after).min().cloned();
             let responded: Vec<bool> = pages.iter().map(Option::is_some).collect();
             let copies = copies(pages, bound.as_ref());
             let jobs = copies.into_iter().filter_map(|(key, listed)| {
@@ -272,10 +260,7 @@ impl AntiEntropy {
             if !coordinator.transport.view(node).is_source() || !coordinator.ring.is_voter(node) {
                 return None;
             }
-            let list = List::Leaves {
-                leaves: leaves.to_vec(),
-                after: after.map(str::to_owned),
-            };
+            let list = List::Leaves { leaves: leaves.to_vec(), after: after.map(str::to_owned) };
             let page = coordinator.transport.key_page(node, list, PAGE_RECORDS).await.ok()?;
             (page.readable.standing == Standing::Voting).then_some(page)
         }))
@@ -293,11 +278,7 @@ impl AntiEntropy {
     /// Repairs one key. Returns whether that succeeded and how many stray copies remain, or `None` if it needed no repair.
     async fn repair(&self, key: Key, listed: Vec<Ballot>, differences: Differences) -> Option<(bool, usize)> {
         let preference = Arc::clone(self.coordinator.ring.preference(&key));
-        let Differences {
-            homes_differ,
-            spares,
-            strays,
-        } = differences;
+        let Differences { homes_differ, spares, strays } = differences;
         self.throttle.acquire(&self.beat).await;
         // The pages were read at different times. A key that has changed since is being written, and needs no repair.
         let held = self.read(&key, &preference).await?;
@@ -319,9 +300,9 @@ impl AntiEntropy {
         for rank in spares {
             let Held { accepted, state, .. } = &held[rank];
             succeeded &= match state {
-                Some(state) => hand_off_record(&self.coordinator, &key, &preference, rank, *accepted, state.clone())
-                    .await
-                    .is_ok(),
+                Some(state) => {
+                    hand_off_record(&self.coordinator, &key, &preference, rank, *accepted, state.clone()).await.is_ok()
+                }
                 None => false,
             };
         }
@@ -345,10 +326,7 @@ impl AntiEntropy {
         };
         let fence = |held: &Held| held.state.as_ref().map_or(0, |state| state.fence);
         let homes = &held[..preference.homes()];
-        if !homes
-            .iter()
-            .all(|home| home.accepted >= stray.accepted && fence(home) >= fence(&stray))
-        {
+        if !homes.iter().all(|home| home.accepted >= stray.accepted && fence(home) >= fence(&stray)) {
             return false;
         }
         let ballot = stray.accepted;

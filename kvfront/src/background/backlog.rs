@@ -23,11 +23,7 @@ pub(crate) enum Blocker {
 impl Blocker {
     /// The first of these nodes that is down or does not vote.
     pub(super) fn among(transport: &Transport, nodes: &[usize]) -> Option<Self> {
-        nodes
-            .iter()
-            .copied()
-            .find(|node| !transport.view(*node).may_take_copy())
-            .map(Self::Node)
+        nodes.iter().copied().find(|node| !transport.view(*node).may_take_copy()).map(Self::Node)
     }
 }
 
@@ -87,11 +83,8 @@ impl Backlog {
 
     /// Leaves the record with this commit number for later.
     pub(super) fn postpone(&mut self, commit: u64, blocker: Blocker) {
-        let waiting = self.waiting.entry(blocker).or_insert(Waiting {
-            first_commit: commit,
-            last_commit: commit,
-            count: 1,
-        });
+        let waiting =
+            self.waiting.entry(blocker).or_insert(Waiting { first_commit: commit, last_commit: commit, count: 1 });
         waiting.count += usize::from(commit > waiting.last_commit);
         (waiting.first_commit, waiting.last_commit) =
             (waiting.first_commit.min(commit), waiting.last_commit.max(commit));
@@ -99,10 +92,6 @@ impl Backlog {
 
     /// The number of records that wait for such a blocker.
     pub(super) fn count(&self, includes: impl Fn(Blocker) -> bool) -> usize {
-        self.waiting
-            .iter()
-            .filter(|(blocker, _)| includes(**blocker))
-            .map(|(_, waiting)| waiting.count)
-            .sum()
+        self.waiting.iter().filter(|(blocker, _)| includes(**blocker)).map(|(_, waiting)| waiting.count).sum()
     }
 }

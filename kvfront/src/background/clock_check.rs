@@ -72,11 +72,7 @@ impl Worker for ClockCheck {
         } else {
             self.confirm().await;
         }
-        WorkerState::Idle(if clocks.is_confirmed() {
-            CHECK_EVERY
-        } else {
-            CONFIRM_EVERY
-        })
+        WorkerState::Idle(if clocks.is_confirmed() { CHECK_EVERY } else { CONFIRM_EVERY })
     }
 
     async fn idle(&mut self, pause: Duration) {
@@ -92,12 +88,7 @@ impl ClockCheck {
     /// Checks whether the nodes of the settled ring agree with the wall clock. Nodes that do not vote count too, because
     /// admitting them needs a confirmed time.
     async fn confirm(&self) {
-        let Coordinator {
-            clocks,
-            transport,
-            ring,
-            ..
-        } = &*self.coordinator;
+        let Coordinator { clocks, transport, ring, .. } = &*self.coordinator;
         let requested_at = clocks.reading();
         let nodes = (0..transport.len()).filter(|&node| ring.is_in_settled(node));
         let mut responses: FuturesUnordered<_> = nodes.map(|node| transport.read_clock(node)).collect();
@@ -133,19 +124,14 @@ impl ClockCheck {
             Ok(()) => {
                 tracing::warn!(node = %backend, "the node's clock was set back; it moves its files aside, and will be refilled")
             }
-            Err(error) => self.beat.failed(format!(
-                "{backend} has versions from the future, and cannot be refilled: {error}"
-            )),
+            Err(error) => {
+                self.beat.failed(format!("{backend} has versions from the future, and cannot be refilled: {error}"))
+            }
         }
     }
 
     async fn set_aside(&self, node: usize, report: &IdentityReport) -> Result<(), SetAsideError> {
-        let Coordinator {
-            clocks,
-            transport,
-            ring,
-            ..
-        } = &*self.coordinator;
+        let Coordinator { clocks, transport, ring, .. } = &*self.coordinator;
         // Rule: a node is made to set its files aside only while the ring is settled, and all other nodes vote, are a quorum of every list,
         // and have neither damaged keys nor old files. Otherwise the refill that follows could not finish, or would lose keys.
         if ring.stage() != Stage::Settled {
@@ -169,11 +155,7 @@ impl ClockCheck {
         let others = (0..transport.len()).filter(|&other| other != node);
         let checks = join_all(others.map(|other| self.check_source(other, &report.status.peers))).await;
         checks.into_iter().collect::<Result<(), _>>()?;
-        transport
-            .set_aside(node, request)
-            .await?
-            .then_some(())
-            .ok_or(SetAsideError::Rejected)
+        transport.set_aside(node, request).await?.then_some(()).ok_or(SetAsideError::Rejected)
     }
 
     /// Fails unless a refill can rely on this node. A response proves that it has seen no ballot from the future, because the transport
@@ -186,10 +168,7 @@ impl ClockCheck {
         let name = Arc::clone(&self.coordinator.ring.backends()[node].name);
         let (status, damage) = tokio::join!(transport.poll_status(node), transport.damaged_keys(node, None));
         // The excluded node's `peers` may be the only evidence that this one has old files.
-        let recorded = peers
-            .iter()
-            .find(|peer| peer.name == name)
-            .map(|peer| (peer.generation, peer.commit));
+        let recorded = peers.iter().find(|peer| peer.name == name).map(|peer| (peer.generation, peer.commit));
         let votes = status.is_ok_and(|(status, _)| {
             status.standing == Standing::Voting && Some((status.generation, status.commit)) >= recorded
         });

@@ -50,10 +50,7 @@ impl Worker for DamageRepair {
             for node in lost.iter().flat_map(|key| key.above_by_node.keys()) {
                 by_node[*node] += 1;
             }
-            let jobs = restorable
-                .into_iter()
-                .map(|key| (UNKNOWN_BYTES, self.restore(key)))
-                .collect();
+            let jobs = restorable.into_iter().map(|key| (UNKNOWN_BYTES, self.restore(key))).collect();
             let records = maintenance::paced(&mut pace, jobs).await;
             restored += records.iter().sum::<usize>();
         }

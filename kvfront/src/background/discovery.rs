@@ -74,12 +74,7 @@ impl Discovery {
         if coordinator.ring.document().number > 1 && !coordinator.is_ready() {
             coordinator.transport.own_cluster().inherit(coordinator.ring.document());
         }
-        Self {
-            coordinator,
-            beat,
-            began: Instant::now(),
-            has_checked_for_clones: false,
-        }
+        Self { coordinator, beat, began: Instant::now(), has_checked_for_clones: false }
     }
 
     /// Queries all nodes. If some are slow, the others are evaluated without them first.
@@ -125,11 +120,7 @@ impl Discovery {
             Response::Failed(RingCallError::Unsupported) => Reached::OldRelease,
             _ => Reached::Nobody,
         });
-        let survey = identify(
-            self.coordinator.ring.document(),
-            &reached.collect::<Vec<_>>(),
-            &own.known(),
-        );
+        let survey = identify(self.coordinator.ring.document(), &reached.collect::<Vec<_>>(), &own.known());
         if !survey.known.is_empty() {
             own.set_known(survey.known);
         }
@@ -140,9 +131,8 @@ impl Discovery {
         });
         let members: Vec<_> = members.collect();
         // The oldest nodes report no status here, so the membership worker decides alone.
-        let has_old_node = responses
-            .iter()
-            .any(|response| matches!(response, Response::Failed(RingCallError::Unsupported)));
+        let has_old_node =
+            responses.iter().any(|response| matches!(response, Response::Failed(RingCallError::Unsupported)));
         let may_name = |report: &IdentityReport| {
             has_old_node || may_set_up(&report.status, knows_cluster, members.iter().copied())
         };
@@ -211,10 +201,7 @@ impl Discovery {
         });
         let seed_responses: Vec<_> = seed_responses.collect();
         if ring.document().number > 1 || has_served && !own.known().is_empty() {
-            let reports = seed_responses
-                .iter()
-                .filter_map(SeedResponse::reply)
-                .filter(|report| own.has(report));
+            let reports = seed_responses.iter().filter_map(SeedResponse::reply).filter(|report| own.has(report));
             for document in reports.filter_map(|report| report.document.as_ref()) {
                 transport.newest().offer(document);
             }

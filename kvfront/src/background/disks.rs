@@ -41,12 +41,7 @@ pub(crate) struct DiskWatch {
 impl DiskWatch {
     pub(crate) fn new(coordinator: Arc<Coordinator>, beat: Heartbeat) -> Self {
         beat.ok();
-        Self {
-            poll_backoff: PollBackoff::new(coordinator.transport.all_clear()),
-            coordinator,
-            beat,
-            next_drop: None,
-        }
+        Self { poll_backoff: PollBackoff::new(coordinator.transport.all_clear()), coordinator, beat, next_drop: None }
     }
 
     /// A refill leaves a promise on a full spare for each key that it commits, which may exceed the reserve. Raising the floor (a
@@ -65,10 +60,7 @@ impl DiskWatch {
             join_all(nodes.clone().filter(is_full).map(raise)).await;
         }
         if self.next_drop.is_none() && nodes.any(|node| view(node).lifecycle == Lifecycle::Filling) {
-            let floor = Ballot {
-                time: self.coordinator.clocks.tick(),
-                incarnation: u64::MAX,
-            };
+            let floor = Ballot { time: self.coordinator.clocks.tick(), incarnation: u64::MAX };
             let pause = PROMISE_AGE.max(began.elapsed() * DROP_PAUSE_FACTOR);
             self.next_drop = Some((Instant::now() + pause, floor));
         }

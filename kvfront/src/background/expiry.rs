@@ -84,11 +84,7 @@ impl Expiry {
                     limit = next_limit(count, began.elapsed());
                 }
                 Err(error) => {
-                    tracing::debug!(
-                        node,
-                        reason = error.to_string(),
-                        "cannot fetch expired keys from a node"
-                    );
+                    tracing::debug!(node, reason = error.to_string(), "cannot fetch expired keys from a node");
                     sleep_or_update(backoff.next_delay(), &mut updates).await;
                 }
             }
@@ -131,12 +127,7 @@ mod tests {
 
     #[test]
     fn batches_grow_until_they_take_about_the_target() {
-        for (per_key_us, expected) in [
-            (1, MAX_BATCH),
-            (1_000, 64),
-            (10_000, MIN_BATCH),
-            (100_000, OVERLAPPING_BATCH),
-        ] {
+        for (per_key_us, expected) in [(1, MAX_BATCH), (1_000, 64), (10_000, MIN_BATCH), (100_000, OVERLAPPING_BATCH)] {
             for first in [1, MAX_BATCH] {
                 let took = |keys: usize| Duration::from_micros(per_key_us * keys as u64);
                 let last = (0..10).fold(first, |keys, _| next_limit(keys, took(keys)));

@@ -102,11 +102,8 @@ impl Worker for HintedHandoff {
         let transport = &self.coordinator.transport;
         let mut views = (0..transport.len()).map(|node| transport.view(node));
         let is_counting = views.any(|view| !view.may_take_copy() || view.is_full());
-        let pause = if is_counting {
-            (began.elapsed() * COUNTING_PAUSE_FACTOR).min(MAX_POLL_PAUSE)
-        } else {
-            Duration::ZERO
-        };
+        let pause =
+            if is_counting { (began.elapsed() * COUNTING_PAUSE_FACTOR).min(MAX_POLL_PAUSE) } else { Duration::ZERO };
         WorkerState::Idle(jittered(self.period().max(pause)))
     }
 
@@ -124,11 +121,7 @@ impl Worker for HintedHandoff {
 
 impl HintedHandoff {
     fn period(&self) -> Duration {
-        if self.hints_first.is_pending() {
-            self.every.min(AWAITED_EVERY)
-        } else {
-            self.every
-        }
+        if self.hints_first.is_pending() { self.every.min(AWAITED_EVERY) } else { self.every }
     }
 
     async fn flush_all(&mut self) {
@@ -172,10 +165,7 @@ impl HintedHandoff {
             })
         };
         for _ in 0..PAGES_PER_PASS {
-            let (page, total) = coordinator
-                .transport
-                .hint_page(node, backlog.after_commit(), PAGE_RECORDS)
-                .await?;
+            let (page, total) = coordinator.transport.hint_page(node, backlog.after_commit(), PAGE_RECORDS).await?;
             // A node that does not vote may be running on an old copy of its disk.
             check_voting(page.standing)?;
             let is_end = backlog.pass_page(&page);
@@ -295,10 +285,7 @@ async fn attempt(
         maintenance::run(coordinator, key, preference, hand_off).await
     };
     match ended {
-        Ended::Settle => Ok(Attempt::NeedsSettle {
-            key: key.clone(),
-            bytes,
-        }),
+        Ended::Settle => Ok(Attempt::NeedsSettle { key: key.clone(), bytes }),
         Ended::Done(false) => Err(Blocker::NextPass),
         Ended::Done(true) => {
             coordinator.metrics.hint_handed_off();
@@ -326,9 +313,7 @@ pub(crate) mod tests {
 
     /// A coordinator over these nodes, once the running ones respond.
     pub(crate) async fn coordinator_of(nodes: &[SocketAddr], running: usize) -> Arc<Coordinator> {
-        let backends = nodes
-            .iter()
-            .map(|node| Backend::parse(&format!("http://{node}")).unwrap());
+        let backends = nodes.iter().map(|node| Backend::parse(&format!("http://{node}")).unwrap());
         let ring = Ring::new(backends.collect(), 2).unwrap();
         let metrics = Arc::new(CoordinatorMetrics::new(&Metrics::new("test")));
         let clocks = Arc::new(Clocks::new(500, Limits::default(), system_clock()));
@@ -342,10 +327,7 @@ pub(crate) mod tests {
 
     #[tokio::test]
     async fn each_processed_hint_renews_the_heartbeat() {
-        let down = std::net::TcpListener::bind("127.0.0.1:0")
-            .unwrap()
-            .local_addr()
-            .unwrap();
+        let down = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let nodes = [empty_node().await, empty_node().await, empty_node().await];
         for (nodes, running) in [(nodes, 3), ([nodes[0], nodes[1], down], 2)] {
             let coordinator = coordinator_of(&nodes, running).await;
@@ -356,28 +338,16 @@ pub(crate) mod tests {
                 fence: 0,
                 lineage: register::Lineage::default(),
             };
-            let held = Held {
-                accepted: Ballot::ZERO,
-                state: Some(state),
-                promised: Ballot::ZERO,
-                floor: Ballot::ZERO,
-            };
+            let held = Held { accepted: Ballot::ZERO, state: Some(state), promised: Ballot::ZERO, floor: Ballot::ZERO };
             // Of a key whose home is the node that may be down.
             let is_home = |key: &Key| {
                 let preference = coordinator.ring.preference(key);
                 let homes = &preference.nodes[..preference.homes()];
-                homes
-                    .iter()
-                    .any(|&home| *coordinator.ring.backends()[home].url == format!("http://{}", nodes[2]))
+                homes.iter().any(|&home| *coordinator.ring.backends()[home].url == format!("http://{}", nodes[2]))
             };
             let key = (0..).map(|n| Key::data(&format!("k{n}"))).find(is_home).unwrap();
             let spare = coordinator.ring.preference(&key).nodes[2];
-            let hint = PageRecord {
-                key,
-                commit: 1,
-                held,
-                hint_for: None,
-            };
+            let hint = PageRecord { key, commit: 1, held, hint_for: None };
             let tasks = Tasks::new(Shutdown::new());
             let beat = tasks.check("hint_flush", Duration::from_secs(60));
             if let Ok(job) = hand_off(&coordinator, &beat, spare, hint) {

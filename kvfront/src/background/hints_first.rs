@@ -55,10 +55,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_job_waits_for_a_handoff_that_began_after_the_last_update_but_not_for_ever() {
-        let (beat, updates) = (
-            Tasks::new(Shutdown::new()).check("job", MAX_WAIT),
-            watch::Sender::new(()),
-        );
+        let (beat, updates) = (Tasks::new(Shutdown::new()).check("job", MAX_WAIT), watch::Sender::new(()));
         let (handoff, began) = (HintsFirst::default(), Instant::now());
         let (mut job, too_early) = (handoff.clone(), updates.subscribe());
         updates.send_replace(());

@@ -55,10 +55,7 @@ impl MaintenanceError {
         let node = Arc::clone(&coordinator.ring.backends()[node].name);
         match reply {
             Err(cause) => Self::Node { node, cause },
-            Ok(Reply::Failed { reason }) => Self::Node {
-                node,
-                cause: NodeError::Failed { reason },
-            },
+            Ok(Reply::Failed { reason }) => Self::Node { node, cause: NodeError::Failed { reason } },
             Ok(Reply::Corrupt { ballot }) => Self::ConflictingState { node, ballot },
             Ok(_) => Self::UnexpectedReply { node },
         }
@@ -89,9 +86,7 @@ pub(crate) async fn run(
     preference: &Preference,
     protocol: impl Maintenance,
 ) -> Ended {
-    timeout(TIMEOUT, steps(coordinator, key, preference, protocol))
-        .await
-        .unwrap_or(Ended::Done(false))
+    timeout(TIMEOUT, steps(coordinator, key, preference, protocol)).await.unwrap_or(Ended::Done(false))
 }
 
 async fn steps(coordinator: &Coordinator, key: &Key, preference: &Preference, mut protocol: impl Maintenance) -> Ended {
@@ -103,9 +98,7 @@ async fn steps(coordinator: &Coordinator, key: &Key, preference: &Preference, mu
                 match action {
                     Action::Send { round, rank, request } => {
                         let node = preference.nodes[rank];
-                        coordinator
-                            .transport
-                            .send(node, key.clone(), request, &mailbox, round, rank);
+                        coordinator.transport.send(node, key.clone(), request, &mailbox, round, rank);
                     }
                     Action::End(ended) => return ended,
                 }
@@ -142,11 +135,7 @@ pub(super) async fn refill(
             Ended::Settle if settled < SETTLES_PER_KEY => {
                 let is_full = |node: &&usize| coordinator.transport.view(**node).is_full();
                 let claim = |node: &usize| (*node, key.clone(), claim_room(coordinator.clocks.tick()));
-                request_many(
-                    coordinator,
-                    preference.voters().iter().filter(is_full).map(claim).collect(),
-                )
-                .await;
+                request_many(coordinator, preference.voters().iter().filter(is_full).map(claim).collect()).await;
                 if !settle(coordinator, key, value_bytes).await {
                     break;
                 }
@@ -180,10 +169,7 @@ pub(crate) fn into_result(outcome: Outcome) -> Result<Answer, MaintenanceError> 
 
 /// One request to one node about one key; `None` when there is no reply.
 pub(super) async fn request(coordinator: &Coordinator, node: usize, key: &Key, request: Request) -> Option<Reply> {
-    request_many(coordinator, vec![(node, key.clone(), request)])
-        .await
-        .pop()?
-        .ok()
+    request_many(coordinator, vec![(node, key.clone(), request)]).await.pop()?.ok()
 }
 
 /// Sends requests, each to its node; those for one node travel together. Returns in the same order the reply, or why there is none.
@@ -195,14 +181,7 @@ pub(crate) async fn request_many(
     let (mut left, mut replies) = (requests.len(), Vec::new());
     replies.resize_with(left, || None);
     for (index, (node, key, request)) in requests.into_iter().enumerate() {
-        outbox.add(
-            node,
-            key,
-            request,
-            Ticket::new(Arc::clone(&mailbox), 0, 0, index),
-            Sender::Background,
-            now,
-        );
+        outbox.add(node, key, request, Ticket::new(Arc::clone(&mailbox), 0, 0, index), Sender::Background, now);
     }
     coordinator.transport.send_all(&mut outbox);
     while left > 0
@@ -217,8 +196,5 @@ pub(crate) async fn request_many(
             left -= 1;
         }
     }
-    replies
-        .into_iter()
-        .map(|reply| reply.unwrap_or(Err(NodeError::Timeout(TIMEOUT))))
-        .collect()
+    replies.into_iter().map(|reply| reply.unwrap_or(Err(NodeError::Timeout(TIMEOUT)))).collect()
 }

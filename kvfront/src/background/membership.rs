@@ -45,13 +45,7 @@ impl Membership {
         members: Report<Vec<Option<NodeStatus>>>,
         beat: Heartbeat,
     ) -> Self {
-        Self {
-            members,
-            progress: LastProgress::default(),
-            updates: coordinator.transport.updates(),
-            beat,
-            coordinator,
-        }
+        Self { members, progress: LastProgress::default(), updates: coordinator.transport.updates(), beat, coordinator }
     }
 }
 
@@ -89,10 +83,7 @@ impl Membership {
             let Plan { requests, amendments } = self.plan(&seen);
             let to_non_voters = requests.iter().filter(|(node, _)| !votes(seen[*node].status.as_ref()));
             let admitted: Vec<_> = to_non_voters.filter_map(admission).collect();
-            if admitted
-                .iter()
-                .any(|(node, reported)| compared.get(node) != Some(reported))
-            {
+            if admitted.iter().any(|(node, reported)| compared.get(node) != Some(reported)) {
                 // The other nodes' responses may predate the end of this node's last run, so poll them once more.
                 compared.extend(admitted);
                 seen = query_all(&coordinator).await;
@@ -104,13 +95,7 @@ impl Membership {
                 return;
             }
             let sent = due.into_iter().map(|(node, requests)| {
-                send_in_order(
-                    &coordinator,
-                    node,
-                    votes(seen[node].status.as_ref()),
-                    requests,
-                    amendments[node],
-                )
+                send_in_order(&coordinator, node, votes(seen[node].status.as_ref()), requests, amendments[node])
             });
             let mut any_changed = false;
             for (node, statuses) in join_all(sent).await {
@@ -160,15 +145,9 @@ impl Membership {
 fn above_all(coordinator: &Coordinator) -> Ballot {
     // Another kvfront's clock may be ahead of a node's by the allowed skew, and the node's ahead of ours by as much. The hybrid clock
     // counts, as the wall clock may have been set back since the nodes were contacted.
-    let latest_ms = coordinator
-        .clocks
-        .tick()
-        .unix_ms()
-        .saturating_add(coordinator.clocks.max_skew_ms().saturating_mul(2));
-    Ballot {
-        time: HlcTime::from_unix_ms(latest_ms),
-        incarnation: u64::MAX,
-    }
+    let latest_ms =
+        coordinator.clocks.tick().unix_ms().saturating_add(coordinator.clocks.max_skew_ms().saturating_mul(2));
+    Ballot { time: HlcTime::from_unix_ms(latest_ms), incarnation: u64::MAX }
 }
 
 /// Describes the non-voting nodes, if too few vote.
@@ -177,24 +156,13 @@ fn missing_votes(coordinator: &Coordinator, statuses: &[Option<NodeStatus>]) -> 
         let why = match status {
             Some(status) => {
                 let why = check_voting(status.standing).err()?;
-                coordinator
-                    .transport
-                    .why_not_refillable(node)
-                    .unwrap_or_else(|| why.to_string())
+                coordinator.transport.why_not_refillable(node).unwrap_or_else(|| why.to_string())
             }
-            None => coordinator
-                .transport
-                .status(node)
-                .0
-                .error
-                .unwrap_or_else(|| "no answer".to_owned()),
+            None => coordinator.transport.status(node).0.error.unwrap_or_else(|| "no answer".to_owned()),
         };
         Some(format!("{}: {why}", coordinator.ring.backends()[node]))
     };
-    let voters = statuses
-        .iter()
-        .enumerate()
-        .filter(|(node, _)| coordinator.ring.is_voter(*node));
+    let voters = statuses.iter().enumerate().filter(|(node, _)| coordinator.ring.is_voter(*node));
     let missing: Vec<_> = voters.filter_map(why).collect();
     let too_many = !coordinator.ring.has_most_quorums(|node| votes(statuses[node].as_ref()));
     too_many.then(|| format!("too few nodes vote; {}", missing.join("; ")))
@@ -219,11 +187,7 @@ async fn send_in_order(
     let backend = &coordinator.ring.backends()[node];
     let mut statuses = Vec::new();
     for request in requests {
-        match coordinator
-            .transport
-            .call_amended(node, request.clone(), amendment)
-            .await
-        {
+        match coordinator.transport.call_amended(node, request.clone(), amendment).await {
             Ok(response) => {
                 match &request {
                     NodeRequest::Admit { incarnation, .. } if response.done && amendment.is_some() => {
@@ -276,11 +240,7 @@ impl LastProgress {
             match request {
                 NodeRequest::Remember { peers } => {
                     let known = seen[node].status.as_ref().map_or(&[][..], |status| &status.peers);
-                    due_peers.extend(
-                        peers
-                            .into_iter()
-                            .filter(|peer| self.is_due(node, peer, known, now, every(node))),
-                    );
+                    due_peers.extend(peers.into_iter().filter(|peer| self.is_due(node, peer, known, now, every(node))));
                 }
                 request => others.push(request),
             }
@@ -323,67 +283,31 @@ mod tests {
     const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 
     fn status(incarnation: u64, commit: u64, standing: Standing) -> NodeStatus {
-        NodeStatus {
-            generation: 1,
-            incarnation,
-            standing,
-            commit,
-            ..NodeStatus::default()
-        }
+        NodeStatus { generation: 1, incarnation, standing, commit, ..NodeStatus::default() }
     }
 
     fn seen(statuses: Vec<Option<NodeStatus>>) -> Vec<ObservedNode> {
-        let named = |(index, status)| ObservedNode {
-            name: format!("n{index}").into(),
-            status,
-        };
+        let named = |(index, status)| ObservedNode { name: format!("n{index}").into(), status };
         statuses.into_iter().enumerate().map(named).collect()
     }
 
     fn peer(index: usize, incarnation: u64, commit: u64) -> Peer {
-        Peer {
-            name: format!("n{index}").into(),
-            generation: 1,
-            incarnation,
-            commit,
-        }
+        Peer { name: format!("n{index}").into(), generation: 1, incarnation, commit }
     }
 
     #[test]
     fn a_node_whose_commit_number_went_back_is_refilled() {
-        let above = Ballot {
-            time: HlcTime::from_unix_ms(9),
-            incarnation: u64::MAX,
-        };
+        let above = Ballot { time: HlcTime::from_unix_ms(9), incarnation: u64::MAX };
         let standings = [Standing::Blank, Standing::Voting, Standing::Returned];
         for standing in standings.into_iter().chain([Standing::Filling { above }]) {
             let mut known = status(20, 8, Standing::Voting);
-            known.peers = vec![Peer {
-                generation: 4,
-                ..peer(0, 10, 3)
-            }];
+            known.peers = vec![Peer { generation: 4, ..peer(0, 10, 3) }];
             let seen = seen(vec![Some(status(10, 5, standing)), Some(known), None]);
-            let admit = (
-                0,
-                NodeRequest::Admit {
-                    incarnation: 10,
-                    commit: 5,
-                },
-            );
-            let remember = (
-                1,
-                NodeRequest::Remember {
-                    peers: vec![peer(0, 10, 5)],
-                },
-            );
+            let admit = (0, NodeRequest::Admit { incarnation: 10, commit: 5 });
+            let remember = (1, NodeRequest::Remember { peers: vec![peer(0, 10, 5)] });
             let mut planned = vec![admit, remember.clone()];
             plan_refills(&mut planned, &seen, above, |node| (node == 0).then_some(10));
-            let refill = NodeRequest::Refill {
-                incarnation: 10,
-                if_commit_below: None,
-                generation: 5,
-                above,
-            };
+            let refill = NodeRequest::Refill { incarnation: 10, if_commit_below: None, generation: 5, above };
             assert_eq!(planned, [remember, (0, refill)]);
         }
     }
@@ -408,33 +332,18 @@ mod tests {
         let (mut progress, start) = (LastProgress::default(), Instant::now());
         assert!(is_sent(&mut progress, peer(0, 10, 5), start));
         assert!(!is_sent(&mut progress, peer(0, 10, 6), start + PROGRESS_EVERY / 2));
-        assert!(
-            is_sent(&mut progress, peer(0, 11, 1), start + PROGRESS_EVERY / 2),
-            "another incarnation"
-        );
+        assert!(is_sent(&mut progress, peer(0, 11, 1), start + PROGRESS_EVERY / 2), "another incarnation");
         assert!(is_sent(&mut progress, peer(0, 10, 6), start + PROGRESS_EVERY * 2));
     }
 
     #[test]
     fn remember_requests_for_one_node_are_merged() {
         let seen = seen(vec![None, None, Some(status(1, 1, Standing::Blank))]);
-        let remember = |index| {
-            (
-                2,
-                NodeRequest::Remember {
-                    peers: vec![peer(index, 7, 1)],
-                },
-            )
-        };
-        let admit = NodeRequest::Admit {
-            incarnation: 1,
-            commit: 0,
-        };
+        let remember = |index| (2, NodeRequest::Remember { peers: vec![peer(index, 7, 1)] });
+        let admit = NodeRequest::Admit { incarnation: 1, commit: 0 };
         let planned = vec![remember(0), (2, admit.clone()), remember(1)];
         let sent = LastProgress::default().due(planned, &seen, Instant::now(), |_| PROGRESS_EVERY);
-        let both = NodeRequest::Remember {
-            peers: vec![peer(0, 7, 1), peer(1, 7, 1)],
-        };
+        let both = NodeRequest::Remember { peers: vec![peer(0, 7, 1), peer(1, 7, 1)] };
         assert_eq!(sent, [(2, vec![both, admit])]);
     }
 }

@@ -18,10 +18,7 @@ pub(super) struct PollBackoff {
 
 impl PollBackoff {
     pub(super) fn new(all_clear: watch::Receiver<bool>) -> Self {
-        Self {
-            all_clear,
-            was_clear: false,
-        }
+        Self { all_clear, was_clear: false }
     }
 
     /// Waits for `pause`, or for up to `longest` if all has been clear since before the last pass.
@@ -54,11 +51,7 @@ mod tests {
 
         all_clear.send_replace(false);
         all_clear.send_replace(true);
-        assert_eq!(
-            waited(&mut poll_backoff).await,
-            1,
-            "the pass may have seen trouble that is over"
-        );
+        assert_eq!(waited(&mut poll_backoff).await, 1, "the pass may have seen trouble that is over");
 
         let fault = async {
             tokio::time::sleep(Duration::from_secs(3)).await;

@@ -82,25 +82,17 @@ impl Worker for QuorumWatch {
     }
 
     async fn idle(&mut self, pause: Duration) {
-        let longest = if self.missing_since.is_none() {
-            CHECK_CLEAR_EVERY
-        } else {
-            pause
-        };
+        let longest = if self.missing_since.is_none() { CHECK_CLEAR_EVERY } else { pause };
         self.poll_backoff.wait(pause, longest).await;
     }
 }
 
 /// Whether most keys are served, and why some are not: a code and a message.
 fn check(coordinator: &Coordinator) -> (bool, Option<(&'static str, String)>) {
-    let views: Vec<_> = (0..coordinator.transport.len())
-        .map(|node| coordinator.transport.view(node))
-        .collect();
+    let views: Vec<_> = (0..coordinator.transport.len()).map(|node| coordinator.transport.view(node)).collect();
     for (view, backend) in views.iter().zip(coordinator.ring.backends()) {
         coordinator.metrics.suspected(&backend.name, !view.responds());
-        coordinator
-            .metrics
-            .voting(&backend.name, view.lifecycle == Lifecycle::Voting);
+        coordinator.metrics.voting(&backend.name, view.lifecycle == Lifecycle::Voting);
     }
     // If too many disks stay hung, the membership check fails.
     let is_unavailable = |node: usize| coordinator.ring.is_voter(node) && !views[node].serves_reads();
@@ -113,23 +105,14 @@ fn check(coordinator: &Coordinator) -> (bool, Option<(&'static str, String)>) {
     let ((code, cause), names) = (cause(coordinator), coordinator.describe_nodes(is_unavailable));
     let served =
         (0.0 < share && share < 1.0).then(|| format!("{} % of the keys have a quorum; ", (100.0 * share).floor()));
-    (
-        is_serving,
-        Some((
-            code,
-            format!("{}{cause}; unavailable: {names}", served.unwrap_or_default()),
-        )),
-    )
+    (is_serving, Some((code, format!("{}{cause}; unavailable: {names}", served.unwrap_or_default()))))
 }
 
 fn cause(coordinator: &Coordinator) -> (&'static str, String) {
     let transport = &coordinator.transport;
     if let Some(lost) = transport.too_many_lost() {
         let remedy = "start those nodes on their newest files, or else save the surviving nodes with `dronedispatch backup --from-nodes`";
-        return (
-            FAILED,
-            format!("{lost} disks are lost or old, too many for a refill; {remedy}"),
-        );
+        return (FAILED, format!("{lost} disks are lost or old, too many for a refill; {remedy}"));
     }
     let statuses: Vec<_> = (0..transport.len()).map(|node| transport.status(node).0).collect();
     let clock_error = match transport.clock_error() {
@@ -139,10 +122,7 @@ fn cause(coordinator: &Coordinator) -> (&'static str, String) {
     let (code, clock) = clock_error.map_or((FAILED, String::new()), |(code, error)| (code, error + "; "));
     // Such a node makes this machine's clock look behind.
     let is_set_back = (0..transport.len()).any(|node| transport.set_back(node).is_some());
-    (
-        if is_set_back { CLOCK_SET_BACK } else { code },
-        format!("{clock}waiting for a quorum of nodes"),
-    )
+    (if is_set_back { CLOCK_SET_BACK } else { code }, format!("{clock}waiting for a quorum of nodes"))
 }
 
 /// Blames this machine's clock, if more than a `minority` of the nodes differ from it in the same direction.
@@ -183,21 +163,10 @@ mod tests {
     fn local_clock_skew_is_distinguished_from_a_node_s() {
         let in_sync = || status(Some(3), false);
         let off = |ms| status(Some(ms), true);
-        assert_eq!(
-            own_clock_error(&[in_sync(), in_sync(), off(60_000)], 1),
-            None,
-            "one sick node"
-        );
-        assert_eq!(
-            own_clock_error(&[off(-60_000), in_sync(), off(60_000)], 1),
-            None,
-            "two sick nodes"
-        );
+        assert_eq!(own_clock_error(&[in_sync(), in_sync(), off(60_000)], 1), None, "one sick node");
+        assert_eq!(own_clock_error(&[off(-60_000), in_sync(), off(60_000)], 1), None, "two sick nodes");
         let ahead = own_clock_error(&[off(-60_000), off(-60_007), off(-59_990)], 1).unwrap();
-        assert_eq!(
-            ahead,
-            "this machine's clock is 60000 ms ahead of the clocks of 3 of 3 nodes"
-        );
+        assert_eq!(ahead, "this machine's clock is 60000 ms ahead of the clocks of 3 of 3 nodes");
         let behind = own_clock_error(&[off(700), in_sync(), off(800)], 1).unwrap();
         assert!(behind.contains("800 ms behind the clocks of 2 of 3"), "{behind}");
         assert_eq!(own_clock_error(&[status(None, true)], 0), None);

@@ -133,8 +133,7 @@ impl RefillWorker {
                 Err(error @ RefillError::NoRoom(_)) => failed = Some((backend, error)),
                 Err(error) => {
                     tracing::debug!(node = %backend, error = error.to_string(), "the node is not filled yet");
-                    self.progress
-                        .update(|nodes| nodes[node].get_or_insert_default().passes += 1);
+                    self.progress.update(|nodes| nodes[node].get_or_insert_default().passes += 1);
                     failed = Some((backend, error));
                 }
             }
@@ -243,10 +242,7 @@ async fn vote(
     with_retries(record).await??;
     // The request names this refill. If the node has lost its disk again meanwhile, it rejects the request instead of voting without its
     // keys.
-    let vote = NodeRequest::Vote {
-        incarnation: status.incarnation,
-        above,
-    };
+    let vote = NodeRequest::Vote { incarnation: status.incarnation, above };
     match coordinator.transport.call_node(node, vote).await {
         Ok(response) if response.done => Ok(()),
         Ok(_) => Err(RefillError::Restarted),

@@ -39,11 +39,7 @@ impl Progress {
         let before = before.unwrap_or_default();
         let mut phases = before.phases;
         if saw_transition {
-            phases.push(PhaseSeen {
-                number: document.number,
-                phase: document.stage().into(),
-                at_ms: now_unix_ms,
-            });
+            phases.push(PhaseSeen { number: document.number, phase: document.stage().into(), at_ms: now_unix_ms });
         }
         if phases.len() > MAX_PHASES {
             phases.remove(1);
@@ -72,11 +68,7 @@ impl SharedProgress {
 
     /// The progress carried over to a newly adopted document.
     pub(crate) fn carry_over(&self, document: &Document, now_unix_ms: u64) -> Self {
-        Self(Arc::new(Mutex::new(Progress::under(
-            document,
-            Some(self.snapshot()),
-            now_unix_ms,
-        ))))
+        Self(Arc::new(Mutex::new(Progress::under(document, Some(self.snapshot()), now_unix_ms))))
     }
 
     pub(crate) fn snapshot(&self) -> Progress {

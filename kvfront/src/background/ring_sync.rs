@@ -73,19 +73,13 @@ impl Worker for RingSync {
         let (is_synced, unnotified) = tokio::join!(self.visit_all(), notify_removed);
         self.is_synced = is_synced;
         self.left.extend(unnotified.into_iter().flatten());
-        let every = if self.coordinator.is_ready() {
-            POLL_EVERY
-        } else {
-            POLL_AT_START_EVERY
-        };
+        let every = if self.coordinator.is_ready() { POLL_EVERY } else { POLL_AT_START_EVERY };
         WorkerState::Idle(every.saturating_sub(began.elapsed()))
     }
 
     async fn idle(&mut self, pause: Duration) {
         let is_done = self.left.is_empty() && !self.is_synced.contains(&false);
-        self.poll_backoff
-            .wait(pause, if is_done { MAX_POLL_PAUSE } else { pause })
-            .await;
+        self.poll_backoff.wait(pause, if is_done { MAX_POLL_PAUSE } else { pause }).await;
     }
 }
 
@@ -149,22 +143,14 @@ impl RingSync {
         let reports: Vec<_> = reports.filter(|report| self.has_document(&report.reply)).collect();
         let of_nodes = reports.iter().flat_map(|report| &report.reply.status.peers);
         let peers = self.coordinator.ring.document().peers.iter().chain(of_nodes);
-        let newest = peers
-            .filter(|peer| *peer.name == *name)
-            .max_by_key(|peer| peer.generation);
+        let newest = peers.filter(|peer| *peer.name == *name).max_by_key(|peer| peer.generation);
         newest.map(|peer| peer.incarnation)
     }
 
     /// Notifies a removed node, so that it drops its records. Returns the node if that has to be retried.
     async fn notify_removed(&self, node: Backend) -> Option<Backend> {
         let adoption = self.coordinator.ring.adoption_for(&node.name);
-        match self
-            .coordinator
-            .transport
-            .probe(&node, adoption)
-            .await
-            .map(|reply| reply.rejected)
-        {
+        match self.coordinator.transport.probe(&node, adoption).await.map(|reply| reply.rejected) {
             // An unknown node at its address is the same node with a new disk.
             Ok(None | Some(AdoptionError::Stranger)) => None,
             Ok(Some(error)) => {

@@ -39,17 +39,12 @@ pub(super) async fn query_all(coordinator: &Coordinator) -> Vec<ObservedNode> {
         }
         (statuses[node], is_pending[node]) = (status, false);
     }
-    coordinator
-        .transport
-        .set_all_clear(is_clear && !is_pending.contains(&true));
+    coordinator.transport.set_all_clear(is_clear && !is_pending.contains(&true));
     let named = ring
         .backends()
         .iter()
         .zip(statuses)
-        .map(|(backend, status)| ObservedNode {
-            name: Arc::clone(&backend.name),
-            status,
-        });
+        .map(|(backend, status)| ObservedNode { name: Arc::clone(&backend.name), status });
     named.collect()
 }
 
@@ -80,10 +75,7 @@ pub(super) fn may_plan(coordinator: &Coordinator, seen: &[ObservedNode]) -> bool
         let report = coordinator.transport.ring_report(node);
         seen[node].status.is_none() && report.is_some_and(|report| report.reply.document.is_some())
     };
-    let is_set_up = seen
-        .iter()
-        .filter_map(|seen| seen.status.as_ref())
-        .any(|status| status.epoch.is_some());
+    let is_set_up = seen.iter().filter_map(|seen| seen.status.as_ref()).any(|status| status.epoch.is_some());
     // A refill's floor is drawn from the clock.
     coordinator.clocks.is_confirmed()
         && !coordinator.is_outdated()

@@ -20,10 +20,7 @@ pub(crate) struct Throttle {
 
 impl Throttle {
     pub(crate) fn new(per_second: u32) -> Self {
-        Self {
-            every: Duration::from_secs(1) / per_second.max(1),
-            next: Mutex::new(Instant::now()),
-        }
+        Self { every: Duration::from_secs(1) / per_second.max(1), next: Mutex::new(Instant::now()) }
     }
 
     /// Waits for a token, and reports the caller as healthy meanwhile. A cancelled wait still uses up its token.
@@ -94,10 +91,7 @@ mod tests {
     fn the_rate_is_limited() {
         let throttle = Throttle::new(100);
         let start = Instant::now() + Duration::from_secs(10);
-        let last = (0..205)
-            .map(|_| throttle.reserve(start, throttle.every))
-            .last()
-            .unwrap();
+        let last = (0..205).map(|_| throttle.reserve(start, throttle.every)).last().unwrap();
         let took = last - start;
         assert!(
             took >= Duration::from_millis(1_900) && took <= Duration::from_millis(2_100),

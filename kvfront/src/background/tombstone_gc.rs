@@ -168,11 +168,7 @@ impl TombstoneGc {
             }
             let list = List::Ended {
                 after_commit: backlog.after_commit(),
-                expired_at_ms: if lists_values {
-                    coordinator.clocks.now_unix_ms()
-                } else {
-                    0
-                },
+                expired_at_ms: if lists_values { coordinator.clocks.now_unix_ms() } else { 0 },
             };
             let page = coordinator.transport.page(node, list, PAGE_RECORDS).await?;
             check_voting(page.standing)?;

@@ -147,11 +147,7 @@ mod tests {
     async fn a_worker_runs_and_idles_according_to_its_state() {
         let tasks = Tasks::new(Shutdown::new());
         let started = Instant::now();
-        let states = vec![
-            WorkerState::Done,
-            WorkerState::Busy,
-            WorkerState::Idle(Duration::from_secs(2)),
-        ];
+        let states = vec![WorkerState::Done, WorkerState::Busy, WorkerState::Idle(Duration::from_secs(2))];
         let mut worked = start_scripted(&tasks, states);
         for after_sec in [1, 3, 3] {
             let at = worked.recv().await.unwrap();

@@ -40,10 +40,7 @@ pub(super) struct JumpDetector {
 
 impl JumpDetector {
     pub(super) fn new(max_skew_ms: u64) -> Self {
-        Self {
-            tolerance_ms: max_skew_ms.max(MIN_JUMP_MS),
-            confirmed: None,
-        }
+        Self { tolerance_ms: max_skew_ms.max(MIN_JUMP_MS), confirmed: None }
     }
 
     /// Small steps add up, because each reading is compared with the confirmed one.
@@ -68,10 +65,7 @@ mod tests {
     use super::*;
 
     fn at(monotonic_ms: u64, offset_ms: u64) -> Reading {
-        Reading {
-            wall_ms: monotonic_ms + offset_ms,
-            monotonic_ms,
-        }
+        Reading { wall_ms: monotonic_ms + offset_ms, monotonic_ms }
     }
 
     #[test]
@@ -79,12 +73,9 @@ mod tests {
         let mut jumps = JumpDetector::new(500);
         jumps.confirm(at(0, 9_000), at(5, 9_000));
         let jumped = WallClockStatus::Jumped { projected_ms: 69_000 };
-        for (offset_ms, status) in [
-            (9_400, WallClockStatus::Confirmed),
-            (9_800, jumped),
-            (8_600, WallClockStatus::Confirmed),
-            (8_200, jumped),
-        ] {
+        for (offset_ms, status) in
+            [(9_400, WallClockStatus::Confirmed), (9_800, jumped), (8_600, WallClockStatus::Confirmed), (8_200, jumped)]
+        {
             assert_eq!(jumps.check(at(60_000, offset_ms)), status, "{offset_ms}");
         }
     }

@@ -55,9 +55,7 @@ pub(crate) struct EtcdTarget {
 impl EtcdArgs {
     /// `None` if `backends` names kvstores.
     pub(crate) fn target(&self, backends: &str) -> Result<Option<EtcdTarget>, SettingError> {
-        let Some(scheme) = ["etcd://", "etcds://"]
-            .into_iter()
-            .find(|scheme| backends.trim().starts_with(scheme))
+        let Some(scheme) = ["etcd://", "etcds://"].into_iter().find(|scheme| backends.trim().starts_with(scheme))
         else {
             return Ok(None);
         };
@@ -69,33 +67,20 @@ SettingError::new("BACKENDS", format!("{backends:?}"), takes)
             (Some(user), Some(password)) => Some((user.clone(), password.0.to_string())),
             (None, None) => None,
             _ => {
-                return Err(SettingError::new(
-                    "BACKENDS_USER and BACKENDS_PASS",
-                    "only one",
-                    "both or neither",
-                ));
+                return Err(SettingError::new("BACKENDS_USER and BACKENDS_PASS", "only one", "both or neither"));
             }
         };
         Ok(Some(EtcdTarget {
             members,
             namespace,
-            security: Security {
-                tls: self.tls(scheme == "etcds://")?,
-                login,
-            },
+            security: Security { tls: self.tls(scheme == "etcds://")?, login },
             group_writes: self.backends_group_writes,
         }))
     }
 
     fn tls(&self, is_on: bool) -> Result<Option<Tls>, SettingError> {
         let file = |setting, path: &Option<PathBuf>| path.as_deref().map(|path| PemFile::new(setting, path));
-        let wrong = |got, takes| {
-            Err(SettingError::new(
-                "BACKENDS_CA, BACKENDS_CERT and BACKENDS_KEY",
-                got,
-                takes,
-            ))
-        };
+        let wrong = |got, takes| Err(SettingError::new("BACKENDS_CA, BACKENDS_CERT and BACKENDS_KEY", got, takes));
         match (
             file("BACKENDS_CA", &self.backends_ca),
             file("BACKENDS_CERT", &self.backends_cert),
@@ -104,12 +89,7 @@ SettingError::new("BACKENDS", format!("{backends:?}"), takes)
             (None, None, None) => Ok(is_on.then(Tls::default)),
             _ if !is_on => wrong("files, but BACKENDS asks for no TLS", "etcds:// in BACKENDS"),
             (Some(ca), None, None) => Ok(Some(Tls::trusting(ca, None)?)),
-            (Some(ca), Some(cert), Some(key)) => Ok(Some(Tls::mutual(Files {
-                cert,
-                key,
-                ca,
-                crl: None,
-            })?)),
+            (Some(ca), Some(cert), Some(key)) => Ok(Some(Tls::mutual(Files { cert, key, ca, crl: None })?)),
             _ => wrong("not all of them", "all three, or BACKENDS_CA alone"),
         }
     }
@@ -126,16 +106,10 @@ fn parse(text: &str) -> Option<(Vec<String>, String)> {
             .parse::<Authority>()
             .ok()
             .filter(|address| !member.contains(['@', '=']) && !address.host().is_empty())?;
-        let port = if address.as_str() == address.host() {
-            DEFAULT_PORT
-        } else {
-            address.port_u16()?
-        };
+        let port = if address.as_str() == address.host() { DEFAULT_PORT } else { address.port_u16()? };
         members.push(Some(format!("{}:{port}", address.host())).filter(|member| !members.contains(member))?);
     }
-    let is_name = namespace
-        .bytes()
-        .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+    let is_name = namespace.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
     (is_name && members.len() <= MEMBERS_MAX).then(|| (members, namespace.to_owned()))
 }
 
@@ -148,18 +122,9 @@ mod tests {
         let read = |text| parse(text).map(|(members, namespace)| format!("{} {namespace}", members.join(" ")));
         assert_eq!(read("a:1, b,[::1]:3/").unwrap(), "a:1 b:2379 [::1]:3 dronedispatch");
         assert_eq!(read("a/staging").unwrap(), "a:2379 staging");
-        for bad in [
-            "",
-            "a,,b",
-            "a,a:2379",
-            "a:99999",
-            "a:x",
-            ":1",
-            "me:secret@a",
-            "a,http://b:9000",
-            "a/x/y",
-            "a/x,b/x",
-        ] {
+        for bad in
+            ["", "a,,b", "a,a:2379", "a:99999", "a:x", ":1", "me:secret@a", "a,http://b:9000", "a/x/y", "a/x,b/x"]
+        {
             assert_eq!(read(bad), None, "{bad}");
         }
     }

@@ -15,18 +15,13 @@ pub(crate) struct Slots {
 impl Slots {
     pub(crate) fn new(max: usize) -> Self {
         let max = max.min(Semaphore::MAX_PERMITS);
-        Self {
-            free: Arc::new(Semaphore::new(max)),
-            max,
-        }
+        Self { free: Arc::new(Semaphore::new(max)), max }
     }
 
     /// Reserves slots for this many operations, until the permit is dropped.
     pub(crate) fn take(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
         let wanted = u32::try_from(self.needed(operations)).unwrap_or(u32::MAX);
-        Arc::clone(&self.free)
-            .try_acquire_many_owned(wanted)
-            .map_err(|_| NotStarted::Busy(self.max))
+        Arc::clone(&self.free).try_acquire_many_owned(wanted).map_err(|_| NotStarted::Busy(self.max))
     }
 
     /// Checks that this many slots are free, without reserving them.

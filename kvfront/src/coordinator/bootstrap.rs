@@ -36,10 +36,7 @@ fn describe(failures: &[(Backend, RingCallError)]) -> String {
 /// The settings describe no ring, and the nodes have none.
 pub(crate) async fn find(config: &Config, own: &OwnCluster) -> anyhow::Result<Arc<NewestRing>> {
     let backends = config.nodes()?;
-    let extras = EmbeddedSettings {
-        later_nodes: config.later_nodes()?,
-        are_fixed: config.has_own_nodes,
-    };
+    let extras = EmbeddedSettings { later_nodes: config.later_nodes()?, are_fixed: config.has_own_nodes };
     let (rf, nodes) = match Ring::new(backends.clone(), config.rf) {
         Err(RingError::BadRf { rf, nodes }) => (rf, nodes),
         ring => return Ok(NewestRing::first_with(ring?, &extras)),
@@ -68,11 +65,7 @@ async fn stored(backends: &[Backend], own: &OwnCluster) -> Result<Document, NoSt
                 Err(RingCallError::Unsupported) => SeedResponse::Absent,
                 Err(error) => {
                     failures.push((backend.clone(), error));
-                    if is_late {
-                        SeedResponse::Absent
-                    } else {
-                        SeedResponse::Silent
-                    }
+                    if is_late { SeedResponse::Absent } else { SeedResponse::Silent }
                 }
             });
         }

@@ -124,9 +124,7 @@ impl CoordinatorHandle {
         }
         if before.number + 1 != document.number || !before.is_followed_by(document) {
             let (before, proposed) = (before.number, document.number);
-            return Err(OpError::Internal(format!(
-                "ring document {proposed} cannot follow document {before}"
-            )));
+            return Err(OpError::Internal(format!("ring document {proposed} cannot follow document {before}")));
         }
         let proposal = KeyCommand {
             key: before.successor_key(),
@@ -154,10 +152,7 @@ impl CoordinatorHandle {
 pub(crate) async fn follow_successor(coordinator: &Coordinator) {
     let key = coordinator.ring.document().successor_key();
     match coordinator.run_pinned(KeyCommand::get(key)).await {
-        Outcome::Answered {
-            answer: Answer::Value { value, .. },
-            ..
-        } => match Document::from_json(&value) {
+        Outcome::Answered { answer: Answer::Value { value, .. }, .. } => match Document::from_json(&value) {
             Ok(document) => coordinator.transport.newest().offer(&document),
             Err(error) => tracing::error!(%error, "the next ring document cannot be read"),
         },

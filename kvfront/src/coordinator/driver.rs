@@ -81,10 +81,7 @@ pub(crate) struct Running {
 impl Running {
     /// Limits it, and the time that its messages are queued, to what is left of its command's deadline.
     pub(crate) fn ending_by(mut self: Box<Self>, deadline: Deadline) -> Box<Self> {
-        set_time_left(
-            &mut self.operation,
-            millis(deadline.at().saturating_duration_since(self.started)),
-        );
+        set_time_left(&mut self.operation, millis(deadline.at().saturating_duration_since(self.started)));
         self.sender = Sender::Operation(deadline.at());
         self
     }
@@ -128,11 +125,7 @@ pub(crate) fn members_of(preference: &Preference, transport: &Transport) -> (Mem
     let (comparison, mut suspected) = transport.compare(preference.voters());
     let future_homes = &preference.nodes[suspected.len()..];
     suspected.extend(future_homes.iter().map(|&node| !transport.view(node).may_count()));
-    let members = Members {
-        lists: preference.lists.clone(),
-        names: preference.names.clone(),
-        suspected,
-    };
+    let members = Members { lists: preference.lists.clone(), names: preference.names.clone(), suspected };
     (members, comparison)
 }
 
@@ -266,12 +259,7 @@ impl<'a> Driver<'a> {
         let Some(Some(running)) = self.running.get_mut(number as usize) else {
             return;
         };
-        if let Event::Failed { reason, .. }
-        | Event::Reply {
-            reply: Reply::Failed { reason },
-            ..
-        } = &event
-        {
+        if let Event::Failed { reason, .. } | Event::Reply { reply: Reply::Failed { reason }, .. } = &event {
             running.last_failure = Some(reason.clone());
         }
         if let Event::Reply { rank, reply, .. } = &event {
@@ -288,22 +276,15 @@ impl<'a> Driver<'a> {
         let mut done = None;
         for action in actions {
             match action {
-                Action::Send {
-                    round,
-                    rank,
-                    request: Request::Accept { .. },
-                } if now + ACCEPT_MARGIN >= running.deadline(self.deadline_ms) => {
+                Action::Send { round, rank, request: Request::Accept { .. } }
+                    if now + ACCEPT_MARGIN >= running.deadline(self.deadline_ms) =>
+                {
                     let reason = running
                         .last_failure
                         .as_deref()
                         .unwrap_or("the deadline passed before the message was sent")
                         .to_owned();
-                    let failed = Event::Failed {
-                        round,
-                        rank,
-                        delivered: false,
-                        reason,
-                    };
+                    let failed = Event::Failed { round, rank, delivered: false, reason };
                     self.unsent.push_back(failed);
                 }
                 Action::Send { round, rank, .. }
@@ -317,20 +298,12 @@ impl<'a> Driver<'a> {
                         reason: "the node has not confirmed that it supports ring documents".to_owned(),
                     });
                 }
-                Action::Send {
-                    round,
-                    rank,
-                    request: Request::Accept { ballot, .. },
-                } if running.moved.is_none()
-                    && self.transport.is_below_refill(running.preference.nodes[rank], ballot) =>
+                Action::Send { round, rank, request: Request::Accept { ballot, .. } }
+                    if running.moved.is_none()
+                        && self.transport.is_below_refill(running.preference.nodes[rank], ballot) =>
                 {
                     let reason = "the node is being refilled".to_owned();
-                    self.unsent.push_back(Event::Failed {
-                        round,
-                        rank,
-                        delivered: false,
-                        reason,
-                    });
+                    self.unsent.push_back(Event::Failed { round, rank, delivered: false, reason });
                 }
                 Action::Send { round, rank, request } => {
                     if running.repairs.count(rank, &request) {
@@ -368,11 +341,7 @@ impl<'a> Driver<'a> {
             append_failure(&mut outcome, failure);
         }
         if let Outcome::Unknown { reason } | Outcome::Unavailable { reason, .. } = &mut outcome
-            && let Some(cause) = running
-                .moved
-                .as_deref()
-                .unwrap_or(self.transport)
-                .why_no_room(&running.preference)
+            && let Some(cause) = running.moved.as_deref().unwrap_or(self.transport).why_no_room(&running.preference)
         {
             *reason = format!("{cause}; {reason}");
         }

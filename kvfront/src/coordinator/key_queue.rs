@@ -94,13 +94,7 @@ impl KeyQueues {
     }
 
     fn turn(self: &Arc<Self>, key: &Key, start: TurnStart) -> Turn {
-        Turn {
-            key_queues: Arc::clone(self),
-            key: key.clone(),
-            start,
-            passed: false,
-            left: false,
-        }
+        Turn { key_queues: Arc::clone(self), key: key.clone(), start, passed: false, left: false }
     }
 
     fn wake_next(self: &Arc<Self>, key: &Key, ended: Option<&Operation>) {
@@ -151,10 +145,7 @@ impl Turn {
     /// Passes the turn on after `operation`, and rejects the queued writes whose conditions fail on its result.
     pub(crate) fn end(mut self, operation: &Operation) -> Option<Rejections> {
         let is_gone = oneshot::Sender::is_closed;
-        let rejected = self
-            .key_queues
-            .lock()
-            .take_rejected(&self.key, self.start, operation, is_gone);
+        let rejected = self.key_queues.lock().take_rejected(&self.key, self.start, operation, is_gone);
         let rejections = (!rejected.is_empty()).then(|| {
             let (responding, rejections) = mpsc::channel(1);
             for (waiting, answer) in rejected {

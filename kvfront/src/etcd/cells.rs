@@ -112,9 +112,7 @@ impl<'a> Operation<'a> {
         let ended = timeout_at(deadline, self.swap_until_done(cells)).await;
         let may_take_effect =
             !self.command.command.is_read() && (self.unresolved_swaps > 0 || self.retry.may_be_repetition());
-        ended
-            .unwrap_or(Err(CellError::Lost(self.last_error)))
-            .map_err(|cause| Failure { cause, may_take_effect })
+        ended.unwrap_or(Err(CellError::Lost(self.last_error))).map_err(|cause| Failure { cause, may_take_effect })
     }
 
     async fn swap_until_done(&mut self, cells: &impl Cells) -> Result<Answer, CellError> {
@@ -124,9 +122,7 @@ impl<'a> Operation<'a> {
             self.checked = checked_at_first(self.retry);
         }
         loop {
-            let Applied { next, answer } = self
-                .apply(&cell)
-                .map_err(|error| CellError::Rejected(error.to_string()))?;
+            let Applied { next, answer } = self.apply(&cell).map_err(|error| CellError::Rejected(error.to_string()))?;
             let Some(next) = next.filter(|_| self.consistency() == Consistency::Quorum) else {
                 return Ok(answer);
             };
@@ -170,11 +166,7 @@ impl<'a> Operation<'a> {
 
     /// Only a get may run without a quorum.
     fn consistency(&self) -> Consistency {
-        if self.command.command == Command::Get {
-            self.command.consistency
-        } else {
-            Consistency::Quorum
-        }
+        if self.command.command == Command::Get { self.command.consistency } else { Consistency::Quorum }
     }
 
     fn applied_at(&self, cell: &Cell) -> Option<Ballot> {
@@ -188,10 +180,7 @@ impl<'a> Operation<'a> {
         if !command.is_read() {
             observed?;
         }
-        let ballot = Ballot {
-            time: self.clocks.tick(),
-            incarnation: self.clocks.incarnation(),
-        };
+        let ballot = Ballot { time: self.clocks.tick(), incarnation: self.clocks.incarnation() };
         if let Some((state, made)) = state.zip(self.applied_at(cell)) {
             let repeated = command::repeated(command, state, made, ballot);
             if repeated.answer == Answer::ResultForgotten {
@@ -223,19 +212,13 @@ impl<'a> Operation<'a> {
 
 fn checked_at_first(retry: Retry) -> Option<Ballot> {
     match retry {
-        Retry::Repeated { not_before, .. } => Some(Ballot {
-            time: not_before,
-            incarnation: 0,
-        }),
+        Retry::Repeated { not_before, .. } => Some(Ballot { time: not_before, incarnation: 0 }),
         _ => None,
     }
 }
 
 fn ballot_at(unix_ms: u64) -> Ballot {
-    Ballot {
-        time: HlcTime::from_unix_ms(unix_ms),
-        incarnation: 0,
-    }
+    Ballot { time: HlcTime::from_unix_ms(unix_ms), incarnation: 0 }
 }
 
 #[cfg(test)]
@@ -255,10 +238,7 @@ mod tests {
     type LateSwap = (i64, State);
 
     fn cell_of(history: &[State]) -> Cell {
-        Cell {
-            state: history.last().cloned(),
-            revision: history.len().try_into().unwrap(),
-        }
+        Cell { state: history.last().cloned(), revision: history.len().try_into().unwrap() }
     }
 
     impl Cells for Faulty {
@@ -267,8 +247,7 @@ mod tests {
             let (rng, history, late) = &mut *self.0.lock().unwrap();
             let cell = cell_of(history);
             history.extend(
-                late.pop_if(|(revision, _)| *revision == cell.revision && rng.random_bool(0.5))
-                    .map(|(_, state)| state),
+                late.pop_if(|(revision, _)| *revision == cell.revision && rng.random_bool(0.5)).map(|(_, state)| state),
             );
             Ok(cell)
         }
@@ -299,29 +278,17 @@ mod tests {
                 let clocks = Clocks::new(500, Limits::default(), Arc::new(move || 1_000_000 + 100 * client));
                 let mut outcomes = Vec::new();
                 for id in (1..30).map(|n| n * 10 + client) {
-                    let command = Command::Put {
-                        value: id.to_string().into(),
-                        ttl_ms: None,
-                        fence: None,
-                    };
-                    let put = KeyCommand {
-                        command,
-                        ..KeyCommand::get(Key::data("k"))
-                    };
+                    let command = Command::Put { value: id.to_string().into(), ttl_ms: None, fence: None };
+                    let put = KeyCommand { command, ..KeyCommand::get(Key::data("k")) };
                     let operation = Operation::new(&put, Retry::Never(RequestId(id)), &clocks);
-                    outcomes.push((
-                        id.to_string(),
-                        operation.run(&cells, Instant::now() + Duration::from_secs(2)).await,
-                    ));
+                    outcomes
+                        .push((id.to_string(), operation.run(&cells, Instant::now() + Duration::from_secs(2)).await));
                 }
                 outcomes
             };
             let outcomes = join_all((0..5).map(client)).await;
             let history = &cells.0.lock().unwrap().1;
-            assert!(
-                history.len() > 50 && history.is_sorted_by(|a, b| a.version < b.version),
-                "seed {seed}"
-            );
+            assert!(history.len() > 50 && history.is_sorted_by(|a, b| a.version < b.version), "seed {seed}");
             for (value, outcome) in outcomes.into_iter().flatten() {
                 let made: Vec<_> = history
                     .iter()
@@ -330,10 +297,9 @@ mod tests {
                     .collect();
                 match outcome {
                     Ok(answer) => assert_eq!(made, [answer], "seed {seed}"),
-                    Err(failure) => assert!(
-                        made.len() <= usize::from(failure.may_take_effect),
-                        "seed {seed}: {failure:?}"
-                    ),
+                    Err(failure) => {
+                        assert!(made.len() <= usize::from(failure.may_take_effect), "seed {seed}: {failure:?}")
+                    }
                 }
             }
         }

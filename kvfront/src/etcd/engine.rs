@@ -98,16 +98,8 @@ impl EtcdEngine {
         let ended = self.run_queued(&command, retry, deadline).await;
         let permanent = ended.as_ref().err().and_then(permanent_error);
         let outcome = match ended {
-            Ok(answer) => Outcome::Answered {
-                answer,
-                copies: self.majority(),
-            },
-            Err(Failure {
-                cause,
-                may_take_effect: true,
-            }) => Outcome::Unknown {
-                reason: cause.to_string(),
-            },
+            Ok(answer) => Outcome::Answered { answer, copies: self.majority() },
+            Err(Failure { cause, may_take_effect: true }) => Outcome::Unknown { reason: cause.to_string() },
             Err(Failure { cause, .. }) => Outcome::Unavailable {
                 answered: 0,
                 needed: self.majority(),
@@ -116,8 +108,7 @@ impl EtcdEngine {
                 reason: cause.to_string(),
             },
         };
-        self.metrics
-            .op_done(OpKind::from(&command.command), &outcome, started.elapsed());
+        self.metrics.op_done(OpKind::from(&command.command), &outcome, started.elapsed());
         permanent.map_or(Ok(outcome), Err)
     }
 
@@ -135,12 +126,7 @@ impl EtcdEngine {
         let _turn = if is_change {
             let turn = self
                 .key_queues
-                .wait(
-                    &command.key,
-                    false,
-                    || Change::alone(command.command.clone(), retry),
-                    longest_wait(),
-                )
+                .wait(&command.key, false, || Change::alone(command.command.clone(), retry), longest_wait())
                 .await;
             Some(turn.ok_or_else(|| {
                 not_started(format!(
@@ -151,9 +137,7 @@ impl EtcdEngine {
         } else {
             None
         };
-        Operation::new(command, retry, &self.clocks)
-            .run(&self.store, deadline.at())
-            .await
+        Operation::new(command, retry, &self.clocks).run(&self.store, deadline.at()).await
     }
 
     /// Retries a read until the operation timeout.

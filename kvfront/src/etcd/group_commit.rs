@@ -72,11 +72,7 @@ impl Groups {
         let (caller, response) = oneshot::channel();
         let ordinal = Ordinal::of(cell);
         // A failure drops `caller`, which the next line reports.
-        drop(self.0.send(Call {
-            ordinal,
-            request,
-            caller,
-        }));
+        drop(self.0.send(Call { ordinal, request, caller }));
         let stopped = |_| Err(Error::Lost("kvfront is stopping".to_owned()));
         response.await.unwrap_or_else(stopped)
     }
@@ -150,15 +146,9 @@ async fn send_together(cluster: &Cluster, kind: &Kind, group: &[Call]) -> Result
     if let Kind::Swaps { marker } = kind {
         success.push(RequestOp::put(marker.clone(), Bytes::new()));
     }
-    let request = TxnRequest {
-        success,
-        ..TxnRequest::default()
-    };
+    let request = TxnRequest { success, ..TxnRequest::default() };
     let all = cluster.call(&request).await?;
-    let response = |body| Response {
-        header: all.header.clone(),
-        body,
-    };
+    let response = |body| Response { header: all.header.clone(), body };
     let bodies = all.responses.into_iter().map_while(|one| one.response);
     let responses: Vec<Response> = bodies.take(group.len()).map(response).collect();
     if responses.len() < group.len() {
@@ -212,10 +202,7 @@ mod tests {
 
     #[test]
     fn a_group_is_limited_in_calls_and_bytes() {
-        let lengths: Vec<_> = groups((0..130).map(|ordinal| (ordinal, 1, true)))
-            .iter()
-            .map(Vec::len)
-            .collect();
+        let lengths: Vec<_> = groups((0..130).map(|ordinal| (ordinal, 1, true))).iter().map(Vec::len).collect();
         assert_eq!(lengths, [CALLS_MAX, 130 - CALLS_MAX]);
         let calls = [(1, 1, true), (2, 2 * BYTES_MAX, true), (3, 1, true), (4, 1, true)];
         assert_eq!(groups(calls), [vec![1], vec![2], vec![3, 4]]);

@@ -92,13 +92,7 @@ impl EtcdEngine {
         let raised = alarms(&members);
         for alarm in ALARMS {
             let is_raised = raised.contains(alarm);
-            if gauges
-                .alarm
-                .get_or_create(&[("alarm", alarm.to_owned())])
-                .set(is_raised.into())
-                == 0
-                && is_raised
-            {
+            if gauges.alarm.get_or_create(&[("alarm", alarm.to_owned())]).set(is_raised.into()) == 0 && is_raised {
                 tracing::error!(alarm, "etcd has raised an alarm and rejects writes");
             }
         }
@@ -111,14 +105,10 @@ impl EtcdEngine {
         }
         let members = self.store.cluster.health();
         let bound_ms = self.clocks.max_skew_ms() + CLOCK_PRECISION_MS;
-        let mut wrong = members
-            .iter()
-            .filter_map(|member| self.clock_ahead_ms(member))
-            .filter(|ms| ms.unsigned_abs() > bound_ms);
+        let mut wrong =
+            members.iter().filter_map(|member| self.clock_ahead_ms(member)).filter(|ms| ms.unsigned_abs() > bound_ms);
         match wrong.nth(members.iter().filter(|member| member.clock.is_some()).count() / 2) {
-            Some(ms) => Err(ClockError::DiffersFromEtcd {
-                off_ms: ms.unsigned_abs(),
-            }),
+            Some(ms) => Err(ClockError::DiffersFromEtcd { off_ms: ms.unsigned_abs() }),
             None => Ok(()),
         }
     }
@@ -140,22 +130,13 @@ impl EtcdEngine {
     /// The error of a call that has changed nothing.
     pub(super) fn unavailable(&self, reason: String) -> OpError {
         let members = self.store.cluster.health();
-        let silent: Vec<_> = members
-            .iter()
-            .filter(|member| member.error.is_some())
-            .map(|member| member.url.clone())
-            .collect();
+        let silent: Vec<_> =
+            members.iter().filter(|member| member.error.is_some()).map(|member| member.url.clone()).collect();
         let (answered, needed) = (self.members - silent.len(), self.majority());
         if answered >= needed {
             OpError::Refused(reason)
         } else {
-            OpError::Unavailable {
-                answered,
-                needed,
-                of: self.members,
-                silent,
-                reason,
-            }
+            OpError::Unavailable { answered, needed, of: self.members, silent, reason }
         }
     }
 
@@ -211,9 +192,5 @@ fn name_of(member: &Health) -> &str {
 
 /// The alarms of the members that are up. One that is down may not know that an alarm was disarmed.
 fn alarms(members: &[Health]) -> BTreeSet<&str> {
-    members
-        .iter()
-        .filter(|member| member.is_up())
-        .flat_map(Health::alarms)
-        .cold_collect()
+    members.iter().filter(|member| member.is_up()).flat_map(Health::alarms).cold_collect()
 }

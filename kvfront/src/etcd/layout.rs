@@ -65,15 +65,7 @@ impl Layout {
     }
 
     /// The cells of a scan, in ascending order.
-    pub(super) fn cells(
-        &self,
-        ScanRange {
-            space,
-            prefix,
-            after,
-            reverse,
-        }: &ScanRange,
-    ) -> RangeRequest {
+    pub(super) fn cells(&self, ScanRange { space, prefix, after, reverse }: &ScanRange) -> RangeRequest {
         let first = self.cell(&space.key(prefix));
         let mut range = between(first.clone(), followed_by(&first, &[LAST]));
         match after.as_ref().map(|after| self.cell(&space.key(after))) {
@@ -89,10 +81,7 @@ impl Layout {
     }
 
     pub(super) fn read_cell(&self, found: &KeyValue) -> Result<(Key, State), CellError> {
-        let state = found
-            .value
-            .strip_prefix(&[FORMAT])
-            .and_then(|bytes| postcard::from_bytes(bytes).ok());
+        let state = found.value.strip_prefix(&[FORMAT]).and_then(|bytes| postcard::from_bytes(bytes).ok());
         self.key_of_cell(&found.key).zip(state).ok_or_else(|| {
             CellError::Damaged(format!(
                 "etcd's key {:?} was written by another program, or by a newer kvfront",
@@ -118,8 +107,7 @@ impl Layout {
     /// Whether an entry of either schedule belongs to this state of its key.
     pub(super) fn is_due_entry(&self, entry: &[u8], key: &Key, state: &State) -> bool {
         let name = self.due.len()..;
-        self.due(key, state)
-            .is_some_and(|due| due.get(name.clone()) == entry.get(name))
+        self.due(key, state).is_some_and(|due| due.get(name.clone()) == entry.get(name))
     }
 
     /// The entries of these Unix milliseconds.
@@ -138,31 +126,18 @@ impl Layout {
 
     /// A key's entry in the reverse order. The last byte puts it behind the longer keys that begin with it.
     pub(super) fn reversed(&self, key: &Key) -> Bytes {
-        self.reverse
-            .bytes()
-            .chain(mirrored(key.as_text().as_bytes()))
-            .chain([LAST])
-            .collect()
+        self.reverse.bytes().chain(mirrored(key.as_text().as_bytes())).chain([LAST]).collect()
     }
 
     /// The range of reverse-order entries for a reverse scan. Locks have none.
     pub(super) fn all_reversed(&self, range: &ScanRange) -> RangeRequest {
         let last = self.reversed(&Key::data(&range.prefix));
-        let after = range
-            .after
-            .as_ref()
-            .map(|after| followed_by(&self.reversed(&Key::data(after)), &[0]));
-        between(
-            last.slice(..last.len() - 1).max(after.unwrap_or_default()),
-            followed_by(&last, &[0]),
-        )
+        let after = range.after.as_ref().map(|after| followed_by(&self.reversed(&Key::data(after)), &[0]));
+        between(last.slice(..last.len() - 1).max(after.unwrap_or_default()), followed_by(&last, &[0]))
     }
 
     pub(super) fn key_of_reversed(&self, entry: &[u8]) -> Option<Key> {
-        key_after(
-            &mirrored(entry.strip_suffix(&[LAST])?).collect::<Vec<_>>(),
-            self.reverse.len(),
-        )
+        key_after(&mirrored(entry.strip_suffix(&[LAST])?).collect::<Vec<_>>(), self.reverse.len())
     }
 }
 
@@ -178,11 +153,7 @@ pub(super) fn successor(key: &[u8]) -> Bytes {
 }
 
 fn between(key: Bytes, range_end: Bytes) -> RangeRequest {
-    RangeRequest {
-        key,
-        range_end,
-        ..RangeRequest::default()
-    }
+    RangeRequest { key, range_end, ..RangeRequest::default() }
 }
 
 fn followed_by(key: &[u8], end: &[u8]) -> Bytes {
@@ -224,15 +195,7 @@ mod tests {
     #[test]
     fn a_tombstone_is_due_under_its_entry_and_under_that_of_an_older_kvfront() {
         let (layout, key) = (Layout::new("n"), Key::data("k"));
-        let state = blind_state(
-            &Command::Delete {
-                version: None,
-                fence: None,
-            },
-            Ballot::ZERO,
-            RequestId(1),
-        )
-        .unwrap();
+        let state = blind_state(&Command::Delete { version: None, fence: None }, Ballot::ZERO, RequestId(1)).unwrap();
         assert_eq!(layout.due(&key, &state).unwrap(), "/n/old/00000000000000060000/dk");
         for (entry, is_due) in [
             ("/n/old/00000000000000060000/dk", true),
@@ -247,11 +210,7 @@ mod tests {
     /// Users have stored these bytes. A change of `State` needs a new format.
     #[test]
     fn format_1_stays_as_it_is() {
-        let put = Command::Put {
-            value: "7".into(),
-            ttl_ms: Some(9),
-            fence: None,
-        };
+        let put = Command::Put { value: "7".into(), ttl_ms: Some(9), fence: None };
         let state = State {
             fence: 5,
             lineage: Default::default(),

@@ -39,9 +39,7 @@ impl EtcdEngine {
     ) -> Arc<Self> {
         let engine = Arc::new(Self::new(target, config, watchers, clocks, registry));
         let gauges = health::Gauges::new(registry);
-        tasks.spawn("quorum", health::MAX_SILENCE, |beat, stop| {
-            Arc::clone(&engine).keep_checking(gauges, beat, stop)
-        });
+        tasks.spawn("quorum", health::MAX_SILENCE, |beat, stop| Arc::clone(&engine).keep_checking(gauges, beat, stop));
         tasks.spawn("collect", Duration::MAX, |beat, stop| {
             Arc::clone(&engine).keep_collecting(config.collect_every(), beat, stop)
         });

@@ -33,21 +33,14 @@ impl EtcdEngine {
     pub(crate) async fn scan(&self, range: ScanRange, limit: usize) -> Result<Vec<u8>, OpError> {
         let mut cursor = Cursor {
             range,
-            limit: self
-                .memory
-                .largest_values()
-                .clamp(SMALL_PAGE, FIRST_PAGE)
-                .min(limit + PAGE_MARGIN),
+            limit: self.memory.largest_values().clamp(SMALL_PAGE, FIRST_PAGE).min(limit + PAGE_MARGIN),
             has_ended: false,
         };
         let mut items = Items::new(limit);
         for _ in 0..ROUNDS_MAX {
             let cells = stream::iter(self.next_page(&mut cursor).await?);
-            let found: Vec<_> = cells
-                .map(|(key, state)| self.value_of(key, state))
-                .buffered(PARALLEL_READS)
-                .try_collect()
-                .await?;
+            let found: Vec<_> =
+                cells.map(|(key, state)| self.value_of(key, state)).buffered(PARALLEL_READS).try_collect().await?;
             for (key, Found { value, version }) in found.into_iter().flatten() {
                 items.add(key.name(), &value, version);
                 if items.is_full() {
@@ -63,11 +56,7 @@ impl EtcdEngine {
 
     /// One page of a backup. It writes nothing, so it also works while the quota is used up.
     pub(crate) async fn export(&self, range: ScanRange) -> Result<ExportPage, OpError> {
-        let mut cursor = Cursor {
-            range,
-            limit: SMALL_PAGE,
-            has_ended: false,
-        };
+        let mut cursor = Cursor { range, limit: SMALL_PAGE, has_ended: false };
         let (mut cells, mut bytes) = (Vec::new(), 0);
         while !cursor.has_ended && cells.len() < MAX_SCAN_LIMIT && bytes < RESPONSE_MAX_BYTES {
             let page = self.next_page(&mut cursor).await?;
@@ -85,29 +74,15 @@ impl EtcdEngine {
                 });
             }
         }
-        Ok(ExportPage {
-            items,
-            next: cursor.range.after.filter(|_| !cursor.has_ended),
-        })
+        Ok(ExportPage { items, next: cursor.range.after.filter(|_| !cursor.has_ended) })
     }
 
     /// An expired value needs a get of its own, which writes its tombstone.
     async fn value_of(&self, key: Key, state: State) -> Result<Option<(Key, Found)>, OpError> {
         if !state.is_expired(self.clocks.now_unix_ms()) {
-            return Ok(state.value.map(|value| {
-                (
-                    key,
-                    Found {
-                        value,
-                        version: state.version,
-                    },
-                )
-            }));
+            return Ok(state.value.map(|value| (key, Found { value, version: state.version })));
         }
-        match self
-            .response_of(Box::pin(self.run(KeyCommand::get(key.clone()))).await?)?
-            .for_get()
-        {
+        match self.response_of(Box::pin(self.run(KeyCommand::get(key.clone()))).await?)?.for_get() {
             Err(OpError::NotFound) => Ok(None),
             found => Ok(Some((key, found?))),
         }
@@ -125,12 +100,7 @@ impl EtcdEngine {
         cursor.range.after = last.map(|key| key.name().to_owned());
         found
             .iter()
-            .map(|found| {
-                self.store
-                    .layout
-                    .read_cell(found)
-                    .map_err(|error| OpError::Internal(error.to_string()))
-            })
+            .map(|found| self.store.layout.read_cell(found).map_err(|error| OpError::Internal(error.to_string())))
             .collect()
     }
 
@@ -140,20 +110,12 @@ impl EtcdEngine {
         let mut cells = layout.cells(range);
         if !range.reverse {
             let page = store.first(limit, cells).await?;
-            let last = page
-                .kvs
-                .last()
-                .filter(|_| page.more)
-                .and_then(|last| layout.key_of_cell(&last.key));
+            let last = page.kvs.last().filter(|_| page.more).and_then(|last| layout.key_of_cell(&last.key));
             return Ok((page.kvs, last));
         }
         // The reverse entries only say where the page ends. All cells up to there are then read at one revision.
         let entries = store.first(limit, layout.all_reversed(range)).await?;
-        let last = entries
-            .kvs
-            .last()
-            .filter(|_| entries.more)
-            .and_then(|last| layout.key_of_reversed(&last.key));
+        let last = entries.kvs.last().filter(|_| entries.more).and_then(|last| layout.key_of_reversed(&last.key));
         if let Some(last) = &last {
             cells.key = layout.cell(last);
         }

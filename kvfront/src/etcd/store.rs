@@ -70,10 +70,7 @@ impl Store {
             let value = Bytes::new();
             return self.cluster.call(&PutRequest { key, value }).await.map(|_| true);
         }
-        let mark = RangeRequest {
-            key,
-            ..RangeRequest::default()
-        };
+        let mark = RangeRequest { key, ..RangeRequest::default() };
         let is_marked = !self.cluster.call(&mark).await?.kvs.is_empty();
         if !is_marked {
             tracing::warn!("batches on etcd are slow: once all kvfronts are upgraded, set BACKENDS_GROUP_WRITES=1");
@@ -83,10 +80,7 @@ impl Store {
 
     /// The cluster's id and its present revision.
     pub(super) async fn header(&self) -> Result<Header, etcd::Error> {
-        let request = RangeRequest {
-            key: self.layout.collected.clone(),
-            ..RangeRequest::default()
-        };
+        let request = RangeRequest { key: self.layout.collected.clone(), ..RangeRequest::default() };
         Ok(self.cluster.call(&request).await?.header.unwrap_or_default())
     }
 
@@ -95,25 +89,14 @@ impl Store {
         if range.key >= range.range_end {
             return Ok(RangeResponse::default());
         }
-        self.cluster
-            .call(&RangeRequest {
-                limit: limit.try_into().unwrap_or(i64::MAX),
-                ..range
-            })
-            .await
+        self.cluster.call(&RangeRequest { limit: limit.try_into().unwrap_or(i64::MAX), ..range }).await
     }
 
     /// An absent cell has the revision of the whole store.
     fn cell(&self, found: &[KeyValue], header: Option<&Header>) -> Result<Cell, CellError> {
         Ok(match found.first() {
-            Some(found) => Cell {
-                state: Some(self.layout.read_cell(found)?.1),
-                revision: found.mod_revision,
-            },
-            None => Cell {
-                state: None,
-                revision: header.map_or(0, |header| header.revision),
-            },
+            Some(found) => Cell { state: Some(self.layout.read_cell(found)?.1), revision: found.mod_revision },
+            None => Cell { state: None, revision: header.map_or(0, |header| header.revision) },
         })
     }
 }
@@ -122,11 +105,7 @@ impl Cells for Store {
     async fn read(&self, key: &Key, consistency: Consistency) -> Result<Cell, CellError> {
         let cell = self.layout.cell(key);
         if consistency == Consistency::One {
-            let request = RangeRequest {
-                key: cell,
-                serializable: true,
-                ..RangeRequest::default()
-            };
+            let request = RangeRequest { key: cell, serializable: true, ..RangeRequest::default() };
             let found = self.cluster.call(&request).await?;
             return self.cell(&found.kvs, found.header.as_ref());
         }
@@ -143,29 +122,16 @@ impl Cells for Store {
         let compare = if read.state.is_some() {
             vec![Compare::changed_at(cell.clone(), read.revision)]
         } else {
-            success.extend(
-                key.is_data()
-                    .then(|| RequestOp::put(layout.reversed(key), Bytes::new())),
-            );
+            success.extend(key.is_data().then(|| RequestOp::put(layout.reversed(key), Bytes::new())));
             // A swap may wait in a paused member while its key is created, deleted, and its tombstone collected. It must fail then.
-            vec![
-                Compare::absent(cell.clone()),
-                Compare::unchanged_since(layout.collected.clone(), read.revision),
-            ]
+            vec![Compare::absent(cell.clone()), Compare::unchanged_since(layout.collected.clone(), read.revision)]
         };
-        let (was_due, due) = (
-            read.state.as_ref().and_then(|state| layout.due(key, state)),
-            layout.due(key, next),
-        );
+        let (was_due, due) = (read.state.as_ref().and_then(|state| layout.due(key, state)), layout.due(key, next));
         if due != was_due {
             success.extend(was_due.map(RequestOp::delete));
             success.extend(due.map(|due| RequestOp::put(due, Bytes::new())));
         }
-        let request = RequestOp::nested(TxnRequest {
-            compare,
-            success,
-            failure: vec![RequestOp::get(cell.clone())],
-        });
+        let request = RequestOp::nested(TxnRequest { compare, success, failure: vec![RequestOp::get(cell.clone())] });
         let Response { header, body } = if self.is_grouping().await? {
             self.swaps.call(&cell, request).await?
         } else {

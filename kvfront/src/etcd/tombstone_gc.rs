@@ -101,8 +101,7 @@ impl EtcdEngine {
 
     /// Processes the page after the cursor. Advances the cursor, or resets it to `None` after the last page.
     async fn sweep_page(&self, sweep: Sweep, cursor: &mut Option<Bytes>) -> Result<(), CellError> {
-        self.check_clock()
-            .map_err(|error| CellError::Rejected(error.to_string()))?;
+        self.check_clock().map_err(|error| CellError::Rejected(error.to_string()))?;
         let mut range = self.due_in(sweep);
         range.key = range.key.max(cursor.clone().unwrap_or_default());
         let page = self.store.first(PAGE, range).await?;
@@ -132,8 +131,7 @@ impl EtcdEngine {
         }
         let removes_cells = !all.compare.is_empty();
         if removes_cells {
-            all.success
-                .push(RequestOp::put(self.store.layout.collected.clone(), Bytes::new()));
+            all.success.push(RequestOp::put(self.store.layout.collected.clone(), Bytes::new()));
         }
         if !all.success.is_empty() && self.store.cluster.call(&all).await?.succeeded {
             all.compare.iter().for_each(|_| self.metrics.collected("tombstone"));
@@ -161,10 +159,7 @@ impl EtcdEngine {
         };
         if state.is_tombstone() {
             let deletes = [entry, layout.cell(&key), layout.reversed(&key)].map(RequestOp::delete);
-            return Ok((
-                Some(Compare::changed_at(layout.cell(&key), cell.revision)),
-                deletes.into(),
-            ));
+            return Ok((Some(Compare::changed_at(layout.cell(&key), cell.revision)), deletes.into()));
         }
         if let Ok(Outcome::Unavailable { reason, .. }) = Box::pin(self.run(KeyCommand::get(key))).await {
             return Err(CellError::Lost(reason));

@@ -33,12 +33,8 @@ impl EtcdEngine {
         after: Option<Position>,
     ) -> Result<(), OpError> {
         let now = self.position().await?;
-        let mut subscriber = Subscriber {
-            client,
-            prefix: space.key(prefix),
-            position: after.unwrap_or(now),
-            last_sent: Instant::now(),
-        };
+        let mut subscriber =
+            Subscriber { client, prefix: space.key(prefix), position: after.unwrap_or(now), last_sent: Instant::now() };
         subscriber.send_position(&self.metrics).await;
         if !subscriber.position.leads_to(now) {
             subscriber.send_gap(Loss::Restored, now, &self.metrics).await;

@@ -28,11 +28,7 @@ impl History {
 
     /// Call it before dropping the receiver. Another attempt of the same request may still wait.
     pub(super) fn forget(&mut self, request: RequestId) {
-        if self
-            .requests
-            .get(&request)
-            .is_some_and(|seen| seen.receiver_count() <= 1)
-        {
+        if self.requests.get(&request).is_some_and(|seen| seen.receiver_count() <= 1) {
             self.requests.remove(&request);
         }
     }
@@ -53,11 +49,7 @@ impl History {
     /// The time up to which `request` has not taken effect, given that it had not up to `known`.
     pub(super) fn without_effect_until(&self, request: RequestId, known: HlcTime) -> HlcTime {
         let is_seen = self.requests.get(&request).is_none_or(|seen| *seen.borrow());
-        if is_seen || self.complete_after > known {
-            known
-        } else {
-            known.max(self.seen_until)
-        }
+        if is_seen || self.complete_after > known { known } else { known.max(self.seen_until) }
     }
 }
 
@@ -75,10 +67,7 @@ mod tests {
     }
 
     fn change(lineage: &mut Lineage, sec: u64, request: RequestId) {
-        let ballot = Ballot {
-            time: at(sec),
-            incarnation: 1,
-        };
+        let ballot = Ballot { time: at(sec), incarnation: 1 };
         lineage.push(ballot, request);
     }
 

@@ -55,16 +55,8 @@ impl WaitQueue {
     /// An empty queue. It assumes that the lock may be free.
     pub(super) fn new() -> Self {
         let now = Instant::now();
-        let schedule = Schedule {
-            updates: UpdateCount(0),
-            free_at: now,
-            check_at: now,
-        };
-        Self {
-            turn: Arc::default(),
-            schedule: watch::Sender::new(schedule),
-            history: Mutex::default(),
-        }
+        let schedule = Schedule { updates: UpdateCount(0), free_at: now, check_at: now };
+        Self { turn: Arc::default(), schedule: watch::Sender::new(schedule), history: Mutex::default() }
     }
 
     /// Waits until all earlier waiters have left.
@@ -139,10 +131,7 @@ mod tests {
     use super::*;
 
     fn released() -> State {
-        let delete = Command::Delete {
-            version: None,
-            fence: None,
-        };
+        let delete = Command::Delete { version: None, fence: None };
         apply(&delete, None, Ballot::ZERO, RequestId(1)).next.unwrap()
     }
 
@@ -159,10 +148,7 @@ mod tests {
         queue.record_response(queue.updates(), u64::MAX);
         assert_eq!(timed_step(&queue).await, (LockRequest::Inspect, CHECK_EVERY));
         queue.record_response(queue.updates(), 300);
-        assert_eq!(
-            timed_step(&queue).await,
-            (LockRequest::Acquire, Duration::from_millis(300))
-        );
+        assert_eq!(timed_step(&queue).await, (LockRequest::Acquire, Duration::from_millis(300)));
     }
 
     #[tokio::test(start_paused = true)]

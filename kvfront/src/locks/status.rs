@@ -11,10 +11,7 @@ use crate::scan::{PARALLEL_READS, ScanRange};
 
 /// A linearizable read of a lock's holder.
 pub(super) fn inspection(key: Key) -> KeyCommand {
-    KeyCommand {
-        command: Command::Inspect,
-        ..KeyCommand::get(key)
-    }
+    KeyCommand { command: Command::Inspect, ..KeyCommand::get(key) }
 }
 
 /// The lock's current holder.

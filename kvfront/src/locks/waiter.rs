@@ -47,12 +47,7 @@ impl Acquisition {
     /// An acquisition that arrives now.
     pub(crate) fn new(command: KeyCommand, wait: Duration, clocks: &Clocks) -> Self {
         let arrived = Instant::now();
-        Self {
-            retry: retry_of(command.request, clocks),
-            command,
-            arrived,
-            deadline: arrived + wait,
-        }
+        Self { retry: retry_of(command.request, clocks), command, arrived, deadline: arrived + wait }
     }
 
     /// Whether the client sent a `Request-Id`, and so may retry.
@@ -204,16 +199,9 @@ impl Waiter {
                 // The subscription starts moments after the first rejection. In between, as for any first attempt, no retry is expected to
                 // acquire and release the lock. That is not assumed after an unresolved attempt.
                 let subscribed_at = self.entry.waiters.subscribed_at();
-                let known = if self.may_hold() {
-                    known
-                } else {
-                    known.max(subscribed_at)
-                };
+                let known = if self.may_hold() { known } else { known.max(subscribed_at) };
                 let until = self.entry.queue.history().without_effect_until(request, known);
-                Retry::Repeated {
-                    request,
-                    not_before: until.next(),
-                }
+                Retry::Repeated { request, not_before: until.next() }
             }
         }
     }
@@ -222,11 +210,7 @@ impl Waiter {
     fn apply_reply(&mut self, reply: &Answer) -> Result<(u64, bool), OpError> {
         match *reply {
             Answer::Locked { expires_in_ms, .. } => Ok((expires_in_ms, true)),
-            Answer::LockHeld {
-                expires_in_ms,
-                was_granted,
-                ..
-            } => {
+            Answer::LockHeld { expires_in_ms, was_granted, .. } => {
                 (self.is_unresolved, self.unknown_outcomes) = (false, 0);
                 self.without_effect_until = Some(self.engine().clocks().tick());
                 // A request that has had the lock must not get it again.
@@ -250,19 +234,15 @@ impl Waiter {
         self.has_failed = true;
         match error {
             _ if is_transient && Instant::now() + RETRY_PAUSE < self.acquisition.deadline => Ok(()),
-            OpError::Unavailable { .. } | OpError::NotStarted(_) if self.may_hold() => Err(OpError::Unknown(
-                "cannot check whether an earlier attempt took the lock".to_owned(),
-            )),
+            OpError::Unavailable { .. } | OpError::NotStarted(_) if self.may_hold() => {
+                Err(OpError::Unknown("cannot check whether an earlier attempt took the lock".to_owned()))
+            }
             error => Err(error),
         }
     }
 
     fn interrupted(&self, reason: &str) -> OpError {
-        if self.may_hold() {
-            OpError::Unknown(reason.to_owned())
-        } else {
-            OpError::Refused(reason.to_owned())
-        }
+        if self.may_hold() { OpError::Unknown(reason.to_owned()) } else { OpError::Refused(reason.to_owned()) }
     }
 
     /// Frees the lock if this request holds it. Otherwise the other waiters would wait for its expiry.
@@ -271,9 +251,7 @@ impl Waiter {
             return;
         };
         let release = KeyCommand {
-            command: Command::Release {
-                token: Some(Arc::clone(token)),
-            },
+            command: Command::Release { token: Some(Arc::clone(token)) },
             ..KeyCommand::get(self.acquisition.command.key.clone())
         };
         for _ in 0..RELEASE_ATTEMPTS {

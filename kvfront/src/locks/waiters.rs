@@ -103,10 +103,7 @@ impl Waiters {
         }
         queues.waiters += 1;
         self.waiting.inc();
-        let (queue, waiters) = queues
-            .by_lock
-            .entry(key.clone())
-            .or_insert_with(|| (Arc::new(WaitQueue::new()), 0));
+        let (queue, waiters) = queues.by_lock.entry(key.clone()).or_insert_with(|| (Arc::new(WaitQueue::new()), 0));
         *waiters += 1;
         let (queue, is_behind_another) = (Arc::clone(queue), *waiters > 1);
         drop(queues);
@@ -115,13 +112,7 @@ impl Waiters {
             self.subscribe();
         }
         let took_effect = queue.history().track(request);
-        Some(QueueEntry {
-            waiters: Arc::clone(self),
-            queue,
-            took_effect,
-            key,
-            request,
-        })
+        Some(QueueEntry { waiters: Arc::clone(self), queue, took_effect, key, request })
     }
 
     /// Starts the subscription unless it runs. An acquisition that is alone and finds its lock free never needs it.

@@ -78,10 +78,7 @@ impl ReadMemory {
             bytes += cost(estimate);
             is_first || bytes <= self.pool_bytes / 2
         };
-        commands
-            .map(|command| self.estimate(command))
-            .take_while(fits)
-            .collect()
+        commands.map(|command| self.estimate(command)).take_while(fits).collect()
     }
 
     /// Corrects later estimates by an operation's result.
@@ -116,11 +113,7 @@ impl ReadMemory {
         bytes: usize,
         max_wait: Duration,
     ) -> Result<Reserved<'a>, OpError> {
-        let factor = if service::memory::is_short() {
-            SHORTAGE_FACTOR
-        } else {
-            1
-        };
+        let factor = if service::memory::is_short() { SHORTAGE_FACTOR } else { 1 };
         // Work that is larger than the pool runs alone.
         let kib = u32::try_from((bytes * factor).min(self.pool_bytes) >> 10).unwrap_or(u32::MAX);
         let permit = timeout(max_wait, pool.acquire_many(kib)).await.map_err(|_| {
@@ -135,11 +128,7 @@ impl ReadMemory {
 }
 
 fn cost(estimate: &Estimate) -> usize {
-    if estimate.bytes > SMALL_VALUE_BYTES {
-        estimate.bytes * VALUE_COPIES
-    } else {
-        0
-    }
+    if estimate.bytes > SMALL_VALUE_BYTES { estimate.bytes * VALUE_COPIES } else { 0 }
 }
 
 #[cfg(test)]
@@ -159,10 +148,7 @@ mod tests {
 
         let all = memory.reserve_values(&unknown.repeat(100), WAIT_TIMEOUT).await.unwrap();
         assert!(memory.reserve_values(&small, WAIT_TIMEOUT).await.is_ok());
-        assert!(matches!(
-            memory.reserve_values(&unknown, WAIT_TIMEOUT).await,
-            Err(OpError::Refused(_))
-        ));
+        assert!(matches!(memory.reserve_values(&unknown, WAIT_TIMEOUT).await, Err(OpError::Refused(_))));
         let (waited, ()) = tokio::join!(memory.reserve_values(&unknown, WAIT_TIMEOUT), async { drop(all) });
         assert!(waited.is_ok());
     }

@@ -61,10 +61,7 @@ impl Sizes {
         }
         let hash = stable_hash(key.as_text().as_bytes());
         // No tag is 0, which marks an empty slot.
-        let (slot, tag) = (
-            hash as usize % SLOTS,
-            ((hash >> 48) as u16 & !POWER_MASK).max(POWER_MASK + 1),
-        );
+        let (slot, tag) = (hash as usize % SLOTS, ((hash >> 48) as u16 & !POWER_MASK).max(POWER_MASK + 1));
         let entry = self.table[slot].load(Relaxed);
         let remembered_bytes = (entry & !POWER_MASK == tag).then(|| 1_usize << (entry & POWER_MASK));
         Estimate {
@@ -90,9 +87,7 @@ impl Sizes {
         let (bytes, is_found) = match (answer, estimate.written_bytes) {
             (
                 Answer::Value { value, .. }
-                | Answer::NotSwapped {
-                    current: Some(value), ..
-                }
+                | Answer::NotSwapped { current: Some(value), .. }
                 | Answer::NotAnInteger { current: value },
                 _,
             ) => (value.len(), true),
@@ -108,9 +103,8 @@ impl Sizes {
             Some(_) => (&self.grown_bytes, 0),
         };
         // It is written only if it changes, because all threads read it.
-        let _ = recent.try_update(Relaxed, Relaxed, |old| {
-            Some(unexpected.max(old - old / DECAY)).filter(|new| *new != old)
-        });
+        let _ = recent
+            .try_update(Relaxed, Relaxed, |old| Some(unexpected.max(old - old / DECAY)).filter(|new| *new != old));
     }
 }
 

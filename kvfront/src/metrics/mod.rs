@@ -20,9 +20,7 @@ use self::ring::RingMetrics;
 pub use crate::compat::FrontMetrics;
 
 /// Bounds of the envelope size histogram, in messages.
-const ENVELOPE_BOUNDS: [f64; 13] = [
-    1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0, 2048.0, 4096.0,
-];
+const ENVELOPE_BOUNDS: [f64; 13] = [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0, 2048.0, 4096.0];
 
 /// The values of the label `call`.
 pub(crate) const NODE_CALLS: [&str; 13] = [
@@ -327,53 +325,29 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
 
     pub(crate) fn op_done(&self, kind: OpKind, outcome: &Outcome, took: Duration) {
         self.ops_running.dec();
-        let labels = OpLabels {
-            op: kind.label(),
-            outcome: outcome_label(outcome),
-        };
+        let labels = OpLabels { op: kind.label(), outcome: outcome_label(outcome) };
         self.ops.get_or_create(&labels).inc();
-        self.op_seconds
-            .get_or_create(&KindLabels { op: labels.op })
-            .observe(took.as_secs_f64());
-        let is_rejected = matches!(
-            outcome,
-            Outcome::Answered {
-                answer: Answer::NotSwapped { .. },
-                ..
-            }
-        );
+        self.op_seconds.get_or_create(&KindLabels { op: labels.op }).observe(took.as_secs_f64());
+        let is_rejected = matches!(outcome, Outcome::Answered { answer: Answer::NotSwapped { .. }, .. });
         // A delete by version is rejected with the same response.
         if kind == OpKind::Cas && is_rejected {
             self.cas_conflicts.inc();
         }
     }
 
-    #[expect(
-        clippy::cast_precision_loss,
-        reason = "an envelope holds thousands of messages at most"
-    )]
+    #[expect(clippy::cast_precision_loss, reason = "an envelope holds thousands of messages at most")]
     pub(crate) fn envelope(&self, requests: usize) {
         self.envelope_requests.observe(requests as f64);
     }
 
     pub(crate) fn node_error(&self, node: &str, call: &'static str) {
-        self.node_errors
-            .get_or_create(&NodeErrorLabels {
-                node: node.to_owned(),
-                call,
-            })
-            .inc();
+        self.node_errors.get_or_create(&NodeErrorLabels { node: node.to_owned(), call }).inc();
     }
 
     /// Drops the series of a node that has left the ring.
     pub(crate) fn forget_node(&self, node: &str) {
         let labels = NodeLabels { node: node.to_owned() };
-        for gauges in [
-            &self.node_suspected,
-            &self.node_voting,
-            &self.node_joining,
-            &self.hints_waiting,
-        ] {
+        for gauges in [&self.node_suspected, &self.node_voting, &self.node_joining, &self.hints_waiting] {
             gauges.remove(&labels);
         }
         self.clock_rejections.remove(&labels);
@@ -384,27 +358,19 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
     }
 
     pub(crate) fn suspected(&self, node: &str, suspected: bool) {
-        self.node_suspected
-            .get_or_create(&NodeLabels { node: node.to_owned() })
-            .set(i64::from(suspected));
+        self.node_suspected.get_or_create(&NodeLabels { node: node.to_owned() }).set(i64::from(suspected));
     }
 
     pub(crate) fn voting(&self, node: &str, voting: bool) {
-        self.node_voting
-            .get_or_create(&NodeLabels { node: node.to_owned() })
-            .set(i64::from(voting));
+        self.node_voting.get_or_create(&NodeLabels { node: node.to_owned() }).set(i64::from(voting));
     }
 
     pub(crate) fn joining(&self, node: &str, joining: bool) {
-        self.node_joining
-            .get_or_create(&NodeLabels { node: node.to_owned() })
-            .set(i64::from(joining));
+        self.node_joining.get_or_create(&NodeLabels { node: node.to_owned() }).set(i64::from(joining));
     }
 
     pub(crate) fn clock_rejection(&self, node: &str) {
-        self.clock_rejections
-            .get_or_create(&NodeLabels { node: node.to_owned() })
-            .inc();
+        self.clock_rejections.get_or_create(&NodeLabels { node: node.to_owned() }).inc();
     }
 
     pub(crate) fn rollback(&self) {
@@ -413,9 +379,7 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
 
     pub(crate) fn hints_waiting(&self, node: &str, waiting: usize) {
         let waiting = i64::try_from(waiting).unwrap_or(i64::MAX);
-        self.hints_waiting
-            .get_or_create(&NodeLabels { node: node.to_owned() })
-            .set(waiting);
+        self.hints_waiting.get_or_create(&NodeLabels { node: node.to_owned() }).set(waiting);
     }
 
     pub(crate) fn hint_handed_off(&self) {
@@ -439,8 +403,7 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
     }
 
     pub(crate) fn compared(&self, partitions_differing: usize, strays: usize) {
-        self.partitions_differing
-            .set(i64::try_from(partitions_differing).unwrap_or(i64::MAX));
+        self.partitions_differing.set(i64::try_from(partitions_differing).unwrap_or(i64::MAX));
         self.strays.set(i64::try_from(strays).unwrap_or(i64::MAX));
     }
 
@@ -465,16 +428,12 @@ unrestorable_keys: metrics.register("unrestorable_keys", "Damaged keys that have
     }
 
     pub(crate) fn watch_events(&self, kind: &'static str, count: usize) {
-        self.watch_events
-            .get_or_create(&WatchEventLabels { kind })
-            .inc_by(count as u64);
+        self.watch_events.get_or_create(&WatchEventLabels { kind }).inc_by(count as u64);
     }
 
     pub(crate) fn watch_gaps(&self, cause: &'static str, count: usize) {
         self.watch_events("gap", count);
-        self.watch_gaps
-            .get_or_create(&WatchGapLabels { cause })
-            .inc_by(count as u64);
+        self.watch_gaps.get_or_create(&WatchGapLabels { cause }).inc_by(count as u64);
     }
 
     pub(crate) fn watch_waits(&self) {

@@ -23,10 +23,7 @@ fn bit(rank: usize) -> u64 {
 impl ReadRepairs {
     /// For a read of a key with this many homes. A copy that is sent to a spare is a hint, not a repair.
     pub(crate) fn among(homes: usize) -> Self {
-        Self {
-            uncounted: bit(homes).wrapping_sub(1),
-            ..Self::default()
-        }
+        Self { uncounted: bit(homes).wrapping_sub(1), ..Self::default() }
     }
 
     pub(crate) fn observe(&mut self, rank: usize, reply: &Reply) {

@@ -36,12 +36,7 @@ impl KeyCommand {
     /// A linearizable read.
     #[must_use]
     pub fn get(key: Key) -> Self {
-        Self {
-            key,
-            command: Command::Get,
-            consistency: Consistency::Quorum,
-            request: None,
-        }
+        Self { key, command: Command::Get, consistency: Consistency::Quorum, request: None }
     }
 }
 
@@ -71,17 +66,8 @@ mod tests {
     #[test]
     fn a_first_attempt_that_begins_late_counts_as_a_retry() {
         let id = RequestId(7);
-        let request = ClientRequest {
-            id,
-            first_attempt_unix_ms: Some(10_000),
-            first_until_unix_ms: Some(12_000),
-        };
-        let at = |now_ms| {
-            retry_of(
-                Some(request),
-                &Clocks::new(500, Limits::default(), Arc::new(move || now_ms)),
-            )
-        };
+        let request = ClientRequest { id, first_attempt_unix_ms: Some(10_000), first_until_unix_ms: Some(12_000) };
+        let at = |now_ms| retry_of(Some(request), &Clocks::new(500, Limits::default(), Arc::new(move || now_ms)));
         assert_eq!(at(11_999), Retry::First(id));
         assert_eq!(at(12_000), Retry::repeated(id, 10_000, 500));
     }

@@ -21,10 +21,7 @@ impl Deadline {
     /// The deadline of a command that arrives now.
     pub(crate) fn start(limits: &Limits) -> Self {
         let began = Instant::now();
-        Self {
-            began,
-            at: began + Duration::from_millis(limits.deadline_ms),
-        }
+        Self { began, at: began + Duration::from_millis(limits.deadline_ms) }
     }
 
     pub(crate) const fn at(self) -> Instant {
@@ -54,13 +51,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_change_that_has_waited_starts_only_if_it_can_finish() {
-        for (waited_ms, work_ms, starts) in [
-            (0, 5_000, true),
-            (1_000, 600, true),
-            (1_000, 700, false),
-            (1_600, 0, true),
-            (1_700, 0, false),
-        ] {
+        for (waited_ms, work_ms, starts) in
+            [(0, 5_000, true), (1_000, 600, true), (1_000, 700, false), (1_600, 0, true), (1_700, 0, false)]
+        {
             let deadline = Deadline::start(&Limits::default());
             tokio::time::advance(Duration::from_millis(waited_ms)).await;
             assert_eq!(

@@ -111,11 +111,7 @@ impl From<AnswerError> for OpError {
 }
 
 fn silent_suffix(silent: &[String]) -> String {
-    if silent.is_empty() {
-        String::new()
-    } else {
-        format!(", no answer from {}", silent.join(", "))
-    }
+    if silent.is_empty() { String::new() } else { format!(", no answer from {}", silent.join(", ")) }
 }
 
 /// A value that was found.
@@ -172,13 +168,7 @@ impl CommandResponse {
     pub(crate) fn from_outcome(outcome: Outcome, name_of: impl Fn(usize) -> Option<String>) -> Result<Self, OpError> {
         match outcome {
             Outcome::Answered { answer, copies } => Ok(Self { answer, copies }),
-            Outcome::Unavailable {
-                answered,
-                needed,
-                of,
-                silent,
-                reason,
-            } => Err(OpError::Unavailable {
+            Outcome::Unavailable { answered, needed, of, silent, reason } => Err(OpError::Unavailable {
                 answered,
                 needed,
                 of,

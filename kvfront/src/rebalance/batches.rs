@@ -144,17 +144,10 @@ impl Batches {
         let mut pace = self.pace.lock().unwrap_or_else(PoisonError::into_inner);
         pace.record((in_flight * largest_bytes) as u64, millis(took));
         let link_capacity = usize::try_from(pace.bytes()).unwrap_or(usize::MAX) / largest_bytes.max(1);
-        let keys_in = |span| {
-            self.throttle
-                .tokens_in(span)
-                .saturating_mul(self.keys_per_token as usize)
-        };
+        let keys_in = |span| self.throttle.tokens_in(span).saturating_mul(self.keys_per_token as usize);
         let full_batch = (BATCH_BYTES / largest_bytes.max(1)).clamp(1, BATCH_MAX_KEYS);
         let doubled = 2 * self.window.load(Ordering::Relaxed);
-        let window = doubled
-            .min(link_capacity)
-            .min(keys_in(WINDOW_SPAN))
-            .clamp(1, WINDOW_BATCHES * full_batch);
+        let window = doubled.min(link_capacity).min(keys_in(WINDOW_SPAN)).clamp(1, WINDOW_BATCHES * full_batch);
         self.window.store(window, Ordering::Relaxed);
         let size = keys_in(BATCH_SPAN).min(window / WINDOW_BATCHES).clamp(1, full_batch);
         self.size.store(size, Ordering::Relaxed);
@@ -174,10 +167,7 @@ mod tests {
         let (sizes, started) = (Mutex::new(Vec::new()), Instant::now());
         let work = |batch: Vec<u32>| {
             sizes.lock().unwrap().push(batch.len());
-            std::future::ready(KeyCounts {
-                largest_bytes: value_bytes,
-                ..KeyCounts::default()
-            })
+            std::future::ready(KeyCounts { largest_bytes: value_bytes, ..KeyCounts::default() })
         };
         batches.run((0..2_000).collect(), work, || false).await.unwrap();
         (sizes.into_inner().unwrap(), started.elapsed())
@@ -202,10 +192,6 @@ mod tests {
             KeyCounts::default()
         };
         batches.run((0..2_000).collect(), work, || false).await.unwrap();
-        assert!(
-            (10..=11).contains(&started.elapsed().as_secs()),
-            "{:?}",
-            started.elapsed()
-        );
+        assert!((10..=11).contains(&started.elapsed().as_secs()), "{:?}", started.elapsed());
     }
 }

@@ -71,11 +71,7 @@ pub(super) async fn drive(context: &Context) {
             });
             rows
         };
-        let counts = context
-            .pass((&leaves, &present), &batches, plan, |rows| {
-                clean_up_keys(coordinator, rows)
-            })
-            .await;
+        let counts = context.pass((&leaves, &present), &batches, plan, |rows| clean_up_keys(coordinator, rows)).await;
         match absent.or_else(|| Some(counts.as_ref()?.error("tidied")?.to_string())) {
             Some(why) => {
                 context.wait(why).await;
@@ -98,12 +94,7 @@ pub(super) async fn drive(context: &Context) {
 /// Whether the homes agree and the spares are empty (`T::default()`). Also true while a node of the list is unavailable, as nothing can be
 /// done then.
 fn is_clean<T: PartialEq + Default>(list: &Preference, reported: Reported<'_, T>) -> bool {
-    let Some(by_rank) = list
-        .nodes
-        .iter()
-        .map(|node| reported(*node))
-        .collect::<Option<Vec<T>>>()
-    else {
+    let Some(by_rank) = list.nodes.iter().map(|node| reported(*node)).collect::<Option<Vec<T>>>() else {
         return true;
     };
     let (homes, spares) = by_rank.split_at(list.lists.homes());
@@ -157,16 +148,11 @@ async fn empty_spare(
     let held = read(coordinator, list.nodes[rank], key).await?;
     let Some(state) = held.state else { return Ok(0) };
     for _ in 0..HAND_OVER_TRIES {
-        if hand_off_record(coordinator, key, list, rank, held.accepted, state.clone())
-            .await
-            .is_ok()
-        {
+        if hand_off_record(coordinator, key, list, rank, held.accepted, state.clone()).await.is_ok() {
             return Ok(state.size_bytes());
         }
     }
-    Err(MaintenanceError::HandoffFailed {
-        spare: Arc::clone(&list.names[rank]),
-    })
+    Err(MaintenanceError::HandoffFailed { spare: Arc::clone(&list.names[rank]) })
 }
 
 async fn read(coordinator: &Coordinator, node: usize, key: &Key) -> Result<Held, MaintenanceError> {
@@ -182,14 +168,8 @@ async fn clear_hint_marks(coordinator: &Coordinator, node: usize, batches: &Batc
     let name = &coordinator.ring.backends()[node].name;
     let mut after_commit = 0;
     loop {
-        let page = coordinator
-            .transport
-            .page(node, List::Hints { after_commit }, PAGE_RECORDS)
-            .await;
-        let page = page.map_err(|error| HintMarksError::List {
-            node: Arc::clone(name),
-            cause: error.into(),
-        })?;
+        let page = coordinator.transport.page(node, List::Hints { after_commit }, PAGE_RECORDS).await;
+        let page = page.map_err(|error| HintMarksError::List { node: Arc::clone(name), cause: error.into() })?;
         after_commit = page.records.last().map_or(after_commit, |record| record.commit);
         let mut keys: Vec<Key> = page.records.into_iter().map(|record| record.key).collect();
         keys.retain(|key| {

@@ -66,10 +66,7 @@ impl Context {
         let Some(successor) = successor else { return };
         match self.coordinators.propose(&successor).await {
             Ok(_) => sleep(RETRY_AFTER).await,
-            Err(error) => {
-                self.wait(format!("the next ring document could not be written: {error}"))
-                    .await
-            }
+            Err(error) => self.wait(format!("the next ring document could not be written: {error}")).await,
         }
     }
 
@@ -83,12 +80,7 @@ impl Context {
         work: impl Fn(Vec<T>) -> F,
     ) -> Option<KeyCounts> {
         let coordinator = &*self.coordinator;
-        let mut listing = Listing::new(
-            coordinator,
-            leaves,
-            present,
-            self.shared_progress.snapshot().after.as_deref(),
-        );
+        let mut listing = Listing::new(coordinator, leaves, present, self.shared_progress.snapshot().after.as_deref());
         let mut total = KeyCounts::default();
         loop {
             let started = Instant::now();
@@ -100,8 +92,7 @@ impl Context {
                 Ok(rows) => rows,
                 Err(error) => {
                     let name = &coordinator.ring.backends()[error.node].name;
-                    self.wait(format!("cannot list the keys of {name}: {}", error.reason))
-                        .await;
+                    self.wait(format!("cannot list the keys of {name}: {}", error.reason)).await;
                     return None;
                 }
             };
@@ -114,11 +105,7 @@ impl Context {
                 // The throttle does not hold back a pass that mostly compares. Leave the nodes idle half of the time.
                 sleep(started.elapsed()).await;
             }
-            total.add(
-                batches
-                    .run(jobs, &work, || AvailableNodes::now(coordinator) != *present)
-                    .await?,
-            );
+            total.add(batches.run(jobs, &work, || AvailableNodes::now(coordinator) != *present).await?);
             self.shared_progress.update(|progress| progress.after = Some(last));
         }
     }

@@ -75,11 +75,8 @@ pub(super) async fn copy_keys(coordinator: &Coordinator, jobs: Vec<Job>) -> KeyC
             Job::Settle(key) => singles.push(copy_one(coordinator, key, false)),
         }
     }
-    let (mut counts, got, singles) = tokio::join!(
-        copy_bulk(coordinator, bulk),
-        get_all(coordinator, gets),
-        join_all(singles)
-    );
+    let (mut counts, got, singles) =
+        tokio::join!(copy_bulk(coordinator, bulk), get_all(coordinator, gets), join_all(singles));
     counts.add(got);
     for (key, result) in singles {
         counts.count(&key, result);
@@ -123,11 +120,7 @@ async fn get_all(coordinator: &Coordinator, keys: Vec<Key>) -> KeyCounts {
     let mut counts = KeyCounts::default();
     let gets = keys.iter().cloned().map(KeyCommand::get).collect();
     for (key, outcome) in keys.iter().zip(coordinator.run_all(gets, keys.len()).await) {
-        if let Outcome::Answered {
-            answer: register::command::Answer::Value { value, .. },
-            ..
-        } = &outcome
-        {
+        if let Outcome::Answered { answer: register::command::Answer::Value { value, .. }, .. } = &outcome {
             counts.largest_bytes = counts.largest_bytes.max(value.len());
         }
         counts.count(key, maintenance::into_result(outcome).map(drop));
@@ -145,9 +138,7 @@ async fn copy_one(coordinator: &Coordinator, key: Key, rereads_first: bool) -> (
     };
     let result = match ended {
         Ended::Done(true) => Ok(()),
-        Ended::Done(false) => Err(MaintenanceError::MissingReplies {
-            nodes: preference.names.clone(),
-        }),
+        Ended::Done(false) => Err(MaintenanceError::MissingReplies { nodes: preference.names.clone() }),
         Ended::Settle => maintenance::into_result(coordinator.settle(&key).await).map(drop),
     };
     (key, result)

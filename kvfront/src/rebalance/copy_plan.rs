@@ -38,17 +38,10 @@ pub(super) fn plan_copy<T: PartialEq>(
     };
     let lacks = |rank: &usize| by_rank[*rank] != by_rank[holders[0]];
     let present = (0..lists.nodes()).filter(|rank| by_rank[*rank].is_some());
-    let bypassed = present
-        .clone()
-        .rev()
-        .filter(|rank| lacks(rank) && is_bypassed(preference.nodes[*rank]));
+    let bypassed = present.clone().rev().filter(|rank| lacks(rank) && is_bypassed(preference.nodes[*rank]));
     let mut lacking = targets(lists, present.collect(), bypassed);
     lacking.retain(lacks);
-    if lacking.is_empty() {
-        CopyPlan::Nothing
-    } else {
-        CopyPlan::Copy { holders, lacking }
-    }
+    if lacking.is_empty() { CopyPlan::Nothing } else { CopyPlan::Copy { holders, lacking } }
 }
 
 /// The present ranks that should hold the key: the homes of both lists, and as many future spares as stand in for absent or `bypassed`
@@ -77,11 +70,7 @@ mod tests {
     fn planned_bypassing(bypassed: &[usize], new: [usize; 3], reported: [Option<u8>; 5]) -> CopyPlan {
         let list = |nodes| List { nodes, homes: 2 };
         let (lists, nodes) = Lists::copying(list(&[0, 1, 2]), list(&new));
-        let preference = Preference {
-            nodes: nodes.clone(),
-            names: Vec::new(),
-            lists,
-        };
+        let preference = Preference { nodes: nodes.clone(), names: Vec::new(), lists };
         let as_nodes = |ranks: Vec<usize>| ranks.into_iter().map(|rank| nodes[rank]).collect();
         match plan_copy(&preference, &|node| reported[node], |node| bypassed.contains(&node)) {
             CopyPlan::Copy { holders, lacking } => copy(as_nodes(holders), as_nodes(lacking)),
@@ -98,16 +87,9 @@ mod tests {
 
     #[test]
     fn a_chosen_state_is_copied_only_to_the_future_homes() {
-        assert_eq!(
-            planned([0, 3, 4], [NEW, NEW, EMPTY, EMPTY, EMPTY]),
-            copy(vec![0, 1], vec![3])
-        );
+        assert_eq!(planned([0, 3, 4], [NEW, NEW, EMPTY, EMPTY, EMPTY]), copy(vec![0, 1], vec![3]));
         assert_eq!(planned([0, 3, 4], [NEW, NEW, EMPTY, NEW, EMPTY]), CopyPlan::Nothing);
-        assert_eq!(
-            planned([1, 0, 2], [NEW, EMPTY, EMPTY, EMPTY, EMPTY]),
-            CopyPlan::Nothing,
-            "no change"
-        );
+        assert_eq!(planned([1, 0, 2], [NEW, EMPTY, EMPTY, EMPTY, EMPTY]), CopyPlan::Nothing, "no change");
     }
 
     #[test]
@@ -131,17 +113,11 @@ mod tests {
     #[test]
     fn the_keys_of_an_absent_home_need_the_old_spare_first() {
         assert_eq!(planned([1, 3, 2], [None, NEW, EMPTY, EMPTY, EMPTY]), CopyPlan::NoQuorum);
-        assert_eq!(
-            planned([1, 3, 2], [None, NEW, NEW, EMPTY, EMPTY]),
-            copy(vec![1, 2], vec![3])
-        );
+        assert_eq!(planned([1, 3, 2], [None, NEW, NEW, EMPTY, EMPTY]), copy(vec![1, 2], vec![3]));
     }
 
     #[test]
     fn a_future_spare_stands_in_for_an_absent_future_home() {
-        assert_eq!(
-            planned([0, 3, 4], [None, NEW, NEW, NEW, EMPTY]),
-            copy(vec![1, 2], vec![4])
-        );
+        assert_eq!(planned([0, 3, 4], [None, NEW, NEW, NEW, EMPTY]), copy(vec![1, 2], vec![4]));
     }
 }

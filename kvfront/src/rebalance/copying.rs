@@ -81,11 +81,7 @@ pub(super) async fn drive(context: &Context) {
         let Some(counts) = pass(context, &leaves, &present, &batches).await else {
             continue;
         };
-        tracing::info!(
-            copied = counts.done,
-            failed = counts.failed,
-            "ring change: a pass over the keys has ended"
-        );
+        tracing::info!(copied = counts.done, failed = counts.failed, "ring change: a pass over the keys has ended");
         match counts.error("copied") {
             Some(error) => {
                 passes = Passes::default();
@@ -101,10 +97,7 @@ pub(super) async fn drive(context: &Context) {
 fn why_blocked(context: &Context, present: &AvailableNodes, absences: &Absences) -> Option<String> {
     let (coordinator, ring) = (&*context.coordinator, &context.coordinator.ring);
     if !present.has_quorums(ring) {
-        return Some(format!(
-            "some keys have no quorum without {}",
-            present.describe_absent(coordinator)
-        ));
+        return Some(format!("some keys have no quorum without {}", present.describe_absent(coordinator)));
     }
     let nodes = 0..coordinator.transport.len();
     let records = nodes.clone().filter_map(|node| Some(context.reply_of(node)?.records));
@@ -118,10 +111,7 @@ fn why_blocked(context: &Context, present: &AvailableNodes, absences: &Absences)
         });
     }
     if !present.has_future_quorums(ring) {
-        return Some(format!(
-            "the next ring has no quorum without {}",
-            present.describe_absent(coordinator)
-        ));
+        return Some(format!("the next ring has no quorum without {}", present.describe_absent(coordinator)));
     }
     // A node rejects the keys of a partition that it has yet to sweep.
     context.sweeping(nodes.filter(|node| present.has(*node) && role(ring, *node) != NodeRole::Leaving))
@@ -131,10 +121,7 @@ fn why_blocked(context: &Context, present: &AvailableNodes, absences: &Absences)
 fn advice(coordinator: &Coordinator) -> Option<&'static str> {
     let (ring, transport) = (&coordinator.ring, &coordinator.transport);
     let mut joining = (0..transport.len()).filter(|node| role(ring, *node) == NodeRole::Joining);
-    if joining
-        .clone()
-        .any(|node| transport.view(node).contact == Contact::Excluded)
-    {
+    if joining.clone().any(|node| transport.view(node).contact == Contact::Excluded) {
         return Some("this new node cannot join, so abandon the change");
     }
     let is_down = |node| ring.is_in_settled(node) && !transport.view(node).responds();
@@ -155,11 +142,7 @@ fn count(context: &Context, leaves: &[Leaf]) {
 }
 
 fn density(context: &Context) -> Density {
-    let voting = |node| {
-        context
-            .reply_of(node)
-            .filter(|reply| reply.status.standing == Standing::Voting)
-    };
+    let voting = |node| context.reply_of(node).filter(|reply| reply.status.standing == Standing::Voting);
     Density::of(&context.coordinator.ring, |node| Some(voting(node)?.records))
 }
 
@@ -177,18 +160,13 @@ async fn pass(context: &Context, leaves: &[Leaf], present: &AvailableNodes, batc
     let advance = |visited: usize, copied: u64| {
         shared_progress.update(|progress| {
             // The estimate may be too low, and the pass has not ended.
-            progress.keys_left = progress
-                .keys_left
-                .map(|left| left.saturating_sub(visited as u64).max(1));
+            progress.keys_left = progress.keys_left.map(|left| left.saturating_sub(visited as u64).max(1));
             *progress.keys_copied.get_or_insert(0) += copied;
         });
     };
     let plan = |rows: Vec<Row>| {
         let listed = rows.len();
-        let jobs: Vec<Job> = rows
-            .into_iter()
-            .filter_map(|row| Job::of(coordinator, present, row))
-            .collect();
+        let jobs: Vec<Job> = rows.into_iter().filter_map(|row| Job::of(coordinator, present, row)).collect();
         advance(listed - jobs.len(), 0);
         jobs
     };
@@ -236,11 +214,9 @@ async fn wait_for_room(context: &Context, present: &AvailableNodes) {
 fn required_stable_time(index: u64) -> Duration {
     match (index / 2).checked_sub(1) {
         None => Duration::ZERO,
-        Some(doublings) => backoff::delay(
-            MIN_STABLE_TIME,
-            MAX_STABLE_TIME,
-            u32::try_from(doublings).unwrap_or(u32::MAX),
-        ),
+        Some(doublings) => {
+            backoff::delay(MIN_STABLE_TIME, MAX_STABLE_TIME, u32::try_from(doublings).unwrap_or(u32::MAX))
+        }
     }
 }
 
@@ -261,11 +237,7 @@ impl Passes {
 
     /// Whether few enough keys differ, given the number of differing leaves. That number alone is not enough: a leaf may hold many keys.
     fn are_enough(&self, leaves: u64) -> bool {
-        let few = if self.stalled >= STALLED_PASSES {
-            FEW_KEYS_WHEN_STALLED
-        } else {
-            FEW_KEYS
-        };
+        let few = if self.stalled >= STALLED_PASSES { FEW_KEYS_WHEN_STALLED } else { FEW_KEYS };
         leaves == 0 || self.found.is_some_and(|found| found.max(leaves) < few)
     }
 }

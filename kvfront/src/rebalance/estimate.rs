@@ -20,11 +20,7 @@ pub(super) struct Density(f64);
 impl Density {
     /// From the records of each node. The least dense home counts, because the others may hold copies or hints besides.
     pub(super) fn of(ring: &Ring, records: impl Fn(usize) -> Option<u64>) -> Self {
-        let homes = ring
-            .home_partitions()
-            .into_iter()
-            .enumerate()
-            .filter(|(_, homes)| *homes > 0);
+        let homes = ring.home_partitions().into_iter().enumerate().filter(|(_, homes)| *homes > 0);
         let densities = homes.filter_map(|(node, homes)| Some(records(node)? as f64 / homes as f64));
         Self(densities.reduce(f64::min).unwrap_or_default())
     }
@@ -49,12 +45,8 @@ impl Speed {
     /// Records the number of remaining keys, and estimates the seconds that they will take.
     pub(super) fn seconds_left(&mut self, left: u64, pace_per_sec: usize) -> u64 {
         let now = Instant::now();
-        self.0
-            .retain(|(at, before)| now - *at <= SPEED_WINDOW && *before >= left);
-        let measured = self
-            .0
-            .front()
-            .filter(|(at, before)| now - *at >= SPEED_MIN_SPAN && *before > left);
+        self.0.retain(|(at, before)| now - *at <= SPEED_WINDOW && *before >= left);
+        let measured = self.0.front().filter(|(at, before)| now - *at >= SPEED_MIN_SPAN && *before > left);
         let per_sec = match measured {
             Some((at, before)) => (before - left) as f64 / (now - *at).as_secs_f64(),
             None => pace_per_sec.max(1) as f64,

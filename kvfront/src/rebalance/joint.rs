@@ -81,11 +81,7 @@ pub(super) async fn guard(context: &Context) {
 }
 
 async fn return_to_copying(context: &Context, why: &str) {
-    tracing::warn!(
-        number = context.document().number,
-        why,
-        "ring change: going back to copying"
-    );
+    tracing::warn!(number = context.document().number, why, "ring change: going back to copying");
     context.propose(context.document().copy_again()).await;
 }
 
@@ -141,9 +137,7 @@ fn check_cover(
         return Ok(());
     }
     let absent = responding.describe_absent(coordinator);
-    Err(ComparisonFailure::Transient(format!(
-        "some keys have no quorum of both rings without {absent}"
-    )))
+    Err(ComparisonFailure::Transient(format!("some keys have no quorum of both rings without {absent}")))
 }
 
 async fn until_any_suspected(coordinator: &Coordinator, responding: &AvailableNodes) {
@@ -168,18 +162,12 @@ async fn transfer_differing(
             ComparisonFailure::Transient(format!("cannot list the keys of {name}: {}", error.reason))
         })?;
         if rows.is_empty() {
-            tracing::info!(
-                leaves = leaves.len(),
-                carried,
-                "ring change: all keys are stored on quorums of both rings"
-            );
+            tracing::info!(leaves = leaves.len(), carried, "ring change: all keys are stored on quorums of both rings");
             return Ok(());
         }
         rows.retain(|(key, listed)| {
             let list = coordinator.ring.preference(key);
-            !comparison.quorums_agree(&list.lists, &list.nodes, |node| {
-                responding.has(node).then_some(listed[node])
-            })
+            !comparison.quorums_agree(&list.lists, &list.nodes, |node| responding.has(node).then_some(listed[node]))
         });
         carried += rows.len();
         if carried > MAX_TRANSFERRED_KEYS {
@@ -198,13 +186,7 @@ async fn transfer_differing(
 async fn transfer(coordinator: &Coordinator, keys: &[Key]) -> Result<(), MaintenanceError> {
     let gets = keys.iter().cloned().map(KeyCommand::get).collect();
     let outcomes = coordinator.run_all(gets, keys.len()).await;
-    let left = keys
-        .iter()
-        .zip(outcomes)
-        .filter(|(_, get)| !Verification::is_carried_by(get));
+    let left = keys.iter().zip(outcomes).filter(|(_, get)| !Verification::is_carried_by(get));
     let settles: Vec<_> = left.map(|(key, _)| coordinator.settle(key)).collect();
-    join_all(settles)
-        .await
-        .into_iter()
-        .try_for_each(|outcome| into_result(outcome).map(drop))
+    join_all(settles).await.into_iter().try_for_each(|outcome| into_result(outcome).map(drop))
 }

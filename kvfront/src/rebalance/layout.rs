@@ -47,11 +47,7 @@ enum Problem {
     #[error("{0} is listed twice; expected each node once")]
     Twice(Arc<str>),
     #[error("{name} and {other} both have the URL {url}; expected each node once")]
-    SameUrl {
-        name: Arc<str>,
-        other: Arc<str>,
-        url: Arc<str>,
-    },
+    SameUrl { name: Arc<str>, other: Arc<str>, url: Arc<str> },
     #[error(
         "{url} is the URL of the ring's node {leaving}; expected that name, or another URL. \
          A node that returns with an empty disk is refilled without a change of the ring"
@@ -146,10 +142,7 @@ fn wanted(document: &Document, entry: &NodeEntry, parse: Parse<'_>) -> Result<Re
             (if is_name { named(text) } else { parsed(text) }?, None)
         }
         NodeEntry::Described(NodeDescription { name, url, replaces }) => {
-            [name, url, replaces]
-                .into_iter()
-                .flatten()
-                .try_for_each(|text| check_length(text))?;
+            [name, url, replaces].into_iter().flatten().try_for_each(|text| check_length(text))?;
             let node = match (name, url) {
                 (None, None) => return Err(Problem::Empty),
                 (Some(name), None) => named(name)?,
@@ -173,12 +166,7 @@ fn wanted(document: &Document, entry: &NodeEntry, parse: Parse<'_>) -> Result<Re
             (node, replaces.as_deref().map(|name| name.trim().to_owned()))
         }
     };
-    Ok(RequestedNode {
-        name,
-        url,
-        replaces,
-        zone,
-    })
+    Ok(RequestedNode { name, url, replaces, zone })
 }
 
 /// Takes `ZONE/` off the front of a text, or of a name. A name that has nothing else leaves the node unnamed.
@@ -196,10 +184,7 @@ fn without_zone(entry: &NodeEntry) -> Result<(Option<String>, NodeEntry), Proble
         return Err(Problem::ZoneName(zone));
     }
     if split_zone(&rest).0.is_some() {
-        return Err(Problem::ZoneName(format!(
-            "{zone}/{}",
-            rest.split('/').next().unwrap_or_default()
-        )));
+        return Err(Problem::ZoneName(format!("{zone}/{}", rest.split('/').next().unwrap_or_default())));
     }
     *text = rest;
     if let NodeEntry::Described(node) = &mut entry {
@@ -217,19 +202,15 @@ fn check_length(text: &str) -> Result<(), Problem> {
 
 fn backend(entry: &str, parse: Parse<'_>) -> Result<Backend, Problem> {
     parse(entry).map_err(|error| match error {
-        RingError::BadUrl { problem, .. } => Problem::Url {
-            entry: service::secrets::hide_passwords(entry).into_owned(),
-            problem,
-        },
+        RingError::BadUrl { problem, .. } => {
+            Problem::Url { entry: service::secrets::hide_passwords(entry).into_owned(), problem }
+        }
         other => Problem::Backend(other.to_string()),
     })
 }
 
 fn no_such_node(ring: &Layout, name: &str) -> UnknownNode {
-    UnknownNode {
-        name: name.to_owned(),
-        known: ring.nodes.iter().map(|node| Arc::clone(&node.name)).collect(),
-    }
+    UnknownNode { name: name.to_owned(), known: ring.nodes.iter().map(|node| Arc::clone(&node.name)).collect() }
 }
 
 fn stays(wanted: &[RequestedNode], name: &str) -> bool {
@@ -249,10 +230,7 @@ fn check_distinct(ring: &Layout, wanted: &[RequestedNode], index: usize) -> Resu
     }
     let mut leaving = ring.nodes.iter().filter(|node| !stays(wanted, &node.name));
     match leaving.find(|node| node.url == url) {
-        Some(node) => Err(Problem::UrlOfLeaving {
-            url,
-            leaving: Arc::clone(&node.name),
-        }),
+        Some(node) => Err(Problem::UrlOfLeaving { url, leaving: Arc::clone(&node.name) }),
         None => Ok(()),
     }
 }
@@ -310,16 +288,8 @@ mod tests {
 
     /// `c` has replaced `old`, and one node has no name.
     fn document() -> Document {
-        let nodes = [
-            ("a", "http://a:1", "a"),
-            ("c", "http://c:1", "old"),
-            ("http://u:1", "http://u:1", "http://u:1"),
-        ];
-        let nodes = nodes.map(|(name, url, seat)| Member {
-            name: name.into(),
-            url: url.into(),
-            seat: seat.into(),
-        });
+        let nodes = [("a", "http://a:1", "a"), ("c", "http://c:1", "old"), ("http://u:1", "http://u:1", "http://u:1")];
+        let nodes = nodes.map(|(name, url, seat)| Member { name: name.into(), url: url.into(), seat: seat.into() });
         let nodes = nodes.to_vec();
         Document::first(Layout { nodes, rf: 2 }, Epoch(1))
     }
@@ -337,14 +307,8 @@ mod tests {
             (json!("http://d:1"), "http://d:1 http://d:1 http://d:1"),
             (json!("old=http://d:1"), "old http://d:1 old~2"),
             (json!("a=http://moved:1"), "a http://moved:1 a"),
-            (
-                json!({"name": "d", "url": "http://d:1", "replaces": "a"}),
-                "d http://d:1 a",
-            ),
-            (
-                json!({"name": "http://u:1", "url": "http://v:1"}),
-                "http://u:1 http://v:1 http://u:1",
-            ),
+            (json!({"name": "d", "url": "http://d:1", "replaces": "a"}), "d http://d:1 a"),
+            (json!({"name": "http://u:1", "url": "http://v:1"}), "http://u:1 http://v:1 http://u:1"),
             (json!("http://U:1/"), "http://u:1 http://u:1 http://u:1"),
         ] {
             let nodes = next(json!({"nodes": [entry, "c"]})).unwrap();
@@ -383,10 +347,7 @@ mod tests {
             (json!(null), "nodes: it is missing"),
             (json!([]), "nodes: it has 0 entries"),
             (json!(vec!["a"; 65]), "expected 1 to 64"),
-            (
-                json!(["a", "b"]),
-                "nodes[1]: the ring has no node \"b\"; its nodes are a, c, http://u:1",
-            ),
+            (json!(["a", "b"]), "nodes[1]: the ring has no node \"b\"; its nodes are a, c, http://u:1"),
             (json!(["a", "a=http://x:1"]), "nodes[1]: a is listed twice"),
             (json!(["a", "d=http://A:1"]), "d and a both have the URL http://a:1"),
             (json!(["c", "http://a:1"]), "is the URL of the ring's node a"),
@@ -396,25 +357,16 @@ mod tests {
             (json!([{}]), "neither a name nor a url"),
             (json!([{"url": "d=http://d:1"}]), "url names \"d\""),
             (json!([{"name": "d e", "url": "http://d:1"}]), "is not a valid name"),
-            (
-                json!([{"name": "http://e:1", "url": "http://d:1"}]),
-                "is not a valid name",
-            ),
+            (json!([{"name": "http://e:1", "url": "http://d:1"}]), "is not a valid name"),
             (json!([new("d", "b")]), "replaces: the ring has no node \"b\""),
             (json!([new("c", "a")]), "c is in the ring already"),
             (json!(["a", new("d", "a")]), "which is listed too"),
             (json!([new("d", "a"), new("e", "a")]), "nodes[1]: a is replaced twice"),
             (json!(["x y/a"]), "nodes[0]: \"x y\" is not a valid zone"),
             (json!(["x/y/a"]), "nodes[0]: \"x/y\" is not a valid zone"),
-            (
-                json!(["x/a", "y/c", "http://u:1"]),
-                "http://u:1 would have no availability zone",
-            ),
+            (json!(["x/a", "y/c", "http://u:1"]), "http://u:1 would have no availability zone"),
             (json!(["x/a", "X/c", "y/http://u:1"]), "X and x differ only in case"),
-            (
-                json!(["x/a", "y/c"]),
-                "numbers of nodes: x 1, y 1; expected at least three",
-            ),
+            (json!(["x/a", "y/c"]), "numbers of nodes: x 1, y 1; expected at least three"),
             (json!(["x/a", "x/c", "y/http://u:1"]), "Either have 2 more node(s)"),
             (
                 json!(["x/a", "x/c", "y/http://u:1", "z/d=http://d:1"]),

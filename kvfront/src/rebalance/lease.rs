@@ -43,37 +43,21 @@ impl Lease {
         // A read does not write to the nodes' disks, and does not get in the way of the holder's renewals.
         if let Answer::Value { value, .. } = self.run(&self.lock_key, Command::Get).await? {
             // An earlier attempt may have succeeded without a response.
-            return if value.contains(&*self.token) {
-                self.renew().await
-            } else {
-                Ok(false)
-            };
+            return if value.contains(&*self.token) { self.renew().await } else { Ok(false) };
         }
-        let acquire = Command::Acquire {
-            token: Arc::clone(&self.token),
-            owner: None,
-            ttl_ms: self.ttl_ms(),
-        };
-        Ok(matches!(
-            self.run(&self.lock_key, acquire).await?,
-            Answer::Locked { .. }
-        ))
+        let acquire = Command::Acquire { token: Arc::clone(&self.token), owner: None, ttl_ms: self.ttl_ms() };
+        Ok(matches!(self.run(&self.lock_key, acquire).await?, Answer::Locked { .. }))
     }
 
     /// False when the lock has been lost.
     pub(super) async fn renew(&self) -> Result<bool, MaintenanceError> {
-        let renew = Command::Renew {
-            token: Arc::clone(&self.token),
-            ttl_ms: self.ttl_ms(),
-        };
+        let renew = Command::Renew { token: Arc::clone(&self.token), ttl_ms: self.ttl_ms() };
         Ok(matches!(self.run(&self.lock_key, renew).await?, Answer::Renewed { .. }))
     }
 
     pub(super) async fn publish(&self, progress: &Progress) -> Result<(), MaintenanceError> {
         let put = Command::Put {
-            value: serde_json::to_string(progress)
-                .expect("progress has no map, so it is always valid JSON")
-                .into(),
+            value: serde_json::to_string(progress).expect("progress has no map, so it is always valid JSON").into(),
             ttl_ms: None,
             fence: None,
         };
@@ -87,9 +71,7 @@ impl Lease {
         };
         let progress = serde_json::from_str(&value);
         // The next driver overwrites unreadable progress, so it must not stop this kvfront from taking the lease.
-        Ok(progress
-            .inspect_err(|error| tracing::warn!(%error, "the progress of the ring change is unreadable"))
-            .ok())
+        Ok(progress.inspect_err(|error| tracing::warn!(%error, "the progress of the ring change is unreadable")).ok())
     }
 
     fn ttl_ms(&self) -> u64 {
@@ -99,12 +81,7 @@ impl Lease {
     }
 
     async fn run(&self, key: &Key, command: Command) -> Result<Answer, MaintenanceError> {
-        let command = KeyCommand {
-            key: key.clone(),
-            command,
-            consistency: Consistency::Quorum,
-            request: None,
-        };
+        let command = KeyCommand { key: key.clone(), command, consistency: Consistency::Quorum, request: None };
         into_result(self.coordinator.run(command).await)
     }
 }

@@ -31,10 +31,7 @@ pub(super) type Row = (Key, Vec<Ballot>);
 /// Rule: when a ring change compares the copies of a key, a damaged record matches no other copy, and never counts as absent or older.
 /// Otherwise it would match a new home that has nothing, and the next ring would go without the key.
 pub(super) const fn unreadable(node: usize) -> Ballot {
-    Ballot {
-        time: HlcTime::MAX,
-        incarnation: node as u64,
-    }
+    Ballot { time: HlcTime::MAX, incarnation: node as u64 }
 }
 
 /// The state of one node's listing.
@@ -96,18 +93,11 @@ impl<'a> Listing<'a> {
 
 impl Source {
     async fn fetch(&mut self, coordinator: &Coordinator, node: usize) -> Result<(), CallError> {
-        let list = List::Leaves {
-            leaves: self.leaves.clone(),
-            after: self.after.clone(),
-        };
+        let list = List::Leaves { leaves: self.leaves.clone(), after: self.after.clone() };
         let started = Instant::now();
         let page = coordinator.transport.key_page(node, list, self.page_records).await?;
         let after = page.continues_after().map(|key| key.as_text().to_owned());
-        let KeyPage {
-            readable: page,
-            damaged,
-            ..
-        } = page;
+        let KeyPage { readable: page, damaged, .. } = page;
         if page.records.len() >= self.page_records as usize && started.elapsed() < QUICK_PAGE {
             self.page_records = (2 * self.page_records).min(MAX_PAGE_RECORDS);
         }
@@ -117,13 +107,9 @@ impl Source {
         }
         self.after = after;
         self.has_ended = page.end;
-        let ballots = page
-            .records
-            .into_iter()
-            .map(|record| (record.key, record.held.accepted));
+        let ballots = page.records.into_iter().map(|record| (record.key, record.held.accepted));
         self.waiting.extend(ballots);
-        self.waiting
-            .extend(damaged.into_iter().map(|key| (key, unreadable(node))));
+        self.waiting.extend(damaged.into_iter().map(|key| (key, unreadable(node))));
         self.waiting.make_contiguous().sort();
         Ok(())
     }
@@ -148,10 +134,7 @@ fn take_rows(sources: &mut [Source]) -> Vec<Row> {
 mod tests {
     use super::*;
 
-    const HELD: Ballot = Ballot {
-        incarnation: 1,
-        ..Ballot::ZERO
-    };
+    const HELD: Ballot = Ballot { incarnation: 1, ..Ballot::ZERO };
 
     fn source(keys: &[&str], has_ended: bool) -> Source {
         Source {
@@ -165,11 +148,7 @@ mod tests {
 
     #[test]
     fn a_key_is_returned_once_every_node_has_passed_it() {
-        let mut sources = [
-            source(&["a", "c", "e"], false),
-            source(&["b", "c"], false),
-            source(&["f"], true),
-        ];
+        let mut sources = [source(&["a", "c", "e"], false), source(&["b", "c"], false), source(&["f"], true)];
         let held = |rows: Vec<Row>| -> Vec<(String, Vec<bool>)> {
             let held = |(key, ballots): Row| (key.name().to_owned(), ballots.iter().map(|b| *b == HELD).collect());
             rows.into_iter().map(held).collect()
@@ -178,14 +157,8 @@ mod tests {
         assert_eq!(rows.len(), 3);
         assert_eq!(rows[2], ("c".to_owned(), vec![true, true, false]));
         sources[1] = source(&["e"], true);
-        assert_eq!(
-            held(take_rows(&mut sources)),
-            [("e".to_owned(), vec![true, true, false])]
-        );
+        assert_eq!(held(take_rows(&mut sources)), [("e".to_owned(), vec![true, true, false])]);
         sources[0] = source(&[], true);
-        assert_eq!(
-            held(take_rows(&mut sources)),
-            [("f".to_owned(), vec![false, false, true])]
-        );
+        assert_eq!(held(take_rows(&mut sources)), [("f".to_owned(), vec![false, false, true])]);
     }
 }

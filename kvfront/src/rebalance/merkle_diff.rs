@@ -54,11 +54,7 @@ pub(super) struct TreeComparison<'a> {
 
 impl<'a> TreeComparison<'a> {
     pub(super) const fn new(coordinator: &'a Coordinator, responding: AvailableNodes, grace: Option<Duration>) -> Self {
-        Self {
-            coordinator,
-            responding,
-            grace,
-        }
+        Self { coordinator, responding, grace }
     }
 
     /// The leaves that differed in every comparison, ascending. Repeating it filters out differences caused by writes in flight.
@@ -116,11 +112,7 @@ impl<'a> TreeComparison<'a> {
         let numbers = |partitions: &[usize]| partitions.iter().filter_map(|p| u16::try_from(*p).ok()).collect();
         let (coordinator, partitions) = (self.coordinator, &partitions.map(numbers));
         let query = |node| async move {
-            let reply = coordinator
-                .transport
-                .hashes(node, Option::clone(partitions))
-                .await
-                .ok()?;
+            let reply = coordinator.transport.hashes(node, Option::clone(partitions)).await.ok()?;
             (reply.standing == Standing::Voting && reply.hashes.len() == expected).then_some(reply.hashes)
         };
         self.query_all(query).await

@@ -45,8 +45,7 @@ impl Members {
         let remembered = self.statuses().flat_map(|(_, status)| &status.peers);
         let remembered = remembered.filter(|peer| *peer.name == *name);
         let remembered = remembered.max_by_key(|peer| peer.generation);
-        own.map(|(_, status)| status.incarnation)
-            .or(remembered.map(|peer| peer.incarnation))
+        own.map(|(_, status)| status.incarnation).or(remembered.map(|peer| peer.incarnation))
     }
 
     /// Probes the URLs of `next` that the settled ring does not have.
@@ -58,10 +57,7 @@ impl Members {
                 return Err(reject_node(node, NodeProblem::OlderRelease));
             }
             let reply = reply.as_ref().ok().filter(|reply| is_under(document, reply));
-            seen.push(ObservedNode {
-                name: Arc::clone(&node.name),
-                status: reply.map(|reply| reply.status.clone()),
-            });
+            seen.push(ObservedNode { name: Arc::clone(&node.name), status: reply.map(|reply| reply.status.clone()) });
         }
         let is_new = |node: &&Member| document.ring.member(&node.name).is_none_or(|old| old.url != node.url);
         let query = |node: &Member| {
@@ -78,10 +74,7 @@ impl Members {
         for response in join_all(next.nodes.iter().filter(is_new).map(query)).await {
             let (node, reply) = response?;
             seen.retain(|seen| seen.name != node.name);
-            seen.push(ObservedNode {
-                name: Arc::clone(&node.name),
-                status: Some(reply.status),
-            });
+            seen.push(ObservedNode { name: Arc::clone(&node.name), status: Some(reply.status) });
             // A node that has left may still be dropping its records, which are ignored.
             if document.ring.member(&node.name).is_none() && reply.records > 0 && reply.stale_partitions == 0 {
                 not_empty.get_or_insert((node, reply.records));
@@ -143,10 +136,7 @@ fn is_released_by(document: &Document, status: &NodeStatus) -> bool {
 
 /// Whether the node responded under this document. Document 1 is never sent, so a blank node has no epoch under it.
 fn is_under(document: &Document, reply: &RingReply) -> bool {
-    let is_ours = reply
-        .status
-        .epoch
-        .map_or(document.number == 1, |epoch| epoch == document.epoch);
+    let is_ours = reply.status.epoch.map_or(document.number == 1, |epoch| epoch == document.epoch);
     is_ours && reply.rejected.is_none()
 }
 
@@ -177,8 +167,5 @@ fn problem(coordinator: &Coordinator, error: RingCallError) -> NodeProblem {
 }
 
 fn reject_node(node: &Backend, problem: NodeProblem) -> Rejection {
-    Rejection::Node {
-        node: node.clone(),
-        problem,
-    }
+    Rejection::Node { node: node.clone(), problem }
 }

@@ -40,25 +40,13 @@ impl Rebalancer {
         announce(&coordinator);
         Self {
             lease: Lease::new(Arc::clone(&coordinator)),
-            context: Context {
-                coordinator,
-                coordinators,
-                shared_progress,
-                throttle,
-                beat,
-                since: Instant::now(),
-            },
+            context: Context { coordinator, coordinators, shared_progress, throttle, beat, since: Instant::now() },
         }
     }
 
     /// Shows in `/ready` that the worker runs, and in the metrics how far the change is. A change that waits is no fault of this kvfront.
     fn report(&self) {
-        let Context {
-            coordinator,
-            shared_progress,
-            beat,
-            ..
-        } = &self.context;
+        let Context { coordinator, shared_progress, beat, .. } = &self.context;
         let progress = shared_progress.snapshot();
         let (copied, left) = (progress.keys_copied.unwrap_or(0), progress.keys_left.unwrap_or(0));
         coordinator.metrics.ring.progress(copied, left, progress.tidying);
@@ -124,11 +112,7 @@ impl Rebalancer {
     }
 
     async fn keep_lease(&self) {
-        let Context {
-            shared_progress,
-            throttle,
-            ..
-        } = &self.context;
+        let Context { shared_progress, throttle, .. } = &self.context;
         let (mut speed, mut published) = (Speed::default(), None);
         loop {
             sleep(TICK).await;

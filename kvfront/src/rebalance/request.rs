@@ -26,15 +26,8 @@ pub(crate) async fn begin(coordinators: &CoordinatorHandle, body: &RingBody) -> 
     let next = next_ring(document, body, &|entry| coordinators.parse_backend(entry));
     // A retry still names the number at which its change began.
     let is_repeated = document.next_ring().is_some_and(|ring| next.as_ref() == Ok(ring));
-    let oldest = if is_repeated {
-        document.settled_at
-    } else {
-        document.number
-    };
-    if let Some(expected) = body
-        .if_number
-        .filter(|number| !(oldest..=document.number).contains(number))
-    {
+    let oldest = if is_repeated { document.settled_at } else { document.number };
+    if let Some(expected) = body.if_number.filter(|number| !(oldest..=document.number).contains(number)) {
         let actual = document.number;
         return Err(Rejection::Outdated { expected, actual });
     }
@@ -66,11 +59,7 @@ pub(crate) async fn begin(coordinators: &CoordinatorHandle, body: &RingBody) -> 
             _ => return Err(rejection),
         },
     };
-    if chosen.next_ring() == Some(&next) || chosen.ring == next {
-        Ok(())
-    } else {
-        Err(Rejection::Overtaken)
-    }
+    if chosen.next_ring() == Some(&next) || chosen.ring == next { Ok(()) } else { Err(Rejection::Overtaken) }
 }
 
 /// A preview of the change that `body` requests. No node is contacted, so [`begin`] may still reject it.

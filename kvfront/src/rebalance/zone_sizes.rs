@@ -24,11 +24,7 @@ pub(super) enum ZoneProblem {
          `/` before each name).{}",
         2 * .largest + 1 - .nodes, even_split(*.nodes)
     )]
-    TooLarge {
-        sizes: String,
-        largest: usize,
-        nodes: usize,
-    },
+    TooLarge { sizes: String, largest: usize, nodes: usize },
 }
 
 pub(super) fn check(nodes: &[Member]) -> Result<(), ZoneProblem> {
@@ -43,10 +39,7 @@ pub(super) fn check(nodes: &[Member]) -> Result<(), ZoneProblem> {
     }
     // One zone that passed for two would be given a quorum.
     for zone in zones.keys() {
-        if let Some(other) = zones
-            .keys()
-            .find(|other| *other > zone && other.eq_ignore_ascii_case(zone))
-        {
+        if let Some(other) = zones.keys().find(|other| *other > zone && other.eq_ignore_ascii_case(zone)) {
             return Err(ZoneProblem::Spelling(zone.clone(), other.clone()));
         }
     }

@@ -91,11 +91,7 @@ pub struct Backend {
 
 impl fmt::Display for Backend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.name == self.url {
-            f.write_str(&self.url)
-        } else {
-            write!(f, "{} ({})", self.name, self.url)
-        }
+        if self.name == self.url { f.write_str(&self.url) } else { write!(f, "{} ({})", self.name, self.url) }
     }
 }
 
@@ -103,38 +99,23 @@ impl Backend {
     /// A node of a ring document, whose URL was checked when it was proposed.
     #[must_use]
     pub fn of(member: &Member) -> Self {
-        Self {
-            name: Arc::clone(&member.name),
-            ..Self::at(&member.url)
-        }
+        Self { name: Arc::clone(&member.name), ..Self::at(&member.url) }
     }
 
     /// Whichever node has this URL of a ring document.
     pub(crate) fn at(url: &Arc<str>) -> Self {
-        Self {
-            name: Arc::clone(url),
-            url: Arc::clone(url),
-            authority: url.trim_start_matches("http://").into(),
-        }
+        Self { name: Arc::clone(url), url: Arc::clone(url), authority: url.trim_start_matches("http://").into() }
     }
 
     /// With a certificate both schemes mean TLS. A node's URL may be its name in the ring, which must not change with the scheme.
     pub(crate) fn with_plain_scheme(entries: &str, has_tls: bool) -> String {
-        if has_tls {
-            entries.replace("https://", "http://")
-        } else {
-            entries.to_owned()
-        }
+        if has_tls { entries.replace("https://", "http://") } else { entries.to_owned() }
     }
 
     /// As it is written in `BACKENDS`.
     #[must_use]
     pub fn entry(&self) -> String {
-        if self.name == self.url {
-            self.url.to_string()
-        } else {
-            format!("{}={}", self.name, self.url)
-        }
+        if self.name == self.url { self.url.to_string() } else { format!("{}={}", self.name, self.url) }
     }
 
     /// Parses one entry of `BACKENDS`: a URL, or a name (`[A-Za-z0-9_.-]`, at most 64 characters), `=` and a URL. A missing port means 80;
@@ -143,10 +124,7 @@ impl Backend {
     /// # Errors
     /// [`RingError::BadUrl`], saying what is wrong with the entry.
     pub fn parse(entry: &str) -> Result<Self, RingError> {
-        let bad = |problem: EntryError| RingError::BadUrl {
-            entry: entry.to_owned(),
-            problem: problem.to_string(),
-        };
+        let bad = |problem: EntryError| RingError::BadUrl { entry: entry.to_owned(), problem: problem.to_string() };
         if let (Some(zone), rest) = split_zone(entry.trim())
             && is_name(zone)
             && rest.contains("://")
@@ -163,11 +141,7 @@ impl Backend {
         }
         let authority = authority_of(url).map_err(bad)?;
         let url: Arc<str> = format!("http://{authority}").into();
-        Ok(Self {
-            name: name.map_or_else(|| Arc::clone(&url), Arc::from),
-            url,
-            authority: authority.into(),
-        })
+        Ok(Self { name: name.map_or_else(|| Arc::clone(&url), Arc::from), url, authority: authority.into() })
     }
 
     /// Parses the whole of `BACKENDS`: distinct nodes, sorted by name. The order of the sorted list is the nodes' numbering in this
@@ -176,11 +150,8 @@ impl Backend {
     /// # Errors
     /// [`RingError`]: nothing named, an entry that cannot be used, a node named twice, too many nodes.
     pub fn parse_list(list: &str) -> Result<Vec<Self>, RingError> {
-        let mut backends = list
-            .split(',')
-            .filter(|entry| !entry.trim().is_empty())
-            .map(Self::parse)
-            .collect::<Result<Vec<_>, _>>()?;
+        let mut backends =
+            list.split(',').filter(|entry| !entry.trim().is_empty()).map(Self::parse).collect::<Result<Vec<_>, _>>()?;
         backends.cold_sort();
         if let Some(pair) = backends.windows(2).find(|pair| pair[0].name == pair[1].name) {
             return Err(RingError::Duplicate(pair[0].name.to_string()));
@@ -285,20 +256,14 @@ mod tests {
     #[test]
     fn invalid_lists_are_rejected_with_a_reason() {
         assert_eq!(Backend::parse_list(" , "), Err(RingError::NoBackends));
-        assert_eq!(
-            Backend::parse_list("http://a:1,http://A:1/"),
-            Err(RingError::Duplicate("http://a:1".into()))
-        );
+        assert_eq!(Backend::parse_list("http://a:1,http://A:1/"), Err(RingError::Duplicate("http://a:1".into())));
         assert_eq!(
             Backend::parse_list("a=http://x:1,b=http://x:2,a=http://x:3"),
             Err(RingError::Duplicate("a".into()))
         );
         assert_eq!(
             Backend::parse_list("b=http://x:1,c=http://y:1,a=http://X:1"),
-            Err(RingError::DuplicateUrl {
-                url: "http://x:1".into(),
-                names: ["a".into(), "b".into()]
-            })
+            Err(RingError::DuplicateUrl { url: "http://x:1".into(), names: ["a".into(), "b".into()] })
         );
     }
 }

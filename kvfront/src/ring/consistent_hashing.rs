@@ -53,19 +53,11 @@ impl Circle {
             });
             last_first = Some(first);
         }
-        Self {
-            lists,
-            members: seats.iter().map(|(node, _)| *node).collect(),
-            rf: layout.rf,
-            zones,
-        }
+        Self { lists, members: seats.iter().map(|(node, _)| *node).collect(), rf: layout.rf, zones }
     }
 
     pub(super) fn list(&self, partition: usize) -> List<'_, usize> {
-        List {
-            nodes: &self.lists[partition],
-            homes: self.rf,
-        }
+        List { nodes: &self.lists[partition], homes: self.rf }
     }
 
     pub(super) fn has(&self, node: usize) -> bool {
@@ -90,10 +82,7 @@ impl Circle {
 /// The virtual nodes, by position. A *seat* is the name that a node's positions are hashed from; its replacement inherits it.
 fn clockwise(seats: &[(usize, &str)]) -> Vec<VNode> {
     let vnodes = seats.iter().flat_map(|&(node, seat)| {
-        (0..VNODES_PER_NODE).map(move |i| VNode {
-            point: stable_hash(format!("{seat}#{i}").as_bytes()),
-            node,
-        })
+        (0..VNODES_PER_NODE).map(move |i| VNode { point: stable_hash(format!("{seat}#{i}").as_bytes()), node })
     });
     sort_clockwise(vnodes.collect())
 }

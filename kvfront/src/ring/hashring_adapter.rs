@@ -10,9 +10,7 @@ pub(super) fn sort_clockwise(vnodes: Vec<VNode>) -> Vec<VNode> {
     let mut circle = HashRing::with_hasher(PointHasher::default());
     circle.batch_add(vnodes);
     // `get_with_replicas(_, n)` returns n + 1 virtual nodes.
-    circle
-        .get_with_replicas(&Point(0), circle.len() - 1)
-        .expect("the ring holds at least one node")
+    circle.get_with_replicas(&Point(0), circle.len() - 1).expect("the ring holds at least one node")
 }
 
 /// A virtual node: one of a node's positions on the circle.

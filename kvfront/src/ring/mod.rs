@@ -176,11 +176,7 @@ impl Ring {
     /// The preference list of a key. The ring's own keys live on all nodes of the settled ring.
     #[must_use]
     pub fn preference(&self, key: &Key) -> &Arc<Preference> {
-        if key.is_ring() {
-            &self.own
-        } else {
-            &self.table[partition_of(key)]
-        }
+        if key.is_ring() { &self.own } else { &self.table[partition_of(key)] }
     }
 
     /// The preference list of a partition; `None` for a number that is not below [`PARTITIONS`].
@@ -266,10 +262,7 @@ impl Ring {
             return 1.0;
         }
         let available: Vec<bool> = (0..self.backends.len()).map(is_available).collect();
-        let served = self
-            .table
-            .chunk_by(Arc::ptr_eq)
-            .filter(|run| run[0].is_quorum(|node| available[node]));
+        let served = self.table.chunk_by(Arc::ptr_eq).filter(|run| run[0].is_quorum(|node| available[node]));
         served.map(<[_]>::len).sum::<usize>() as f64 / PARTITIONS as f64
     }
 
@@ -294,11 +287,7 @@ impl Ring {
             let kept = (0..PARTITIONS).filter(|&partition| self.settled.list(partition).nodes.contains(&node));
             kept.for_each(|partition| keeps.insert(partition));
         }
-        Some(Adoption {
-            document: self.document.clone(),
-            name: name.into(),
-            keeps,
-        })
+        Some(Adoption { document: self.document.clone(), name: name.into(), keeps })
     }
 
     /// Identifies the document. That of document 1 changes with the node names, the RF and the partitioning, but not with the URLs.

@@ -94,12 +94,7 @@ impl NewestRing {
     /// Waits until this ring is no longer the newest. Cancel-safe.
     pub async fn superseded(&self, ring: &Arc<Ring>) {
         // The sender is `self`, so the channel stays open.
-        drop(
-            self.ring
-                .subscribe()
-                .wait_for(|newest| !Arc::ptr_eq(newest, ring))
-                .await,
-        );
+        drop(self.ring.subscribe().wait_for(|newest| !Arc::ptr_eq(newest, ring)).await);
     }
 
     /// Adopts a chosen document if it follows the newest one. Document 1 is followed only by those that began with the same settings.

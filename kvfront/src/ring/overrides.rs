@@ -22,10 +22,7 @@ pub(super) struct Overrides(Vec<Override>);
 
 impl Overrides {
     pub(super) fn new<'a>(backends: impl Iterator<Item = &'a Backend>) -> Self {
-        let of = |backend: &Backend| Override {
-            backend: backend.clone(),
-            instead_of: None,
-        };
+        let of = |backend: &Backend| Override { backend: backend.clone(), instead_of: None };
         Self(backends.map(of).collect())
     }
 
@@ -44,9 +41,7 @@ impl Overrides {
         }
         // A node that is reached under two names would count twice in a quorum. Dropping one override may make another one collide.
         while let Some(index) = applied.iter().position(|backend| {
-            let mut plain = members
-                .iter()
-                .filter(|member| applied.iter().all(|own| own.name != member.name));
+            let mut plain = members.iter().filter(|member| applied.iter().all(|own| own.name != member.name));
             plain.any(|member| member.url == backend.url)
         }) {
             applied.swap_remove(index);

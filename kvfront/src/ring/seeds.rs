@@ -54,9 +54,7 @@ pub(crate) fn elect<'a>(
             && (has_member || are_former_settings(holder, document, settings, seeds, responses))
     };
     let documents = replies().filter_map(|report| Some((report, report.document.as_ref()?)));
-    documents
-        .filter(is_elected)
-        .max_by_key(|(report, document)| (document.number, !report.has_left()))
+    documents.filter(is_elected).max_by_key(|(report, document)| (document.number, !report.has_left()))
 }
 
 /// Only removed nodes lead to this document. They may be part of a new cluster now, so the other entries must fit the old one too.
@@ -69,10 +67,7 @@ fn are_former_settings(
 ) -> bool {
     let listed = || document.members().into_iter().chain(&document.left);
     let is_match = |seed: &Backend, response: &SeedResponse| {
-        let stored_name = response
-            .reply()
-            .filter(|report| report.is_related_to(holder))
-            .and_then(IdentityReport::name);
+        let stored_name = response.reply().filter(|report| report.is_related_to(holder)).and_then(IdentityReport::name);
         match (stored_name, listed().find(|node| node.name == seed.name)) {
             (Some(name), _) => *name == seed.name,
             (None, Some(node)) => node.url == seed.url,
@@ -80,15 +75,9 @@ fn are_former_settings(
             (None, None) => settings == Some(document.origin),
         }
     };
-    let mismatched: Vec<_> = seeds
-        .iter()
-        .zip(responses)
-        .filter(|(seed, response)| !is_match(seed, response))
-        .collect();
+    let mismatched: Vec<_> = seeds.iter().zip(responses).filter(|(seed, response)| !is_match(seed, response)).collect();
     2 * mismatched.len() < seeds.len()
-        && mismatched
-            .iter()
-            .all(|(_, response)| matches!(response, SeedResponse::Absent))
+        && mismatched.iter().all(|(_, response)| matches!(response, SeedResponse::Absent))
 }
 
 /// Whether a node counts for the document's cluster or against it. `None` if it does not count.

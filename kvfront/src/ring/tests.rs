@@ -31,9 +31,8 @@ fn the_hash_is_pinned() {
 #[test]
 fn the_lists_of_the_demo_are_pinned() {
     let ring = ring(THREE, 2);
-    let lists: Vec<Vec<usize>> = (0..8)
-        .map(|i| ring.preference(&Key::data(&format!("delivery:{i}"))).nodes.clone())
-        .collect();
+    let lists: Vec<Vec<usize>> =
+        (0..8).map(|i| ring.preference(&Key::data(&format!("delivery:{i}"))).nodes.clone()).collect();
     let (abc, bca, cab) = ([0, 1, 2], [1, 2, 0], [2, 0, 1]);
     let (acb, bac, cba) = ([0, 2, 1], [1, 0, 2], [2, 1, 0]);
     assert_eq!(lists, [bac, bca, abc, cab, abc, acb, bac, cba]);
@@ -41,10 +40,8 @@ fn the_lists_of_the_demo_are_pinned() {
 
 #[test]
 fn names_place_keys_and_urls_do_not() {
-    let (plain, elsewhere) = (
-        ring("a=http://x:1,b=http://x:2,c=http://x:3", 2),
-        "c=http://z:9,b=http://y:2,a=http://x:3",
-    );
+    let (plain, elsewhere) =
+        (ring("a=http://x:1,b=http://x:2,c=http://x:3", 2), "c=http://z:9,b=http://y:2,a=http://x:3");
     let moved = ring(elsewhere, 2);
     for i in 0..50 {
         let key = Key::data(&format!("delivery:{i}"));
@@ -59,10 +56,7 @@ fn another_ring_has_another_epoch() {
     let epochs: Vec<_> = [
         (THREE, 2),
         (THREE, 1),
-        (
-            "a=http://kvstore_a:9000,b=http://kvstore_b:9000,c=http://kvstore_c:9000",
-            2,
-        ),
+        ("a=http://kvstore_a:9000,b=http://kvstore_b:9000,c=http://kvstore_c:9000", 2),
         ("http://kvstore_a:9000,http://kvstore_b:9000", 2),
     ]
     .map(|(list, rf)| ring(list, rf).epoch())
@@ -83,36 +77,24 @@ fn ranges_give_the_list_of_every_partition() {
             assert_eq!(ring.preference_of_partition(partition).unwrap().nodes, list.nodes);
         }
     }
-    assert!(
-        ranges.windows(2).all(|pair| pair[0].1.nodes != pair[1].1.nodes),
-        "runs are as long as can be"
-    );
+    assert!(ranges.windows(2).all(|pair| pair[0].1.nodes != pair[1].1.nodes), "runs are as long as can be");
 }
 
 #[test]
 fn rf_has_to_fit() {
     let one = Backend::parse_list("http://a:1").unwrap();
-    assert_eq!(
-        Ring::new(one.clone(), 2).unwrap_err(),
-        RingError::BadRf { rf: 2, nodes: 1 }
-    );
+    assert_eq!(Ring::new(one.clone(), 2).unwrap_err(), RingError::BadRf { rf: 2, nodes: 1 });
     assert_eq!(Ring::new(one, 0).unwrap_err(), RingError::BadRf { rf: 0, nodes: 1 });
 }
 
 #[test]
 fn shares_are_balanced() {
     for nodes in [3, 5, 8] {
-        let list = (0..nodes)
-            .map(|i| format!("http://node{i}:9000"))
-            .collect::<Vec<_>>()
-            .join(",");
+        let list = (0..nodes).map(|i| format!("http://node{i}:9000")).collect::<Vec<_>>().join(",");
         let ring = ring(&list, 2);
         let fair = PARTITIONS * 2 / nodes;
         for share in ring.home_partitions() {
-            assert!(
-                share > fair * 7 / 10 && share < fair * 13 / 10,
-                "{share} of a fair {fair} with {nodes} nodes"
-            );
+            assert!(share > fair * 7 / 10 && share < fair * 13 / 10, "{share} of a fair {fair} with {nodes} nodes");
         }
     }
 }
@@ -153,11 +135,7 @@ proptest! {
 }
 
 fn member(name: &str, url: &str, seat: &str) -> Member {
-    Member {
-        name: name.into(),
-        url: url.into(),
-        seat: seat.into(),
-    }
+    Member { name: name.into(), url: url.into(), seat: seat.into() }
 }
 
 const NAMED: &str = "a=http://a:1,b=http://b:1,c=http://c:1";
@@ -167,13 +145,7 @@ fn copying(change: impl FnOnce(&mut Layout)) -> Document {
     let first = ring(NAMED, 2).document().clone();
     let mut next = first.ring.clone();
     change(&mut next);
-    Document {
-        number: 2,
-        epoch: Epoch(2),
-        cluster: Some(Epoch(2)),
-        phase: Phase::Copying(next),
-        ..first
-    }
+    Document { number: 2, epoch: Epoch(2), cluster: Some(Epoch(2)), phase: Phase::Copying(next), ..first }
 }
 
 /// A ring of these seats, such as `x/a`.
@@ -185,9 +157,7 @@ fn zoned(seats: &str, rf: usize) -> Ring {
 }
 
 fn all_lists(ring: &Ring) -> Vec<String> {
-    (0..PARTITIONS)
-        .map(|at| ring.preference_of_partition(at).unwrap().names.concat())
-        .collect()
+    (0..PARTITIONS).map(|at| ring.preference_of_partition(at).unwrap().names.concat()).collect()
 }
 
 // These values too come from a program in another language.
@@ -198,30 +168,19 @@ fn the_lists_with_zones_are_pinned() {
         ("x/a x/d x/g y/b y/e y/h z/c z/f z/i", 3, 0xbbd1_63d7_e069_7af5),
         ("x/a x/b x/c x/d y/e y/f y/g y/h z/i", 3, 0xb51a_e33e_2724_696b),
     ] {
-        assert_eq!(
-            stable_hash(all_lists(&zoned(seats, rf)).join(" ").as_bytes()),
-            hash,
-            "{seats}"
-        );
+        assert_eq!(stable_hash(all_lists(&zoned(seats, rf)).join(" ").as_bytes()), hash, "{seats}");
     }
 }
 
 #[test]
 fn zones_of_one_node_and_the_names_of_zones_move_no_key() {
     assert_eq!(all_lists(&zoned("x/a y/b z/c", 2)), all_lists(&ring(NAMED, 2)));
-    assert_eq!(
-        all_lists(&zoned("x/a x/d y/b y/e z/c", 2)),
-        all_lists(&zoned("z/a z/d w/b w/e x/c", 2))
-    );
+    assert_eq!(all_lists(&zoned("x/a x/d y/b y/e z/c", 2)), all_lists(&zoned("z/a z/d w/b w/e x/c", 2)));
 }
 
 #[test]
 fn every_list_has_a_quorum_without_any_tolerated_nodes() {
-    for seats in [
-        "x/a x/b y/c y/d z/e",
-        "x/a x/b x/c y/d y/e z/f z/g",
-        "v/a v/b v/c w/d w/e x/f y/g z/h",
-    ] {
+    for seats in ["x/a x/b y/c y/d z/e", "x/a x/b x/c y/d y/e z/f z/g", "v/a v/b v/c w/d w/e x/f y/g z/h"] {
         for rf in 2..=4 {
             let ring = zoned(seats, rf);
             let (nodes, ranges) = (ring.backends().len(), ring.ranges());
@@ -270,10 +229,7 @@ fn a_newcomer_votes_only_while_joint_and_never_on_the_next_document() {
     for partition in 0..PARTITIONS {
         let voters = |ring: &Ring| ring.preference_of_partition(partition).unwrap().voters().to_vec();
         assert_eq!(voters(&copying), voters(&first));
-        assert_eq!(
-            voters(&joint).contains(&3),
-            joint.next_list(partition).unwrap().nodes.contains(&3)
-        );
+        assert_eq!(voters(&joint).contains(&3), joint.next_list(partition).unwrap().nodes.contains(&3));
     }
     let without_c_and_d = |node: usize| node < 2;
     assert!(copying.has_quorums(without_c_and_d) && !joint.has_quorums(without_c_and_d));
@@ -288,18 +244,11 @@ fn the_newest_ring_goes_neither_back_nor_to_another_cluster() {
     let newest = NewestRing::first(ring(NAMED, 2));
     let (first, second) = (newest.get(), copying(add_d));
     let third = second.join().unwrap();
-    newest.offer(&Document {
-        origin: Epoch(9),
-        ..second.clone()
-    });
+    newest.offer(&Document { origin: Epoch(9), ..second.clone() });
     assert!(newest.is(&first), "one node's word is not enough for other settings");
     newest.offer(&third);
     newest.offer(&second);
-    newest.join(&Document {
-        number: 9,
-        cluster: Some(Epoch(9)),
-        ..second
-    });
+    newest.join(&Document { number: 9, cluster: Some(Epoch(9)), ..second });
     assert!(!newest.is(&first));
     assert_eq!(*newest.get().document(), third);
 }
@@ -307,14 +256,7 @@ fn the_newest_ring_goes_neither_back_nor_to_another_cluster() {
 #[test]
 fn a_url_set_by_a_ring_change_replaces_an_override() {
     let newest = NewestRing::first(ring("a=http://proxy:1,b=http://proxy:2,c=http://d:1", 2));
-    let urls = || {
-        newest
-            .get()
-            .backends()
-            .iter()
-            .map(|node| node.url.to_string())
-            .collect::<Vec<_>>()
-    };
+    let urls = || newest.get().backends().iter().map(|node| node.url.to_string()).collect::<Vec<_>>();
     let document = copying(|next| {
         next.nodes[0] = member("a", "http://moved:1", "a");
         add_d(next);
@@ -331,29 +273,15 @@ fn a_url_set_by_a_ring_change_replaces_an_override() {
 #[test]
 fn the_seeds_elect_the_cluster_that_most_of_them_belong_to() {
     let reply = |epoch: Option<Epoch>, document: Option<&Document>| IdentityReport {
-        status: NodeStatus {
-            epoch,
-            generation: epoch.map_or(0, |_| 1),
-            ..NodeStatus::default()
-        },
+        status: NodeStatus { epoch, generation: epoch.map_or(0, |_| 1), ..NodeStatus::default() },
         document: document.cloned(),
         ..IdentityReport::default()
     };
     let with = |document: &Document| reply(Some(document.epoch), Some(document));
     let mut second = copying(add_d);
-    second.peers = vec![register::membership::Peer {
-        name: "a".into(),
-        generation: 1,
-        incarnation: 7,
-        commit: 0,
-    }];
+    second.peers = vec![register::membership::Peer { name: "a".into(), generation: 1, incarnation: 7, commit: 0 }];
     let third = second.join().unwrap();
-    let other = Document {
-        number: 9,
-        origin: Epoch(9),
-        cluster: Some(Epoch(9)),
-        ..second.clone()
-    };
+    let other = Document { number: 9, origin: Epoch(9), cluster: Some(Epoch(9)), ..second.clone() };
     let seeds = Backend::parse_list("a=http://a:1,b=http://b:1,x=http://x:1").unwrap();
     let elect = |responses: [SeedResponse; 3]| elect(&seeds, None, &responses).map(|(_, document)| document.clone());
     let of = |reply| SeedResponse::Reply(Box::new(reply));
@@ -368,22 +296,11 @@ fn the_seeds_elect_the_cluster_that_most_of_them_belong_to() {
     let won = Some(second.clone());
     assert_eq!(elect([under_first(7), with(&second), SeedResponse::Pending]), won);
     assert_eq!(elect([blank(), blank(), with(&second)]), won);
-    assert_eq!(
-        elect([SeedResponse::Pending, SeedResponse::Pending, with(&other)]),
-        None
-    );
+    assert_eq!(elect([SeedResponse::Pending, SeedResponse::Pending, with(&other)]), None);
     assert_eq!(elect([under_first(7), blank(), with(&other)]), None);
 
-    assert_eq!(
-        elect([with(&second), SeedResponse::Silent, SeedResponse::Absent]),
-        won,
-        "it lists b"
-    );
-    assert_eq!(
-        elect([with(&second), blank(), SeedResponse::Silent]),
-        None,
-        "x may outvote it"
-    );
+    assert_eq!(elect([with(&second), SeedResponse::Silent, SeedResponse::Absent]), won, "it lists b");
+    assert_eq!(elect([with(&second), blank(), SeedResponse::Silent]), None, "x may outvote it");
     assert_eq!(elect([with(&second), with(&second), SeedResponse::Silent]), won);
 
     assert_eq!(elect([under_first(8), with(&second), blank()]), None, "another a");

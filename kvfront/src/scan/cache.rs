@@ -41,14 +41,9 @@ pub(super) struct CachedRound {
 impl CachedRound {
     /// Keeps the pages, of which `records` is the decoded form.
     pub(super) fn new(pages: &[Option<ScanPage>], records: &[Option<Vec<ScanRecord<'_>>>]) -> Self {
-        let pages: Vec<_> = (pages.iter().zip(records))
-            .map(|(page, records)| page.as_ref()?.to_cached(records.as_ref()?))
-            .collect();
-        Self {
-            bytes: pages.iter().flatten().map(ScanPage::size_bytes).sum(),
-            pages,
-            merged: None,
-        }
+        let pages: Vec<_> =
+            (pages.iter().zip(records)).map(|(page, records)| page.as_ref()?.to_cached(records.as_ref()?)).collect();
+        Self { bytes: pages.iter().flatten().map(ScanPage::size_bytes).sum(), pages, merged: None }
     }
 
     /// Offers the response that these `records` and so many `gets` gave, and returns it.
@@ -69,11 +64,7 @@ impl CachedRound {
     /// The cached response if the `pages` of a later round allow it, and the entry with their newer marks.
     pub(super) fn reuse(&self, pages: &[Option<ScanPage>], now_unix_ms: u64) -> Option<(Bytes, Self)> {
         let body = self.merged.as_ref()?.reuse(counts(pages), now_unix_ms)?;
-        let renewed = Self {
-            pages: pages.to_vec(),
-            merged: self.merged.clone(),
-            bytes: self.bytes,
-        };
+        let renewed = Self { pages: pages.to_vec(), merged: self.merged.clone(), bytes: self.bytes };
         Some((body.clone(), renewed))
     }
 }
@@ -109,10 +100,7 @@ impl ScanCache {
         );
         let [hits, misses] = ["hit", "miss"].map(|result| pages.get_or_create(&[("result", result)]).clone());
         Self {
-            entries: Mutex::new(Entries {
-                rounds: LruCache::unbounded(),
-                bytes: 0,
-            }),
+            entries: Mutex::new(Entries { rounds: LruCache::unbounded(), bytes: 0 }),
             max_bytes: MAX_BYTES.min(limit_bytes / MEMORY_DIVISOR),
             hits,
             misses,
@@ -131,9 +119,7 @@ impl ScanCache {
 
     /// Caches a round. Without one, or if it is too large, the range is only noted.
     pub(super) fn put(&self, key: RoundKey, round: Option<CachedRound>) {
-        let round = round
-            .filter(|round| round.bytes <= self.max_bytes / ENTRY_DIVISOR)
-            .unwrap_or_default();
+        let round = round.filter(|round| round.bytes <= self.max_bytes / ENTRY_DIVISOR).unwrap_or_default();
         let mut entries = self.lock();
         entries.bytes += round.bytes;
         let replaced = entries.rounds.put(key, Arc::new(round));
@@ -167,25 +153,15 @@ mod tests {
 
     #[test]
     fn a_response_is_shared_until_a_value_expires_or_a_page_is_not_confirmed() {
-        let told = Some(ScanValue {
-            value: Some("1"),
-            version: BallotBytes::ZERO,
-            expires_at_ms: Some(10),
-        });
-        let record = ScanRecord {
-            key: "dk",
-            digest: 1,
-            told,
-        };
+        let told = Some(ScanValue { value: Some("1"), version: BallotBytes::ZERO, expires_at_ms: Some(10) });
+        let record = ScanRecord { key: "dk", digest: 1, told };
         let (sent, records) = (ScanPage::of(true, &[record]), vec![Some(vec![record]); 3]);
         let confirmed = Some(sent.clone().confirmed());
         let pages = |last| [confirmed.clone(), confirmed.clone(), last];
         let is_shared = |first, gets, later, now_ms| {
             let mut round = CachedRound::new(&pages(first), &records);
             let body = round.offer(b"{}".to_vec(), &records, gets);
-            round
-                .reuse(&pages(later), now_ms)
-                .map(|(again, _)| again.as_ptr() == body.as_ptr())
+            round.reuse(&pages(later), now_ms).map(|(again, _)| again.as_ptr() == body.as_ptr())
         };
         assert_eq!(is_shared(confirmed.clone(), 0, confirmed.clone(), 9), Some(true));
         assert_eq!(is_shared(confirmed.clone(), 0, confirmed.clone(), 10), None);
@@ -198,21 +174,9 @@ mod tests {
     #[test]
     fn bytes_and_entries_are_limited() {
         let cache = ScanCache::new(400 * MEMORY_DIVISOR, &Metrics::new("test"));
-        let range = ScanRange {
-            space: KeySpace::Data,
-            prefix: String::new(),
-            after: None,
-            reverse: false,
-        };
-        let put = |wanted, bytes| {
-            cache.put(
-                (range.clone(), wanted),
-                Some(CachedRound {
-                    bytes,
-                    ..CachedRound::default()
-                }),
-            )
-        };
+        let range = ScanRange { space: KeySpace::Data, prefix: String::new(), after: None, reverse: false };
+        let put =
+            |wanted, bytes| cache.put((range.clone(), wanted), Some(CachedRound { bytes, ..CachedRound::default() }));
         let size = |wanted| cache.get(&(range.clone(), wanted)).map(|round| round.bytes);
         for wanted in [0, 1, 2, 3, 0, 4] {
             put(wanted, 100);

@@ -26,15 +26,9 @@ pub(crate) async fn page(
     let ScanAnswer { items, next } =
         serde_json::from_slice(&page).map_err(|error| OpError::Internal(error.to_string()))?;
     drop(page);
-    let items: Vec<_> = stream::iter(items)
-        .map(|item| completed(coordinators, item))
-        .buffered(PARALLEL_KEYS)
-        .try_collect()
-        .await?;
-    Ok(ExportPage {
-        items: items.into_iter().flatten().collect(),
-        next,
-    })
+    let items: Vec<_> =
+        stream::iter(items).map(|item| completed(coordinators, item)).buffered(PARALLEL_KEYS).try_collect().await?;
+    Ok(ExportPage { items: items.into_iter().flatten().collect(), next })
 }
 
 /// The item with its expiry and fence; `None` if it was deleted meanwhile.
@@ -45,10 +39,7 @@ async fn completed(coordinators: &CoordinatorHandle, mut item: Item) -> Result<O
         let states = copies.iter().filter_map(|(_, held)| held.state.as_ref());
         let is_its = |state: &&State| Some(state.version.into()) == item.version;
         // If the key still changes after the last reread, use the expiry of the newest value.
-        let newest = states
-            .clone()
-            .max_by_key(|state| state.version)
-            .filter(|_| rereads == REREADS_MAX);
+        let newest = states.clone().max_by_key(|state| state.version).filter(|_| rereads == REREADS_MAX);
         if let Some(state) = states.clone().find(is_its).or(newest) {
             let fence = states.map(|state| state.fence).max().filter(|fence| *fence > 0);
             return Ok(Some(ExportItem {
@@ -58,21 +49,13 @@ async fn completed(coordinators: &CoordinatorHandle, mut item: Item) -> Result<O
                 fence,
             }));
         }
-        match coordinators
-            .current()
-            .try_run(KeyCommand::get(key.clone()))
-            .await?
-            .for_get()
-        {
+        match coordinators.current().try_run(KeyCommand::get(key.clone())).await?.for_get() {
             Ok(Found { value, version }) => (item.value, item.version) = (stored_value(&value)?, Some(version.into())),
             Err(OpError::NotFound) => return Ok(None),
             Err(error) => return Err(error),
         }
     }
-    Err(OpError::Refused(format!(
-        "no node of {:?} has answered in time",
-        item.key
-    )))
+    Err(OpError::Refused(format!("no node of {:?} has answered in time", item.key)))
 }
 
 /// The records of the key's voters, by node. Empty unless they are a quorum, because fewer may lack its highest fence.

@@ -178,12 +178,7 @@ pub(crate) struct Items {
 
 impl Items {
     pub(crate) fn new(limit: usize) -> Self {
-        Self {
-            out: b"{\"items\":[".to_vec(),
-            limit,
-            count: 0,
-            value_bytes: 0,
-        }
+        Self { out: b"{\"items\":[".to_vec(), limit, count: 0, value_bytes: 0 }
     }
 
     pub(crate) fn add(&mut self, name: &str, value: &str, version: Ballot) {
@@ -236,16 +231,9 @@ fn resolve<'a>(
     if of_list.clone().all(|(_, record)| record.digest == 0) {
         // Every quorum includes a home. So the key is absent if all homes responded and none has it.
         let homes = &preference.nodes[..preference.homes()];
-        return if homes.iter().all(|&home| responded(home)) {
-            Resolution::Absent
-        } else {
-            Resolution::Unresolved
-        };
+        return if homes.iter().all(|&home| responded(home)) { Resolution::Absent } else { Resolution::Unresolved };
     }
-    let Some((digest, sent)) = of_list
-        .clone()
-        .find_map(|(_, record)| Some((record.digest, record.told?)))
-    else {
+    let Some((digest, sent)) = of_list.clone().find_map(|(_, record)| Some((record.digest, record.told?))) else {
         return Resolution::Unresolved;
     };
     let holds_it = |node: usize| copies.iter().any(|(of, record)| *of == node && record.digest == digest);
@@ -254,10 +242,7 @@ fn resolve<'a>(
     if !preference.is_quorum(holds_it) || is_expired(&sent) {
         return Resolution::Unresolved;
     }
-    sent.value.map_or(Resolution::Absent, |value| Resolution::Value {
-        value,
-        version: sent.version.ballot(),
-    })
+    sent.value.map_or(Resolution::Absent, |value| Resolution::Value { value, version: sent.version.ballot() })
 }
 
 /// Reads the first unresolved keys, each by its own get. Returns the results in key order.
@@ -265,13 +250,8 @@ async fn read_next(
     coordinator: &Coordinator,
     merged: &[(&str, Resolution<'_>)],
 ) -> Vec<Result<Option<Found>, OpError>> {
-    let unresolved = merged
-        .iter()
-        .filter(|(_, resolution)| *resolution == Resolution::Unresolved);
-    let keys: Vec<Key> = unresolved
-        .filter_map(|(key, _)| Key::from_text(key))
-        .take(PARALLEL_READS)
-        .collect();
+    let unresolved = merged.iter().filter(|(_, resolution)| *resolution == Resolution::Unresolved);
+    let keys: Vec<Key> = unresolved.filter_map(|(key, _)| Key::from_text(key)).take(PARALLEL_READS).collect();
     if keys.is_empty() {
         return Vec::new();
     }
@@ -279,9 +259,7 @@ async fn read_next(
         coordinator.metrics.scan_unresolved();
         KeyCommand::get(key.clone())
     };
-    let outcomes = coordinator
-        .try_run_all(keys.iter().map(get).collect(), PARALLEL_READS)
-        .await;
+    let outcomes = coordinator.try_run_all(keys.iter().map(get).collect(), PARALLEL_READS).await;
     let read = |response: Result<CommandResponse, OpError>| match response?.for_get() {
         Ok(found) => Ok(Some(found)),
         Err(OpError::NotFound) => Ok(None),
@@ -326,10 +304,8 @@ fn merge_pages<'a>(
     wanted: usize,
     resolve: impl Fn(&'a str, &[KeyCopy<'a>]) -> Resolution<'a>,
 ) -> Vec<(&'a str, Resolution<'a>)> {
-    let mut ahead: Vec<&[ScanRecord<'a>]> = records
-        .iter()
-        .map(|records| records.as_deref().unwrap_or_default())
-        .collect();
+    let mut ahead: Vec<&[ScanRecord<'a>]> =
+        records.iter().map(|records| records.as_deref().unwrap_or_default()).collect();
     let (mut merged, mut copies) = (Vec::with_capacity(wanted), Vec::with_capacity(ahead.len()));
     let (mut values, mut value_bytes) = (0, 0);
     while values < wanted && value_bytes < RESPONSE_MAX_BYTES {
@@ -376,10 +352,7 @@ mod tests {
     use crate::transport::ScanPage;
 
     fn ballot(n: u64) -> Ballot {
-        Ballot {
-            time: HlcTime::from_unix_ms(n),
-            incarnation: 1,
-        }
+        Ballot { time: HlcTime::from_unix_ms(n), incarnation: 1 }
     }
 
     #[test]
@@ -406,28 +379,17 @@ mod tests {
         ScanRecord {
             key: "dk",
             digest: n as u64 * 10 + value.map_or(0, |value| value.len() as u64 + 1),
-            told: Some(ScanValue {
-                value,
-                version: bytes(n),
-                expires_at_ms,
-            }),
+            told: Some(ScanValue { value, version: bytes(n), expires_at_ms }),
         }
     }
 
     /// A copy that comes with its digest only.
     fn compared(n: usize, value: &str) -> ScanRecord<'_> {
-        ScanRecord {
-            told: None,
-            ..with_value(n, Some(value), None)
-        }
+        ScanRecord { told: None, ..with_value(n, Some(value), None) }
     }
 
     fn nothing() -> ScanRecord<'static> {
-        ScanRecord {
-            key: "dk",
-            digest: 0,
-            told: None,
-        }
+        ScanRecord { key: "dk", digest: 0, told: None }
     }
 
     /// Homes 2 and 0, spare 1.
@@ -444,17 +406,10 @@ mod tests {
         let resolve = |copies: &[KeyCopy<'static>], responded: &[usize]| {
             resolve(&preference(), copies, |node| responded.contains(&node), 1_000)
         };
-        let value = Resolution::Value {
-            value: "1",
-            version: ballot(5),
-        };
+        let value = Resolution::Value { value: "1", version: ballot(5) };
         let (five, also_five) = (with_value(5, Some("1"), None), compared(5, "1"));
         assert_eq!(resolve(&[(0, also_five), (2, five)], &[0, 1, 2]), value);
-        assert_eq!(
-            resolve(&[(0, five), (1, also_five)], &[0, 1]),
-            value,
-            "home and spare are a quorum too"
-        );
+        assert_eq!(resolve(&[(0, five), (1, also_five)], &[0, 1]), value, "home and spare are a quorum too");
         assert_eq!(resolve(&[(0, five)], &[0, 1]), Resolution::Unresolved, "one copy only");
         assert_eq!(
             resolve(&[(0, also_five), (1, also_five)], &[0, 1]),
@@ -462,11 +417,7 @@ mod tests {
             "no node sends the value"
         );
         for behind in [compared(4, "1"), nothing()] {
-            assert_eq!(
-                resolve(&[(0, five), (2, behind)], &[0, 1, 2]),
-                Resolution::Unresolved,
-                "a copy behind"
-            );
+            assert_eq!(resolve(&[(0, five), (2, behind)], &[0, 1, 2]), Resolution::Unresolved, "a copy behind");
         }
         assert_eq!(
             resolve(&[(0, five), (1, compared(4, "0")), (2, also_five)], &[0, 1, 2]),
@@ -479,46 +430,20 @@ mod tests {
             "something newer that no quorum holds yet"
         );
         assert_eq!(
-            resolve(
-                &[(0, with_value(4, Some("0"), None)), (2, also_five), (1, also_five)],
-                &[0, 1, 2]
-            ),
+            resolve(&[(0, with_value(4, Some("0"), None)), (2, also_five), (1, also_five)], &[0, 1, 2]),
             Resolution::Unresolved,
             "the node that sends the value is behind"
         );
-        assert_eq!(
-            resolve(&[(0, five), (2, compared(5, "22"))], &[0, 1, 2]),
-            Resolution::Unresolved,
-            "corruption"
-        );
-        let (ended, running) = (
-            with_value(5, Some("1"), Some(1_000)),
-            with_value(5, Some("1"), Some(1_001)),
-        );
-        assert_eq!(
-            resolve(&[(0, ended), (2, ended)], &[0, 1, 2]),
-            Resolution::Unresolved,
-            "expired"
-        );
+        assert_eq!(resolve(&[(0, five), (2, compared(5, "22"))], &[0, 1, 2]), Resolution::Unresolved, "corruption");
+        let (ended, running) = (with_value(5, Some("1"), Some(1_000)), with_value(5, Some("1"), Some(1_001)));
+        assert_eq!(resolve(&[(0, ended), (2, ended)], &[0, 1, 2]), Resolution::Unresolved, "expired");
         assert_eq!(resolve(&[(0, running), (2, running)], &[0, 1, 2]), value);
         let deleted = with_value(7, None, None);
         assert_eq!(resolve(&[(0, deleted), (2, deleted)], &[0, 1, 2]), Resolution::Absent);
         assert_eq!(resolve(&[(0, deleted)], &[0, 1, 2]), Resolution::Unresolved);
-        assert_eq!(
-            resolve(&[(0, nothing()), (2, nothing())], &[0, 1, 2]),
-            Resolution::Absent,
-            "mere promises"
-        );
-        assert_eq!(
-            resolve(&[(0, nothing())], &[0, 1]),
-            Resolution::Unresolved,
-            "a home is missing"
-        );
-        assert_eq!(
-            resolve(&[(7, five), (8, five)], &[7, 8]),
-            Resolution::Unresolved,
-            "not of the list"
-        );
+        assert_eq!(resolve(&[(0, nothing()), (2, nothing())], &[0, 1, 2]), Resolution::Absent, "mere promises");
+        assert_eq!(resolve(&[(0, nothing())], &[0, 1]), Resolution::Unresolved, "a home is missing");
+        assert_eq!(resolve(&[(7, five), (8, five)], &[7, 8]), Resolution::Unresolved, "not of the list");
     }
 
     #[test]
@@ -527,10 +452,7 @@ mod tests {
         let (old, new) = (list(&[0, 1, 2]), list(&[0, 3, 4]));
         let is_value = |(lists, nodes): (register::Lists, Vec<usize>), holders: &[usize]| {
             let names = Vec::new();
-            let copies: Vec<_> = holders
-                .iter()
-                .map(|&node| (node, with_value(5, Some("1"), None)))
-                .collect();
+            let copies: Vec<_> = holders.iter().map(|&node| (node, with_value(5, Some("1"), None))).collect();
             let resolution = resolve(&Preference { nodes, names, lists }, &copies, |_| true, 0);
             matches!(resolution, Resolution::Value { .. })
         };
@@ -548,25 +470,15 @@ mod tests {
 
     /// The keys that are resolved, with the nodes that hold them, and the bound.
     fn merged(pages: &[Option<ScanPage>], reverse: bool, wanted: usize) -> (Vec<(String, Vec<usize>)>, Option<String>) {
-        let records: Vec<_> = pages
-            .iter()
-            .map(|page| page.as_ref().map(|page| page.records(reverse).unwrap()))
-            .collect();
+        let records: Vec<_> =
+            pages.iter().map(|page| page.as_ref().map(|page| page.records(reverse).unwrap())).collect();
         let bound = safe_bound(pages, &records, reverse);
         let holders = std::cell::RefCell::new(Vec::new());
-        let range = ScanRange {
-            space: KeySpace::Data,
-            prefix: String::new(),
-            after: None,
-            reverse,
-        };
+        let range = ScanRange { space: KeySpace::Data, prefix: String::new(), after: None, reverse };
         let merged = merge_pages(&records, bound, &range, wanted, |key, copies| {
             let nodes = copies.iter().map(|(node, _)| *node).collect();
             holders.borrow_mut().push((key.to_owned(), nodes));
-            Resolution::Value {
-                value: "1",
-                version: ballot(1),
-            }
+            Resolution::Value { value: "1", version: ballot(1) }
         });
         assert_eq!(merged.len(), holders.borrow().len());
         (holders.into_inner(), bound.map(str::to_owned))
@@ -575,9 +487,7 @@ mod tests {
     #[test]
     fn only_keys_that_every_page_reaches_are_resolved() {
         let expected = |keys: &[(&str, &[usize])]| -> Vec<(String, Vec<usize>)> {
-            keys.iter()
-                .map(|(key, nodes)| ((*key).to_owned(), nodes.to_vec()))
-                .collect()
+            keys.iter().map(|(key, nodes)| ((*key).to_owned(), nodes.to_vec())).collect()
         };
         let pages = [
             Some(page(&["da", "db", "dd"], false)),
@@ -589,10 +499,7 @@ mod tests {
         assert_eq!(merged(&pages, false, 9), (expected(all), Some("dd".to_owned())));
         assert_eq!(merged(&pages, false, 2).0, expected(&all[..2]), "as many as wanted");
         let backwards = [Some(page(&["de", "db", "da"], false)), Some(page(&["de", "dc"], false))];
-        assert_eq!(
-            merged(&backwards, true, 9),
-            (expected(&[("de", &[0, 1]), ("dc", &[1])]), Some("dc".to_owned()))
-        );
+        assert_eq!(merged(&backwards, true, 9), (expected(&[("de", &[0, 1]), ("dc", &[1])]), Some("dc".to_owned())));
         let ended = [Some(page(&["da", "la"], true)), Some(page(&[], true))];
         assert_eq!(merged(&ended, false, 9), (expected(&[("da", &[0])]), None), "no locks");
     }
@@ -601,17 +508,11 @@ mod tests {
     fn a_page_out_of_order_is_rejected() {
         assert!(page(&["da", "db"], true).records(false).is_ok());
         assert!(page(&["db", "da"], true).records(true).is_ok());
-        for (keys, reverse) in [
-            (["db", "da"], false),
-            (["da", "db"], true),
-            (["da", "da"], false),
-            (["da", "da"], true),
-        ] {
+        for (keys, reverse) in
+            [(["db", "da"], false), (["da", "db"], true), (["da", "da"], false), (["da", "da"], true)]
+        {
             let records: Vec<_> = keys.iter().map(|key| ScanRecord { key, ..nothing() }).collect();
-            assert!(
-                ScanPage::of(true, &records).records(reverse).is_err(),
-                "{keys:?} {reverse}"
-            );
+            assert!(ScanPage::of(true, &records).records(reverse).is_err(), "{keys:?} {reverse}");
         }
     }
 }

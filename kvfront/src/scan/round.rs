@@ -110,9 +110,7 @@ async fn complete_round(
         let with_values = coordinator.ring.first_of(|node| leave_out[node].is_none());
         // A round ends with its shortest page, so longer ones would only waste the link.
         let queried = (0..nodes).filter(|&node| leave_out[node].is_none());
-        let wanted = queried
-            .map(|node| coordinator.transport.scan_limit(node))
-            .fold(wanted, usize::min);
+        let wanted = queried.map(|node| coordinator.transport.scan_limit(node)).fold(wanted, usize::min);
         let query = |((node, why_not), with_values): ((usize, &Option<NodeError>), Partitions)| {
             let (why_not, cached) = (why_not.clone(), &*cached);
             // Where a home is missing, spares may have any share.
@@ -149,10 +147,7 @@ async fn complete_round(
             let is_unchanged = pages.iter().flatten().all(ScanPage::is_confirmed);
             if is_unchanged && !earlier.is_empty() {
                 // Only the first attempt's pages say whether the cached ones are still valid.
-                return Ok(Round {
-                    pages: earlier,
-                    earlier: Vec::new(),
-                });
+                return Ok(Round { pages: earlier, earlier: Vec::new() });
             }
             if is_unchanged || missing == 0 || !earlier.is_empty() {
                 return Ok(Round { pages, earlier });
@@ -194,10 +189,7 @@ async fn page(
         tell: with_values,
     };
     let limit = u32::try_from(limit).unwrap_or(u32::MAX);
-    let page = coordinator
-        .transport
-        .scan(node, range, limit, cached.get(node).and_then(Option::as_ref))
-        .await?;
+    let page = coordinator.transport.scan(node, range, limit, cached.get(node).and_then(Option::as_ref)).await?;
     // The records of a node that does not vote prove nothing.
     check_voting(page.head.standing)?;
     Ok(page)
@@ -205,9 +197,8 @@ async fn page(
 
 fn too_few(coordinator: &Coordinator, pages: &[Result<ScanPage, NodeError>]) -> OpError {
     let nodes = voters(&coordinator.ring).count();
-    let failed: Vec<_> = voters(&coordinator.ring)
-        .filter_map(|node| pages[node].as_ref().err().map(|e| (node, e)))
-        .collect();
+    let failed: Vec<_> =
+        voters(&coordinator.ring).filter_map(|node| pages[node].as_ref().err().map(|e| (node, e))).collect();
     let reason = failed
         .iter()
         .map(|(node, e)| format!("{}: {e}", node_label(coordinator, *node)))
@@ -220,10 +211,7 @@ fn too_few(coordinator: &Coordinator, pages: &[Result<ScanPage, NodeError>]) -> 
         needed: (nodes - coordinator.ring.zones().most_missing()).max(answered + 1),
         of: nodes,
         silent: failed.iter().map(|(node, _)| node_label(coordinator, *node)).collect(),
-        reason: coordinator
-            .transport
-            .clock_error()
-            .map_or(reason, |error| error.to_string()),
+        reason: coordinator.transport.clock_error().map_or(reason, |error| error.to_string()),
     }
 }
 

@@ -53,10 +53,7 @@ pub struct CallError {
 
 impl CallError {
     pub(super) fn of(node: usize) -> impl FnOnce(PostError) -> Self {
-        move |error| Self {
-            node,
-            reason: error.to_string(),
-        }
+        move |error| Self { node, reason: error.to_string() }
     }
 }
 
@@ -85,11 +82,7 @@ impl KeyPage {
 impl NodeResponse for KeyPage {
     fn read(_: &HeaderMap, body: Bytes) -> Result<Self, PostError> {
         let (readable, rest) = postcard::take_from_bytes(&body)?;
-        let damaged = if rest.is_empty() {
-            Vec::new()
-        } else {
-            postcard::from_bytes(rest)?
-        };
+        let damaged = if rest.is_empty() { Vec::new() } else { postcard::from_bytes(rest)? };
         Ok(Self { readable, damaged })
     }
 
@@ -125,10 +118,7 @@ impl Transport {
         let page = self.request_page(node, List::Hints { after_commit }, limit, None);
         let Received { reply, headers, .. } = page.await?;
         let hints = headers.get(HINTS_HEADER);
-        Ok((
-            reply.readable,
-            hints.and_then(|count| count.to_str().ok()?.parse().ok()),
-        ))
+        Ok((reply.readable, hints.and_then(|count| count.to_str().ok()?.parse().ok())))
     }
 
     async fn request_page(
@@ -243,12 +233,8 @@ impl Node {
         // These verify and drop records in many steps, so their time says nothing about a write.
         let is_long = matches!(request, NodeRequest::Raise { .. } | NodeRequest::Vote { .. });
         let commits = request != NodeRequest::Status && !is_long;
-        let envelope = NodeEnvelope {
-            clock: self.own.clocks.tick(),
-            sender: self.own.clocks.incarnation(),
-            epoch,
-            request,
-        };
+        let envelope =
+            NodeEnvelope { clock: self.own.clocks.tick(), sender: self.own.clocks.incarnation(), epoch, request };
         let (route, timeouts) = if is_long {
             (Route::LongMembership, Timeouts::long(LONG_CALL_TIMEOUT))
         } else {
@@ -290,40 +276,23 @@ impl Node {
     ) -> Result<Received<R>, PostError> {
         let mut limit = wanted.min(u32::try_from(lock(window).size()).unwrap_or(u32::MAX));
         loop {
-            let body = if limit > 1 {
-                PAGE_BODY_TIMEOUT
-            } else {
-                Timeouts::SHORT.body
-            };
-            match fetch(
-                limit,
-                Timeouts {
-                    body,
-                    ..Timeouts::SHORT
-                },
-            )
-            .await
-            {
+            let body = if limit > 1 { PAGE_BODY_TIMEOUT } else { Timeouts::SHORT.body };
+            match fetch(limit, Timeouts { body, ..Timeouts::SHORT }).await {
                 Ok(page) => {
                     let (count, bytes) = (records(&page.reply), page.bytes);
                     self.downlink.record(None, bytes / count.max(1));
                     let round_trip_ms = self.state().link.timing.typical_ms(Access::Read).unwrap_or(0);
                     let took_ms = if bytes < SMALL_PAGE_BYTES { 0 } else { millis(page.took) };
-                    lock(window).record(
-                        count as u64,
-                        took_ms,
-                        PAGE_TARGET_MS + round_trip_ms.min(PAGE_TARGET_MS),
-                    );
+                    lock(window).record(count as u64, took_ms, PAGE_TARGET_MS + round_trip_ms.min(PAGE_TARGET_MS));
                     return Ok(page);
                 }
                 Err(error) => {
                     let is_too_large = match error {
                         PostError::TooLarge { .. } => true,
                         // A node that responds to probes meanwhile needs too long to read that many records.
-                        PostError::TimedOut(_) => self
-                            .state()
-                            .last_read
-                            .is_some_and(|at| at.elapsed() < Timeouts::SHORT.lost_after * 3 / 4),
+                        PostError::TimedOut(_) => {
+                            self.state().last_read.is_some_and(|at| at.elapsed() < Timeouts::SHORT.lost_after * 3 / 4)
+                        }
                         _ => false,
                     };
                     if !is_too_large || limit <= 1 {

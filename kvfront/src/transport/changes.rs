@@ -84,10 +84,7 @@ pub(crate) struct ChangesClient {
 
 impl Default for ChangesClient {
     fn default() -> Self {
-        Self {
-            slot: None,
-            limit: MAX_PAGE_CHANGES,
-        }
+        Self { slot: None, limit: MAX_PAGE_CHANGES }
     }
 }
 
@@ -116,9 +113,7 @@ impl ChangesClient {
             self.limit = 1;
         }
         let Received::<ChangesReply> { mut reply, headers, .. } = response?;
-        let run = headers
-            .get(FeedRun::HEADER)
-            .and_then(|run| FeedRun::parse(run.to_str().ok()?));
+        let run = headers.get(FeedRun::HEADER).and_then(|run| FeedRun::parse(run.to_str().ok()?));
         let bytes: usize = reply.changes.iter().map(|change| change.state.size_bytes()).sum();
         let is_complete = reply.changes.len() < self.limit as usize && bytes < UNTRUNCATED_MAX_BYTES;
         // The time of a complete page says nothing, because it includes the wait.
@@ -127,15 +122,7 @@ impl ChangesClient {
         }
         let is_restored = range.is_undone(&reply, run);
         reply.lost |= is_restored;
-        let as_of = is_complete.then_some(SentAt {
-            instant: requested_at,
-            clock: request.clock,
-        });
-        Ok(Polled {
-            reply,
-            run,
-            is_restored,
-            as_of,
-        })
+        let as_of = is_complete.then_some(SentAt { instant: requested_at, clock: request.clock });
+        Ok(Polled { reply, run, is_restored, as_of })
     }
 }

@@ -22,9 +22,7 @@ impl Transport {
     pub(crate) async fn read_clock(&self, node: usize) -> Result<NodeTime, RingCallError> {
         let (is_identified, node) = (self.nodes[node].state().is_identified(), &self.nodes[node]);
         let (sent_ms, max_skew_ms) = (self.clocks.wall_unix_ms(), self.clocks.max_skew_ms());
-        let response = node
-            .endpoint
-            .ring_call(Some(node), Route::ReadClock, Epoch::default(), None);
+        let response = node.endpoint.ring_call(Some(node), Route::ReadClock, Epoch::default(), None);
         let (reply, report) = response.await.inspect_err(|_| node.apply(Event::ClockRead(None)))?;
         // Any node responds, so no error would close a connection to a wrong one.
         if !is_identified {
@@ -42,10 +40,7 @@ impl Transport {
             SetBack::detect(hybrid_ms, wall_ms, max_skew_ms).map(ClockFault::SetBack)
         };
         node.apply(Event::ClockRead(fault));
-        Ok(NodeTime {
-            fault,
-            report: identity_report((reply, report))?,
-        })
+        Ok(NodeTime { fault, report: identity_report((reply, report))? })
     }
 
     /// Returns whether the node complies. It need not be identified, because the request names its incarnation.

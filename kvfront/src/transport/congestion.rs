@@ -43,9 +43,7 @@ impl Drop for WritePermit {
     fn drop(&mut self) {
         if let Some((transport, nodes, bytes)) = &self.0 {
             for &node in nodes {
-                transport.nodes[node]
-                    .endpoint
-                    .measure(|link| link.timing.release(*bytes));
+                transport.nodes[node].endpoint.measure(|link| link.timing.release(*bytes));
             }
             transport.pool.write_ended.notify_one();
         }
@@ -56,10 +54,7 @@ impl Transport {
     /// Compares these nodes, and says for each whether to bypass it: it lags, or may not count in a quorum.
     pub(crate) fn compare(&self, nodes: &[usize]) -> (Comparison, Vec<bool>) {
         let now = Instant::now();
-        let speeds: Vec<_> = nodes
-            .iter()
-            .map(|&node| self.nodes[node].state().link.speed(now))
-            .collect();
+        let speeds: Vec<_> = nodes.iter().map(|&node| self.nodes[node].state().link.speed(now)).collect();
         let comparison = Comparison::of(&speeds);
         let is_avoided = |(speed, &node)| comparison.is_bypassed(speed) || !self.view(node).may_count();
         (comparison, speeds.iter().zip(nodes).map(is_avoided).collect())
@@ -92,8 +87,7 @@ impl Transport {
 
     /// The size of a key's value, if the link is narrow. With `may_guess`, an unknown one counts like the recent ones.
     pub(crate) fn expected_size(&self, key: &Key, may_guess: bool) -> Option<usize> {
-        self.is_link_narrow()
-            .then(|| self.pool.downlink.size_of(key, may_guess))
+        self.is_link_narrow().then(|| self.pool.downlink.size_of(key, may_guess))
     }
 
     /// The usual time of an operation with so many rounds of writes. The fastest home's link counts, as a spare can replace a slow one.
@@ -125,16 +119,14 @@ impl Transport {
         let (voters, homes) = (preference.voters(), preference.homes());
         let uses_spares = self.compare(voters).1[..homes].contains(&true);
         let nodes = if uses_spares { voters } else { &voters[..homes] };
-        preference
-            .is_quorum(|node| nodes.contains(&node) && self.nodes[node].state().link.timing.has_room())
-            .then(|| {
+        preference.is_quorum(|node| nodes.contains(&node) && self.nodes[node].state().link.timing.has_room()).then(
+            || {
                 for &node in nodes {
-                    self.nodes[node]
-                        .endpoint
-                        .measure(|link| link.timing.admit(bytes as u64));
+                    self.nodes[node].endpoint.measure(|link| link.timing.admit(bytes as u64));
                 }
                 WritePermit(Some((Arc::clone(self), nodes.to_vec(), bytes as u64)))
-            })
+            },
+        )
     }
 
     /// Waits in line for the room that [`Self::try_admit`] lacked. `None` if that takes too long.
@@ -158,16 +150,11 @@ impl Transport {
                 if preference.is_quorum(|node| self.view(node).may_count())
                     && let Some(sent) = self.try_admit_write(preference, traffic.sent)
                 {
-                    return LinkPermit {
-                        _sent: sent,
-                        _fetched: fetched,
-                    };
+                    return LinkPermit { _sent: sent, _fetched: fetched };
                 }
                 let _ = timeout(SUSPECT_AFTER / 4, self.pool.write_ended.notified()).await;
             }
         };
-        timeout(max_wait.min(Duration::from_millis(ADMISSION_WAIT_MS)), admitted)
-            .await
-            .ok()
+        timeout(max_wait.min(Duration::from_millis(ADMISSION_WAIT_MS)), admitted).await.ok()
     }
 }

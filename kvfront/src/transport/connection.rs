@@ -107,11 +107,7 @@ impl Connection {
         };
         // A new connection, because the node closes one whose request it has not read to the end.
         Box::pin(async {
-            *self = Self {
-                spare_host: None,
-                host: Some(host),
-                ..Self::open(authority, &self.credentials).await?
-            };
+            *self = Self { spare_host: None, host: Some(host), ..Self::open(authority, &self.credentials).await? };
             self.send_once(authority, addressee, path, body).await
         })
         .await
@@ -129,25 +125,16 @@ impl Connection {
             .uri(path)
             .header(header::HOST, self.host.as_deref().unwrap_or(authority))
             .header(header::CONTENT_TYPE, "application/octet-stream")
-            .header(
-                const { header::HeaderName::from_static(FOR_HEADER) },
-                const { HeaderValue::from_static(KVSTORE) },
-            )
+            .header(const { header::HeaderName::from_static(FOR_HEADER) }, const { HeaderValue::from_static(KVSTORE) })
             .body(Full::new(body))
             .map_err(|e| PostError::unsent(format!("invalid request: {e}")))?;
         if let Some(key) = &self.credentials.authorization {
             request.headers_mut().insert(header::AUTHORIZATION, key.clone());
         }
         if let Some(addressee) = addressee {
-            request.headers_mut().insert(
-                const { header::HeaderName::from_static(IDENTITY_HEADER) },
-                addressee.clone(),
-            );
+            request.headers_mut().insert(const { header::HeaderName::from_static(IDENTITY_HEADER) }, addressee.clone());
         }
-        self.sender
-            .ready()
-            .await
-            .map_err(|e| PostError::unsent(format!("connection closed: {e}")))?;
+        self.sender.ready().await.map_err(|e| PostError::unsent(format!("connection closed: {e}")))?;
         let response = self.sender.try_send_request(request).await.map_err(|mut e| {
             // hyper hands the message back exactly when none of it was written.
             match e.take_message() {
@@ -173,10 +160,7 @@ pub(super) async fn read_body(
 ) -> Result<Response<Bytes>, PostError> {
     let (head, mut body) = response.into_parts();
     let (began, mut chunks, mut received) = (Instant::now(), Vec::new(), 0);
-    while let Some(frame) = timeout(silence, body.frame())
-        .await
-        .map_err(|_| PostError::TimedOut(silence))?
-    {
+    while let Some(frame) = timeout(silence, body.frame()).await.map_err(|_| PostError::TimedOut(silence))? {
         let frame = frame.map_err(|e| PostError::sent(format!("incomplete response: {e}")))?;
         let chunk = frame.into_data().unwrap_or_default();
         received += chunk.len() as u64;
@@ -189,19 +173,11 @@ pub(super) async fn read_body(
         let would_be_late = elapsed > max_time / 4
             && elapsed.as_millis() * u128::from(total) > max_time.as_millis() * u128::from(received);
         if would_be_late || total > MAX_REPLY_BYTES as u64 {
-            return Err(PostError::TooLarge {
-                total,
-                received,
-                elapsed,
-            });
+            return Err(PostError::TooLarge { total, received, elapsed });
         }
         on_progress(received, elapsed);
     }
-    let body = if chunks.len() == 1 {
-        chunks.remove(0)
-    } else {
-        chunks.concat().into()
-    };
+    let body = if chunks.len() == 1 { chunks.remove(0) } else { chunks.concat().into() };
     Ok(Response::from_parts(head, body))
 }
 

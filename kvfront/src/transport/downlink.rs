@@ -33,10 +33,7 @@ struct Sizes {
 impl Downlink {
     pub(super) fn new() -> Self {
         Self {
-            sizes: Mutex::new(Sizes {
-                by_key: LruCache::new(SIZES_MAX),
-                recent: 0,
-            }),
+            sizes: Mutex::new(Sizes { by_key: LruCache::new(SIZES_MAX), recent: 0 }),
             room: Arc::new(Semaphore::new(FETCHED_BYTES as usize)),
         }
     }
@@ -79,10 +76,7 @@ mod tests {
         let (link, [small, large, unknown]) = (Downlink::new(), ["s", "l", "u"].map(Key::data));
         link.record(Some(&small), 10);
         link.record(Some(&large), 1_000_000);
-        assert_eq!(
-            [&small, &large, &unknown].map(|key| link.size_of(key, true)),
-            [10, 1_000_000, 1_000_000]
-        );
+        assert_eq!([&small, &large, &unknown].map(|key| link.size_of(key, true)), [10, 1_000_000, 1_000_000]);
         assert_eq!(link.size_of(&unknown, false), 0);
         let first = link.try_reserve(1_000_000).unwrap();
         assert!(link.try_reserve(1_000_000).is_none());

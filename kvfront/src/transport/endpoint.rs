@@ -91,10 +91,7 @@ impl Endpoint {
         if is_degraded(after) && !is_degraded(before) {
             self.degraded.notify_one();
         }
-        Change {
-            has_recovered: !before.responds() && after.responds(),
-            wakes_workers,
-        }
+        Change { has_recovered: !before.responds() && after.responds(), wakes_workers }
     }
 
     /// Closes the connection, so that the next call resolves the name again.

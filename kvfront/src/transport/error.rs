@@ -41,8 +41,6 @@ pub(crate) fn check_source(view: NodeView) -> Result<(), NodeError> {
 
 impl From<PostError> for NodeError {
     fn from(error: PostError) -> Self {
-        Self::Failed {
-            reason: error.to_string(),
-        }
+        Self::Failed { reason: error.to_string() }
     }
 }

@@ -45,12 +45,8 @@ impl NodeResponse for EnvelopeReply {
     }
 
     fn compare_files(&self, node: &Node, at_send: &KnownCommits) {
-        let files = Files {
-            incarnation: self.incarnation,
-            commit: self.commit,
-            standing: self.standing,
-            start_commit: None,
-        };
+        let files =
+            Files { incarnation: self.incarnation, commit: self.commit, standing: self.standing, start_commit: None };
         node.compare_files(at_send, files);
     }
 }
@@ -101,10 +97,9 @@ impl Node {
         let timeouts = match kind {
             _ if requests.is_empty() => Timeouts::SHORT,
             // Long after the deadline, it would only hold up the lane.
-            MessageKind::Read | MessageKind::Change => Timeouts {
-                body: 2 * EXCHANGE_TIMEOUT,
-                ..self.state().link.envelope_timeouts(access)
-            },
+            MessageKind::Read | MessageKind::Change => {
+                Timeouts { body: 2 * EXCHANGE_TIMEOUT, ..self.state().link.envelope_timeouts(access) }
+            }
             MessageKind::Bulk => self.state().link.envelope_timeouts(access),
         };
         let envelope = self.envelope(epoch, requests);
@@ -113,12 +108,7 @@ impl Node {
         self.writes_in_flight.fetch_add(has_writes.into(), Ordering::Relaxed);
         let received = self.request::<EnvelopeReply>(slot, request).await;
         self.writes_in_flight.fetch_sub(has_writes.into(), Ordering::Relaxed);
-        let Received {
-            reply,
-            bytes: reply_bytes,
-            took,
-            ..
-        } = received?;
+        let Received { reply, bytes: reply_bytes, took, .. } = received?;
         if reply.replies.len() != keys.len() {
             let (count, expected) = (reply.replies.len(), keys.len());
             let error = PostError::sent(format!("the node sent {count} replies to {expected} requests"));
@@ -131,8 +121,7 @@ impl Node {
         }
         // The node that happens to send a large value does not lag behind one that sends its digest.
         if kind != MessageKind::Bulk && reply_bytes < BULK_BYTES / 4 && access.is_measured_by(reply.replies.iter()) {
-            self.endpoint
-                .measure(|link| link.measure(access, bytes + reply_bytes, took));
+            self.endpoint.measure(|link| link.measure(access, bytes + reply_bytes, took));
         }
         let report = SelfReport {
             epoch,
@@ -149,12 +138,7 @@ impl Node {
     }
 
     fn envelope(&self, epoch: Epoch, requests: Vec<(Key, Request)>) -> Envelope {
-        Envelope {
-            clock: self.own.clocks.tick(),
-            sender: self.own.clocks.incarnation(),
-            epoch,
-            requests,
-        }
+        Envelope { clock: self.own.clocks.tick(), sender: self.own.clocks.incarnation(), epoch, requests }
     }
 
     fn record_sizes(&self, keys: &[Key], replies: &[Reply]) {
@@ -162,8 +146,7 @@ impl Node {
             if let Reply::Holds(held) | Reply::Promised(held) = reply
                 && let Some(state) = &held.state
             {
-                self.downlink
-                    .record(Some(key), state.value.as_deref().map_or(0, str::len));
+                self.downlink.record(Some(key), state.value.as_deref().map_or(0, str::len));
             }
         }
     }

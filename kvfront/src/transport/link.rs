@@ -47,19 +47,12 @@ impl Timeouts {
 
     /// For envelopes, and for calls that wait for the node's writer.
     pub(super) const fn exchange(access: Access) -> Self {
-        Self {
-            access,
-            ..Self::long(EXCHANGE_TIMEOUT)
-        }
+        Self { access, ..Self::long(EXCHANGE_TIMEOUT) }
     }
 
     /// For calls that may take long.
     pub(super) const fn long(lost_after: Duration) -> Self {
-        Self {
-            access: Access::Read,
-            lost_after,
-            body: BODY_TIMEOUT,
-        }
+        Self { access: Access::Read, lost_after, body: BODY_TIMEOUT }
     }
 }
 
@@ -112,8 +105,7 @@ impl Link {
             self.large_head_at = None;
         }
         let Some(access) = access else { return };
-        self.timing
-            .measure_transfer(access, (sent + received) as u64, millis(took));
+        self.timing.measure_transfer(access, (sent + received) as u64, millis(took));
         if received >= BULK_BYTES {
             self.download_bytes_per_ms = Some(received as u64 / millis(took).max(1));
         }
@@ -127,8 +119,7 @@ impl Link {
     }
 
     pub(super) fn speed(&self, now: Instant) -> Speed {
-        self.timing
-            .speed(self.first_measured_at.map_or(0, |at| millis(now - at)))
+        self.timing.speed(self.first_measured_at.map_or(0, |at| millis(now - at)))
     }
 
     pub(super) fn is_narrow(&self) -> bool {
@@ -162,22 +153,14 @@ impl Link {
     pub(super) fn envelope_timeouts(&self, access: Access) -> Timeouts {
         let may_take_long = self.overdue_after(access, Duration::ZERO) > SUSPECT_AFTER || self.timing.is_disk_hung();
         Timeouts {
-            lost_after: if may_take_long {
-                EXCHANGE_TIMEOUT
-            } else {
-                REQUEST_TIMEOUT
-            },
+            lost_after: if may_take_long { EXCHANGE_TIMEOUT } else { REQUEST_TIMEOUT },
             ..Timeouts::exchange(access)
         }
     }
 
     /// The longest wait of a short call for its turn.
     pub(super) fn permit_timeout(&self) -> Duration {
-        if self.bottleneck().is_some() {
-            4 * PERMIT_TIMEOUT
-        } else {
-            PERMIT_TIMEOUT
-        }
+        if self.bottleneck().is_some() { 4 * PERMIT_TIMEOUT } else { PERMIT_TIMEOUT }
     }
 
     /// The silence after which the node is suspected, for a request that may take `upload` to get there.
@@ -242,11 +225,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_slow_transfer_is_forgotten() {
         let link = link_after(|link| link.record_progress(1_000, LONG));
-        for (wait, expected) in [
-            (Duration::ZERO, (true, true)),
-            (BUSY_FOR, (false, true)),
-            (NARROW_FOR, (false, false)),
-        ] {
+        for (wait, expected) in
+            [(Duration::ZERO, (true, true)), (BUSY_FOR, (false, true)), (NARROW_FOR, (false, false))]
+        {
             tokio::time::advance(wait).await;
             assert_eq!((link.is_busy(), link.is_narrow()), expected);
         }

@@ -190,9 +190,7 @@ impl Transport {
     pub fn latest(self: &Arc<Self>) -> Arc<Self> {
         let mut latest = self;
         while latest.is_outdated() {
-            latest = latest
-                .next
-                .get_or_init(|| Self::of_newest(Arc::clone(&latest.pool), &latest.nodes));
+            latest = latest.next.get_or_init(|| Self::of_newest(Arc::clone(&latest.pool), &latest.nodes));
         }
         Arc::clone(latest)
     }
@@ -258,9 +256,7 @@ impl Transport {
     pub(crate) fn outbox(&self) -> Outbox {
         Outbox {
             epoch: self.ring.epoch(),
-            queues: std::iter::repeat_with(Vec::new)
-                .take(self.nodes.len() * MessageKind::ALL.len())
-                .collect(),
+            queues: std::iter::repeat_with(Vec::new).take(self.nodes.len() * MessageKind::ALL.len()).collect(),
         }
     }
 
@@ -268,10 +264,7 @@ impl Transport {
     pub(crate) fn send_all(&self, outbox: &mut Outbox) {
         for (index, pending) in outbox.queues.iter_mut().enumerate() {
             if !pending.is_empty() {
-                let (node, kind) = (
-                    index / MessageKind::ALL.len(),
-                    MessageKind::ALL[index % MessageKind::ALL.len()],
-                );
+                let (node, kind) = (index / MessageKind::ALL.len(), MessageKind::ALL[index % MessageKind::ALL.len()]);
                 self.nodes[node].queue(kind).push_all(pending);
             }
         }
@@ -348,8 +341,7 @@ impl Transport {
     }
 
     pub(crate) fn set_all_clear(&self, is_clear: bool) {
-        self.all_clear
-            .send_if_modified(|known| std::mem::replace(known, is_clear) != is_clear);
+        self.all_clear.send_if_modified(|known| std::mem::replace(known, is_clear) != is_clear);
     }
 
     /// The highest commit number that a node has reported under this incarnation while it voted, since this kvfront started.

@@ -134,11 +134,7 @@ mod tests {
         ] {
             let found = report(&HeaderMap::new(), body.as_bytes()).unwrap();
             let is_low = Capacity::from(&found).memory.is_some();
-            assert_eq!(
-                (found.is_all_clear, found.disk.is_some(), found.records, is_low),
-                expected,
-                "{body}"
-            );
+            assert_eq!((found.is_all_clear, found.disk.is_some(), found.records, is_low), expected, "{body}");
         }
     }
 

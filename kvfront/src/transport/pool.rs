@@ -43,12 +43,10 @@ impl Pool {
         let stop = self.stop.child();
         for kind in MessageKind::ALL {
             for &role in kind.lanes() {
-                self.tracker
-                    .spawn(exchange::run_lane(Arc::clone(&node), kind, role, stop.clone()).boxed());
+                self.tracker.spawn(exchange::run_lane(Arc::clone(&node), kind, role, stop.clone()).boxed());
             }
         }
-        self.tracker
-            .spawn(exchange::run_probe(Arc::clone(&node), stop.clone()).boxed());
+        self.tracker.spawn(exchange::run_probe(Arc::clone(&node), stop.clone()).boxed());
         Arc::new(StartedNode { node, stop })
     }
 }

@@ -26,11 +26,7 @@ pub(super) enum PostError {
     TimedOut(Duration),
     /// The response exceeds the size limit, or cannot arrive in time. The node is healthy.
     #[error("a response of {total} bytes is too large for the link: {received} arrived in {} ms", .elapsed.as_millis())]
-    TooLarge {
-        total: u64,
-        received: u64,
-        elapsed: Duration,
-    },
+    TooLarge { total: u64, received: u64, elapsed: Duration },
     /// The node is not the expected one, or rejects the ring document.
     #[error("{reason}")]
     Rejected { reason: String, is_final: bool },
@@ -60,10 +56,7 @@ impl PostError {
 
     /// A final rejection.
     pub(super) fn rejected(reason: impl Into<String>) -> Self {
-        Self::Rejected {
-            reason: reason.into(),
-            is_final: true,
-        }
+        Self::Rejected { reason: reason.into(), is_final: true }
     }
 
     /// The same error, but unless `is_final`, another copy of the request may take effect.
@@ -120,18 +113,11 @@ mod tests {
 
     #[test]
     fn a_failure_that_was_once_not_final_may_always_take_effect() {
-        for error in [
-            PostError::unsent("down"),
-            PostError::rejected("skew"),
-            PostError::Outdated { is_final: true },
-        ] {
+        for error in [PostError::unsent("down"), PostError::rejected("skew"), PostError::Outdated { is_final: true }] {
             assert!(!error.clone().final_if(true).may_take_effect());
             let repeated = error.clone().final_if(false).final_if(true);
             assert!(repeated.may_take_effect());
-            assert_eq!(
-                (repeated.is_rejection(), repeated.to_string()),
-                (error.is_rejection(), error.to_string())
-            );
+            assert_eq!((repeated.is_rejection(), repeated.to_string()), (error.is_rejection(), error.to_string()));
         }
     }
 }

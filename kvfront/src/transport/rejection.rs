@@ -35,10 +35,7 @@ pub(super) struct ErrorResponse {
 
 impl ErrorResponse {
     pub(super) fn of(response: &Response<Bytes>) -> Self {
-        Self {
-            status: response.status(),
-            ..serde_json::from_slice(response.body()).unwrap_or_default()
-        }
+        Self { status: response.status(), ..serde_json::from_slice(response.body()).unwrap_or_default() }
     }
 
     pub(super) fn cause(&self) -> Option<Cause> {

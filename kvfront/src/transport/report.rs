@@ -70,10 +70,7 @@ mod tests {
 
     #[test]
     fn a_report_may_lack_fields_and_have_new_ones() {
-        let expected = NodeReport {
-            process: Some(2),
-            ..NodeReport::default()
-        };
+        let expected = NodeReport { process: Some(2), ..NodeReport::default() };
         assert_eq!(read(r#"{"process":2,"zone":"east"}"#), Ok(expected));
     }
 

@@ -36,13 +36,7 @@ pub(super) struct Request<'a> {
 
 impl Request<'_> {
     pub(super) const fn new(route: Route, epoch: Epoch, body: Bytes, timeouts: Timeouts) -> Self {
-        Self {
-            route,
-            query: None,
-            epoch,
-            body,
-            timeouts,
-        }
+        Self { route, query: None, epoch, body, timeouts }
     }
 
     /// The kind of response time that it is held to. `None` if its time says nothing about the node.
@@ -115,12 +109,7 @@ impl Endpoint {
                     node.check_commit(&at_send, &headers)?;
                 }
             }
-            Ok(Received {
-                reply,
-                headers,
-                bytes,
-                took,
-            })
+            Ok(Received { reply, headers, bytes, took })
         }
         .await;
         match (&result, member) {
@@ -208,9 +197,7 @@ impl Endpoint {
         }
         let (authority, access, timeouts) = (&self.backend.authority, request.access(), request.timeouts);
         let connecting = std::pin::pin!(connected(slot, authority, &self.credentials));
-        let connection = self
-            .suspect_if_overdue(access.and(Some(Access::Read)), Duration::ZERO, connecting)
-            .await;
+        let connection = self.suspect_if_overdue(access.and(Some(Access::Read)), Duration::ZERO, connecting).await;
         let connection = connection.inspect_err(|error| {
             self.apply(Event::ConnectFailed(error.to_string()));
         })?;
@@ -249,10 +236,7 @@ impl Endpoint {
             if let Ok(result) = timeout(limit, &mut step).await {
                 return result;
             }
-            self.apply(Event::Overdue(
-                access,
-                &format!("no answer for {} ms", limit.as_millis()),
-            ));
+            self.apply(Event::Overdue(access, &format!("no answer for {} ms", limit.as_millis())));
         }
         step.await
     }

@@ -53,11 +53,7 @@ impl Endpoint {
         let writes = adoption.is_some();
         let request = RingRequest {
             // No node rejects zero.
-            clock: if route.follows(Rule::Clock) {
-                self.clocks.tick()
-            } else {
-                HlcTime::ZERO
-            },
+            clock: if route.follows(Rule::Clock) { self.clocks.tick() } else { HlcTime::ZERO },
             sender: self.clocks.incarnation(),
             epoch,
             adoption,
@@ -84,9 +80,7 @@ impl Endpoint {
 impl Node {
     /// See [`Endpoint::identify`].
     pub(super) async fn identify(&self) -> Result<IdentityReport, RingCallError> {
-        let response = self
-            .endpoint
-            .ring_call(Some(self), Route::Identify, Epoch::default(), None);
+        let response = self.endpoint.ring_call(Some(self), Route::Identify, Epoch::default(), None);
         identity_report(response.await?)
     }
 
@@ -110,10 +104,7 @@ impl Node {
 
     pub(super) fn record_ring_reply(&self, reply: RingReply, requested_at: Instant) {
         let reply = Arc::new(reply);
-        self.apply(Event::RingReported(Some(RingReport {
-            reply,
-            asked_at: requested_at,
-        })));
+        self.apply(Event::RingReported(Some(RingReport { reply, asked_at: requested_at })));
     }
 }
 

@@ -26,12 +26,7 @@ impl Node {
     }
 
     pub(super) fn compare_files(&self, at_send: &KnownCommits, files: Files) {
-        self.compare_commit(
-            at_send,
-            files.incarnation,
-            files.commit,
-            Event::FilesReported(at_send, files),
-        );
+        self.compare_commit(at_send, files.incarnation, files.commit, Event::FilesReported(at_send, files));
     }
 
     /// Whether these replies must count as lost, because the node's former files could still vote.
@@ -42,12 +37,7 @@ impl Node {
     /// Fails if a response with these headers must be discarded.
     pub(super) fn check_commit(&self, at_send: &KnownCommits, headers: &HeaderMap) -> Result<(), PostError> {
         if let Some((incarnation, commit)) = parse_header(headers) {
-            self.compare_commit(
-                at_send,
-                incarnation,
-                commit,
-                Event::CommitReported(at_send, incarnation, commit),
-            );
+            self.compare_commit(at_send, incarnation, commit, Event::CommitReported(at_send, incarnation, commit));
         }
         if self.state().commits.discards(at_send) {
             return Err(PostError::RolledBack { is_sent: true });

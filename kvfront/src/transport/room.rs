@@ -29,15 +29,8 @@ impl Transport {
             )
         });
         let describe = move |room: SpaceStatus, part: &str, advice: &str| {
-            let names = self.names(
-                nodes
-                    .clone()
-                    .filter(|node| self.view(*node).room == room && lack_room(*node)),
-            )?;
-            Some(format!(
-                "the {part} is full on {names}: {}",
-                outage.as_deref().unwrap_or(advice)
-            ))
+            let names = self.names(nodes.clone().filter(|node| self.view(*node).room == room && lack_room(*node)))?;
+            Some(format!("the {part} is full on {names}: {}", outage.as_deref().unwrap_or(advice)))
         };
         let disk_advice = "new keys and longer values are rejected; delete keys or add space";
         let memory_advice = "new keys are rejected; delete keys, or add memory or nodes";
@@ -58,22 +51,11 @@ impl Transport {
         nodes.clone().find(|node| self.view(*node).is_full())?;
         let share = self.ring.quorum_share(|node| self.view(node).may_count())
             - self.ring.quorum_share(|node| self.takes_new_keys(node));
-        let refill = |node: usize| {
-            Some(format!(
-                "{}: {}",
-                self.ring.backends()[node].name,
-                self.why_refill_lacks_room(node)?
-            ))
-        };
-        let requests = self
-            .describe_shortage(nodes.clone(), |_| true)
-            .filter(|_| share > 0.0)
-            .map(|cause| {
-                format!(
-                    "new records have no quorum with room in {} % of the ring; {cause}",
-                    (100.0 * share).ceil()
-                )
-            });
+        let refill =
+            |node: usize| Some(format!("{}: {}", self.ring.backends()[node].name, self.why_refill_lacks_room(node)?));
+        let requests = self.describe_shortage(nodes.clone(), |_| true).filter(|_| share > 0.0).map(|cause| {
+            format!("new records have no quorum with room in {} % of the ring; {cause}", (100.0 * share).ceil())
+        });
         match (nodes.find_map(refill), requests) {
             (Some(refill), Some(requests)) => Some(format!("{refill}; {requests}")),
             (refill, requests) => refill.or(requests),

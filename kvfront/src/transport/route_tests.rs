@@ -43,34 +43,14 @@ const PATHS: [&str; 15] = [
     "set aside",
 ];
 
-const FEED: FeedRange = FeedRange {
-    incarnation: 1,
-    after_commit: 0,
-    run: None,
-    wait: Duration::ZERO,
-};
+const FEED: FeedRange = FeedRange { incarnation: 1, after_commit: 0, run: None, wait: Duration::ZERO };
 
 async fn send(transport: &Transport, path: &str) {
-    let keys = List::Keys {
-        prefix: "d".to_owned(),
-        after: None,
-        reverse: false,
-    };
-    let leaves = List::Leaves {
-        leaves: Vec::new(),
-        after: None,
-    };
-    let range = ScanRange {
-        prefix: "d".to_owned(),
-        after: None,
-        reverse: false,
-        tell: Partitions::default(),
-    };
+    let keys = List::Keys { prefix: "d".to_owned(), after: None, reverse: false };
+    let leaves = List::Leaves { leaves: Vec::new(), after: None };
+    let range = ScanRange { prefix: "d".to_owned(), after: None, reverse: false, tell: Partitions::default() };
     let floor = register::Ballot::ZERO;
-    let set_aside = SetAside {
-        incarnation: 1,
-        expires_at_ms: 0,
-    };
+    let set_aside = SetAside { incarnation: 1, expires_at_ms: 0 };
     match path {
         "scan" => drop(transport.scan(0, range, 1, None).await),
         "page" => drop(transport.page(0, keys, 1).await),
@@ -82,11 +62,7 @@ async fn send(transport: &Transport, path: &str) {
         "refill" => drop(transport.refill_step::<()>(0, Step::Probe).await),
         "disk" => transport.refresh_disk(0).await,
         "damage" => drop(transport.damaged_keys(0, None).await),
-        "expired" => drop(
-            ExpiredClient::default()
-                .poll(transport, 0, Partitions::default(), 1)
-                .await,
-        ),
+        "expired" => drop(ExpiredClient::default().poll(transport, 0, Partitions::default(), 1).await),
         "changes" => drop(ChangesClient::default().poll(transport, 0, FEED).await),
         "ring" => drop(transport.fetch_ring(0).await),
         "identify" => drop(transport.identity_report(0).await),
@@ -194,26 +170,14 @@ fn ok(reply: &impl serde::Serialize) -> Option<(u16, Vec<u8>)> {
 #[tokio::test]
 async fn a_broken_request_makes_the_node_suspected() {
     let found = exceptions(|_| None, async |_| (), async |node| node.transport.is_suspected(0)).await;
-    let expected = [
-        "long page",
-        "raise",
-        "refill",
-        "expired",
-        "changes",
-        "ring",
-        "identify",
-        "set aside",
-    ];
+    let expected = ["long page", "raise", "refill", "expired", "changes", "ring", "identify", "set aside"];
     assert_eq!(found, expected);
 }
 
 #[tokio::test]
 async fn a_route_that_an_older_node_lacks_does_not_make_it_suspected() {
     let is_trusted = async |node: &ScriptedNode| !node.transport.is_suspected(0);
-    assert_eq!(
-        exceptions(|_| Some((404, Vec::new())), async |_| (), is_trusted).await,
-        [""; 0]
-    );
+    assert_eq!(exceptions(|_| Some((404, Vec::new())), async |_| (), is_trusted).await, [""; 0]);
 }
 
 #[tokio::test]
@@ -282,12 +246,7 @@ async fn a_node_with_another_document_is_asked_for_it() {
         "ring" => ok(&ring_reply()),
         _ => rejection(r#"{"refused":"ring"}"#),
     };
-    let found = exceptions(
-        script,
-        async |_| (),
-        async |node| node.calls().contains(&"ring".to_owned()),
-    )
-    .await;
+    let found = exceptions(script, async |_| (), async |node| node.calls().contains(&"ring".to_owned())).await;
     assert_eq!(found, ["set aside"]);
 }
 

@@ -88,13 +88,10 @@ impl ScanPage {
         while !rest.is_empty() {
             let (record, remaining): (ScanRecord<'_>, _) =
                 postcard::take_from_bytes(rest).map_err(InvalidPage::Undecodable)?;
-            let in_order = records
-                .last()
-                .is_none_or(|last| (last.key < record.key) != reverse && last.key != record.key);
+            let in_order =
+                records.last().is_none_or(|last| (last.key < record.key) != reverse && last.key != record.key);
             if !in_order {
-                return Err(InvalidPage::OutOfOrder {
-                    key: record.key.to_owned(),
-                });
+                return Err(InvalidPage::OutOfOrder { key: record.key.to_owned() });
             }
             records.push(record);
             rest = remaining;
@@ -102,10 +99,7 @@ impl ScanPage {
         if records.len() == count {
             Ok(records)
         } else {
-            Err(InvalidPage::WrongCount {
-                found: records.len(),
-                announced: count,
-            })
+            Err(InvalidPage::WrongCount { found: records.len(), announced: count })
         }
     }
 
@@ -130,20 +124,13 @@ impl ScanPage {
     }
 
     fn condition(&self) -> Option<Condition> {
-        Some(Condition::new(
-            self.validation?.mark,
-            self.last_key.as_deref(),
-            self.head.end,
-        ))
+        Some(Condition::new(self.validation?.mark, self.last_key.as_deref(), self.head.end))
     }
 
     #[cfg(test)]
     pub(crate) fn confirmed(self) -> Self {
         let validation = serde_json::json!({ "mark": { "log": 0, "changes": 0 }, "is_confirmed": true });
-        Self {
-            validation: serde_json::from_value(validation).unwrap(),
-            ..self
-        }
+        Self { validation: serde_json::from_value(validation).unwrap(), ..self }
     }
 
     /// A page as an older node sends it.

@@ -81,12 +81,7 @@ pub(crate) struct Ticket {
 impl Ticket {
     /// For a message of operation `of`, whose events go to `mailbox`.
     pub(crate) fn new(mailbox: Arc<Mailbox>, of: u32, round: u32, rank: usize) -> Self {
-        Self {
-            mailbox: Some(mailbox),
-            of,
-            round,
-            rank,
-        }
+        Self { mailbox: Some(mailbox), of, round, rank }
     }
 
     /// Delivers the replies of one envelope, in order. A task that has several of them is woken once.
@@ -96,11 +91,7 @@ impl Ticket {
             let Some(mailbox) = ticket.mailbox.take() else {
                 continue;
             };
-            let event = Event::Reply {
-                round: ticket.round,
-                rank: ticket.rank,
-                reply,
-            };
+            let event = Event::Reply { round: ticket.round, rank: ticket.rank, reply };
             mailbox.add(ticket.of, event);
             if let Some(before) = woken_next.replace(mailbox)
                 && woken_next.as_ref().is_some_and(|now| !Arc::ptr_eq(now, &before))
@@ -119,12 +110,7 @@ impl Ticket {
 
     fn failed(&mut self, delivered: bool, reason: String) {
         if let Some(mailbox) = self.mailbox.take() {
-            let event = Event::Failed {
-                round: self.round,
-                rank: self.rank,
-                delivered,
-                reason,
-            };
+            let event = Event::Failed { round: self.round, rank: self.rank, delivered, reason };
             mailbox.push(self.of, event);
         }
     }
@@ -154,14 +140,7 @@ pub(crate) struct Pending {
 impl Pending {
     pub(super) fn new(epoch: Epoch, key: Key, request: Request, give_up_at: Instant, ticket: Ticket) -> Self {
         let cost = cost_of(&key, &request);
-        Self {
-            epoch,
-            key,
-            request,
-            give_up_at,
-            ticket,
-            cost,
-        }
+        Self { epoch, key, request, give_up_at, ticket, cost }
     }
 }
 
@@ -255,9 +234,7 @@ impl Queue {
             let max_requests = max_requests.clamp(1, ENVELOPE_MAX_REQUESTS);
             let (batch, late, left) = self.take_now(at_least, max_requests, Instant::now());
             for pending in late {
-                pending
-                    .ticket
-                    .fail(false, "timed out in the queue for this node".to_owned());
+                pending.ticket.fail(false, "timed out in the queue for this node".to_owned());
             }
             if batch.is_empty() {
                 woken.notified().await;

@@ -177,11 +177,7 @@ impl KnownState {
                 self.link.timing.responded(access);
                 return self.store_report(report);
             }
-            Event::WriterResponded {
-                report,
-                generation,
-                is_idle,
-            } => {
+            Event::WriterResponded { report, generation, is_idle } => {
                 if report.standing == Standing::Voting
                     && let Some((before, replaced)) = self.voted_as.replace((generation, report.incarnation))
                     && before < generation
@@ -287,12 +283,7 @@ impl KnownState {
             Capacity { memory, .. } if memory.is_some_and(MemoryStatus::is_full) => SpaceStatus::MemoryFull,
             _ => SpaceStatus::Enough,
         };
-        NodeView {
-            lifecycle,
-            contact,
-            room,
-            is_skewed: self.is_skewed,
-        }
+        NodeView { lifecycle, contact, room, is_skewed: self.is_skewed }
     }
 
     pub(crate) fn standing(&self) -> Option<Standing> {
@@ -306,10 +297,7 @@ impl KnownState {
 
     /// Describes its rejection of the last document sent to it, if any.
     pub(super) fn rejection(&self) -> Option<String> {
-        Some(format!(
-            "the node rejects the ring document: {}",
-            self.rejection.as_ref()?
-        ))
+        Some(format!("the node rejects the ring document: {}", self.rejection.as_ref()?))
     }
 
     /// The damage that it last reported, if any.

@@ -73,17 +73,8 @@ async fn read_envelope(stream: &mut TcpStream) -> Option<Envelope> {
 }
 
 pub(super) async fn response(stream: &mut TcpStream, envelope: &Envelope) {
-    let nothing = Held {
-        accepted: Ballot::ZERO,
-        state: None,
-        promised: Ballot::ZERO,
-        floor: Ballot::ZERO,
-    };
-    let replies = envelope
-        .requests
-        .iter()
-        .map(|_| Reply::Holds(nothing.clone()))
-        .collect();
+    let nothing = Held { accepted: Ballot::ZERO, state: None, promised: Ballot::ZERO, floor: Ballot::ZERO };
+    let replies = envelope.requests.iter().map(|_| Reply::Holds(nothing.clone())).collect();
     let clock = HlcTime::from_unix_ms(system_clock()());
     let reply = EnvelopeReply {
         clock,
@@ -104,9 +95,7 @@ async fn write_response<T: serde::Serialize>(stream: &mut TcpStream, reply: &T) 
 }
 
 async fn one_event(mailbox: &Mailbox) -> Event {
-    let mut events = timeout(Duration::from_secs(10), mailbox.take())
-        .await
-        .expect("an event comes");
+    let mut events = timeout(Duration::from_secs(10), mailbox.take()).await.expect("an event comes");
     assert_eq!(events.len(), 1);
     events.remove(0)
 }
@@ -134,17 +123,10 @@ async fn a_request_whose_connection_breaks_is_not_sent_again() {
     let transport = transport_to(addr);
     let mailbox = Mailbox::new();
     transport.send(0, Key::data("k"), Request::Read, &mailbox, 7, 1);
-    assert!(matches!(
-        one_event(&mailbox).await,
-        Event::Reply { round: 7, rank: 1, .. }
-    ));
+    assert!(matches!(one_event(&mailbox).await, Event::Reply { round: 7, rank: 1, .. }));
     transport.send(0, Key::data("k"), Request::Read, &mailbox, 8, 1);
     match one_event(&mailbox).await {
-        Event::Failed {
-            round: 8,
-            delivered: true,
-            ..
-        } => {}
+        Event::Failed { round: 8, delivered: true, .. } => {}
         other => panic!("{other:?}"),
     }
     assert_eq!(seen.load(Ordering::SeqCst), 2, "each message was sent once");
@@ -175,18 +157,11 @@ async fn a_kept_alive_connection_that_was_closed_meanwhile_is_replaced() {
                 assert_eq!(got, round);
                 replies += 1;
             }
-            Event::Failed {
-                round: got,
-                delivered: true,
-                ..
-            } => assert_eq!(got, round),
+            Event::Failed { round: got, delivered: true, .. } => assert_eq!(got, round),
             other => panic!("{other:?}"),
         }
     }
-    assert!(
-        replies >= 10,
-        "{replies} replies: what follows a failure has a new connection"
-    );
+    assert!(replies >= 10, "{replies} replies: what follows a failure has a new connection");
     transport.stop().await;
 }
 
@@ -198,10 +173,7 @@ async fn a_refused_connection_is_certainly_not_delivered() {
     let mailbox = Mailbox::new();
     for round in 0..5 {
         transport.send(0, Key::data("k"), Request::Read, &mailbox, round, 0);
-        assert!(matches!(
-            one_event(&mailbox).await,
-            Event::Failed { delivered: false, .. }
-        ));
+        assert!(matches!(one_event(&mailbox).await, Event::Failed { delivered: false, .. }));
     }
     assert!(transport.is_suspected(0));
     assert!(transport.status(0).0.error.is_some());
@@ -238,16 +210,8 @@ async fn only_a_rejection_that_every_copy_would_get_is_not_delivered() {
         ("400 Bad Request", r#"{"detail":"no postcard"}"#, false),
         ("413 Payload Too Large", r#"{"detail":"too large"}"#, false),
         ("404 Not Found", "", false),
-        (
-            "503 Service Unavailable",
-            r#"{"detail":"the node is stopping","refused":"stopping"}"#,
-            true,
-        ),
-        (
-            "503 Service Unavailable",
-            r#"{"detail":"no answer from the disk","outcome":"unknown"}"#,
-            true,
-        ),
+        ("503 Service Unavailable", r#"{"detail":"the node is stopping","refused":"stopping"}"#, true),
+        ("503 Service Unavailable", r#"{"detail":"no answer from the disk","outcome":"unknown"}"#, true),
         // It may have come from a proxy, not from the node.
         ("503 Service Unavailable", "", true),
         ("500 Internal Server Error", r#"{"detail":"corruption"}"#, true),
@@ -282,11 +246,7 @@ async fn a_rejection_of_an_old_ring_is_final_unless_the_node_saw_a_duplicate() {
             }
         });
         let (transport, mailbox) = (transport_to(addr), Mailbox::new());
-        transport
-            .updates()
-            .wait_for(|()| transport.is_clock_known(0))
-            .await
-            .unwrap();
+        transport.updates().wait_for(|()| transport.is_clock_known(0)).await.unwrap();
         transport.send(0, Key::data("k"), Request::Read, &mailbox, 0, 0);
         assert!(matches!(one_event(&mailbox).await, Event::Failed { delivered, .. } if delivered == is_duplicate));
         transport.stop().await;
@@ -307,15 +267,8 @@ async fn a_silent_node_is_suspected_and_its_messages_fail_in_time() {
     let mailbox = Mailbox::new();
     let sent_at = Instant::now();
     transport.send(0, Key::data("k"), Request::Read, &mailbox, 0, 0);
-    assert!(matches!(
-        one_event(&mailbox).await,
-        Event::Failed { delivered: true, .. }
-    ));
-    assert!(
-        sent_at.elapsed() < Duration::from_millis(1_500),
-        "{:?}",
-        sent_at.elapsed()
-    );
+    assert!(matches!(one_event(&mailbox).await, Event::Failed { delivered: true, .. }));
+    assert!(sent_at.elapsed() < Duration::from_millis(1_500), "{:?}", sent_at.elapsed());
     transport.stop().await;
 }
 
@@ -344,11 +297,7 @@ fn slow_at_pages(listener: TcpListener, page_after: Duration) {
                 write_response(&mut stream, &page).await;
             } else if head.contains("/internal/node") {
                 let status = NodeStatus::default();
-                let reply = NodeEnvelopeReply {
-                    clock,
-                    done: true,
-                    status,
-                };
+                let reply = NodeEnvelopeReply { clock, done: true, status };
                 write_response(&mut stream, &reply).await;
             } else {
                 response(&mut stream, &postcard::from_bytes(&body).unwrap()).await;
@@ -370,18 +319,11 @@ async fn queued_calls_do_not_make_their_node_suspected() {
     slow_at_pages(listener, page_after);
     let transport = transport_to(addr);
     let mut updates = transport.updates();
-    timeout(
-        Duration::from_secs(10),
-        updates.wait_for(|()| !transport.is_suspected(0)),
-    )
-    .await
-    .expect("it responds")
-    .unwrap();
-    let list = List::Keys {
-        prefix: "d".to_owned(),
-        after: None,
-        reverse: false,
-    };
+    timeout(Duration::from_secs(10), updates.wait_for(|()| !transport.is_suspected(0)))
+        .await
+        .expect("it responds")
+        .unwrap();
+    let list = List::Keys { prefix: "d".to_owned(), after: None, reverse: false };
     let in_time = CALLS_PER_NODE * usize::try_from(REQUEST_TIMEOUT.as_millis() / page_after.as_millis()).unwrap();
     let pages = join_all((0..2 * in_time).map(|_| transport.page(0, list.clone(), 1)));
     let background_call = async {
@@ -392,12 +334,7 @@ async fn queued_calls_do_not_make_their_node_suspected() {
     let (pages, background_call) = tokio::join!(pages, background_call);
     background_call.expect("background work does not wait for the scans of clients");
     let rejected: Vec<_> = pages.iter().filter_map(|page| page.as_ref().err()).collect();
-    assert!(
-        (in_time..2 * in_time).contains(&rejected.len()),
-        "{} of {}",
-        rejected.len(),
-        pages.len()
-    );
+    assert!((in_time..2 * in_time).contains(&rejected.len()), "{} of {}", rejected.len(), pages.len());
     let waited = |error: &&&CallError| error.reason.contains("too many requests are queued");
     assert!(rejected.iter().any(|error| waited(&error)), "{rejected:?}");
     assert!(!transport.is_suspected(0), "{rejected:?}");
@@ -405,21 +342,9 @@ async fn queued_calls_do_not_make_their_node_suspected() {
 }
 
 fn pending(mailbox: &Arc<Mailbox>, round: u32, value_bytes: usize, give_up_at: Instant) -> Pending {
-    let state = State {
-        value: Some("x".repeat(value_bytes).into()),
-        ..tombstone()
-    };
-    let request = Request::Install {
-        ballot: Ballot::ZERO,
-        state,
-    };
-    Pending::new(
-        register::Epoch(7),
-        Key::data("k"),
-        request,
-        give_up_at,
-        Ticket::new(Arc::clone(mailbox), 0, round, 0),
-    )
+    let state = State { value: Some("x".repeat(value_bytes).into()), ..tombstone() };
+    let request = Request::Install { ballot: Ballot::ZERO, state };
+    Pending::new(register::Epoch(7), Key::data("k"), request, give_up_at, Ticket::new(Arc::clone(mailbox), 0, round, 0))
 }
 
 fn push(queue: &Queue, pending: Pending) {
@@ -427,16 +352,9 @@ fn push(queue: &Queue, pending: Pending) {
 }
 
 fn tombstone() -> State {
-    let put = register::command::Command::Put {
-        value: "1".into(),
-        ttl_ms: None,
-        fence: None,
-    };
+    let put = register::command::Command::Put { value: "1".into(), ttl_ms: None, fence: None };
     let state = register::command::blind_state(&put, Ballot::ZERO, register::RequestId(1));
-    State {
-        value: None,
-        ..state.expect("a put is blind")
-    }
+    State { value: None, ..state.expect("a put is blind") }
 }
 
 #[tokio::test]
@@ -448,10 +366,7 @@ async fn envelopes_keep_their_limits_and_lose_nothing() {
     }
     let first = queue.take(LaneRole::Main, usize::MAX).await;
     let second = queue.take(LaneRole::Main, usize::MAX).await;
-    assert_eq!(
-        (first.len(), second.len()),
-        (ENVELOPE_MAX_REQUESTS, 5_000 - ENVELOPE_MAX_REQUESTS)
-    );
+    assert_eq!((first.len(), second.len()), (ENVELOPE_MAX_REQUESTS, 5_000 - ENVELOPE_MAX_REQUESTS));
     for round in 0..5 {
         push(&queue, pending(&mailbox, round, ENVELOPE_MAX_BYTES / 2 - 1_000, later));
     }
@@ -459,11 +374,7 @@ async fn envelopes_keep_their_limits_and_lose_nothing() {
     assert_eq!(queue.take(LaneRole::Main, 1).await.len(), 1);
     assert_eq!(queue.take(LaneRole::Main, 10).await.len(), 2);
     push(&queue, pending(&mailbox, 0, ENVELOPE_MAX_BYTES + 1, later));
-    assert_eq!(
-        queue.take(LaneRole::Main, 10).await.len(),
-        1,
-        "a single one always goes"
-    );
+    assert_eq!(queue.take(LaneRole::Main, 10).await.len(), 1, "a single one always goes");
 }
 
 #[tokio::test]
@@ -480,10 +391,7 @@ async fn a_second_lane_sends_only_when_the_queue_is_long() {
     // Messages that do not fit one envelope go to the next eligible lane.
     push(EXTRA_LANE_REQUESTS + 1);
     assert_eq!(queue.take(LaneRole::Main, 1).await.len(), 1);
-    assert_eq!(
-        queue.take(LaneRole::Extra, EXTRA_LANE_REQUESTS - 1).await.len(),
-        EXTRA_LANE_REQUESTS - 1
-    );
+    assert_eq!(queue.take(LaneRole::Extra, EXTRA_LANE_REQUESTS - 1).await.len(), EXTRA_LANE_REQUESTS - 1);
     let mut second = std::pin::pin!(queue.take(LaneRole::Extra, usize::MAX));
     assert!(second.as_mut().now_or_never().is_none());
     assert_eq!(queue.take(LaneRole::Main, usize::MAX).await.len(), 1);
@@ -497,39 +405,15 @@ async fn expired_and_excess_messages_fail_as_not_delivered() {
     push(&queue, pending(&mailbox, 2, 0, later));
     let batch = queue.take(LaneRole::Main, 10).await;
     assert_eq!(batch.len(), 1);
-    assert!(matches!(
-        one_event(&mailbox).await,
-        Event::Failed {
-            round: 1,
-            delivered: false,
-            ..
-        }
-    ));
+    assert!(matches!(one_event(&mailbox).await, Event::Failed { round: 1, delivered: false, .. }));
     drop(batch);
-    assert!(
-        matches!(
-            one_event(&mailbox).await,
-            Event::Failed {
-                round: 2,
-                delivered: true,
-                ..
-            }
-        ),
-        "dropped: not known"
-    );
+    assert!(matches!(one_event(&mailbox).await, Event::Failed { round: 2, delivered: true, .. }), "dropped: not known");
 
     for _ in 0..QUEUE_MAX_REQUESTS {
         push(&queue, pending(&Mailbox::new(), 0, 0, later));
     }
     push(&queue, pending(&mailbox, 3, 0, later));
-    assert!(matches!(
-        one_event(&mailbox).await,
-        Event::Failed {
-            round: 3,
-            delivered: false,
-            ..
-        }
-    ));
+    assert!(matches!(one_event(&mailbox).await, Event::Failed { round: 3, delivered: false, .. }));
 }
 
 #[tokio::test]
@@ -538,22 +422,10 @@ async fn an_envelope_has_the_messages_of_one_ring_document() {
     let give_up_at = Instant::now() + Duration::from_secs(60);
     for epoch in [1, 1, 2, 1] {
         let ticket = Ticket::new(Arc::clone(&mailbox), 0, 0, 0);
-        push(
-            &queue,
-            Pending::new(
-                register::Epoch(epoch),
-                Key::data("k"),
-                Request::Read,
-                give_up_at,
-                ticket,
-            ),
-        );
+        push(&queue, Pending::new(register::Epoch(epoch), Key::data("k"), Request::Read, give_up_at, ticket));
     }
     for expected in [&[1, 1][..], &[2], &[1]] {
         let batch = queue.take(LaneRole::Main, ENVELOPE_MAX_REQUESTS).await;
-        assert_eq!(
-            batch.iter().map(|pending| pending.epoch.0).collect::<Vec<_>>(),
-            expected
-        );
+        assert_eq!(batch.iter().map(|pending| pending.epoch.0).collect::<Vec<_>>(), expected);
     }
 }

@@ -120,12 +120,7 @@ impl NodeView {
 
     /// Packs it into a word, which can be stored atomically.
     pub(super) const fn to_bits(self) -> u32 {
-        u32::from_le_bytes([
-            self.lifecycle as u8,
-            self.contact as u8,
-            self.room as u8,
-            self.is_skewed as u8,
-        ])
+        u32::from_le_bytes([self.lifecycle as u8, self.contact as u8, self.room as u8, self.is_skewed as u8])
     }
 
     pub(super) fn from_bits(bits: u32) -> Self {
@@ -149,12 +144,7 @@ const LIFECYCLES: &[Lifecycle] = &[
     Lifecycle::Voting,
     Lifecycle::RolledBack,
 ];
-const CONTACTS: &[Contact] = &[
-    Contact::Excluded,
-    Contact::Silent,
-    Contact::DiskHung,
-    Contact::Responding,
-];
+const CONTACTS: &[Contact] = &[Contact::Excluded, Contact::Silent, Contact::DiskHung, Contact::Responding];
 const ROOMS: &[SpaceStatus] = &[SpaceStatus::Enough, SpaceStatus::MemoryFull, SpaceStatus::DiskFull];
 
 /// The reason why a node does not vote.

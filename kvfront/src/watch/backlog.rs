@@ -114,12 +114,8 @@ impl Backlog {
             wait: Duration::ZERO,
         };
         let polled = client.poll(&coordinator.transport, self.node, range).await;
-        let Some(Polled {
-            reply,
-            run,
-            is_restored,
-            as_of,
-        }) = polled.ok().filter(|polled| polled.reply.standing == Standing::Voting)
+        let Some(Polled { reply, run, is_restored, as_of }) =
+            polled.ok().filter(|polled| polled.reply.standing == Standing::Voting)
         else {
             sleep(RETRY_PAUSE).await;
             return None;
@@ -127,11 +123,7 @@ impl Backlog {
         if is_restored {
             return Some(FetchResult::Restored);
         }
-        let end = Cursor {
-            incarnation: reply.incarnation,
-            commit: reply.commit,
-            run: run.map(|run| run.id),
-        };
+        let end = Cursor { incarnation: reply.incarnation, commit: reply.commit, run: run.map(|run| run.id) };
         if reply.lost {
             return Some(FetchResult::Lost(end));
         }
@@ -168,11 +160,7 @@ impl Backlog {
     pub(super) async fn list(&self, coordinator: &Coordinator, prefix: &Key, after: Option<String>) -> KeyPage {
         loop {
             let _permit = self.listings.acquire().await;
-            let list = List::Keys {
-                prefix: prefix.as_text().to_owned(),
-                after: after.clone(),
-                reverse: false,
-            };
+            let list = List::Keys { prefix: prefix.as_text().to_owned(), after: after.clone(), reverse: false };
             if let Ok(page) = Box::pin(coordinator.transport.key_page(self.node, list, PAGE_RECORDS)).await
                 && page.readable.standing == Standing::Voting
             {

@@ -110,10 +110,7 @@ impl Clients {
             let mut queue = locked(queue);
             // With a permit, the response is waiting for a processor and not for its client.
             if queue.wake_permit.is_none()
-                && queue
-                    .chunks
-                    .front()
-                    .is_some_and(|(since, _)| now - *since >= STALLED_AFTER)
+                && queue.chunks.front().is_some_and(|(since, _)| now - *since >= STALLED_AFTER)
             {
                 queue.close();
                 self.metrics.watcher_dropped();
@@ -143,19 +140,11 @@ impl Clients {
             return Err(self.limit);
         };
         self.metrics.watch_opened();
-        let client = Client {
-            queue: Arc::default(),
-            all: Arc::clone(self),
-        };
+        let client = Client { queue: Arc::default(), all: Arc::clone(self) };
         let mut queues = locked(&self.queues);
         let number = queues.last_key_value().map_or(0, |(last, _)| last + 1);
         queues.insert(number, Arc::clone(&client.queue));
-        let events = Events {
-            number,
-            queue: Arc::clone(&client.queue),
-            all: Arc::clone(self),
-            _slot: slot,
-        };
+        let events = Events { number, queue: Arc::clone(&client.queue), all: Arc::clone(self), _slot: slot };
         Ok((client, events))
     }
 }
@@ -188,10 +177,7 @@ impl Queue {
 
     /// Drops the unsent events too.
     fn close(&mut self) {
-        let closed = Self {
-            is_closed: true,
-            ..Self::default()
-        };
+        let closed = Self { is_closed: true, ..Self::default() };
         std::mem::replace(self, closed).wake_producer();
     }
 

@@ -29,10 +29,7 @@ pub(super) struct Delivered {
 impl Delivered {
     /// The state of a new watcher. Nothing newer than `forgotten_up_to` was delivered before it began.
     pub(super) fn since(forgotten_up_to: HlcTime) -> Self {
-        Self {
-            forgotten_up_to,
-            ..Self::default()
-        }
+        Self { forgotten_up_to, ..Self::default() }
     }
 
     pub(super) fn keys(&self) -> usize {

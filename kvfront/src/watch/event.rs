@@ -10,22 +10,13 @@ use crate::model::key_space::last_change;
 
 /// The version by which watchers tell states apart. A renewal keeps a lock's own version, and is a change nevertheless.
 pub(super) fn version_of(key: &Key, state: &State) -> Ballot {
-    if key.is_data() {
-        state.version
-    } else {
-        last_change(state)
-    }
+    if key.is_data() { state.version } else { last_change(state) }
 }
 
 /// Adds a change to the text. The kind of key decides the form, so that no stream can carry a lock's token.
 pub(crate) fn change(out: &mut String, key: &Key, state: &State, conflated: bool, position: &impl Display) {
     if !key.is_data() {
-        let body = LockChange::new(
-            key.name(),
-            LockHolder::of(state).as_ref(),
-            version_of(key, state),
-            conflated,
-        );
+        let body = LockChange::new(key.name(), LockHolder::of(state).as_ref(), version_of(key, state), conflated);
         return event(out, "change", &body, position);
     }
     // Line breaks would end the event's line; in JSON they only stand between tokens.
@@ -47,9 +38,7 @@ pub(crate) fn change(out: &mut String, key: &Key, state: &State, conflated: bool
 
 /// Adds a notice that continuity is lost.
 pub(crate) fn gap(out: &mut String, reason: &str, position: &impl Display) {
-    let body = WatchGap {
-        reason: reason.to_owned(),
-    };
+    let body = WatchGap { reason: reason.to_owned() };
     event(out, "gap", &body, position);
 }
 

@@ -78,9 +78,7 @@ impl Feeds {
         let per_node = |bytes: usize| (bytes / nodes).min(MAX_BYTES);
         Self {
             tails: (0..nodes).map(|_| Tail::new(per_node(memory.tails_bytes))).collect(),
-            backlogs: (0..nodes)
-                .map(|node| Backlog::new(node, per_node(memory.backlogs_bytes)))
-                .collect(),
+            backlogs: (0..nodes).map(|node| Backlog::new(node, per_node(memory.backlogs_bytes))).collect(),
             clients,
             tombstone_keep,
             resolutions: Semaphore::new(MAX_RESOLUTIONS),
@@ -111,11 +109,7 @@ impl Feeds {
         for tail in &self.tails {
             tail.subscribe(prefix, wake);
         }
-        Subscription {
-            feeds: Arc::clone(self),
-            prefix: prefix.clone(),
-            wake: Arc::clone(wake),
-        }
+        Subscription { feeds: Arc::clone(self), prefix: prefix.clone(), wake: Arc::clone(wake) }
     }
 
     /// Follows all nodes until shutdown. The tails begin where the `previous` ones end, so that watchers need no request to move on.
@@ -125,13 +119,8 @@ impl Feeds {
             previous.tails[previous.ring.node(self.ring.nodes[node].name_hash)?].end()
         };
         let tails = self.tails.iter().enumerate();
-        let pace = || {
-            Pace::new(
-                self.coordinator.transport.all_clear(),
-                self.short_polls_requested_at.subscribe(),
-                listeners,
-            )
-        };
+        let pace =
+            || Pace::new(self.coordinator.transport.all_clear(), self.short_polls_requested_at.subscribe(), listeners);
         let follow =
             tails.map(move |(node, tail)| tail.run(&self.coordinator, node, start_of(node), pace(), &self.moved, stop));
         futures_util::future::join_all(follow).await;
@@ -171,11 +160,7 @@ impl Feeds {
             nodes.filter_map(|(node, view)| Some((view.name_hash, self.end(node)?)))
         };
         let mut cursors: Vec<_> = cursors_of(true).collect();
-        let mark = RingMark {
-            number: self.ring.number,
-            members: cursors.len(),
-            cover: self.ring.cover(),
-        };
+        let mark = RingMark { number: self.ring.number, members: cursors.len(), cover: self.ring.cover() };
         cursors.extend(cursors_of(false));
         Position {
             newest,
@@ -191,11 +176,7 @@ impl Feeds {
         self.tails[node].end().or_else(|| {
             let status = self.coordinator.transport.status(node).0;
             let (incarnation, commit) = status.incarnation.zip(status.commit)?;
-            Some(Cursor {
-                incarnation,
-                commit,
-                run: None,
-            })
+            Some(Cursor { incarnation, commit, run: None })
         })
     }
 
@@ -207,10 +188,7 @@ impl Feeds {
     /// The names of the nodes that are not readable.
     pub(super) fn unreadable(&self) -> Vec<Arc<str>> {
         let nodes = self.coordinator.ring.backends().iter().enumerate();
-        nodes
-            .filter(|(node, _)| !self.is_readable(*node))
-            .map(|(_, backend)| Arc::clone(&backend.name))
-            .collect()
+        nodes.filter(|(node, _)| !self.is_readable(*node)).map(|(_, backend)| Arc::clone(&backend.name)).collect()
     }
 
     /// Whether most keys have a readable quorum.

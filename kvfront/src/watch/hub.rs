@@ -61,11 +61,7 @@ impl Hub {
         tombstone_keep: Duration,
         tasks: &Tasks,
     ) -> Arc<Self> {
-        let clients = Clients::new(
-            limit,
-            service::memory::limit_bytes(),
-            Arc::clone(&coordinators.current().metrics),
-        );
+        let clients = Clients::new(limit, service::memory::limit_bytes(), Arc::clone(&coordinators.current().metrics));
         let hub = Arc::new(Self {
             feeds: watch::Sender::new(Arc::new(Feeds::new(
                 coordinators.current(),
@@ -98,9 +94,7 @@ impl Hub {
             return Ok(());
         }
         let nodes = feeds.coordinator.describe_nodes(|node| !feeds.is_readable(node));
-        Err(OpError::Refused(format!(
-            "a watch needs a quorum of nodes; unavailable: {nodes}"
-        )))
+        Err(OpError::Refused(format!("a watch needs a quorum of nodes; unavailable: {nodes}")))
     }
 
     /// Sends a client the events of keys that start with `prefix`, from `position` on, or from now on.

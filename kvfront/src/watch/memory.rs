@@ -33,12 +33,8 @@ pub(crate) struct WatchMemory {
 
 impl WatchMemory {
     pub(super) fn new(limit_bytes: usize) -> Self {
-        let account = |divisor: usize| {
-            Arc::new(Account {
-                size_bytes: limit_bytes / divisor,
-                used_bytes: AtomicUsize::new(0),
-            })
-        };
+        let account =
+            |divisor: usize| Arc::new(Account { size_bytes: limit_bytes / divisor, used_bytes: AtomicUsize::new(0) });
         Self {
             queued: account(QUEUED),
             held: account(HELD),
@@ -59,10 +55,7 @@ impl WatchMemory {
                 self.text.as_bytes()
             }
         }
-        Bytes::from_owner(Chunk {
-            _charge: self.queued.charge(text.capacity()),
-            text,
-        })
+        Bytes::from_owner(Chunk { _charge: self.queued.charge(text.capacity()), text })
     }
 }
 
@@ -80,10 +73,7 @@ impl Account {
 
     pub(super) fn charge(self: &Arc<Self>, bytes: usize) -> Charge {
         self.used_bytes.fetch_add(bytes, Ordering::Relaxed);
-        Charge {
-            account: Arc::clone(self),
-            bytes,
-        }
+        Charge { account: Arc::clone(self), bytes }
     }
 }
 

@@ -85,11 +85,7 @@ struct RecentDelivery {
 impl RecentDelivery {
     /// A delivery listed in the position that this watcher resumed at.
     fn before((key, version): &(u64, Ballot)) -> Self {
-        Self {
-            key: *key,
-            version: *version,
-            acceptances: Vec::new(),
-        }
+        Self { key: *key, version: *version, acceptances: Vec::new() }
     }
 }
 
@@ -133,22 +129,14 @@ pub(super) struct Merger {
 impl Merger {
     /// A merger that resumes at `position`.
     pub(super) fn new(ring: RingView, position: &Position) -> Self {
-        let cursor_of = |name: u64| {
-            position
-                .cursors
-                .iter()
-                .find(|(of, _)| *of == name)
-                .map(|(_, cursor)| *cursor)
-        };
+        let cursor_of = |name: u64| position.cursors.iter().find(|(of, _)| *of == name).map(|(_, cursor)| *cursor);
         let known_at = position.ring.map_or(1, |mark| mark.number);
         let feeds = ring.nodes.iter().enumerate().map(|(node, view)| {
             let joining = FeedProgress::joining(view.name_hash, ring.joined_at(node, known_at));
             match cursor_of(view.name_hash) {
-                Some(cursor) if !joining.has_joined_at(cursor) || view.is_member => FeedProgress {
-                    name_hash: view.name_hash,
-                    cursor: Some(cursor),
-                    ..FeedProgress::default()
-                },
+                Some(cursor) if !joining.has_joined_at(cursor) || view.is_member => {
+                    FeedProgress { name_hash: view.name_hash, cursor: Some(cursor), ..FeedProgress::default() }
+                }
                 _ => joining,
             }
         });
@@ -189,12 +177,7 @@ impl Merger {
         change: &Arc<AcceptedChange>,
         preference: &Arc<Preference>,
     ) {
-        let acceptance = Acceptance {
-            ballot: change.accepted,
-            node,
-            commit: Some(change.commit),
-            by_feed: true,
-        };
+        let acceptance = Acceptance { ballot: change.accepted, node, commit: Some(change.commit), by_feed: true };
         self.record_acceptance(now_ms, acceptance, change, preference);
     }
 
@@ -206,12 +189,7 @@ impl Merger {
         change: &Arc<AcceptedChange>,
         preference: &Arc<Preference>,
     ) {
-        let acceptance = Acceptance {
-            ballot: change.accepted,
-            node,
-            commit: None,
-            by_feed: false,
-        };
+        let acceptance = Acceptance { ballot: change.accepted, node, commit: None, by_feed: false };
         self.feeds[node].responded_ms = Some(now_ms);
         self.record_acceptance(now_ms, acceptance, change, preference);
     }
@@ -429,12 +407,7 @@ impl Merger {
             open_key.resolution = Resolution::Idle;
             return;
         }
-        let due = now_ms
-            + if agreed.is_some() {
-                RESOLVE_AFTER_MS
-            } else {
-                RESOLVE_RETRY_MS
-            };
+        let due = now_ms + if agreed.is_some() { RESOLVE_AFTER_MS } else { RESOLVE_RETRY_MS };
         open_key.resolution = Resolution::Due(due);
         self.wakes.insert((due, key.clone()));
         self.ready.push_back(key.clone());
@@ -496,35 +469,20 @@ impl Merger {
         if self.undecided_up_to.is_empty() {
             return self.all_undecided_up_to;
         }
-        self.undecided_up_to
-            .get(&hash(key))
-            .copied()
-            .unwrap_or_default()
-            .max(self.all_undecided_up_to)
+        self.undecided_up_to.get(&hash(key)).copied().unwrap_or_default().max(self.all_undecided_up_to)
     }
 
     fn last_delivery(&self, key: &Key) -> Option<LastDelivery> {
         self.delivered.last(key).or_else(|| {
             let before = || self.delivered_before.get(&hash(key));
-            if self.delivered_before.is_empty() {
-                None
-            } else {
-                before()
-            }
-            .map(|version| LastDelivery {
-                version: *version,
-                deleted: false,
-            })
+            if self.delivered_before.is_empty() { None } else { before() }
+                .map(|version| LastDelivery { version: *version, deleted: false })
         })
     }
 
     /// Marks a version as not chosen so far. Deliveries do not wait for it, but it is remembered while there is room.
     fn mark_idle(&mut self, key: &Key, version: Ballot) {
-        let Some(seen) = self
-            .open
-            .get_mut(key)
-            .and_then(|open_key| open_key.versions.get_mut(&version))
-        else {
+        let Some(seen) = self.open.get_mut(key).and_then(|open_key| open_key.versions.get_mut(&version)) else {
             return;
         };
         seen.idle = true;
@@ -569,11 +527,7 @@ impl Merger {
     }
 
     fn drop_version(&mut self, key: &Key, version: Ballot) {
-        let Some(seen) = self
-            .open
-            .get_mut(key)
-            .and_then(|open_key| open_key.versions.remove(&version))
-        else {
+        let Some(seen) = self.open.get_mut(key).and_then(|open_key| open_key.versions.remove(&version)) else {
             return;
         };
         self.open_versions -= 1;
@@ -588,11 +542,7 @@ impl Merger {
 
 /// The newest version that a quorum of the responses holds under one ballot, and that ballot; zero when a quorum holds nothing.
 fn agreed(key: &Key, responses: &[(usize, Held)], preference: &Preference) -> Option<(Ballot, Ballot)> {
-    let holds = |node: usize, ballot: Ballot| {
-        responses
-            .iter()
-            .any(|(of, held)| *of == node && held.accepted == ballot)
-    };
+    let holds = |node: usize, ballot: Ballot| responses.iter().any(|(of, held)| *of == node && held.accepted == ballot);
     // The ballots must match, not only the versions. A version that a majority has accepted at different ballots may not be chosen, and a later
     // prepare may still replace it.
     let is_agreed = |held: &&Held| preference.is_quorum(|node| holds(node, held.accepted));

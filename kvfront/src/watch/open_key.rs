@@ -129,9 +129,7 @@ impl OpenKey {
     /// delete's version. Otherwise a delete whose tombstone was already collected would look as if it had never been chosen.
     pub(super) fn collected_delete(&self, responses: &[(usize, Held)]) -> Option<(Ballot, Ballot)> {
         let has_dropped = |node: usize, version: Ballot| {
-            responses
-                .iter()
-                .any(|(of, held)| *of == node && held.state.is_none() && held.floor >= version)
+            responses.iter().any(|(of, held)| *of == node && held.state.is_none() && held.floor >= version)
         };
         let (version, seen) = self.versions.iter().rfind(|(version, seen)| {
             seen.change.state.is_tombstone() && self.preference.is_quorum(|node| has_dropped(node, **version))
@@ -200,11 +198,7 @@ impl OpenKey {
         // A change that a prepare has found on a single node takes effect too, and only that node's feed reports it.
         let lineage = &seen.change.state.lineage;
         let is_undelivered = |made: Ballot| last.map_or_else(|| !delivered.may_be_old(made), |last| last < made);
-        if self.skipped
-            || lineage
-                .remembered()
-                .any(|(made, _)| made < version && is_undelivered(made))
-        {
+        if self.skipped || lineage.remembered().any(|(made, _)| made < version && is_undelivered(made)) {
             return false;
         }
         // A version that was visible before this one, or before a newer proven one, was accepted earlier by a node of that one's quorum,
@@ -217,13 +211,7 @@ impl OpenKey {
 
 impl SeenVersion {
     pub(super) fn new(change: Arc<AcceptedChange>, now_ms: u64) -> Self {
-        Self {
-            change,
-            acceptances: Vec::new(),
-            last_ms: now_ms,
-            proven: None,
-            idle: false,
-        }
+        Self { change, acceptances: Vec::new(), last_ms: now_ms, proven: None, idle: false }
     }
 
     /// Adds an acceptance; false when it was known. One at or below `bar` proves nothing.

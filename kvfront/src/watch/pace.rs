@@ -39,22 +39,13 @@ impl Pace {
         short_polls_requested_at: watch::Receiver<Instant>,
         listeners: &Arc<()>,
     ) -> Self {
-        Self {
-            all_clear,
-            short_polls_requested_at,
-            listeners: Arc::downgrade(listeners),
-            drained_at: Instant::now(),
-        }
+        Self { all_clear, short_polls_requested_at, listeners: Arc::downgrade(listeners), drained_at: Instant::now() }
     }
 
     /// The timeout of the next poll.
     pub(super) fn next_wait(&mut self) -> Duration {
         let needs_short_polls = self.short_polls_requested_at.borrow_and_update().elapsed() < SHORT_POLLS_FOR;
-        if *self.all_clear.borrow_and_update() && !needs_short_polls {
-            LONG_WAIT
-        } else {
-            SHORT_WAIT
-        }
+        if *self.all_clear.borrow_and_update() && !needs_short_polls { LONG_WAIT } else { SHORT_WAIT }
     }
 
     /// Ends when a poll must be abandoned: a short one is needed now, and would have ended already.
@@ -92,19 +83,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_unhealthy_cluster_or_a_waiting_watcher_ends_a_long_poll() {
         let (all_clear, short_polls_requested_at) = (watch::Sender::new(true), watch::Sender::new(Instant::now()));
-        let mut pace = Pace::new(
-            all_clear.subscribe(),
-            short_polls_requested_at.subscribe(),
-            &Arc::default(),
-        );
+        let mut pace = Pace::new(all_clear.subscribe(), short_polls_requested_at.subscribe(), &Arc::default());
         for is_unhealthy in [false, true] {
             advance(SHORT_POLLS_FOR).await;
             assert_eq!(pace.next_wait(), LONG_WAIT);
-            assert!(
-                timeout(LONG_WAIT, pace.interrupted(Instant::now(), LONG_WAIT))
-                    .await
-                    .is_err()
-            );
+            assert!(timeout(LONG_WAIT, pace.interrupted(Instant::now(), LONG_WAIT)).await.is_err());
 
             let began = Instant::now();
             if is_unhealthy {
@@ -136,11 +119,7 @@ mod tests {
                 pace.pause_after(Instant::now(), changes);
                 advance(Duration::from_millis(every_ms)).await;
             }
-            assert_eq!(
-                pace.pause_after(Instant::now(), changes),
-                expected,
-                "{changes} every {every_ms} ms"
-            );
+            assert_eq!(pace.pause_after(Instant::now(), changes), expected, "{changes} every {every_ms} ms");
         }
     }
 }

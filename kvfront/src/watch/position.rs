@@ -88,10 +88,8 @@ impl FromStr for Position {
     type Err = ParsePositionError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let digits = text
-            .strip_prefix(FORMAT)
-            .filter(|digits| digits.len() <= MAX_TEXT_BYTES)
-            .ok_or(ParsePositionError)?;
+        let digits =
+            text.strip_prefix(FORMAT).filter(|digits| digits.len() <= MAX_TEXT_BYTES).ok_or(ParsePositionError)?;
         let bytes = digits
             .as_bytes()
             .chunks(2)
@@ -130,15 +128,8 @@ mod tests {
 
     #[test]
     fn a_position_round_trips_and_invalid_text_is_rejected() {
-        let ballot = Ballot {
-            time: HlcTime::from_unix_ms(1_795_243_575_552),
-            incarnation: u64::MAX,
-        };
-        let cursor = Cursor {
-            incarnation: u64::MAX,
-            commit: 1_000_000,
-            run: Some(u32::MAX),
-        };
+        let ballot = Ballot { time: HlcTime::from_unix_ms(1_795_243_575_552), incarnation: u64::MAX };
+        let cursor = Cursor { incarnation: u64::MAX, commit: 1_000_000, run: Some(u32::MAX) };
         let position = Position {
             newest: ballot.time,
             complete_up_to: ballot.time,
@@ -147,25 +138,14 @@ mod tests {
             delivered: vec![(7, ballot); 16],
             undecided_up_to: vec![(7, ballot.time)],
             all_undecided_up_to: HlcTime::ZERO,
-            ring: Some(RingMark {
-                number: 4,
-                members: 3,
-                cover: 2,
-            }),
+            ring: Some(RingMark { number: 4, members: 3, cover: 2 }),
         };
         let text = position.to_string();
-        let mut released = Position {
-            complete_up_to: HlcTime::ZERO,
-            has_undecided_delete: false,
-            ..position.clone()
-        };
+        let mut released = Position { complete_up_to: HlcTime::ZERO, has_undecided_delete: false, ..position.clone() };
         for (_, cursor) in &mut released.cursors {
             cursor.run = None;
         }
-        let unmarked = Position {
-            ring: None,
-            ..released.clone()
-        };
+        let unmarked = Position { ring: None, ..released.clone() };
         let released_text = format!("{unmarked}040302");
         assert!(text.starts_with(&released_text), "0.1.1 reads this part");
         assert_eq!(released_text.parse(), Ok(released));
@@ -174,16 +154,8 @@ mod tests {
         assert!(text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-'), "{text}");
         assert!(text.len() < 1_200, "{}", text.len());
         assert_eq!(text.parse(), Ok(position));
-        for bad in [
-            "",
-            "1-",
-            "2-00",
-            "1-0",
-            "1-zz",
-            "1-0g",
-            "1-ü0",
-            &format!("1-{}", "0".repeat(MAX_TEXT_BYTES + 2)),
-        ] {
+        for bad in ["", "1-", "2-00", "1-0", "1-zz", "1-0g", "1-ü0", &format!("1-{}", "0".repeat(MAX_TEXT_BYTES + 2))]
+        {
             assert_eq!(bad.parse::<Position>(), Err(ParsePositionError), "{bad:?}");
         }
         let cut = &text[..text.len() - 2];

@@ -44,11 +44,7 @@ impl RingView {
             NodeView {
                 name_hash: stable_hash(node.name.as_bytes()),
                 is_member: document.ring.member(&node.name).is_some(),
-                at_change: peer.map(|peer| Cursor {
-                    incarnation: peer.incarnation,
-                    commit: peer.commit,
-                    run: None,
-                }),
+                at_change: peer.map(|peer| Cursor { incarnation: peer.incarnation, commit: peer.commit, run: None }),
             }
         };
         let members = document.members();

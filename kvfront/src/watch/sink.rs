@@ -67,12 +67,7 @@ pub(super) enum SlowClients {
 
 impl Broadcast {
     pub(super) fn new(clients: Vec<Client>, metrics: Arc<CoordinatorMetrics>) -> Self {
-        Self {
-            clients,
-            text: String::new(),
-            may_have_slow: true,
-            metrics,
-        }
+        Self { clients, text: String::new(), may_have_slow: true, metrics }
     }
 
     /// Whether any client is still connected. It drops only the last ones that are not; [`Self::send`] drops all.

@@ -60,16 +60,8 @@ impl Batch {
         let mut matches = changes.filter(|change| change.key.as_text().starts_with(prefix.as_text()));
         let changes: Vec<_> = matches.by_ref().take(MAX_BATCH).cloned().collect();
         let has_more = matches.next().is_some();
-        let commit = changes
-            .last()
-            .filter(|_| has_more)
-            .map_or(end.commit, |last| last.commit);
-        Self {
-            changes,
-            cursor: Cursor { commit, ..end },
-            as_of: as_of.filter(|_| !has_more),
-            has_more,
-        }
+        let commit = changes.last().filter(|_| has_more).map_or(end.commit, |last| last.commit);
+        Self { changes, cursor: Cursor { commit, ..end }, as_of: as_of.filter(|_| !has_more), has_more }
     }
 }
 
@@ -116,8 +108,7 @@ impl Watched {
 
     fn drop_up_to(&mut self, commit: u64) {
         self.after = self.after.max(commit);
-        self.changes
-            .drain(..self.changes.partition_point(|change| change.commit <= commit));
+        self.changes.drain(..self.changes.partition_point(|change| change.commit <= commit));
         if self.changes.is_empty() {
             self.changes.shrink_to_fit();
         }
@@ -147,11 +138,7 @@ struct CachedChange {
 
 impl Log {
     fn end(&self) -> Cursor {
-        Cursor {
-            incarnation: self.incarnation,
-            commit: self.commit,
-            run: self.run.map(|run| run.id),
-        }
+        Cursor { incarnation: self.incarnation, commit: self.commit, run: self.run.map(|run| run.id) }
     }
 
     /// Whether a cursor's commit number may denote another change than it does in this log. Only the node can then continue it.
@@ -177,10 +164,7 @@ impl Log {
 
 impl Tail {
     pub(super) fn new(max_bytes: usize) -> Self {
-        Self {
-            max_bytes,
-            state: Mutex::default(),
-        }
+        Self { max_bytes, state: Mutex::default() }
     }
 
     /// Notifies `wake` of each change of a prefix, and when the log restarts.
@@ -214,11 +198,7 @@ impl Tail {
 
     /// The changes of a prefix after `cursor`.
     pub(super) fn after(&self, prefix: &Key, cursor: Option<Cursor>) -> TailRead {
-        let State {
-            log: Some(log),
-            watched,
-        } = &mut *locked(&self.state)
-        else {
+        let State { log: Some(log), watched } = &mut *locked(&self.state) else {
             return TailRead::Unknown;
         };
         let end = log.end();
@@ -323,21 +303,12 @@ impl Tail {
     fn next_range(&self, coordinator: &Coordinator, node: usize, start: Option<Cursor>, wait: Duration) -> FeedRange {
         let status = coordinator.transport.status(node).0;
         // If the node's position is unknown, send an impossible commit number. The node then responds with its position.
-        let Cursor {
-            incarnation,
-            commit,
-            run,
-        } = self.end().or(start).unwrap_or(Cursor {
+        let Cursor { incarnation, commit, run } = self.end().or(start).unwrap_or(Cursor {
             incarnation: status.incarnation.unwrap_or_default(),
             commit: status.commit.unwrap_or(u64::MAX),
             run: None,
         });
-        FeedRange {
-            incarnation,
-            after_commit: commit,
-            run,
-            wait,
-        }
+        FeedRange { incarnation, after_commit: commit, run, wait }
     }
 
     fn append(&self, Polled { reply, run, as_of, .. }: Polled, start: Option<Cursor>) {
@@ -416,11 +387,7 @@ mod tests {
     use super::*;
 
     fn cursor(commit: u64) -> Cursor {
-        Cursor {
-            incarnation: 1,
-            commit,
-            run: None,
-        }
+        Cursor { incarnation: 1, commit, run: None }
     }
 
     fn append(tail: &Tail, keys: &[&str], lost: bool) {
@@ -445,12 +412,7 @@ mod tests {
             lost,
             changes: keys.iter().zip(after + 1..).map(change).collect(),
         };
-        let polled = Polled {
-            reply,
-            run: None,
-            is_restored: false,
-            as_of: None,
-        };
+        let polled = Polled { reply, run: None, is_restored: false, as_of: None };
         tail.append(polled, Some(cursor(0)));
     }
 

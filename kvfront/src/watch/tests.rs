@@ -26,11 +26,7 @@ const INCARNATION: u64 = 7;
 
 /// The first ring. A node's name hash is its number.
 pub(super) fn ring() -> RingView {
-    let node = |name_hash| NodeView {
-        name_hash,
-        is_member: true,
-        at_change: None,
-    };
+    let node = |name_hash| NodeView { name_hash, is_member: true, at_change: None };
     RingView {
         nodes: (0..NODES as u64).map(node).collect(),
         quorum: 2,
@@ -83,17 +79,13 @@ struct KeyHistory {
 
 impl KeyHistory {
     fn accept(&mut self, node: usize, ballot: Ballot, state: &State) {
-        let entry = self
-            .accepted
-            .entry(ballot)
-            .or_insert_with(|| (BTreeSet::new(), state.clone()));
+        let entry = self.accepted.entry(ballot).or_insert_with(|| (BTreeSet::new(), state.clone()));
         entry.0.insert(node);
         if entry.0.len() < 2 {
             return;
         }
         self.effective.insert(state.version);
-        self.effective
-            .extend(state.lineage.changes.iter().map(|(made, _)| *made));
+        self.effective.extend(state.lineage.changes.iter().map(|(made, _)| *made));
         let newest = self.accepted.iter().rev().find(|(_, (nodes, _))| nodes.len() >= 2);
         let (_, (_, newest)) = newest.unwrap();
         let last = self.visible.last();
@@ -133,10 +125,7 @@ impl World {
         // Clock skew: sometimes behind the other's last ballot.
         let seen = if self.rng.random_bool(0.7) { seen } else { HlcTime::ZERO };
         let now_ms = self.now_ms;
-        let seen = Ballot {
-            time: seen,
-            incarnation: 0,
-        };
+        let seen = Ballot { time: seen, incarnation: 0 };
         self.clocks[clock].ballot_above(seen, now_ms).unwrap()
     }
 
@@ -148,10 +137,7 @@ impl World {
             let before = node.records.get(key).map_or(Ballot::ZERO, |record| record.accepted);
             if record.accepted > before {
                 let state = record.state.clone().unwrap();
-                self.histories
-                    .entry(key.clone())
-                    .or_default()
-                    .accept(to, record.accepted, &state);
+                self.histories.entry(key.clone()).or_default().accept(to, record.accepted, &state);
                 node.feed.push(AcceptedChange {
                     commit: node.commit,
                     key: key.clone(),
@@ -187,18 +173,8 @@ impl World {
 
     fn send(&mut self, key: &Key, ballot: Ballot, state: &State, blind: bool) {
         for to in self.some_nodes(1) {
-            let request = Request::Accept {
-                ballot,
-                state: state.clone(),
-                blind,
-                reserve: None,
-                hint_for: None,
-            };
-            self.messages.push(Message {
-                to,
-                key: key.clone(),
-                request,
-            });
+            let request = Request::Accept { ballot, state: state.clone(), blind, reserve: None, hint_for: None };
+            self.messages.push(Message { to, key: key.clone(), request });
         }
     }
 
@@ -209,16 +185,9 @@ impl World {
         self.requests += 1;
         let request = RequestId(self.requests);
         let command = if self.rng.random_bool(0.2) {
-            Command::Delete {
-                version: None,
-                fence: None,
-            }
+            Command::Delete { version: None, fence: None }
         } else {
-            Command::Put {
-                value: self.requests.to_string().into(),
-                ttl_ms: None,
-                fence: None,
-            }
+            Command::Put { value: self.requests.to_string().into(), ttl_ms: None, fence: None }
         };
         match self.rng.random_range(0..10) {
             0..4 => {
@@ -235,11 +204,7 @@ impl World {
             // A read that writes back.
             8 => {
                 let held = |node: &Node| node.records.get(&key).map(|r| (r.accepted, r.state.clone()));
-                let newest = self
-                    .some_nodes(2)
-                    .into_iter()
-                    .filter_map(|n| held(&self.nodes[n]))
-                    .max_by_key(|h| h.0);
+                let newest = self.some_nodes(2).into_iter().filter_map(|n| held(&self.nodes[n])).max_by_key(|h| h.0);
                 if let Some((ballot, Some(state))) = newest {
                     self.send(&key, ballot, &state, true);
                 }
@@ -258,11 +223,8 @@ impl World {
             return;
         }
         let at = self.rng.random_range(0..self.messages.len());
-        let message = if self.rng.random_bool(0.05) {
-            self.messages[at].clone()
-        } else {
-            self.messages.swap_remove(at)
-        };
+        let message =
+            if self.rng.random_bool(0.05) { self.messages[at].clone() } else { self.messages.swap_remove(at) };
         if !self.rng.random_bool(0.1) {
             self.call(message.to, &message.key, &message.request);
         }
@@ -289,10 +251,7 @@ impl World {
             }
         }
         let nodes = self.some_nodes(2);
-        nodes
-            .into_iter()
-            .map(|n| (n, held(self.nodes[n].records.get(key), Ballot::ZERO)))
-            .collect()
+        nodes.into_iter().map(|n| (n, held(self.nodes[n].records.get(key), Ballot::ZERO))).collect()
     }
 }
 
@@ -322,11 +281,7 @@ struct Watch {
 
 impl Watch {
     fn new() -> Self {
-        let cursor = Cursor {
-            incarnation: INCARNATION,
-            commit: 0,
-            run: None,
-        };
+        let cursor = Cursor { incarnation: INCARNATION, commit: 0, run: None };
         let start = Position {
             newest: HlcTime::ZERO,
             cursors: (0..NODES as u64).map(|node| (node, cursor)).collect(),
@@ -347,10 +302,7 @@ impl Watch {
     fn read_feed(&mut self, world: &World, node: usize, most: usize) {
         let of = &world.nodes[node];
         let cursor = self.merger.cursor(node).unwrap();
-        let end = Cursor {
-            commit: of.commit,
-            ..cursor
-        };
+        let end = Cursor { commit: of.commit, ..cursor };
         if cursor.commit < of.begins_after {
             let until = world.clocks.iter().map(Clock::last).max().unwrap();
             self.merger.record_hole(node, end, until);
@@ -360,15 +312,9 @@ impl Watch {
             self.holes.insert(node);
             return;
         }
-        let after: Vec<_> = of
-            .feed
-            .iter()
-            .filter(|change| change.commit > cursor.commit)
-            .take(most)
-            .collect();
+        let after: Vec<_> = of.feed.iter().filter(|change| change.commit > cursor.commit).take(most).collect();
         for change in &after {
-            self.merger
-                .record_from_feed(world.now_ms, node, &Arc::new((*change).clone()), &self.preference);
+            self.merger.record_from_feed(world.now_ms, node, &Arc::new((*change).clone()), &self.preference);
         }
         let (commit, as_of_ms) = match after.last() {
             Some(last) if after.len() == most => (last.commit, None),
@@ -387,11 +333,7 @@ impl Watch {
     }
 
     fn gap(&mut self, world: &World) {
-        let cursor = |node: &Node| Cursor {
-            incarnation: INCARNATION,
-            commit: node.commit,
-            run: None,
-        };
+        let cursor = |node: &Node| Cursor { incarnation: INCARNATION, commit: node.commit, run: None };
         let cursors: Vec<_> = world.nodes.iter().map(|node| Some(cursor(node))).collect();
         self.merger.reset_after_gap(&cursors);
         self.holes.clear();
@@ -416,8 +358,7 @@ impl Watch {
                     accepted: record.accepted,
                     state: state.clone(),
                 };
-                self.merger
-                    .record_from_read(world.now_ms, node, &Arc::new(change), &self.preference);
+                self.merger.record_from_read(world.now_ms, node, &Arc::new(change), &self.preference);
             }
         }
         self.merger.record_listing(world.now_ms, node, HlcTime::ZERO);
@@ -428,8 +369,7 @@ impl Watch {
             let begun_ms = world.now_ms;
             let responses = world.resolve(&key);
             world.now_ms += 1;
-            self.merger
-                .record_resolution(world.now_ms, begun_ms, &key, Some(&responses));
+            self.merger.record_resolution(world.now_ms, begun_ms, &key, Some(&responses));
         }
         while let Some(delivery) = self.merger.next(world.now_ms) {
             self.received.push(Received {
@@ -528,12 +468,7 @@ fn history(histories: &KeyHistory, received: &[&Received]) -> String {
             "{ballot} of {nodes:?}: version {} value {:?}, made of {:?}",
             state.version,
             state.value,
-            state
-                .lineage
-                .changes
-                .iter()
-                .map(|(made, _)| made.to_string())
-                .collect::<Vec<_>>()
+            state.lineage.changes.iter().map(|(made, _)| made.to_string()).collect::<Vec<_>>()
         ));
     }
     for (version, deleted) in &histories.visible {
@@ -579,21 +514,13 @@ fn check(seed: u64, world: &World, watch: &Watch, may_repeat: bool) {
     let open = watch.merger.position();
     for (node, cursor) in &open.cursors {
         let node = usize::try_from(*node).unwrap();
-        assert_eq!(
-            cursor.commit, world.nodes[node].commit,
-            "seed {seed}: something is held for ever"
-        );
+        assert_eq!(cursor.commit, world.nodes[node].commit, "seed {seed}: something is held for ever");
     }
 }
 
 #[test]
 fn every_visible_state_is_delivered_in_order() {
-    let plan = Plan {
-        taking: 0.5,
-        resuming: 0.0,
-        losing: 0.0,
-        one_at_a_time: false,
-    };
+    let plan = Plan { taking: 0.5, resuming: 0.0, losing: 0.0, one_at_a_time: false };
     let (mut delivered, mut conflated) = (0, 0);
     for seed in 0..600 {
         let (world, watch) = run(seed, plan);
@@ -603,20 +530,12 @@ fn every_visible_state_is_delivered_in_order() {
         conflated += watch.received.iter().filter(|received| received.conflated).count();
     }
     assert!(delivered > 10_000, "{delivered}");
-    assert!(
-        conflated * 100 < delivered,
-        "{conflated} of {delivered} say that something may be missing"
-    );
+    assert!(conflated * 100 < delivered, "{conflated} of {delivered} say that something may be missing");
 }
 
 #[test]
 fn lagging_feeds_may_conflate_and_report_it() {
-    let plan = Plan {
-        taking: 0.02,
-        resuming: 0.0,
-        losing: 0.0,
-        one_at_a_time: false,
-    };
+    let plan = Plan { taking: 0.02, resuming: 0.0, losing: 0.0, one_at_a_time: false };
     for seed in 0..600 {
         let (world, watch) = run(seed, plan);
         check(seed, &world, &watch, false);
@@ -640,12 +559,7 @@ fn resuming_from_any_id_misses_nothing_and_never_goes_backwards() {
 
 #[test]
 fn nodes_that_forget_their_feeds_one_at_a_time_cost_nothing() {
-    let plan = Plan {
-        taking: 0.5,
-        resuming: 0.0,
-        losing: 0.02,
-        one_at_a_time: true,
-    };
+    let plan = Plan { taking: 0.5, resuming: 0.0, losing: 0.02, one_at_a_time: true };
     for seed in 0..600 {
         let (world, watch) = run(seed, plan);
         check(seed, &world, &watch, false);
@@ -657,12 +571,7 @@ fn nodes_that_forget_their_feeds_one_at_a_time_cost_nothing() {
 fn unrecoverable_changes_cause_a_gap_and_nothing_goes_backwards() {
     let mut gaps = 0;
     for seed in 0..600 {
-        let plan = Plan {
-            taking: 0.5,
-            resuming: 0.02,
-            losing: 0.02,
-            one_at_a_time: false,
-        };
+        let plan = Plan { taking: 0.5, resuming: 0.02, losing: 0.02, one_at_a_time: false };
         let (world, watch) = run(seed, plan);
         check(seed, &world, &watch, true);
         gaps += watch.gaps;
@@ -687,10 +596,7 @@ fn a_merger_that_absorbs_another_serves_the_clients_of_both() {
             let [kept, other] = &mut watches;
             step(&mut world, kept, plan);
             step(&mut world, other, plan);
-            let (started_ms, finished) = (
-                kept.started_ms.max(other.started_ms),
-                HlcTime::from_unix_ms(world.now_ms),
-            );
+            let (started_ms, finished) = (kept.started_ms.max(other.started_ms), HlcTime::from_unix_ms(world.now_ms));
             if kept.merger.absorb(&other.merger, started_ms, finished) {
                 // They split again at once, as when one client stops reading.
                 other.merger = kept.merger.clone();

@@ -133,13 +133,7 @@ pub(super) struct Topic {
 
 impl Topic {
     pub(super) fn new(prefix: Key, wake: Arc<Notify>) -> Self {
-        Self {
-            prefix,
-            wake,
-            groups: Vec::with_capacity(1),
-            resuming: VecDeque::new(),
-            resume_at: Instant::now(),
-        }
+        Self { prefix, wake, groups: Vec::with_capacity(1), resuming: VecDeque::new(), resume_at: Instant::now() }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -149,11 +143,7 @@ impl Topic {
     /// Sends each group its next events, and adds the clients that have arrived. `feeds` are the newest.
     pub(super) async fn step(&mut self, feeds: Arc<Feeds>, arrivals: Vec<(Start, Client)>) {
         // All groups read before any sends, so that they tend to stop at the same cursors and can be combined.
-        let slow: Vec<_> = self
-            .groups
-            .iter_mut()
-            .filter_map(|group| group.step(&feeds.clients))
-            .collect();
+        let slow: Vec<_> = self.groups.iter_mut().filter_map(|group| group.step(&feeds.clients)).collect();
         self.groups.extend(slow);
         for group in &mut self.groups {
             if let Some(chunk) = group.chunk.take() {
@@ -185,11 +175,7 @@ impl Topic {
                 .iter_mut()
                 // Also without memory, so that pages which must wait for a permit are dropped.
                 .filter(|group| matches!(group.progress, Progress::Waiting | Progress::OutOfMemory));
-            if waiting.any(|group| group.watcher.poll_job(cx).is_ready()) {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
+            if waiting.any(|group| group.watcher.poll_job(cx).is_ready()) { Poll::Ready(()) } else { Poll::Pending }
         });
         tokio::select! {
             () = job_ended => {}
@@ -218,12 +204,7 @@ impl Topic {
     fn combine(&mut self) {
         let mut kept: Vec<&mut Group> = Vec::new();
         for group in self.groups.iter_mut().filter(|group| group.is_up_to_date()) {
-            if !kept
-                .iter_mut()
-                .rev()
-                .take(MAX_COMPARED)
-                .any(|older| older.absorb(group))
-            {
+            if !kept.iter_mut().rev().take(MAX_COMPARED).any(|older| older.absorb(group)) {
                 kept.push(group);
             }
         }
@@ -242,14 +223,8 @@ impl Topic {
             }
         }
         if let Some(now) = now {
-            match self
-                .groups
-                .iter_mut()
-                .find(|group| !group.is_resumed && group.is_up_to_date())
-            {
-                Some(group) => group
-                    .clients
-                    .append(&mut send_first_event(feeds, new, group.watcher.position()).await),
+            match self.groups.iter_mut().find(|group| !group.is_resumed && group.is_up_to_date()) {
+                Some(group) => group.clients.append(&mut send_first_event(feeds, new, group.watcher.position()).await),
                 None => self.start_group(feeds, Start::Now(now), new).await,
             }
         }
@@ -279,8 +254,7 @@ impl Topic {
         let (Start::Now(position) | Start::After(position)) = &start;
         let clients = send_first_event(feeds, clients, position.clone()).await;
         let watcher = Watcher::new(feeds.subscribe(&self.prefix, &self.wake), position);
-        self.groups
-            .push(Group::new(watcher, clients, matches!(start, Start::After(_))));
+        self.groups.push(Group::new(watcher, clients, matches!(start, Start::After(_))));
     }
 }
 

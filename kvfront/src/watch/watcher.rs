@@ -189,8 +189,7 @@ impl Watcher {
         let is_absorbed = Arc::ptr_eq(feeds, other.feeds()) && self.merger.absorb(&other.merger, started_ms, finished);
         if is_absorbed {
             self.since = self.since.max(other.since);
-            self.unreadable_at_start
-                .retain(|name| !other.unreadable_at_start.contains(name));
+            self.unreadable_at_start.retain(|name| !other.unreadable_at_start.contains(name));
             self.unreadable_at_start.extend_from_slice(&other.unreadable_at_start);
         }
         is_absorbed
@@ -221,18 +220,14 @@ impl Watcher {
                 self.begin_catch_up(permit);
             } else {
                 self.catch_up = CatchUp::Awaited;
-                self.jobs
-                    .spawn(async move { JobResult::CatchUp(clients.catch_up().await) });
+                self.jobs.spawn(async move { JobResult::CatchUp(clients.catch_up().await) });
             }
         }
         !self.awaits_permit()
     }
 
     fn begin_catch_up(&mut self, permit: OwnedSemaphorePermit) {
-        self.catch_up = CatchUp::Held {
-            since: Instant::now(),
-            _permit: permit,
-        };
+        self.catch_up = CatchUp::Held { since: Instant::now(), _permit: permit };
         for node in 0..self.sources.len() {
             if self.sources[node].must_relist && self.merger.has_open_hole(node) {
                 self.list(node, self.sources[node].listed_to.clone());
@@ -316,11 +311,7 @@ impl Watcher {
         };
         let due = self.merger.next_wake_ms().filter(|_| self.resolving < MAX_RESOLUTIONS);
         let due = due.map(|at_ms| self.feeds().started + Duration::from_millis(at_ms));
-        let retries = self
-            .sources
-            .iter()
-            .filter_map(|source| source.not_before)
-            .filter(|_| !self.awaits_permit());
+        let retries = self.sources.iter().filter_map(|source| source.not_before).filter(|_| !self.awaits_permit());
         retries.chain(due).fold(Instant::now() + pause, Instant::min)
     }
 
@@ -349,10 +340,7 @@ impl Watcher {
         if self.merger.is_overfull() {
             self.report_gap(Gap::Undecided);
         }
-        if self
-            .merger
-            .has_unfillable_hole(self.now_ms(), |node| self.feeds().is_readable(node))
-        {
+        if self.merger.has_unfillable_hole(self.now_ms(), |node| self.feeds().is_readable(node)) {
             self.report_gap(Gap::Forgotten);
         }
         let is_readable =
@@ -404,11 +392,9 @@ impl Watcher {
     fn apply_batch(&mut self, node: usize, batch: &Batch) {
         let (now_ms, feeds) = (self.now_ms(), &self.subscription.feeds);
         for change in &batch.changes {
-            self.merger
-                .record_from_feed(now_ms, node, change, feeds.coordinator.ring.preference(&change.key));
+            self.merger.record_from_feed(now_ms, node, change, feeds.coordinator.ring.preference(&change.key));
         }
-        self.merger
-            .advance_cursor(node, batch.cursor, batch.as_of.map(|as_of| feeds.ms_of(as_of.instant)));
+        self.merger.advance_cursor(node, batch.cursor, batch.as_of.map(|as_of| feeds.ms_of(as_of.instant)));
         if let Some(as_of) = batch.as_of {
             self.merger.read_up_to(now_ms, node, as_of.clock);
         }
@@ -447,14 +433,9 @@ impl Watcher {
                 self.apply_listed_page(node, &page)
             }
             Ok(JobResult::Listed { .. }) => {}
-            Ok(JobResult::Resolved {
-                key,
-                begun_ms,
-                responses,
-            }) => {
+            Ok(JobResult::Resolved { key, begun_ms, responses }) => {
                 self.resolving -= 1;
-                self.merger
-                    .record_resolution(self.now_ms(), begun_ms, &key, responses.as_deref());
+                self.merger.record_resolution(self.now_ms(), begun_ms, &key, responses.as_deref());
             }
             // It is not known which job was lost.
             Err(_) => self.restart_jobs(),
@@ -488,10 +469,7 @@ impl Watcher {
         if self.merger.has_too_many_holes() {
             self.report_gap(Gap::Forgotten);
         } else if self.merger.has_open_hole(node) {
-            tracing::debug!(
-                node,
-                "a watcher missed part of a node's feed; listing the node's keys instead"
-            );
+            tracing::debug!(node, "a watcher missed part of a node's feed; listing the node's keys instead");
             self.list(node, None);
         }
     }
@@ -533,8 +511,7 @@ impl Watcher {
         }
         for change in changes {
             let preference = self.subscription.feeds.coordinator.ring.preference(&change.key);
-            self.merger
-                .record_from_read(now_ms, node, &Arc::new(change), preference);
+            self.merger.record_from_read(now_ms, node, &Arc::new(change), preference);
         }
         if let Some(last) = page.continues_after() {
             return self.list(node, Some(last.as_text().to_owned()));
@@ -564,11 +541,7 @@ impl Watcher {
             self.jobs.spawn(async move {
                 let _permit = feeds.resolution_permit(bytes).await;
                 let responses = Box::pin(resolve(&feeds.coordinator, &key, needs_tombstone)).await;
-                JobResult::Resolved {
-                    key,
-                    begun_ms: now_ms,
-                    responses,
-                }
+                JobResult::Resolved { key, begun_ms: now_ms, responses }
             });
         }
     }

@@ -45,10 +45,7 @@ async fn a_replica_that_lost_rows_gets_them_back() {
     for record in store.records(epoch).await {
         if record.key.name().starts_with("k1") {
             let ballot = record.held.accepted;
-            assert_eq!(
-                store.request(epoch, record.key, Request::Forget { ballot }).await,
-                Reply::Forgotten
-            );
+            assert_eq!(store.request(epoch, record.key, Request::Forget { ballot }).await, Reply::Forgotten);
         }
     }
     // Nobody reads these keys: only a comparison finds what is missing.
@@ -111,10 +108,7 @@ async fn copies_outside_the_list_are_dropped_unless_they_are_the_last() {
         cluster.client.put(key, json!(n)).await;
     }
     let excludes_node_1 = |key: &String| !cluster.list_of(key).contains(&1);
-    assert!(
-        keys.iter()
-            .any(|key| cluster.list_of(key)[0] == 0 && excludes_node_1(key))
-    );
+    assert!(keys.iter().any(|key| cluster.list_of(key)[0] == 0 && excludes_node_1(key)));
     let orphan = (0..).map(|n| format!("lone{n}")).find(excludes_node_1).unwrap();
     // Node 1 is given copies of all that node 0 holds, in its list or not, and a key that no other node has.
     for store in [0, 1] {
@@ -154,10 +148,7 @@ async fn reads_repair_stale_homes_and_count_each_once() {
     let copies = keys.iter().map(|key| (Key::data(key), copy.clone()));
     cluster.stores[1].give(copies.collect()).await;
     cluster.stores[1].start_again().await;
-    until("both homes vote", async || {
-        cluster.client.get("/kv/absent").await.0 == 404
-    })
-    .await;
+    until("both homes vote", async || cluster.client.get("/kv/absent").await.0 == 404).await;
     let before = metric(&cluster.client, "read_repairs_total").await;
     for key in &keys {
         // Inspecting repairs nothing.

@@ -28,9 +28,7 @@ impl Response {
 /// `line` is a method and a path.
 async fn send(client: &Client, line: &str, headers: &[(&str, &str)], body: &str) -> Response {
     let (method, path) = line.split_once(' ').unwrap();
-    let mut request = client
-        .http
-        .request(method.parse().unwrap(), format!("{}{path}", client.base));
+    let mut request = client.http.request(method.parse().unwrap(), format!("{}{path}", client.base));
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
@@ -86,22 +84,13 @@ async fn preconditions_are_enforced(cluster: Cluster) {
     }
     let (one, create) = (r#"{"value":1}"#, [("If-None-Match", "*")]);
     assert_eq!(send(client, "PUT /kv/new", &[("If-Match", "*")], one).await.status, 412);
-    assert_eq!(
-        send(client, "DELETE /kv/new", &[("If-Match", "*")], "").await.status,
-        412
-    );
+    assert_eq!(send(client, "DELETE /kv/new", &[("If-Match", "*")], "").await.status, 412);
     let created = send(client, "PUT /kv/new", &create, r#"{"value":1,"fence":7}"#).await;
     let (tag, low) = (created.etag(), r#"{"value":2,"fence":6}"#);
     let two_lines = [("If-Match", &*stale), ("If-Match", &*tag)];
-    assert_eq!(
-        send(client, "PUT /kv/new", &two_lines, low).await.json()["fence_seen"],
-        7
-    );
+    assert_eq!(send(client, "PUT /kv/new", &two_lines, low).await.json()["fence_seen"], 7);
     let short_lived = r#"{"value":2,"ttl_sec":0.2}"#;
-    assert_eq!(
-        send(client, "PUT /kv/new", &two_lines, short_lived).await.json()["ok"],
-        true
-    );
+    assert_eq!(send(client, "PUT /kv/new", &two_lines, short_lived).await.json()["ok"], true);
     until_absent(client, "new").await;
 }
 
@@ -110,13 +99,7 @@ async fn of_racing_conditional_puts_one_wins(cluster: Cluster) {
     let tag = put_and_tag(&clients[0], "k", json!("start")).await;
     let race = async |n: usize| {
         let body = json!({ "value": n }).to_string();
-        send(
-            &clients[n % 2],
-            "PUT /kv/k?consistency=one",
-            &[("If-Match", &tag)],
-            &body,
-        )
-        .await
+        send(&clients[n % 2], "PUT /kv/k?consistency=one", &[("If-Match", &tag)], &body).await
     };
     let responses = futures_util::future::join_all((0..8).map(race)).await;
     let with_status = |status| (0..8).filter(|n| responses[*n].status == status).collect::<Vec<_>>();
@@ -142,10 +125,7 @@ async fn a_cas_sets_an_expiry_and_a_delete_in_a_batch_has_a_fence(cluster: Clust
     ]);
     let (_, response) = client.post("/kv/batch", json!({ "ops": ops })).await;
     let results = &response["results"];
-    assert_eq!(
-        (&results[0]["ok"], &results[3]["fence_seen"]),
-        (&json!(true), &json!(7))
-    );
+    assert_eq!((&results[0]["ok"], &results[3]["fence_seen"]), (&json!(true), &json!(7)));
     until_absent(client, "a").await;
     until_absent(client, "b").await;
     assert_eq!(client.value("c").await, Some(json!("me")));
@@ -273,9 +253,7 @@ async fn the_options_of_a_lock_count_in_its_body_too() {
             send(client, &format!("POST /lock/{verb}/{n}{query}"), &[], body).await
         };
         assert_eq!(call("acquire", "?ttl_sec=5", r#"{"ttl_sec":600}"#).await.status, 422);
-        let lock = call("acquire", "?owner=ann", r#"{"ttl_sec":600,"owner":"ann"}"#)
-            .await
-            .json();
+        let lock = call("acquire", "?owner=ann", r#"{"ttl_sec":600,"owner":"ann"}"#).await.json();
         assert_eq!(lock["expires_in_sec"], 600.0);
         let form = format!("token={}&ttl_sec=900", lock["token"].as_str().unwrap());
         assert_eq!(call("renew", "", &form).await.json()["expires_in_sec"], 900.0);
@@ -304,10 +282,7 @@ async fn other_unknown_names_are_accepted_and_named() {
         ] {
             let response = send(client, line, &[], body).await;
             assert_eq!(response.status, 200, "{line}: {response:?}");
-            assert!(
-                response.json()["warnings"].to_string().contains(name),
-                "{line}: {response:?}"
-            );
+            assert!(response.json()["warnings"].to_string().contains(name), "{line}: {response:?}");
         }
     }
 }

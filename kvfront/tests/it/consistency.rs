@@ -21,9 +21,7 @@ async fn a_default_consistency_of_one_applies_but_never_to_a_swap() {
     assert_eq!(client.value("k").await, Some(json!(1)));
     let (status, written) = client.put_raw("/kv/k", "{\"value\":2}").await;
     assert_eq!((status, &written["written"]), (200, &json!(1)), "{written}");
-    let (_, batch) = client
-        .post("/kv/batch", json!({"ops": [{"op": "get", "key": "k"}]}))
-        .await;
+    let (_, batch) = client.post("/kv/batch", json!({"ops": [{"op": "get", "key": "k"}]})).await;
     assert_eq!(batch["results"][0]["value"], 2, "{batch}");
     for (status, response) in [
         client.get("/kv/k?consistency=quorum").await,
@@ -52,18 +50,10 @@ async fn operations_of_a_batch_may_do_what_single_calls_may(cluster: Cluster) {
         {"op": "cas", "key": "f", "old": 1, "new": 3, "fence": 6},
         {"op": "put", "key": "t", "value": 1, "ttl_sec": 0.2}]))
     .await;
-    let ok: Vec<_> = first
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|response| response["ok"] == true)
-        .collect();
+    let ok: Vec<_> = first.as_array().unwrap().iter().map(|response| response["ok"] == true).collect();
     assert_eq!(ok, [true, false, false, true, false, false, true, true], "{first}");
     assert!(first[0]["expires_in_sec"].as_f64().unwrap() > 500.0, "{first}");
-    assert_eq!(
-        (&first[4]["fence_seen"], &first[5]["fence_seen"]),
-        (&json!(5), &json!(5))
-    );
+    assert_eq!((&first[4]["fence_seen"], &first[5]["fence_seen"]), (&json!(5), &json!(5)));
     until("its time comes", async || client.value("t").await.is_none()).await;
     let second = run(json!([
         {"op": "unlock", "key": "l", "token": "not this"},
@@ -74,12 +64,7 @@ async fn operations_of_a_batch_may_do_what_single_calls_may(cluster: Cluster) {
         {"op": "delete", "key": "f", "version": first[6]["version"]},
         {"op": "get", "key": "f"}]))
     .await;
-    let ok: Vec<_> = second
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|response| response["ok"] == true)
-        .collect();
+    let ok: Vec<_> = second.as_array().unwrap().iter().map(|response| response["ok"] == true).collect();
     assert_eq!(ok, [false, true, true, true, true, false, false], "{second}");
     assert_eq!(second[6]["value"], 4);
     assert!(second[2]["fence"].as_u64() > first[0]["fence"].as_u64());

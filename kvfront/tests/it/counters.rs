@@ -21,12 +21,7 @@ async fn incr(client: &Client, body: Value) -> HttpResponse {
 async fn a_counter_starts_at_zero_and_keeps_every_digit(cluster: Cluster) {
     let client = &cluster.client;
     // The route's own name is a key like any other.
-    for (by, value) in [
-        (None, 1),
-        (Some(-3), -2),
-        (Some(i64::MAX), i64::MAX - 2),
-        (Some(0), i64::MAX - 2),
-    ] {
+    for (by, value) in [(None, 1), (Some(-3), -2), (Some(i64::MAX), i64::MAX - 2), (Some(0), i64::MAX - 2)] {
         let (status, counted) = incr(client, json!({"key": "incr", "by": by})).await;
         let (_, read) = client.get("/kv/incr").await;
         let expected = json!({"ok": true, "value": value, "version": read["version"]});
@@ -53,10 +48,7 @@ async fn an_invalid_increment_changes_nothing(cluster: Cluster) {
         let (_, put) = client.put_raw("/kv/c", format!(r#"{{"value": {value} }}"#)).await;
         let (status, error) = incr(client, json!({"key": "c"})).await;
         assert_eq!((status, &error["field"]), (409, &json!(field)), "{error}");
-        let (detail, begins) = (
-            error["detail"].as_str().unwrap(),
-            value.chars().take(20).collect::<String>(),
-        );
+        let (detail, begins) = (error["detail"].as_str().unwrap(), value.chars().take(20).collect::<String>());
         assert!(detail.contains(&begins) && detail.len() < 300, "{detail}");
         assert_eq!(client.get("/kv/c").await.1["version"], put["version"]);
     }
@@ -132,19 +124,10 @@ async fn concurrent_clients_never_get_the_same_number(cluster: Cluster) {
     let other = cluster.another_kvfront().await;
     let clients = [&cluster.client, &other].into_iter().cycle().take(40);
     let responses = join_all(clients.map(|client| incr(client, json!({"key": "tickets"})))).await;
-    let unknown = responses
-        .iter()
-        .filter(|(_, body)| body["outcome"] == "unknown")
-        .count();
-    let mut tickets: Vec<u64> = responses
-        .iter()
-        .filter_map(|(_, body)| body["value"].as_u64())
-        .collect();
+    let unknown = responses.iter().filter(|(_, body)| body["outcome"] == "unknown").count();
+    let mut tickets: Vec<u64> = responses.iter().filter_map(|(_, body)| body["value"].as_u64()).collect();
     tickets.sort_unstable();
-    assert!(
-        !tickets.is_empty() && tickets.is_sorted_by(|a, b| a < b),
-        "{responses:?}"
-    );
+    assert!(!tickets.is_empty() && tickets.is_sorted_by(|a, b| a < b), "{responses:?}");
     let count = cluster.client.value("tickets").await.unwrap().as_u64().unwrap();
     let possible = tickets.len()..=tickets.len() + unknown;
     assert!(possible.contains(&count.try_into().unwrap()), "{count}: {responses:?}");
@@ -164,11 +147,7 @@ async fn a_batch_counts_in_order_and_once(cluster: Cluster) {
         let shown: Vec<_> = results.iter().map(|one| json!([one["status"], one["value"]])).collect();
         // After a few seconds, the key remembers only its newest change.
         let is_forgotten = round > 0 && results[0]["outcome"] == "unknown";
-        let first = if is_forgotten {
-            json!([503, null])
-        } else {
-            json!([200, 1])
-        };
+        let first = if is_forgotten { json!([503, null]) } else { json!([200, 1]) };
         assert_eq!(json!(shown), json!([first, [200, 11], [409, null]]), "{body}");
     }
     let misspelt = json!({"ops": [{"op": "incr", "key": "a", "value": 5}]});
@@ -202,14 +181,8 @@ async fn a_counter_and_its_last_result_move_with_the_ring() {
 async fn a_kvstore_sends_increments_to_kvfront() {
     let cluster = Cluster::start().await;
     let node = Client::of(format!("http://{}", cluster.addrs()[0]));
-    let (_, body) = node
-        .post("/kv/batch", json!({"ops": [{"op": "incr", "key": "a"}]}))
-        .await;
+    let (_, body) = node.post("/kv/batch", json!({"ops": [{"op": "incr", "key": "a"}]})).await;
     let result = &body["results"][0];
-    assert_eq!(
-        (&result["status"], &result["field"]),
-        (&json!(422), &json!("op")),
-        "{body}"
-    );
+    assert_eq!((&result["status"], &result["field"]), (&json!(422), &json!("op")), "{body}");
     assert_eq!(node.get("/kv/a").await.0, 404);
 }

@@ -51,11 +51,7 @@ async fn with_victim(nodes: usize, rf: usize) -> Cluster {
     until("only its homes hold it", async || {
         let (_, shown) = cluster.client.get("/explain/victim").await;
         let expected = |node: &Value| if node["role"] == "home" { "newest" } else { "absent" };
-        shown["nodes"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .all(|node| node["has"] == expected(node))
+        shown["nodes"].as_array().unwrap().iter().all(|node| node["has"] == expected(node))
     })
     .await;
     cluster
@@ -84,13 +80,7 @@ async fn values_tombstones_locks_and_promises_are_restored_without_being_read() 
     let client = cluster.client.clone();
     client.put("victim", json!(7)).await;
     assert_eq!(client.delete("/kv/victim-deleted").await.0, 200);
-    assert_eq!(
-        client
-            .cas(json!({"key": "victim-promised", "old": 1, "new": 2}))
-            .await
-            .1["ok"],
-        false
-    );
+    assert_eq!(client.cas(json!({"key": "victim-promised", "old": 1, "new": 2})).await.1["ok"], false);
     let acquire = async || client.post("/lock/acquire/victim?ttl_sec=600", json!({})).await.1;
     assert_eq!(acquire().await["ok"], true);
     break_nodes(&mut cluster, "victim", &[0], &[]).await;
@@ -110,21 +100,12 @@ async fn a_damaged_hint_is_restored_once_its_home_is_back() {
     cluster.stores[list[0]].stop().await;
     cluster.client.put("victim", json!(8)).await;
     break_nodes(&mut cluster, "victim", &[list[2]], &[]).await;
-    until("it is listed", async || {
-        cluster.client.get("/damage").await.1["keys"][0]["restorable"] == true
-    })
-    .await;
-    assert_eq!(
-        cluster.client.post("/damage/rescue", json!({"key": "victim"})).await.0,
-        503
-    );
+    until("it is listed", async || cluster.client.get("/damage").await.1["keys"][0]["restorable"] == true).await;
+    assert_eq!(cluster.client.post("/damage/rescue", json!({"key": "victim"})).await.0, 503);
     cluster.stores[list[0]].start_again().await;
     until_damage(&cluster, list[2], 0).await;
     assert_eq!(cluster.stores[list[0]].own("victim").await, Some(json!(8)));
-    until("the spare drops it", async || {
-        cluster.stores[list[2]].own("victim").await.is_none()
-    })
-    .await;
+    until("the spare drops it", async || cluster.stores[list[2]].own("victim").await.is_none()).await;
 }
 
 async fn a_refill_ends_without_an_unrestorable_key_which_a_rescue_brings_back() {
@@ -132,10 +113,7 @@ async fn a_refill_ends_without_an_unrestorable_key_which_a_rescue_brings_back() 
     let (client, list) = (cluster.client.clone(), cluster.list_of("victim"));
     break_nodes(&mut cluster, "victim", &[list[0]], &[list[2]]).await;
     until_damage(&cluster, list[2], 1).await;
-    until("the gauge shows it", async || {
-        metric(&client, "unrestorable_keys").await == 1
-    })
-    .await;
+    until("the gauge shows it", async || metric(&client, "unrestorable_keys").await == 1).await;
     let mut nodes = [list[0], list[2]].map(|node| cluster.stores[node].url());
     nodes.sort();
     assert_eq!(
@@ -151,16 +129,10 @@ async fn a_refill_ends_without_an_unrestorable_key_which_a_rescue_brings_back() 
     assert_eq!(client.get("/explain/victim").await.1["nodes"][0]["has"], "unknown");
 
     let (mut events, _) = Events::from_now(&client, "prefix=victim").await;
-    assert_eq!(
-        rescue(&cluster, "victim").await,
-        json!({"found": true, "source": cluster.stores[list[1]].url()})
-    );
+    assert_eq!(rescue(&cluster, "victim").await, json!({"found": true, "source": cluster.stores[list[1]].url()}));
     assert_eq!(client.value("victim").await, Some(json!(7)));
     while events.next().await.data["value"] != 7 {}
-    until("the gauge is back", async || {
-        metric(&client, "unrestorable_keys").await == 0
-    })
-    .await;
+    until("the gauge is back", async || metric(&client, "unrestorable_keys").await == 0).await;
 }
 
 async fn a_key_that_only_a_damaged_record_shows_is_absent_only_after_a_rescue() {
@@ -181,19 +153,10 @@ async fn a_ring_change_waits_for_the_rescue_of_a_key_of_two_nodes() {
     until_damage(&cluster, 0, 1).await;
     let new = cluster.start_spare().await;
     // The node has just restarted, and two nodes have no quorum while one is suspected.
-    until("the change begins", async || {
-        cluster.propose(&[0, 1, new], 3).await.0 == 202
-    })
-    .await;
+    until("the change begins", async || cluster.propose(&[0, 1, new], 3).await.0 == 202).await;
     let status = async || cluster.client.get("/ring/change").await.1;
-    until("it says why it waits", async || {
-        status().await["waiting_for"].to_string().contains("GET /damage")
-    })
-    .await;
-    until("other keys are copied", async || {
-        cluster.stores[new].own("w3").await == Some(json!(3))
-    })
-    .await;
+    until("it says why it waits", async || status().await["waiting_for"].to_string().contains("GET /damage")).await;
+    until("other keys are copied", async || cluster.stores[new].own("w3").await == Some(json!(3))).await;
     rescue(&cluster, "victim").await;
     until("it completes", async || status().await["last_change"] == "completed").await;
     assert_eq!(cluster.client.value("victim").await, Some(json!(7)));
@@ -207,10 +170,7 @@ async fn pages_of_unrestorable_keys_do_not_hide_a_restorable_one() {
         assert_eq!(cluster.client.post("/kv/batch", json!({ "ops": ops })).await.0, 200);
     }
     for store in &cluster.stores {
-        until("all have arrived", async || {
-            store.ring_reply().await.records > (LOST + OTHER_KEYS) as u64
-        })
-        .await;
+        until("all have arrived", async || store.ring_reply().await.records > (LOST + OTHER_KEYS) as u64).await;
     }
     cluster.stores[0].stop().await;
     flip(&cluster.stores[0], "victim");

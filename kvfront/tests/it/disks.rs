@@ -43,10 +43,7 @@ async fn a_wiped_node_is_filled_and_then_any_other_may_be_lost() {
     }
     cluster.client.put("deleted", json!(1)).await;
     assert_eq!(cluster.client.delete("/kv/deleted").await.0, 200);
-    let (_, lock) = cluster
-        .client
-        .post("/lock/acquire/l?ttl_sec=600", json!({ "owner": "o" }))
-        .await;
+    let (_, lock) = cluster.client.post("/lock/acquire/l?ttl_sec=600", json!({ "owner": "o" })).await;
     assert_eq!(lock["ok"], true, "{lock}");
     for store in [0, 1] {
         cluster.stores[store].stop().await;
@@ -100,10 +97,7 @@ async fn a_node_is_not_refilled_while_another_is_down() {
     cluster.stores[0].lose_disk();
     cluster.stores[1].stop().await;
     cluster.stores[0].start_again().await;
-    until("the lost disk is seen", async || {
-        cluster.report_of(0).await["standing"] == "filling"
-    })
-    .await;
+    until("the lost disk is seen", async || cluster.report_of(0).await["standing"] == "filling").await;
     // Node 2 alone holds what was acknowledged, so no key may be reported absent.
     let reads = (0..20).map(|n| {
         let client = cluster.client.clone();

@@ -70,11 +70,7 @@ async fn a_new_kvfront_creates_a_cluster_with_another_id() {
         assert_no_new_cluster(&cluster).await;
         let restarted = Client::ready(&cluster.addrs(), &flags).await;
         assert_eq!(restarted.value("k").await, None);
-        assert_eq!(
-            cluster.client.get("/kv/k").await.0,
-            503,
-            "it does not serve the new cluster"
-        );
+        assert_eq!(cluster.client.get("/kv/k").await.0, 503, "it does not serve the new cluster");
     }
 }
 
@@ -84,12 +80,7 @@ async fn two_empty_nodes_report_the_remedy_and_their_disks_may_return() {
     let mut disks = Vec::new();
     for (store, remedy) in [(0, "start that node"), (1, "backup --from-nodes")] {
         disks.push(cluster.stores[store].restart_on(&[]).await);
-        until(remedy, async || {
-            cluster.client.get("/cluster").await.1["change"]
-                .to_string()
-                .contains(remedy)
-        })
-        .await;
+        until(remedy, async || cluster.client.get("/cluster").await.1["change"].to_string().contains(remedy)).await;
     }
     for (store, disk) in cluster.stores.iter_mut().zip(&disks) {
         store.restart_on(disk).await;
@@ -107,12 +98,7 @@ async fn a_disk_that_returns_during_the_refill_of_its_node_is_an_old_copy() {
     let disk = cluster.stores[0].restart_on(&[]).await;
     let epoch = cluster.ring().epoch();
     until("the others record the refill", async || {
-        cluster.stores[1]
-            .status(epoch)
-            .await
-            .peers
-            .iter()
-            .any(|peer| peer.generation == 2)
+        cluster.stores[1].status(epoch).await.peers.iter().any(|peer| peer.generation == 2)
     })
     .await;
     assert_eq!(cluster.report_of(0).await["standing"], "filling");
@@ -126,10 +112,7 @@ async fn disks_that_this_kvfront_saw_replaced_do_not_confirm_each_other() {
     let mut disks = Vec::new();
     for store in 0..2 {
         disks.push(cluster.stores[store].restart_on(&[]).await);
-        until("it is refilled", async || {
-            cluster.report_of(store).await["generation"] == 2
-        })
-        .await;
+        until("it is refilled", async || cluster.report_of(store).await["generation"] == 2).await;
         cluster.whole().await;
     }
     cluster.client.put("k", json!(1)).await;

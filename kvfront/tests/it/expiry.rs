@@ -28,10 +28,7 @@ async fn expire(client: &Client, prefix: &str, keys: usize) {
     let body = json!({"value": 1, "ttl_sec": 0.2}).to_string();
     let put = async |key| {
         let path = format!("/kv/{key}");
-        until("the key is written", async || {
-            client.put_raw(&path, body.clone()).await.0 == 200
-        })
-        .await;
+        until("the key is written", async || client.put_raw(&path, body.clone()).await.0 == 200).await;
     };
     stream::iter(&left).for_each_concurrent(8, put).await;
     while !left.is_empty() {
@@ -86,12 +83,7 @@ async fn as_older_release(store: SocketAddr) -> SocketAddr {
         if uri.path() == "/internal/expired" {
             return (StatusCode::NOT_FOUND, Bytes::new());
         }
-        let response = http
-            .post(format!("http://{store}{uri}"))
-            .body(body)
-            .send()
-            .await
-            .unwrap();
+        let response = http.post(format!("http://{store}{uri}")).body(body).send().await.unwrap();
         (response.status(), response.bytes().await.unwrap())
     };
     let listener = listen(any_port()).await;
@@ -117,22 +109,15 @@ async fn on_etcd_values_and_locks_expire_once_somebody_watches() {
     etcd.start(&[]);
     let client = Client::on(&etcd.backends(), &NO_COLLECTION).await;
     client.until_ready().await;
-    until("a lock is acquired", async || {
-        client.post("/lock/acquire/l?ttl_sec=0.1", json!({})).await.0 == 200
-    })
-    .await;
+    until("a lock is acquired", async || client.post("/lock/acquire/l?ttl_sec=0.1", json!({})).await.0 == 200).await;
     // An entry without a cell, as an older kvfront can leave it, from long ago.
-    etcd.control(&["put", "/dronedispatch/due/00000000000000000001/dgone", ""])
-        .unwrap();
+    etcd.control(&["put", "/dronedispatch/due/00000000000000000001/dgone", ""]).unwrap();
     let _watcher = Events::from_now(&client, "").await;
     expire(&client, "k", 50).await;
     let entries = |schedule: &str| {
         let keys = etcd.control(&["get", "--prefix", "--keys-only", &format!("/dronedispatch/{schedule}/")]);
         keys.map(|keys| keys.split_whitespace().count())
     };
-    until("only tombstones are scheduled", async || {
-        (entries("due"), entries("old")) == (Ok(0), Ok(51))
-    })
-    .await;
+    until("only tombstones are scheduled", async || (entries("due"), entries("old")) == (Ok(0), Ok(51))).await;
     assert!(metric(&client, "collected_total").await > 0);
 }

@@ -64,19 +64,13 @@ impl FakeNode {
     pub(crate) async fn start() -> Self {
         let inner = Inner {
             records: BTreeMap::new(),
-            status: NodeStatus {
-                incarnation: rand::random(),
-                ..NodeStatus::default()
-            },
+            status: NodeStatus { incarnation: rand::random(), ..NodeStatus::default() },
             behaviour: Behaviour::Well,
             envelopes: Vec::new(),
             requested_keys: BTreeSet::new(),
         };
         let listener = listen(any_port()).await;
-        let node = Self {
-            addr: listener.local_addr().unwrap(),
-            inner: Arc::new(Mutex::new(inner)),
-        };
+        let node = Self { addr: listener.local_addr().unwrap(), inner: Arc::new(Mutex::new(inner)) };
         let router = Router::new()
             .route("/internal/exchange", post(exchange))
             .route("/internal/page", post(page))
@@ -113,11 +107,7 @@ impl FakeNode {
 
     fn clock(&self) -> HlcTime {
         let now = (service::clock::system_clock())();
-        HlcTime::from_unix_ms(if self.behaviour() == Behaviour::Ahead {
-            now + 60_000
-        } else {
-            now
-        })
+        HlcTime::from_unix_ms(if self.behaviour() == Behaviour::Ahead { now + 60_000 } else { now })
     }
 }
 
@@ -129,10 +119,7 @@ async fn injected_response(node: &FakeNode) -> Option<Response> {
     match node.behaviour() {
         Behaviour::Silent => std::future::pending().await,
         Behaviour::Skewed => {
-            let skew = SkewError {
-                ahead_ms: 60_000,
-                max_ms: 500,
-            };
+            let skew = SkewError { ahead_ms: 60_000, max_ms: 500 };
             let rejection = json!({ "detail": skew.to_string(), "refused": "clock" });
             Some((StatusCode::CONFLICT, axum::Json(rejection)).into_response())
         }
@@ -154,14 +141,8 @@ async fn node_itself(State(node): State<FakeNode>, body: Bytes) -> Response {
         if let Some(status) = decision.status {
             inner.status = status;
         }
-        inner
-            .records
-            .retain(|_, (_, record, _)| !decision.drop.drops(record.accepted, record.promised));
-        NodeEnvelopeReply {
-            clock,
-            done: decision.done,
-            status: inner.status.clone(),
-        }
+        inner.records.retain(|_, (_, record, _)| !decision.drop.drops(record.accepted, record.promised));
+        NodeEnvelopeReply { clock, done: decision.done, status: inner.status.clone() }
     };
     if node.behaviour() == Behaviour::DropsReplies {
         std::future::pending::<()>().await;
@@ -241,11 +222,7 @@ async fn page(State(node): State<FakeNode>, body: Bytes) -> Response {
     };
     let mut records: Vec<PageRecord> = match &request.list {
         List::Keys { prefix, after, reverse } => {
-            let mut all: Vec<_> = inner
-                .records
-                .iter()
-                .filter(|(text, _)| text.starts_with(prefix.as_str()))
-                .collect();
+            let mut all: Vec<_> = inner.records.iter().filter(|(text, _)| text.starts_with(prefix.as_str())).collect();
             if *reverse {
                 all.reverse();
             }
@@ -254,17 +231,11 @@ async fn page(State(node): State<FakeNode>, body: Bytes) -> Response {
                 Some(after) => text > after,
                 None => true,
             };
-            all.into_iter()
-                .filter(|(text, _)| behind(text))
-                .map(|(_, record)| show(record))
-                .collect()
+            all.into_iter().filter(|(text, _)| behind(text)).map(|(_, record)| show(record)).collect()
         }
         List::Hints { after_commit } => {
-            let mut hints: Vec<_> = inner
-                .records
-                .values()
-                .filter(|(_, r, c)| r.hint_for.is_some() && c > after_commit)
-                .collect();
+            let mut hints: Vec<_> =
+                inner.records.values().filter(|(_, r, c)| r.hint_for.is_some() && c > after_commit).collect();
             hints.sort_by_key(|(_, _, commit)| *commit);
             hints.into_iter().map(show).collect()
         }

@@ -58,11 +58,7 @@ async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
         for n in 0..4 {
             let sent_at = Instant::now();
             client.put(&format!("k{n}"), json!(i)).await;
-            assert!(
-                sent_at.elapsed() < Duration::from_millis(900),
-                "{:?}",
-                sent_at.elapsed()
-            );
+            assert!(sent_at.elapsed() < Duration::from_millis(900), "{:?}", sent_at.elapsed());
             assert_eq!(client.value(&format!("k{n}")).await, Some(json!(i)));
         }
         node.set(Behaviour::Well);
@@ -83,10 +79,7 @@ async fn a_silent_node_costs_little_and_two_make_a_503_that_names_them() {
         "{response}"
     );
     let silent = response["silent"].to_string();
-    assert!(
-        silent.contains(&addrs[0].to_string()) && silent.contains(&addrs[1].to_string()),
-        "{response}"
-    );
+    assert!(silent.contains(&addrs[0].to_string()) && silent.contains(&addrs[1].to_string()), "{response}");
     nodes[1].set(Behaviour::Well);
     until("served again", async || client.get("/kv/k0").await.0 == 200).await;
 }
@@ -137,10 +130,7 @@ async fn a_change_that_every_node_rejects_until_the_deadline_is_not_done() {
                 continue;
             }
             let detail = response["detail"].as_str().unwrap();
-            assert!(
-                detail.contains("401") && detail.contains("nothing was changed"),
-                "{response}"
-            );
+            assert!(detail.contains("401") && detail.contains("nothing was changed"), "{response}");
         }
         unresolved = again;
     }
@@ -179,12 +169,8 @@ async fn a_clock_far_ahead_is_rejected_and_shown() {
     until("the skew is shown", async || {
         client.put("k", json!(1)).await;
         let (_, report) = client.get("/cluster").await;
-        let node = report["nodes"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .find(|n| n["url"] == format!("http://{}", addrs[0]))
-            .unwrap();
+        let node =
+            report["nodes"].as_array().unwrap().iter().find(|n| n["url"] == format!("http://{}", addrs[0])).unwrap();
         let shown = node["clock_ahead_ms"].as_i64().is_some_and(|ahead| ahead > 50_000);
         shown && node["error"].as_str().is_some_and(|e| e.contains("clock skew"))
     })
@@ -217,15 +203,10 @@ async fn queued_messages_are_batched() {
     test_support::idle_clock::start();
     let (nodes, addrs) = FakeNode::three().await;
     let client = Client::ready(&addrs, &[]).await;
-    let ops: Vec<_> = (0..500)
-        .map(|n| json!({ "op": "put", "key": format!("k{n}"), "value": n }))
-        .collect();
+    let ops: Vec<_> = (0..500).map(|n| json!({ "op": "put", "key": format!("k{n}"), "value": n })).collect();
     let (status, response) = client.post("/kv/batch", json!({ "ops": ops })).await;
     assert_eq!(status, 200);
-    assert!(
-        response["results"].as_array().unwrap().iter().all(|r| r["ok"] == true),
-        "{response}"
-    );
+    assert!(response["results"].as_array().unwrap().iter().all(|r| r["ok"] == true), "{response}");
     let largest = nodes.iter().flat_map(FakeNode::envelopes).max();
     assert!(largest > Some(4), "{largest:?}");
     let envelopes: usize = nodes.iter().map(|node| node.envelopes().len()).sum();
@@ -241,10 +222,7 @@ async fn requests_beyond_the_concurrency_limit_are_rejected() {
     }
     let responses = futures_util::future::join_all((0..4).map(|_| client.get("/kv/x"))).await;
     let busy = |(status, response): &&(u16, serde_json::Value)| {
-        *status == 503
-            && response["detail"]
-                .as_str()
-                .is_some_and(|d| d.contains("MAX_CONCURRENT_OPS"))
+        *status == 503 && response["detail"].as_str().is_some_and(|d| d.contains("MAX_CONCURRENT_OPS"))
     };
     assert_eq!(responses.iter().filter(busy).count(), 3, "{responses:?}");
     assert!(responses.iter().all(|(status, _)| *status == 503), "{responses:?}");
@@ -255,19 +233,11 @@ async fn an_operation_completes_after_its_client_disconnects() {
     let (nodes, addrs) = FakeNode::three().await;
     let client = Client::ready(&addrs, &[]).await;
     nodes.iter().for_each(|node| node.set(Behaviour::Held));
-    let mut stream = TcpStream::connect(client.base.trim_start_matches("http://"))
-        .await
-        .unwrap();
+    let mut stream = TcpStream::connect(client.base.trim_start_matches("http://")).await.unwrap();
     let body = "{\"key\":\"k\",\"old\":null,\"new\":1}";
-    let request = format!(
-        "POST /kv/cas HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
+    let request = format!("POST /kv/cas HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     stream.write_all(request.as_bytes()).await.unwrap();
-    until("it is under way", async || {
-        nodes.iter().any(|node| node.has_request_for(&Key::data("k")))
-    })
-    .await;
+    until("it is under way", async || nodes.iter().any(|node| node.has_request_for(&Key::data("k")))).await;
     // A swap takes two rounds, and the nodes have not responded to the first when kvfront closes the connection.
     stream.shutdown().await.unwrap();
     let mut response = Vec::new();
@@ -294,13 +264,7 @@ async fn with_rf_1_and_with_five_nodes() {
         })
         .await;
     }
-    assert_eq!(
-        five.client.get("/kv?limit=3").await.1["items"]
-            .as_array()
-            .unwrap()
-            .len(),
-        3
-    );
+    assert_eq!(five.client.get("/kv?limit=3").await.1["items"].as_array().unwrap().len(), 3);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -36,10 +36,7 @@ async fn a_home_that_was_down_gets_the_writes_it_missed() {
     }
     cluster.stores[0].stop().await;
     for key in &keys {
-        cluster
-            .client
-            .put_once(key, json!("meanwhile"), Duration::from_secs(2))
-            .await;
+        cluster.client.put_once(key, json!("meanwhile"), Duration::from_secs(2)).await;
         assert_eq!(cluster.client.value(key).await, Some(json!("meanwhile")));
     }
     let waiting = eventually("hints are seen", || async {
@@ -103,17 +100,11 @@ async fn writes_continue_while_any_one_node_is_down() {
     for down in 0..3 {
         cluster.stores[down].stop().await;
         for _ in 0..5 {
-            let (status, response) = cluster
-                .client
-                .cas(json!({ "key": "cas", "old": n, "new": n + 1 }))
-                .await;
+            let (status, response) = cluster.client.cas(json!({ "key": "cas", "old": n, "new": n + 1 })).await;
             assert_eq!((status, &response["ok"]), (200, &json!(true)), "{response}");
             n += 1;
         }
-        let (_, lock) = cluster
-            .client
-            .post(&format!("/lock/acquire/away:{down}"), json!(null))
-            .await;
+        let (_, lock) = cluster.client.post(&format!("/lock/acquire/away:{down}"), json!(null)).await;
         assert_eq!(lock["ok"], true, "{lock}");
         cluster.stores[down].start_again().await;
         hints_are_delivered(&cluster).await;
@@ -127,17 +118,11 @@ async fn explain_shows_the_replicas_during_and_after_the_outage_of_a_home() {
     cluster.client.put("drone:7", json!("another key")).await;
     cluster.client.put("drone:7/xx", json!("another key")).await;
     let path = "/explain/drone:7%2Fx";
-    let names: Vec<_> = cluster
-        .list_of(key)
-        .iter()
-        .map(|&node| format!("http://{}", cluster.stores[node].addr))
-        .collect();
+    let names: Vec<_> =
+        cluster.list_of(key).iter().map(|&node| format!("http://{}", cluster.stores[node].addr)).collect();
 
     let (status, unknown) = cluster.client.get(path).await;
-    assert_eq!(
-        (status, &unknown["version"], &unknown["copies"]),
-        (200, &json!(null), &json!(0))
-    );
+    assert_eq!((status, &unknown["version"], &unknown["copies"]), (200, &json!(null), &json!(0)));
     cluster.client.put(key, json!("before")).await;
     let home = cluster.list_of(key)[0];
     cluster.stores[home].stop().await;
@@ -150,36 +135,17 @@ async fn explain_shows_the_replicas_during_and_after_the_outage_of_a_home() {
         (&json!("unknown"), &json!(null)),
         "{degraded}"
     );
-    assert!(
-        degraded["nodes"][0]["error"].is_string() && degraded["nodes"][0]["state"] != "up",
-        "{degraded}"
-    );
-    assert_eq!(
-        (&degraded["version"], &degraded["copies"]),
-        (&put["version"], &json!(2)),
-        "{degraded}"
-    );
+    assert!(degraded["nodes"][0]["error"].is_string() && degraded["nodes"][0]["state"] != "up", "{degraded}");
+    assert_eq!((&degraded["version"], &degraded["copies"]), (&put["version"], &json!(2)), "{degraded}");
     let spare = &degraded["nodes"][2];
-    assert_eq!(
-        (&spare["role"], &spare["has"]),
-        (&json!("spare"), &json!("newest")),
-        "{degraded}"
-    );
+    assert_eq!((&spare["role"], &spare["has"]), (&json!("spare"), &json!("newest")), "{degraded}");
     assert_eq!(spare["hint_for"], names[0].as_str(), "{degraded}");
-    until("a node that stays silent is called down", async || {
-        cluster.report_of(home).await["state"] == "down"
-    })
-    .await;
+    until("a node that stays silent is called down", async || cluster.report_of(home).await["state"] == "down").await;
 
     cluster.stores[home].start_again().await;
     until("both homes hold it, and the hint is gone", async || {
         let (_, back) = cluster.client.get(path).await;
-        let has: Vec<_> = back["nodes"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|copy| copy["has"].clone())
-            .collect();
+        let has: Vec<_> = back["nodes"].as_array().unwrap().iter().map(|copy| copy["has"].clone()).collect();
         has == ["newest", "newest", "absent"] && back["nodes"][2]["hint_for"].is_null()
     })
     .await;
@@ -199,28 +165,15 @@ async fn the_ring_and_the_counters_are_reported() {
     let (_, report) = cluster.client.get("/cluster").await;
     assert_eq!(report["counters"]["cas_conflicts"], 2, "{report}");
     assert!(report["counters"]["read_repairs"].is_u64(), "{report}");
-    assert!(
-        report["nodes"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .all(|node| node["state"] == "up"),
-        "{report}"
-    );
+    assert!(report["nodes"].as_array().unwrap().iter().all(|node| node["state"] == "up"), "{report}");
 
     let (status, ring) = cluster.client.get("/ring").await;
-    assert_eq!(
-        (status, &ring["epoch"], &ring["partitions"]),
-        (200, &report["epoch"], &json!(4096))
-    );
+    assert_eq!((status, &ring["epoch"], &ring["partitions"]), (200, &report["epoch"], &json!(4096)));
     let ranges = ring["ranges"].as_array().unwrap();
     assert_eq!(ranges[0]["from"], 0);
     let (_, explained) = cluster.client.get("/explain/cas").await;
     let partition = explained["partition"].as_u64().unwrap();
-    let range = ranges
-        .iter()
-        .rfind(|range| range["from"].as_u64().unwrap() <= partition)
-        .unwrap();
+    let range = ranges.iter().rfind(|range| range["from"].as_u64().unwrap() <= partition).unwrap();
     for (rank, node) in range["nodes"].as_array().unwrap().iter().enumerate() {
         let name = &ring["nodes"][usize::try_from(node.as_u64().unwrap()).unwrap()];
         assert_eq!(*name, explained["nodes"][rank]["name"]);
@@ -235,16 +188,8 @@ async fn a_hint_on_its_own_home_loses_its_mark() {
     cluster.stores[2].stop().await;
     cluster.client.put(&keys[0], json!(1)).await;
     cluster.stores[1].stop().await;
-    let (_, Request::Install { ballot, state }) = cluster.stores[1].copies().await.remove(0) else {
-        unreachable!()
-    };
-    let hint = Request::Accept {
-        ballot,
-        state,
-        blind: false,
-        reserve: None,
-        hint_for: Some("former".into()),
-    };
+    let (_, Request::Install { ballot, state }) = cluster.stores[1].copies().await.remove(0) else { unreachable!() };
+    let hint = Request::Accept { ballot, state, blind: false, reserve: None, hint_for: Some("former".into()) };
     cluster.stores[1].give(vec![(Key::data(&keys[1]), hint)]).await;
     cluster.stores[1].start_again().await;
     until("both homes have the key, and neither a hint", async || {

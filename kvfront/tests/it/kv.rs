@@ -22,43 +22,23 @@ async fn a_key_lives_on_exactly_its_two_homes() {
         let homes = &homes[..2];
         until("two copies", async || {
             let copies = cluster.copies(&key).await;
-            copies
-                .iter()
-                .enumerate()
-                .all(|(node, copy)| copy.is_some() == homes.contains(&node))
+            copies.iter().enumerate().all(|(node, copy)| copy.is_some() == homes.contains(&node))
         })
         .await;
     }
-    assert_eq!(
-        cluster.client.get("/health").await,
-        (200, json!({ "status": "ok", "backends": 3, "rf": 2 }))
-    );
+    assert_eq!(cluster.client.get("/health").await, (200, json!({ "status": "ok", "backends": 3, "rf": 2 })));
 }
 
 async fn keys_of_every_kind_work_in_the_path(client: Cluster) {
     let client = &client.client;
-    for key in [
-        "a/b",
-        "a:b",
-        "ü ß/日本?#%&=+",
-        "...",
-        "cas",
-        "batch",
-        "%2F",
-        "x\u{0}y",
-        "a//b/",
-        &"k".repeat(1_024),
-    ] {
+    for key in ["a/b", "a:b", "ü ß/日本?#%&=+", "...", "cas", "batch", "%2F", "x\u{0}y", "a//b/", &"k".repeat(1_024)]
+    {
         client.put(key, json!(key)).await;
         assert_eq!(client.value(key).await, Some(json!(key)), "{key:?}");
     }
     let (status, body) = client.get("/kv/a%2Fb").await;
     assert_eq!((status, &body["key"]), (200, &json!("a/b")));
-    assert_eq!(
-        client.get("/kv/a/b").await.1["key"],
-        "a/b",
-        "a plain slash is the same key"
-    );
+    assert_eq!(client.get("/kv/a/b").await.1["key"], "a/b", "a plain slash is the same key");
     assert_eq!(client.get("/kv/%2Fa").await.0, 404);
     assert_eq!(client.get("/kv/%FF").await.0, 400);
     assert_eq!(client.get("/kv/").await.0, 422);
@@ -82,10 +62,7 @@ async fn bad_calls_get_the_documented_status_and_a_reason(cluster: Cluster) {
     ] {
         let (got, response) = client.put_raw("/kv/bad", body).await;
         assert_eq!(got, status, "{body}: {response}");
-        assert!(
-            response["detail"].as_str().unwrap().contains(part),
-            "{body}: {response}"
-        );
+        assert!(response["detail"].as_str().unwrap().contains(part), "{body}: {response}");
     }
     for bytes in [(1 << 20) - 1, 2 << 20] {
         let value = format!("{{\"value\":\"{}\"}}", "x".repeat(bytes));
@@ -98,10 +75,7 @@ async fn bad_calls_get_the_documented_status_and_a_reason(cluster: Cluster) {
     assert_eq!(client.value("bad").await, None);
     assert_eq!(client.get("/kv/bad?consistency=all").await.0, 422);
     assert_eq!(client.cas(json!({ "key": "bad", "old": null })).await.0, 422);
-    assert_eq!(
-        client.cas(json!({ "key": "bad", "version": "x", "new": 1 })).await.0,
-        422
-    );
+    assert_eq!(client.cas(json!({ "key": "bad", "version": "x", "new": 1 })).await.0, 422);
     assert_eq!(client.get("/nothing").await.0, 404);
 }
 
@@ -127,50 +101,25 @@ async fn values_versions_and_etags(cluster: Cluster) {
 
 async fn cas_by_value_and_by_version(cluster: Cluster) {
     let client = &cluster.client;
-    assert_eq!(
-        client.cas(json!({ "key": "c", "old": null, "new": 80 })).await.1["ok"],
-        true
-    );
+    assert_eq!(client.cas(json!({ "key": "c", "old": null, "new": 80 })).await.1["ok"], true);
     let (status, rejected) = client.cas(json!({ "key": "c", "old": 81, "new": 1 })).await;
-    assert_eq!(
-        (status, &rejected["ok"], &rejected["current"]),
-        (200, &json!(false), &json!(80))
-    );
-    let (_, swapped) = client
-        .cas(json!({ "key": "c", "old": 80.0, "new": { "a": 1, "b": 2 } }))
-        .await;
+    assert_eq!((status, &rejected["ok"], &rejected["current"]), (200, &json!(false), &json!(80)));
+    let (_, swapped) = client.cas(json!({ "key": "c", "old": 80.0, "new": { "a": 1, "b": 2 } })).await;
     assert_eq!(swapped["ok"], true, "numbers compare by value");
     let version = swapped["version"].clone();
     assert_eq!(client.get("/kv/c").await.1["version"], version);
-    let (_, swapped) = client
-        .cas(json!({ "key": "c", "old": { "b": 2, "a": 1 }, "new": 5 }))
-        .await;
+    let (_, swapped) = client.cas(json!({ "key": "c", "old": { "b": 2, "a": 1 }, "new": 5 })).await;
     assert_eq!(swapped["ok"], true, "objects ignore key order");
     let (_, rejected) = client.cas(json!({ "key": "c", "version": version, "new": 6 })).await;
     assert_eq!(
         (&rejected["ok"], &rejected["current"], &rejected["version"]),
         (&json!(false), &json!(5), &swapped["version"])
     );
-    assert_eq!(
-        client
-            .cas(json!({ "key": "c", "version": swapped["version"], "new": 6 }))
-            .await
-            .1["ok"],
-        true
-    );
-    assert_eq!(
-        client.cas(json!({ "key": "c", "version": null, "new": 7 })).await.1["ok"],
-        false
-    );
+    assert_eq!(client.cas(json!({ "key": "c", "version": swapped["version"], "new": 6 })).await.1["ok"], true);
+    assert_eq!(client.cas(json!({ "key": "c", "version": null, "new": 7 })).await.1["ok"], false);
     let (_, absent) = client.cas(json!({ "key": "nobody", "old": 1, "new": 2 })).await;
     assert_eq!(absent, json!({ "ok": false, "current": null }));
-    assert_eq!(
-        client
-            .cas(json!({ "key": "nobody", "version": null, "new": 2 }))
-            .await
-            .1["ok"],
-        true
-    );
+    assert_eq!(client.cas(json!({ "key": "nobody", "version": null, "new": 2 })).await.1["ok"], true);
 }
 
 /// Many rounds of CAS from one state, one racer per client. Gives the reasons of unknown outcomes.
@@ -184,11 +133,7 @@ async fn race(clients: &[Client], rounds: usize) -> Vec<String> {
                 let new = round * clients.len() + racer;
                 let (status, body) = client.cas(json!({ "key": key, "old": null, "new": new })).await;
                 assert!(status == 200 || body["outcome"] == "unknown", "{status} {body}");
-                (
-                    (status == 200).then(|| body["ok"] == true),
-                    new,
-                    body["detail"].to_string(),
-                )
+                ((status == 200).then(|| body["ok"] == true), new, body["detail"].to_string())
             }
         });
         let outcomes = futures_util::future::join_all(races).await;
@@ -213,24 +158,12 @@ async fn race(clients: &[Client], rounds: usize) -> Vec<String> {
 
 async fn of_racing_cas_exactly_one_wins_each_time(cluster: Cluster) {
     let clients = vec![cluster.client.clone(); 4];
-    assert_eq!(
-        race(&clients, 150).await,
-        Vec::<String>::new(),
-        "without a fault, one kvfront knows every outcome"
-    );
+    assert_eq!(race(&clients, 150).await, Vec::<String>::new(), "without a fault, one kvfront knows every outcome");
 }
 
 async fn of_cas_racing_through_several_kvfronts_exactly_one_wins_each_time(cluster: Cluster) {
-    let clients = [
-        cluster.client.clone(),
-        cluster.another_kvfront().await,
-        cluster.another_kvfront().await,
-    ];
-    assert_eq!(
-        race(&clients, 100).await,
-        Vec::<String>::new(),
-        "without a fault, the lineage decides every outcome"
-    );
+    let clients = [cluster.client.clone(), cluster.another_kvfront().await, cluster.another_kvfront().await];
+    assert_eq!(race(&clients, 100).await, Vec::<String>::new(), "without a fault, the lineage decides every outcome");
 }
 
 /// Counts up from several tasks. Gives (certain, unknown) increments.
@@ -245,9 +178,8 @@ async fn count_up(clients: &[Client], writers: usize, each: usize) -> (u64, u64)
                         let (status, got) = client.get("/kv/counter").await;
                         assert_eq!(status, 200, "{got}");
                         let next = got["value"].as_u64().unwrap() + 1;
-                        let (status, response) = client
-                            .cas(json!({ "key": "counter", "version": got["version"], "new": next }))
-                            .await;
+                        let (status, response) =
+                            client.cas(json!({ "key": "counter", "version": got["version"], "new": next })).await;
                         match (status, response["ok"].as_bool()) {
                             (200, Some(true)) => certain += 1,
                             (200, Some(false)) => continue,
@@ -274,11 +206,7 @@ async fn count_up(clients: &[Client], writers: usize, each: usize) -> (u64, u64)
 async fn concurrent_counters_lose_nothing(cluster: Cluster) {
     cluster.client.put("counter", json!(0)).await;
     let clients = [cluster.client.clone()];
-    assert_eq!(
-        count_up(&clients, 6, 15).await,
-        (90, 0),
-        "without a fault, one kvfront knows every outcome"
-    );
+    assert_eq!(count_up(&clients, 6, 15).await, (90, 0), "without a fault, one kvfront knows every outcome");
     assert_eq!(cluster.client.value("counter").await, Some(json!(90)));
 }
 
@@ -292,10 +220,7 @@ async fn concurrent_puts_of_one_key_all_succeed_and_the_last_one_wins(cluster: C
                 let response = client.put("hot", value.clone()).await;
                 written.push((response["version"].as_str().unwrap().to_owned(), value));
             }
-            assert!(
-                written.is_sorted_by_key(|(version, _)| version.clone()),
-                "one after the other"
-            );
+            assert!(written.is_sorted_by_key(|(version, _)| version.clone()), "one after the other");
             written
         })
     });
@@ -313,11 +238,7 @@ async fn counters_through_several_kvfronts_lose_nothing(cluster: Cluster) {
     let clients = [cluster.client.clone(), cluster.another_kvfront().await];
     let (certain, unknown) = count_up(&clients, 4, 10).await;
     let counted = cluster.client.value("counter").await.unwrap().as_u64().unwrap();
-    assert_eq!(
-        (certain, unknown, counted),
-        (40, 0, 40),
-        "without a fault, the lineage decides every outcome"
-    );
+    assert_eq!((certain, unknown, counted), (40, 0, 40), "without a fault, the lineage decides every outcome");
 }
 
 async fn deletes_and_times_to_live(cluster: Cluster) {
@@ -325,43 +246,25 @@ async fn deletes_and_times_to_live(cluster: Cluster) {
     let put = client.put("d", json!(1)).await;
     let (_, rejected) = client.delete("/kv/d?version=0000000000000001-0000000000000001").await;
     assert_eq!((&rejected["ok"], &rejected["current"]), (&json!(false), &json!(1)));
-    let (_, deleted) = client
-        .delete(&format!("/kv/d?version={}", put["version"].as_str().unwrap()))
-        .await;
+    let (_, deleted) = client.delete(&format!("/kv/d?version={}", put["version"].as_str().unwrap())).await;
     assert_eq!(deleted, json!({ "ok": true }));
     assert_eq!(client.value("d").await, None);
-    assert_eq!(
-        client.delete("/kv/d").await,
-        (200, json!({ "ok": true })),
-        "deleting nothing is fine"
-    );
+    assert_eq!(client.delete("/kv/d").await, (200, json!({ "ok": true })), "deleting nothing is fine");
 
     assert_eq!(client.put_raw("/kv/t", "{\"value\":1,\"ttl_sec\":0.3}").await.0, 200);
     assert_eq!(client.value("t").await, Some(json!(1)));
     until("the value ends", async || client.value("t").await.is_none()).await;
-    assert_eq!(
-        client.cas(json!({ "key": "t", "version": null, "new": 2 })).await.1["ok"],
-        true
-    );
+    assert_eq!(client.cas(json!({ "key": "t", "version": null, "new": 2 })).await.1["ok"], true);
 }
 
 async fn stale_fences_are_rejected(cluster: Cluster) {
     let client = &cluster.client;
     assert_eq!(client.put_raw("/kv/f", "{\"value\":1,\"fence\":5}").await.1["ok"], true);
     let (status, late) = client.put_raw("/kv/f", "{\"value\":2,\"fence\":4}").await;
-    assert_eq!(
-        (status, &late["ok"], &late["fence_seen"]),
-        (200, &json!(false), &json!(5))
-    );
+    assert_eq!((status, &late["ok"], &late["fence_seen"]), (200, &json!(false), &json!(5)));
     let (_, late) = client.cas(json!({ "key": "f", "old": 1, "new": 2, "fence": 4 })).await;
     assert_eq!((&late["ok"], &late["fence_seen"]), (&json!(false), &json!(5)));
-    assert_eq!(
-        client
-            .cas(json!({ "key": "f", "old": 1, "new": 2, "fence": 6 }))
-            .await
-            .1["ok"],
-        true
-    );
+    assert_eq!(client.cas(json!({ "key": "f", "old": 1, "new": 2, "fence": 6 })).await.1["ok"], true);
     assert_eq!(client.value("f").await, Some(json!(2)));
 }
 

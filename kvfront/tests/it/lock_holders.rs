@@ -7,9 +7,7 @@ use crate::watch::Events;
 
 /// Takes a lock that is free.
 pub(crate) async fn acquire(client: &Client, name_and_query: &str) -> Value {
-    let (status, body) = client
-        .post(&format!("/lock/acquire/{name_and_query}"), Value::Null)
-        .await;
+    let (status, body) = client.post(&format!("/lock/acquire/{name_and_query}"), Value::Null).await;
     assert_eq!((status, &body["ok"]), (200, &json!(true)), "{body}");
     body
 }
@@ -30,10 +28,7 @@ fn without_time_left(mut body: Value) -> Value {
 }
 
 async fn holders_are_shown(client: &Client) {
-    assert_eq!(
-        client.get("/lock/s/1").await,
-        (200, json!({"name": "s/1", "held": false}))
-    );
+    assert_eq!(client.get("/lock/s/1").await, (200, json!({"name": "s/1", "held": false})));
     let grant = acquire(client, "s/1?owner=ann&ttl_sec=600").await;
     let (fence, expires_at) = (&grant["fence"], &grant["expires_at"]);
     assert_eq!(
@@ -41,24 +36,13 @@ async fn holders_are_shown(client: &Client) {
         json!({"name": "s/1", "held": true, "owner": "ann", "fence": fence, "expires_at": expires_at})
     );
     let rejected = json!({"ok": false, "owner": "ann", "fence": fence, "expires_at": expires_at});
-    assert_eq!(
-        without_time_left(client.post("/lock/acquire/s/1", Value::Null).await.1),
-        rejected
-    );
-    let (_, batch) = client
-        .post("/kv/batch", json!({"ops": [{"op": "lock", "key": "s/1"}]}))
-        .await;
-    assert_eq!(
-        (&batch["results"][0]["owner"], &batch["results"][0]["fence"]),
-        (&json!("ann"), fence)
-    );
+    assert_eq!(without_time_left(client.post("/lock/acquire/s/1", Value::Null).await.1), rejected);
+    let (_, batch) = client.post("/kv/batch", json!({"ops": [{"op": "lock", "key": "s/1"}]})).await;
+    assert_eq!((&batch["results"][0]["owner"], &batch["results"][0]["fence"]), (&json!("ann"), fence));
 
     acquire(client, "acquire/x?ttl_sec=600").await;
     let (_, odd) = client.get("/lock/acquire/x").await;
-    assert_eq!(
-        (&odd["name"], &odd["held"], odd.get("owner")),
-        (&json!("acquire/x"), &json!(true), None)
-    );
+    assert_eq!((&odd["name"], &odd["held"], odd.get("owner")), (&json!("acquire/x"), &json!(true), None));
     assert!(odd["warnings"].to_string().contains("use POST"), "{odd}");
     assert_eq!(client.get("/lock/renew").await.1["held"], false);
     assert_eq!(client.get("/lock/").await.0, 422);
@@ -74,21 +58,12 @@ async fn held_locks_are_listed(client: &Client) {
     let (_, first) = client.get("/locks?prefix=p:&limit=2").await;
     let held = |name: &str, grant: &Value| json!({"name": name, "held": true, "owner": name, "fence": grant["fence"], "expires_at": grant["expires_at"]});
     let items = |page: &Value| -> Vec<Value> {
-        page["items"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .cloned()
-            .map(without_time_left)
-            .collect()
+        page["items"].as_array().unwrap().iter().cloned().map(without_time_left).collect()
     };
     assert_eq!(items(&first), [held("p:a", &grants[1]), held("p:c", &grants[0])]);
     assert_eq!(first["next"], "p:c");
     let (_, rest) = client.get("/locks?prefix=p:&after=p:c").await;
-    assert_eq!(
-        (items(&rest), &rest["next"]),
-        (vec![held("p:d", &grants[3])], &Value::Null)
-    );
+    assert_eq!((items(&rest), &rest["next"]), (vec![held("p:d", &grants[3])], &Value::Null));
     assert_eq!(client.get("/locks?limit=0").await.1["field"], "limit");
     for path in ["/kv", "/export"] {
         let (_, page) = client.get(path).await;
@@ -112,10 +87,7 @@ async fn changes_of_locks_are_watched(cluster: &Cluster) {
     let short_lived = acquire(client, "w:1?ttl_sec=0.05").await;
     seen.extend([events.change().await, events.change().await]);
 
-    let versions: Vec<_> = seen
-        .iter()
-        .map(|event| event.data["version"].as_str().unwrap())
-        .collect();
+    let versions: Vec<_> = seen.iter().map(|event| event.data["version"].as_str().unwrap()).collect();
     assert!(versions.is_sorted_by(|a, b| a < b), "{seen:?}");
     let expected = [
         json!({"name": "w:1", "held": true, "owner": "ann", "fence": grant["fence"], "expires_at": grant["expires_at"]}),
@@ -126,9 +98,7 @@ async fn changes_of_locks_are_watched(cluster: &Cluster) {
     ];
     for (event, expected) in seen.iter().zip(expected) {
         let mut data = event.data.clone();
-        data.as_object_mut()
-            .unwrap()
-            .retain(|field, _| field != "version" && field != "conflated");
+        data.as_object_mut().unwrap().retain(|field, _| field != "version" && field != "conflated");
         assert_eq!(data, expected);
     }
 

@@ -26,9 +26,7 @@ fn wait(client: &Client, name: &str, named: Option<(&str, u32)>) -> JoinHandle<H
     let url = format!("{}/lock/acquire/{name}?wait_sec=60&ttl_sec=600", client.base);
     let mut request = client.http.post(url);
     if let Some((id, attempt)) = named {
-        request = request
-            .header(REQUEST_ID_HEADER, id)
-            .header(REQUEST_ATTEMPT_HEADER, attempt);
+        request = request.header(REQUEST_ID_HEADER, id).header(REQUEST_ATTEMPT_HEADER, attempt);
     }
     let client = client.clone();
     tokio::spawn(async move { client.send(request).await })
@@ -56,21 +54,13 @@ async fn a_wait_ends_with_the_time_or_the_holders_expiry(client: &Client) {
     let grant = granted(wait(client, "e", None)).await;
     let number = |body: &Value, field: &str| body[field].as_f64().unwrap();
     let started_at = number(&grant, "expires_at") - 600.0;
-    assert!(
-        started_at + 0.002 >= number(&short_lived, "expires_at"),
-        "{short_lived} {grant}"
-    );
-    assert!(
-        sent_at + number(&grant, "waited_sec") <= started_at + 0.002,
-        "{sent_at} {grant}"
-    );
+    assert!(started_at + 0.002 >= number(&short_lived, "expires_at"), "{short_lived} {grant}");
+    assert!(sent_at + number(&grant, "waited_sec") <= started_at + 0.002, "{sent_at} {grant}");
 }
 
 async fn bad_waits_are_rejected(client: &Client) {
     for bad in ["-1", "60.5", "NaN", "inf", "soon"] {
-        let (status, body) = client
-            .post(&format!("/lock/acquire/b?wait_sec={bad}"), Value::Null)
-            .await;
+        let (status, body) = client.post(&format!("/lock/acquire/b?wait_sec={bad}"), Value::Null).await;
         assert_eq!(status, 422, "{body}");
         assert!(body["detail"].as_str().unwrap().contains("wait_sec"), "{body}");
     }
@@ -139,10 +129,7 @@ async fn a_request_that_has_had_the_lock_does_not_wait_for_it_again(client: &Cli
     acquire(client, "o?owner=next&ttl_sec=600").await;
     let (status, body) = wait(client, "o", Some((&id, 2))).await.unwrap();
     // On a slow machine, the lock may have forgotten the request.
-    assert!(
-        status == 200 && body["owner"] == "next" || body["outcome"] == "unknown",
-        "{body}"
-    );
+    assert!(status == 200 && body["owner"] == "next" || body["outcome"] == "unknown", "{body}");
 }
 
 async fn acquisitions_wait(cluster: Cluster) {
@@ -163,17 +150,12 @@ async fn waits_and_watches_outlast_an_outage_and_a_change_of_the_ring() {
     let client = cluster.client.clone();
     let held = acquire(&client, "l?ttl_sec=600").await;
     let waiter = wait(&client, "l", Some((&new_id(), 1)));
-    until("it was rejected", async || {
-        metric(&client, "ops_total{op=\"inspect\"").await > 0
-    })
-    .await;
+    until("it was rejected", async || metric(&client, "ops_total{op=\"inspect\"").await > 0).await;
     for node in [0, 1] {
         cluster.stop_node(node).await;
     }
-    until("a check has failed", async || {
-        metric(&client, "ops_total{op=\"inspect\",outcome=\"unavailable\"").await > 0
-    })
-    .await;
+    until("a check has failed", async || metric(&client, "ops_total{op=\"inspect\",outcome=\"unavailable\"").await > 0)
+        .await;
     for node in [0, 1] {
         cluster.start_node(node).await;
     }
@@ -194,13 +176,7 @@ async fn waiters_hold_no_slot_and_are_rejected_at_shutdown() {
     const SLOTS: u64 = 2;
     let cluster = Cluster::start().await;
     let backends: Vec<_> = cluster.stores.iter().map(|store| store.url()).collect();
-    let args = [
-        "kvfront",
-        "--backends",
-        &backends.join(","),
-        "--max-concurrent-ops",
-        &SLOTS.to_string(),
-    ];
+    let args = ["kvfront", "--backends", &backends.join(","), "--max-concurrent-ops", &SLOTS.to_string()];
     let config = service::settings::try_parse_from(args).unwrap();
     let (listener, shutdown) = (listen(any_port()).await, Shutdown::new());
     let client = Client::of(format!("http://{}", listener.local_addr().unwrap()));

@@ -16,37 +16,22 @@ async fn a_lock_passes_from_one_holder_to_the_next(cluster: Cluster) {
         "{first}"
     );
     let (status, rejected) = post("/lock/acquire/job%2F1?owner=b").await;
-    assert_eq!(
-        (status, &rejected["ok"], &rejected["token"]),
-        (200, &json!(false), &Value::Null)
-    );
+    assert_eq!((status, &rejected["ok"], &rejected["token"]), (200, &json!(false), &Value::Null));
     assert!(rejected["expires_at"].as_f64().unwrap() > 1e9, "{rejected}");
 
     let token = first["token"].as_str().unwrap();
     assert_eq!(post("/lock/release/job%2F1?token=wrong").await.1["ok"], false);
     assert_eq!(post("/lock/acquire/job%2F1").await.1["ok"], false, "still held");
-    let (_, renewed) = client
-        .post(&format!("/lock/renew/job%2F1?token={token}&ttl_sec=60"), Value::Null)
-        .await;
+    let (_, renewed) = client.post(&format!("/lock/renew/job%2F1?token={token}&ttl_sec=60"), Value::Null).await;
     assert_eq!(renewed["ok"], true);
     assert!(renewed["expires_in_sec"].as_f64().unwrap() > 50.0, "{renewed}");
     assert_eq!(post("/lock/renew/job%2F1?token=wrong").await.1, json!({ "ok": false }));
-    assert_eq!(
-        client
-            .post(&format!("/lock/release/job%2F1?token={token}"), Value::Null)
-            .await
-            .1["ok"],
-        true
-    );
+    assert_eq!(client.post(&format!("/lock/release/job%2F1?token={token}"), Value::Null).await.1["ok"], true);
 
     let (_, second) = post("/lock/acquire/job%2F1").await;
     assert_eq!(second["ok"], true);
     assert!(second["fence"].as_u64() > first["fence"].as_u64(), "{first} {second}");
-    assert_eq!(
-        post("/lock/release/job%2F1").await.1["ok"],
-        true,
-        "taken without owner, released without token"
-    );
+    assert_eq!(post("/lock/release/job%2F1").await.1["ok"], true, "taken without owner, released without token");
     assert_eq!(post("/lock/release/job%2F1").await.1["ok"], true, "nothing held");
     assert_eq!(client.value("job/1").await, None, "locks are no keys");
 }
@@ -62,19 +47,10 @@ async fn a_lock_expires(cluster: Cluster) {
     })
     .await;
     let expiry = |grant: &Value| grant["expires_at"].as_f64().unwrap();
-    assert!(
-        expiry(&second) - 5.0 + 0.002 >= expiry(&first),
-        "granted too early: {first} {second}"
-    );
+    assert!(expiry(&second) - 5.0 + 0.002 >= expiry(&first), "granted too early: {first} {second}");
     assert!(second["fence"].as_u64() > first["fence"].as_u64());
     let token = first["token"].as_str().unwrap();
-    assert_eq!(
-        client
-            .post(&format!("/lock/renew/l?token={token}"), Value::Null)
-            .await
-            .1["ok"],
-        false
-    );
+    assert_eq!(client.post(&format!("/lock/renew/l?token={token}"), Value::Null).await.1["ok"], false);
     assert_eq!(client.post("/lock/acquire/l?ttl_sec=-1", Value::Null).await.0, 422);
     assert_eq!(client.post("/lock/acquire/l?ttl_sec=x", Value::Null).await.0, 422);
 }
@@ -85,10 +61,7 @@ async fn one_of_many_contenders_gets_the_lock(cluster: Cluster) {
         async move { client.post("/lock/acquire/one?owner=x", Value::Null).await }
     });
     let responses = futures_util::future::join_all(contenders).await;
-    let got = responses
-        .iter()
-        .filter(|(status, response)| *status == 200 && response["ok"] == true)
-        .count();
+    let got = responses.iter().filter(|(status, response)| *status == 200 && response["ok"] == true).count();
     assert_eq!(got, 1, "{responses:?}");
 }
 

@@ -1,10 +1,7 @@
 //! kvfront over nodes in this process: real kvstores on port 0 with databases in temporary folders, and fake nodes that misbehave on
 //! command. One binary, every test on its own cluster. Those that mostly wait run [on virtual time](simulated).
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a panic in a test, its helpers included, is the report"
-)]
+#![expect(clippy::unwrap_used, reason = "a panic in a test, its helpers included, is the report")]
 
 mod anti_entropy;
 mod conditions;

@@ -45,13 +45,7 @@ async fn many_watchers_get_their_changes_and_resume_at_another_kvfront(cluster: 
         }
     };
     let read = async |crowd: &mut [Events], round: usize| {
-        join_all(
-            crowd
-                .iter_mut()
-                .enumerate()
-                .map(|(n, events)| read_round(n, events, round)),
-        )
-        .await
+        join_all(crowd.iter_mut().enumerate().map(|(n, events)| read_round(n, events, round))).await
     };
     let mut crowd = join_all((0..WATCHERS).map(async |n| Events::from_now(client, &query(n)).await.0)).await;
     write(0).await;
@@ -109,10 +103,7 @@ async fn clients_resume_from_many_positions_at_once(cluster: Cluster) {
         for change in events.until(&json!(CHANGES)).await {
             let number = usize::try_from(change.data["value"].as_u64().unwrap()).unwrap();
             let may_skip = change.data["conflated"] == true;
-            assert!(
-                number + 1 >= next && (number <= next || may_skip),
-                "expected {next}: {change:?}"
-            );
+            assert!(number + 1 >= next && (number <= next || may_skip), "expected {next}: {change:?}");
             next = number + 1;
         }
     }

@@ -26,10 +26,7 @@ async fn a_node_that_missed_the_first_start_is_admitted_later() {
     cluster.stores[2].start_again().await;
     cluster.whole().await;
     let report = cluster.report_of(2).await;
-    assert_eq!(
-        (&report["standing"], &report["generation"]),
-        (&json!("voting"), &json!(1))
-    );
+    assert_eq!((&report["standing"], &report["generation"]), (&json!("voting"), &json!(1)));
     // It votes: with another node down, all keys are still readable.
     cluster.stores[0].stop().await;
     for n in 0..20 {

@@ -34,10 +34,7 @@ async fn random_calls(client: &Client) -> Vec<HttpResponse> {
     for _ in 0..600 {
         let [name, other] = [(); 2].map(|()| *["a", "a\0", "ab", "b/ü", "\u{10FFFF}", ""].choose(&mut rng).unwrap());
         let (key, other) = (kv_api::encode_key(name), kv_api::encode_key(other));
-        let (value, fence) = (
-            rng.random_range(0..3),
-            rng.random_bool(0.2).then(|| rng.random_range(1..9)),
-        );
+        let (value, fence) = (rng.random_range(0..3), rng.random_bool(0.2).then(|| rng.random_range(1..9)));
         let mut response = match rng.random_range(0..12) {
             0 | 1 => client.get(&format!("/kv/{key}")).await,
             2 => {
@@ -48,11 +45,7 @@ async fn random_calls(client: &Client) -> Vec<HttpResponse> {
                     )
                     .await
             }
-            3 => {
-                client
-                    .cas(json!({"key": name, "old": value, "new": 1, "fence": fence}))
-                    .await
-            }
+            3 => client.cas(json!({"key": name, "old": value, "new": 1, "fence": fence})).await,
             4 => client.cas(json!({"key": name, "version": version, "new": value})).await,
             5 => client.delete(&format!("/kv/{key}")).await,
             6 => {
@@ -64,16 +57,8 @@ async fn random_calls(client: &Client) -> Vec<HttpResponse> {
                     ))
                     .await
             }
-            7 => {
-                client
-                    .post(&format!("/lock/acquire/{value}?ttl_sec=999"), Value::Null)
-                    .await
-            }
-            8 => {
-                client
-                    .post(&format!("/lock/renew/{value}?ttl_sec=999&token={token}"), Value::Null)
-                    .await
-            }
+            7 => client.post(&format!("/lock/acquire/{value}?ttl_sec=999"), Value::Null).await,
+            8 => client.post(&format!("/lock/renew/{value}?ttl_sec=999&token={token}"), Value::Null).await,
             9 => client.post(&format!("/lock/release/{value}"), Value::Null).await,
             10 => client
                 .post(
@@ -110,12 +95,7 @@ async fn a_full_quota_is_reported_and_writes_resume_once_it_is_fixed() {
     let (client, etcd) = (&cluster.client, cluster.etcd.as_ref().unwrap());
     let mut written = 0;
     let (status, rejection) = loop {
-        let response = client
-            .put_raw(
-                "/kv/k",
-                json!({"value": [written + 1, "x".repeat(100_000)]}).to_string(),
-            )
-            .await;
+        let response = client.put_raw("/kv/k", json!({"value": [written + 1, "x".repeat(100_000)]}).to_string()).await;
         if response.0 != 200 {
             break response;
         }
@@ -134,11 +114,7 @@ async fn a_full_quota_is_reported_and_writes_resume_once_it_is_fixed() {
         (&json!("etcd"), &json!(["NOSPACE"]), &json!(4_000_000))
     );
 
-    for step in [
-        &["compact", "--physical", &written.to_string()][..],
-        &["defrag"],
-        &["alarm", "disarm"],
-    ] {
+    for step in [&["compact", "--physical", &written.to_string()][..], &["defrag"], &["alarm", "disarm"]] {
         etcd.control(step).unwrap();
     }
     client.put("k", json!("again")).await;
@@ -188,10 +164,7 @@ async fn watchers_share_one_log_in_also_after_a_restart() {
             etcd.members[0].kill();
             etcd.spawn(&[]);
         }
-        until("a put succeeds", async || {
-            client.put_raw(&format!("/kv/{key}"), r#"{"value":1}"#).await.0 == 200
-        })
-        .await;
+        until("a put succeeds", async || client.put_raw(&format!("/kv/{key}"), r#"{"value":1}"#).await.0 == 200).await;
         for watcher in &mut watchers {
             let mut text = String::new();
             let received = async {
@@ -226,8 +199,7 @@ async fn a_permanent_failure_is_not_a_503() {
         digits.map(|byte| u8::from_str_radix(byte, 16).unwrap()).collect()
     };
     let cell = keys.lines().map(bytes).find(|key| key.ends_with(b"damaged")).unwrap();
-    etcd.control(&["put", str::from_utf8(&cell).unwrap(), "foreign"])
-        .unwrap();
+    etcd.control(&["put", str::from_utf8(&cell).unwrap(), "foreign"]).unwrap();
     for (status, response) in [client.get("/kv/damaged").await, client.delete("/kv/damaged").await] {
         assert!(status == 500 && response["outcome"].is_null(), "{status} {response}");
     }
@@ -239,27 +211,20 @@ async fn a_user_needs_rights_only_for_its_namespace() {
     let etcd = etcd_with_user(&["--bcrypt-cost=4"]);
     let run = |command: &str| etcd.control(&command.split(' ').collect::<Vec<_>>()).unwrap();
     let kvfront = async |namespace, password| {
-        Client::on(
-            &format!("{}/{namespace}", etcd.backends()),
-            &["--backends-user=kv", "--backends-pass", password],
-        )
-        .await
+        Client::on(&format!("{}/{namespace}", etcd.backends()), &["--backends-user=kv", "--backends-pass", password])
+            .await
     };
     let client = kvfront("own", "secret").await;
     client.put("k", json!(1)).await;
-    until("its member counts as up", async || {
-        client.get("/cluster").await.1["up"] == 1
-    })
-    .await;
+    until("its member counts as up", async || client.get("/cluster").await.1["up"] == 1).await;
     // This ends the user's tokens.
     run("--user=root:root user delete kv");
     run("--user=root:root user add kv:secret");
     run("--user=root:root user grant-role kv kv");
     assert_eq!(client.value("k").await, Some(json!(1)));
-    for (namespace, password, why) in [
-        ("other", "secret", "permission denied"),
-        ("own", "wrong", "authentication failed"),
-    ] {
+    for (namespace, password, why) in
+        [("other", "secret", "permission denied"), ("own", "wrong", "authentication failed")]
+    {
         let (status, response) = kvfront(namespace, password).await.get("/kv/k").await;
         assert!(status == 503 && response.to_string().contains(why), "{response}");
     }

@@ -76,10 +76,7 @@ async fn a_wiped_node_at_a_new_url_is_filled() {
     nodes.stores[2].lose_disk();
     nodes.stores[2].start_elsewhere().await;
     kvfront_on([0, 1, 2].map(|node| nodes.url(node))).await;
-    until("it votes again", async || {
-        nodes.stores[2].ring_reply().await.status.standing == Standing::Voting
-    })
-    .await;
+    until("it votes again", async || nodes.stores[2].ring_reply().await.status.standing == Standing::Voting).await;
     assert_eq!(nodes.stores[2].own("k").await, Some(json!(1)));
 }
 
@@ -98,10 +95,7 @@ async fn an_empty_node_at_the_ring_s_url_does_not_replace_a_moved_one_that_is_do
     let stop = service::Shutdown::new();
     let config = service::settings::try_parse_from(args).unwrap();
     let running = tokio::spawn(kvfront::run(config, listener, stop.clone()));
-    until("the change begins", async || {
-        first.put_raw("/ring", r#"{"rf":3}"#).await.0 == 202
-    })
-    .await;
+    until("the change begins", async || first.put_raw("/ring", r#"{"rf":3}"#).await.0 == 202).await;
     until_kv2(&first, "the change completes", |_| true).await;
     stop.stop();
     running.await.unwrap().unwrap();
@@ -133,9 +127,7 @@ async fn one_node_of_a_cluster_with_the_same_settings_is_not_followed() {
     }
     let client = kvfront_on([own.url(0), own.url(1), other.url(2)]).await;
     until("it has queried the foreign node", async || {
-        client.get("/cluster").await.1["nodes"][2]["error"]
-            .to_string()
-            .contains("waiting for a majority")
+        client.get("/cluster").await.1["nodes"][2]["error"].to_string().contains("waiting for a majority")
     })
     .await;
     for store in &mut own.stores[..2] {

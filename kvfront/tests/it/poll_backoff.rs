@@ -8,14 +8,11 @@ crate::simulated::on_virtual_time!(workers_skip_their_polls_until_a_node_fails);
 
 /// Waits until the polling workers have skipped a pass.
 async fn until_backed_off(cluster: &Cluster) {
-    until(
-        "the workers back off, which needs a disk that is not low on space",
-        async || {
-            let (_, ready) = cluster.client.get("/ready").await;
-            let has_backed_off = |worker: &str| ready["checks"][worker]["last_success_sec_ago"].as_f64() > Some(2.5);
-            ["ring", "disks", "damage"].into_iter().all(has_backed_off)
-        },
-    )
+    until("the workers back off, which needs a disk that is not low on space", async || {
+        let (_, ready) = cluster.client.get("/ready").await;
+        let has_backed_off = |worker: &str| ready["checks"][worker]["last_success_sec_ago"].as_f64() > Some(2.5);
+        ["ring", "disks", "damage"].into_iter().all(has_backed_off)
+    })
     .await;
 }
 
@@ -26,22 +23,14 @@ async fn workers_skip_their_polls_until_a_node_fails() {
     let home = cluster.list_of("k")[0];
     until("the record is counted", async || {
         let (_, ring) = cluster.client.get("/ring/change").await;
-        ring["nodes"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .any(|node| node["records"] == 1)
+        ring["nodes"].as_array().unwrap().iter().any(|node| node["records"] == 1)
     })
     .await;
 
     cluster.stores[home].stop().await;
     until("its disk is polled again", async || {
         let (_, ring) = cluster.client.get("/ring/change").await;
-        ring["nodes"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .any(|node| node["disk"].is_null())
+        ring["nodes"].as_array().unwrap().iter().any(|node| node["disk"].is_null())
     })
     .await;
     cluster.stores[home].start_again().await;

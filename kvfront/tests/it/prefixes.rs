@@ -28,10 +28,7 @@ impl Total {
 
 /// Repeats a request until it is complete, and continues after a 503, as a client does.
 async fn total(client: &Client, method: reqwest::Method, path: &str, field: &str) -> Total {
-    let mut total = Total {
-        is_exact: true,
-        ..Total::default()
-    };
+    let mut total = Total { is_exact: true, ..Total::default() };
     let mut after = String::new();
     loop {
         let url = format!("{}{path}&after={}", client.base, encode_key(&after));
@@ -177,11 +174,7 @@ async fn concurrent_deletes_count_each_key_once_and_pass_a_busy_key() {
     let (client, other) = (&cluster.client, cluster.another_kvfront().await);
     fill(client, numbered("k", 100)).await;
     let (first, second) = tokio::join!(delete(client, "k"), delete(&other, "k"));
-    let both = Total {
-        keys: first.keys + second.keys,
-        is_exact: first.is_exact && second.is_exact,
-        ..first
-    };
+    let both = Total { keys: first.keys + second.keys, is_exact: first.is_exact && second.is_exact, ..first };
     both.assert_is(100);
 
     fill(client, numbered("k", 20)).await;
@@ -210,9 +203,8 @@ async fn without_a_quorum_nothing_is_deleted_and_the_error_says_so() {
     assert_eq!((&body["deleted"], &body["next"]), (&json!(0), &json!("k0004")));
     assert_eq!(cluster.client.get("/count").await.0, 503);
     cluster.start_node(0).await;
-    let counted = eventually("a count with two nodes", || async {
-        cluster.client.get("/count").await.1["count"].as_u64()
-    });
+    let counted =
+        eventually("a count with two nodes", || async { cluster.client.get("/count").await.1["count"].as_u64() });
     assert_eq!(counted.await, 20);
     delete(&cluster.client, "k").await.assert_is(20);
 }
@@ -235,14 +227,9 @@ async fn an_interrupted_delete_reports_its_progress() {
         cluster.start_node(node).await;
     }
     cluster.whole().await;
-    let left = eventually("a scan", || async {
-        client.get("/kv?limit=1000").await.1["items"].as_array().cloned()
-    });
+    let left = eventually("a scan", || async { client.get("/kv?limit=1000").await.1["items"].as_array().cloned() });
     let left = left.await;
-    assert!(
-        body["deleted"].as_u64().unwrap() <= (KEYS - left.len()) as u64,
-        "{body}"
-    );
+    assert!(body["deleted"].as_u64().unwrap() <= (KEYS - left.len()) as u64, "{body}");
     let is_ahead = |item: &Value| body["complete"] != true && item["key"].as_str() > body["next"].as_str();
     assert!(left.iter().all(is_ahead), "{body}");
 }

@@ -33,9 +33,7 @@ impl Program {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        let mut lines = BufReader::new(process.stderr.take().unwrap())
-            .lines()
-            .map_while(Result::ok);
+        let mut lines = BufReader::new(process.stderr.take().unwrap()).lines().map_while(Result::ok);
         let addr = lines
             .find_map(|line| line.split_once("listening on http://")?.1.trim().parse().ok())
             .expect("it says where it listens");
@@ -70,15 +68,10 @@ async fn more_connections_are_served_than_files_may_be_open_at_first() {
     let mut open = Vec::new();
     for _ in 0..3 * OPEN_FILES {
         let mut stream = TcpStream::connect(program.addr).await.unwrap();
-        stream
-            .write_all(b"GET /health HTTP/1.1\r\nHost: x\r\n\r\n")
-            .await
-            .unwrap();
+        stream.write_all(b"GET /health HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
         let mut start = [0; 12];
         let responded = timeout(DEADLINE, stream.read_exact(&mut start)).await;
-        responded
-            .unwrap_or_else(|_| panic!("{} were answered", open.len()))
-            .unwrap();
+        responded.unwrap_or_else(|_| panic!("{} were answered", open.len())).unwrap();
         assert_eq!(&start, b"HTTP/1.1 200");
         open.push(stream);
     }

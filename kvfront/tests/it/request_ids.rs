@@ -71,11 +71,7 @@ async fn a_retried_acquisition_takes_the_lock_once(cluster: Cluster) {
     let (_, first) = attempt(client, call, &Value::Null, &request_id, Some(1)).await;
     assert_eq!(first["ok"], true);
     let (_, again) = attempt(client, call, &Value::Null, &request_id, Some(2)).await;
-    assert_eq!(
-        (&again["token"], &again["fence"]),
-        (&first["token"], &first["fence"]),
-        "{again}"
-    );
+    assert_eq!((&again["token"], &again["fence"]), (&first["token"], &first["fence"]), "{again}");
     let (_, contender) = attempt(client, call, &Value::Null, &name().to_string(), Some(1)).await;
     assert_eq!(contender["ok"], false);
     let release = name().to_string();
@@ -122,16 +118,9 @@ async fn invalid_request_ids_are_rejected(cluster: Cluster) {
     let ahead = RequestName::new(now_ms() + 5_000, 1);
     let (status, response) = put(ahead.to_string(), None).await;
     assert_eq!(status, 422);
-    assert!(
-        response["detail"].as_str().unwrap().contains("MAX_CLOCK_SKEW_MS"),
-        "{response}"
-    );
+    assert!(response["detail"].as_str().unwrap().contains("MAX_CLOCK_SKEW_MS"), "{response}");
     let (status, response) = put(name().to_string(), Some(0)).await;
-    assert_eq!(
-        (status, &response["field"]),
-        (422, &json!("Request-Attempt")),
-        "{response}"
-    );
+    assert_eq!((status, &response["field"]), (422, &json!("Request-Attempt")), "{response}");
     assert_eq!(client.value("n").await, None);
 }
 

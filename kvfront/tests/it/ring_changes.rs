@@ -43,12 +43,7 @@ async fn two_nodes_join_under_writes_and_leave_again() {
         assert!(round < 10_000, "the change does not end");
     }
     let status = rig.ends("completed").await;
-    let phases: Vec<&Value> = status["phases"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|seen| &seen["phase"])
-        .collect();
+    let phases: Vec<&Value> = status["phases"].as_array().unwrap().iter().map(|seen| &seen["phase"]).collect();
     assert_eq!(phases[phases.len() - 3..], ["copying", "joint", "settled"]);
     assert_eq!(metric(rig.client(), "ring_number").await, status["number"]);
 
@@ -141,9 +136,7 @@ async fn when_the_newcomers_die_the_change_waits_is_abandoned_and_begins_again_w
     for store in [3, 4] {
         rig.stores[store].stop().await;
     }
-    let status = rig
-        .status("waiting", |status| waits_for(status, "n3") && waits_for(status, "n4"))
-        .await;
+    let status = rig.status("waiting", |status| waits_for(status, "n3") && waits_for(status, "n4")).await;
     assert_eq!(status["phase"], "copying");
     rig.check_values().await;
     rig.client().until_ready().await;
@@ -207,10 +200,7 @@ async fn after_a_restart_of_everything_no_key_is_copied_again() {
         status["phase"] == "settled"
     })
     .await;
-    assert!(
-        (25..=all as u64).contains(&most),
-        "{most} keys were copied, {all} had to be"
-    );
+    assert!((25..=all as u64).contains(&most), "{most} keys were copied, {all} had to be");
     rig.set_pace(FAST).await;
     rig.ends("completed").await;
 }
@@ -276,9 +266,7 @@ async fn a_joint_ring_whose_newcomers_are_dead_goes_back_to_copying() {
         store.adopt(joint.adoption_for(&format!("n{number}"))).await;
     }
     rig.start_kvfront(FAST).await;
-    let status = rig
-        .status("back", |status| status["phase"] == "copying" && waits_for(status, "n3"))
-        .await;
+    let status = rig.status("back", |status| status["phase"] == "copying" && waits_for(status, "n3")).await;
     assert_eq!(status["number"], 4);
     rig.check_values().await;
     for store in [3, 4] {
@@ -298,8 +286,7 @@ async fn the_joint_phase_transfers_the_keys_that_copying_has_left() {
         store.adopt(joint.adoption_for(&format!("n{n}"))).await;
     }
     rig.start_kvfront(FAST).await;
-    rig.status("completed", |status| status["last_change"] == "completed")
-        .await;
+    rig.status("completed", |status| status["last_change"] == "completed").await;
     for store in &mut rig.stores[..3] {
         store.stop().await;
     }

@@ -54,10 +54,7 @@ async fn scans_and_exports_are_complete_in_every_phase() {
         assert_eq!(client.delete(&format!("/kv/k{n:04}")).await.0, 200);
     }
     let before = listings(client).await;
-    assert_eq!(
-        (before[0].len(), before[1].len(), &before[1][9]["fence"]),
-        (KEYS, KEYS, &json!(10))
-    );
+    assert_eq!((before[0].len(), before[1].len(), &before[1][9]["fence"]), (KEYS, KEYS, &json!(10)));
     for ring in [&[0, 1, 2, 3, 4][..], &[2, 3, 4]] {
         nodes.begin(&nodes.ring_of(ring)).await;
         let began = Instant::now();
@@ -116,17 +113,11 @@ async fn follow(events: &mut Events, last: &BTreeMap<String, u64>, first: u64) -
             "gap" => return 1,
             _ => {}
         }
-        let (key, value) = (
-            event.data["key"].as_str().unwrap(),
-            event.data["value"].as_u64().unwrap(),
-        );
+        let (key, value) = (event.data["key"].as_str().unwrap(), event.data["value"].as_u64().unwrap());
         let before = seen.insert(key.to_owned(), value).unwrap_or(first - 1);
         // A write that is repeated after a timeout has the same value.
         let follows = value == before || value == before + 1;
-        assert!(
-            follows || value > before && event.data["conflated"] == true,
-            "after {before}: {event:?}"
-        );
+        assert!(follows || value > before && event.data["conflated"] == true, "after {before}: {event:?}");
         if value == last[key] {
             missing.remove(key);
         }

@@ -19,10 +19,7 @@ crate::simulated::on_virtual_time!(
 #[track_caller]
 fn assert_rejected((status, body): &HttpResponse, expected: u16, phrase: &str) {
     let detail = body["detail"].as_str().unwrap_or_default();
-    assert!(
-        *status == expected && detail.contains(phrase),
-        "{phrase}: {status} {body}"
-    );
+    assert!(*status == expected && detail.contains(phrase), "{phrase}: {status} {body}");
 }
 
 fn column(rows: &Value, field: &str) -> Value {
@@ -50,11 +47,7 @@ async fn a_request_that_cannot_work_is_rejected_with_its_reason_and_changes_noth
     let moved = json!({"nodes": ["kv0", "kv1", format!("kv2={}", nodes.url(3))]});
     for (body, status, phrase) in [
         (json!({"node": ["kv0"], "rf": 1}), 422, "unknown field `node`"),
-        (
-            json!({"nodes": ["kv0", "kv1", "kv9"]}),
-            422,
-            "its nodes are kv0, kv1, kv2",
-        ),
+        (json!({"nodes": ["kv0", "kv1", "kv9"]}), 422, "its nodes are kv0, kv1, kv2"),
         (json!({"nodes": ["kv0"]}), 422, "rf is 2 and the ring would have 1"),
         (json!({"rf": 0}), 422, "rf is 0"),
         (json!({"rf": 2}), 409, "already as requested"),
@@ -64,11 +57,7 @@ async fn a_request_that_cannot_work_is_rejected_with_its_reason_and_changes_noth
         (with(&alias(0)), 409, "kv0 and new are the same node"),
         (twice, 409, "a and b are the same node"),
         (moved, 409, "is not the node that has this name"),
-        (
-            with(&foreign_server(StatusCode::NOT_FOUND).await),
-            409,
-            "not of a kvfront",
-        ),
+        (with(&foreign_server(StatusCode::NOT_FOUND).await), 409, "not of a kvfront"),
         (with(&foreign_server(StatusCode::OK).await), 409, "not from a kvstore"),
         (with(&foreign_server(StatusCode::CONFLICT).await), 409, "answered 409"),
     ] {
@@ -189,37 +178,20 @@ async fn a_change_is_shown_repeated_and_abandoned_on_any_kvfront_and_its_newcome
     assert_eq!(column(shown, "role"), json!(["member", "member", "leaving", "joining"]));
     assert_eq!(shown[0]["standing"], "voting");
     assert_eq!(column(shown, "replaces"), json!([null, null, null, "kv2"]));
-    assert_eq!(
-        (&shown[3]["next_share"], &shown[3]["share"]),
-        (&shown[2]["share"], &json!(0.0))
-    );
+    assert_eq!((&shown[3]["next_share"], &shown[3]["share"]), (&shown[2]["share"], &json!(0.0)));
 
     assert_eq!(put_ring(&other, &body).await.0, 202, "a repetition");
     assert_rejected(&put_ring(&other, &json!({"rf": 3})).await, 409, "under way");
     let (_, cluster) = other.get("/cluster").await;
-    assert_eq!(
-        (&cluster["phase"], &cluster["change"]["number"]),
-        (&json!("copying"), &json!(2))
-    );
+    assert_eq!((&cluster["phase"], &cluster["change"]["number"]), (&json!("copying"), &json!(2)));
     let (_, ring) = other.get("/ring").await;
     assert_eq!(ring["ranges"], ring_before["ranges"]);
-    let replaced = ring["ranges"]
-        .to_string()
-        .replace("[2,", "[3,")
-        .replace(",2,", ",3,")
-        .replace(",2]", ",3]");
-    assert_eq!(
-        ring["next"]["ranges"].to_string(),
-        replaced,
-        "kv3 takes exactly the places of kv2"
-    );
+    let replaced = ring["ranges"].to_string().replace("[2,", "[3,").replace(",2,", ",3,").replace(",2]", ",3]");
+    assert_eq!(ring["next"]["ranges"].to_string(), replaced, "kv3 takes exactly the places of kv2");
     let (_, explained) = other.get("/explain/k0001").await;
     let copies = explained["nodes"].as_array().unwrap();
     let leaving = copies.iter().find(|copy| copy["name"] == "kv2").unwrap();
-    assert_eq!(
-        (&copies[3]["role"], &copies[3]["next_role"]),
-        (&json!("joining"), &leaving["role"])
-    );
+    assert_eq!((&copies[3]["role"], &copies[3]["next_role"]), (&json!("joining"), &leaving["role"]));
     assert_eq!(leaving["next_role"], Value::Null);
 
     // The newcomer misses the end of the change, and returns at an address that no kvfront knows.

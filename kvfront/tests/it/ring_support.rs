@@ -28,12 +28,7 @@ impl Nodes {
         }
         let entries: Vec<_> = (0..members).map(|node| entry(&stores, node)).collect();
         let backends = entries.join(",");
-        let nodes = Self {
-            client: Client::on(&backends, flags).await,
-            stores,
-            backends,
-            _dir: dir,
-        };
+        let nodes = Self { client: Client::on(&backends, flags).await, stores, backends, _dir: dir };
         nodes.client.until_ready().await;
         nodes.until_all_vote().await;
         nodes
@@ -73,15 +68,11 @@ impl Nodes {
 
     /// Waits for a status.
     pub(crate) async fn until_status(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
-        eventually(what, || async {
-            Some(self.client.get("/ring/change").await.1).filter(&holds)
-        })
-        .await
+        eventually(what, || async { Some(self.client.get("/ring/change").await.1).filter(&holds) }).await
     }
 
     pub(crate) async fn until_completed(&self) -> Value {
-        self.until_status("the change completes", |status| status["last_change"] == "completed")
-            .await
+        self.until_status("the change completes", |status| status["last_change"] == "completed").await
     }
 
     /// Writes `PREFIX0000` and so on, each with its number as the value.

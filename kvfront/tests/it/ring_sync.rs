@@ -40,17 +40,12 @@ crate::simulated::on_virtual_time!(
 
 /// A coordinator without background workers: it learns of a document only when a node rejects one of its messages.
 fn start_coordinators(nodes: &[SocketAddr]) -> Arc<CoordinatorHandle> {
-    let backends = nodes
-        .iter()
-        .map(|node| Backend::parse(&format!("http://{node}")).unwrap());
+    let backends = nodes.iter().map(|node| Backend::parse(&format!("http://{node}")).unwrap());
     let ring = Ring::new(backends.collect(), 2).unwrap();
     let metrics = Arc::new(CoordinatorMetrics::new(&Metrics::new("test")));
     let clocks = Arc::new(Clocks::new(500, Limits::default(), system_clock()));
     let transport = Transport::start(ring, clocks, &metrics);
-    CoordinatorHandle::new(
-        Arc::new(Coordinator::new(transport, metrics, Limits::default(), true, 16)),
-        false,
-    )
+    CoordinatorHandle::new(Arc::new(Coordinator::new(transport, metrics, Limits::default(), true, 16)), false)
 }
 
 /// The successor of document 1 that copies towards all running stores.
@@ -59,10 +54,7 @@ async fn first_change(cluster: &Cluster, first: &Document) -> Document {
     for store in &cluster.stores {
         let name: Arc<str> = store.url().into();
         let (url, seat) = (Arc::clone(&name), Arc::clone(&name));
-        seen.push(ObservedNode {
-            name: Arc::clone(&name),
-            status: Some(store.ring_reply().await.status),
-        });
+        seen.push(ObservedNode { name: Arc::clone(&name), status: Some(store.ring_reply().await.status) });
         nodes.push(Member { name, url, seat });
     }
     first.begin_change(Layout { nodes, rf: 2 }, &seen, 0).unwrap()
@@ -110,11 +102,8 @@ async fn no_request_fails_while_nodes_join_and_leave() {
         follows(&other, &last).await;
         is_done.store(true, Ordering::Relaxed);
     };
-    let (a, b, ()) = tokio::join!(
-        count_until(&cluster.client, "a", &is_done),
-        count_until(&other, "b", &is_done),
-        change
-    );
+    let (a, b, ()) =
+        tokio::join!(count_until(&cluster.client, "a", &is_done), count_until(&other, "b", &is_done), change);
     assert_eq!(other.value("a").await, Some(json!(a)));
     assert_eq!(cluster.client.value("b").await, Some(json!(b)));
     until("the series of the nodes that left are gone", async || {
@@ -135,13 +124,7 @@ async fn a_rejected_operation_continues_under_the_newer_document() {
     cluster.client.put("k", json!(2)).await;
     let get = || KeyCommand::get(Key::data("k"));
     for outcome in coordinator.run_all(vec![get(), get()], 2).await {
-        let Outcome::Answered {
-            answer: Answer::Value { value, .. },
-            ..
-        } = outcome
-        else {
-            panic!("{outcome:?}")
-        };
+        let Outcome::Answered { answer: Answer::Value { value, .. }, .. } = outcome else { panic!("{outcome:?}") };
         assert_eq!(&*value, "2");
     }
     assert_eq!(*coordinator.latest().ring.document(), document);
@@ -153,10 +136,7 @@ async fn propose_to_one_node(cluster: &mut Cluster) -> (Document, usize) {
     let first = cluster.ring().document().clone();
     let newcomer = cluster.start_spare().await;
     let second = first_change(cluster, &first).await;
-    let ballot = Ballot {
-        time: now(),
-        incarnation: 7,
-    };
+    let ballot = Ballot { time: now(), incarnation: 7 };
     let accept = Request::Accept {
         ballot,
         state: apply(&second.proposal(), None, ballot, RequestId(7)).next.unwrap(),
@@ -165,9 +145,7 @@ async fn propose_to_one_node(cluster: &mut Cluster) -> (Document, usize) {
         hint_for: None,
     };
     // The kvfront may find it at any moment, so it gets to one node only. Any read that reaches this node makes it chosen.
-    let reply = cluster.stores[0]
-        .request(first.epoch, first.successor_key(), accept)
-        .await;
+    let reply = cluster.stores[0].request(first.epoch, first.successor_key(), accept).await;
     assert_eq!(reply, Reply::Accepted { reserved: false });
     (second, newcomer)
 }
@@ -183,10 +161,7 @@ async fn a_wiped_node_votes_only_under_the_document_that_its_disk_may_have_chose
     })
     .await;
     let document = store.ring_reply().await.document;
-    assert!(
-        document.is_some_and(|document| document.number >= second.number),
-        "it votes under the old one"
-    );
+    assert!(document.is_some_and(|document| document.number >= second.number), "it votes under the old one");
     assert_eq!(cluster.client.value("k").await, Some(json!(1)));
 }
 
@@ -194,10 +169,9 @@ async fn a_document_that_was_chosen_but_never_announced_is_finished() {
     let mut cluster = whole_cluster().await;
     let (second, newcomer) = propose_to_one_node(&mut cluster).await;
     cluster.stores[1].stop().await;
-    let adopted = eventually("the newcomer has the document", || async {
-        cluster.stores[newcomer].ring_reply().await.document
-    })
-    .await;
+    let adopted =
+        eventually("the newcomer has the document", || async { cluster.stores[newcomer].ring_reply().await.document })
+            .await;
     assert_eq!(adopted.cluster, second.cluster);
     assert_eq!(cluster.client.value("k").await, Some(json!(1)));
 }
@@ -223,11 +197,7 @@ async fn a_dead_newcomer_costs_nothing_and_a_node_that_was_down_is_updated() {
     }
     let third = second.abandon().unwrap();
     assert_eq!(coordinators.propose(&third).await.unwrap(), third);
-    assert_eq!(
-        coordinators.propose(&second.join().unwrap()).await.unwrap(),
-        third,
-        "too late"
-    );
+    assert_eq!(coordinators.propose(&second.join().unwrap()).await.unwrap(), third, "too late");
     cluster.stores[0].start_again().await;
     follows(&cluster.client, &third).await;
     cluster.whole().await;
@@ -239,15 +209,9 @@ async fn nodes_of_an_older_release_serve_and_get_no_key_of_the_ring() {
     Client::ready(&addrs, &[]).await.put("k", json!(1)).await;
     let coordinators = start_coordinators(&addrs);
     let coordinator = coordinators.current();
-    assert_eq!(
-        coordinator.transport.fetch_ring(0).await.unwrap_err(),
-        RingCallError::Unsupported
-    );
+    assert_eq!(coordinator.transport.fetch_ring(0).await.unwrap_err(), RingCallError::Unsupported);
     let first = coordinator.ring.document();
-    let second = Document {
-        number: 2,
-        ..first.clone()
-    };
+    let second = Document { number: 2, ..first.clone() };
     let error = coordinators.propose(&second).await.unwrap_err().to_string();
     assert!(error.contains("supports ring documents"), "{error}");
     assert!(!nodes.iter().any(|node| node.has_request_for(&first.successor_key())));
@@ -276,10 +240,7 @@ async fn a_kvfront_that_missed_a_change_never_responds_with_an_old_value() {
     let mut urls: Vec<_> = cluster.stores[2..].iter().map(|store| store.url()).collect();
     urls.sort();
     let advice = format!("set BACKENDS={} RF=2", urls.join(","));
-    until("the log names the right settings", async || {
-        program.log().contains(&advice)
-    })
-    .await;
+    until("the log names the right settings", async || program.log().contains(&advice)).await;
     for store in &cluster.stores[..2] {
         assert_eq!(store.ring_reply().await.status.generation, 0, "it was not admitted");
     }
@@ -311,10 +272,7 @@ async fn too_few_backends_without_a_stored_ring_fail_the_startup() {
     let config = service::settings::try_parse_from(args).unwrap();
     let run = kvfront::run(config, listen(any_port()).await, Shutdown::new());
     let error = run.await.unwrap_err().to_string();
-    assert!(
-        ["RF", "2", "which is 1"].iter().all(|part| error.contains(part)),
-        "{error}"
-    );
+    assert!(["RF", "2", "which is 1"].iter().all(|part| error.contains(part)), "{error}");
 }
 
 async fn a_wiped_member_is_sent_the_document_and_filled() {
@@ -360,13 +318,7 @@ async fn an_unreachable_url_in_backends_falls_back_to_the_ring_s() {
         format!("a={},b={},c={}", url(1), url(2), url(c))
     };
     let first = Client::on(&backends(3), &[]).await;
-    until("the change begins", async || {
-        first.put_raw("/ring", r#"{"rf":3}"#).await.0 == 202
-    })
-    .await;
+    until("the change begins", async || first.put_raw("/ring", r#"{"rf":3}"#).await.0 == 202).await;
     let stale = Client::on(&backends(4), &[]).await;
-    until("it reaches all nodes", async || {
-        stale.get("/cluster").await.1["up"] == 3
-    })
-    .await;
+    until("it reaches all nodes", async || stale.get("/cluster").await.1["up"] == 3).await;
 }

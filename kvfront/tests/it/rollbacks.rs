@@ -19,10 +19,7 @@ async fn resume(store: &Store) {
         clock: now(),
         sender: 1,
         epoch: status.epoch.unwrap(),
-        request: NodeRequest::Admit {
-            incarnation: status.incarnation,
-            commit: 0,
-        },
+        request: NodeRequest::Admit { incarnation: status.incarnation, commit: 0 },
     };
     let request = reqwest::Client::new().post(format!("{}/internal/node", store.url()));
     let response = request.body(postcard::to_vec(&envelope).unwrap()).send().await;
@@ -32,11 +29,7 @@ async fn resume(store: &Store) {
 async fn all_vote(client: &Client) {
     until("all vote", async || {
         let nodes = client.get("/cluster").await.1["nodes"].take();
-        nodes
-            .as_array()
-            .unwrap()
-            .iter()
-            .all(|node| node["standing"] == "voting" && node["up"] == true)
+        nodes.as_array().unwrap().iter().all(|node| node["standing"] == "voting" && node["up"] == true)
     })
     .await;
 }
@@ -80,10 +73,7 @@ async fn no_get_scan_or_cas_sees_a_resumed_snapshot() {
                 _ => client.get(path).await,
             };
             // A proxy may take a moment to close its old connections.
-            assert!(
-                status == 503 || status == 200 && response.to_string().contains("new"),
-                "{path}: {response}"
-            );
+            assert!(status == 503 || status == 200 && response.to_string().contains("new"), "{path}: {response}");
             metric(&client, "rollbacks_total").await >= 2
         })
         .await;
@@ -93,10 +83,7 @@ async fn no_get_scan_or_cas_sees_a_resumed_snapshot() {
 async fn a_rollback_is_reported_when_its_only_witness_returns() {
     let (mut stores, _folder) = Cluster::stores(3).await;
     let start = async |stores: &[Store]| {
-        let named = stores
-            .iter()
-            .enumerate()
-            .map(|(n, store)| format!("n{n}={}", store.url()));
+        let named = stores.iter().enumerate().map(|(n, store)| format!("n{n}={}", store.url()));
         let client = Client::on(&Vec::from_iter(named).join(","), &[]).await;
         client.until_ready().await;
         client
@@ -111,13 +98,7 @@ async fn a_rollback_is_reported_when_its_only_witness_returns() {
         client.put("k", json!(n)).await;
     }
     until("node 1 is the witness", async || {
-        stores[1]
-            .ring_reply()
-            .await
-            .status
-            .peers
-            .iter()
-            .any(|peer| peer.commit >= 20)
+        stores[1].ring_reply().await.status.peers.iter().any(|peer| peer.commit >= 20)
     })
     .await;
     stores[1].stop().await;
@@ -129,10 +110,7 @@ async fn a_rollback_is_reported_when_its_only_witness_returns() {
     stores[2].start_elsewhere().await;
     let client = start(&stores).await;
     stores[1].start_again().await;
-    until("it is reported", async || {
-        client.get("/cluster").await.1["nodes"][0]["rollback_sec_ago"].is_u64()
-    })
-    .await;
+    until("it is reported", async || client.get("/cluster").await.1["nodes"][0]["rollback_sec_ago"].is_u64()).await;
     all_vote(&client).await;
     assert_eq!(client.value("k").await, Some(json!(19)));
 }

@@ -41,19 +41,11 @@ async fn every_change_shows_in_the_next_scan() {
     let cluster = Cluster::start().await;
     let writer = cluster.another_kvfront().await;
     assert_cached(&cluster, ALL, json!([])).await;
-    for (key, value, all) in [
-        ("s2", 2, json!([2])),
-        ("s3", 3, json!([2, 3])),
-        ("s2", 1, json!([1, 3])),
-    ] {
+    for (key, value, all) in [("s2", 2, json!([2])), ("s3", 3, json!([2, 3])), ("s2", 1, json!([1, 3]))] {
         writer.put(key, json!(value)).await;
         assert_cached(&cluster, ALL, all).await;
     }
-    for (query, expected) in [
-        ("limit=1", json!([1])),
-        ("reverse=true", json!([3, 1])),
-        ("after=s2", json!([3])),
-    ] {
+    for (query, expected) in [("limit=1", json!([1])), ("reverse=true", json!([3, 1])), ("after=s2", json!([3]))] {
         assert_cached(&cluster, &format!("{ALL}&{query}"), expected).await;
     }
     until("it is deleted", async || writer.delete("/kv/s2").await.0 == 200).await;

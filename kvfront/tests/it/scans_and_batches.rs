@@ -29,9 +29,7 @@ fn expected(keys: impl Iterator<Item = usize>) -> Vec<(String, Value)> {
 }
 
 async fn scans_are_complete_ordered_and_current(mut cluster: Cluster) {
-    let puts: Vec<Value> = (0..60)
-        .map(|i| json!({ "op": "put", "key": format!("s:{i:03}"), "value": i }))
-        .collect();
+    let puts: Vec<Value> = (0..60).map(|i| json!({ "op": "put", "key": format!("s:{i:03}"), "value": i })).collect();
     let (status, response) = cluster.client.post("/kv/batch", json!({ "ops": puts })).await;
     assert_eq!(status, 200, "{response}");
     for key in ["s", "t", "r:1", "s;"] {
@@ -50,14 +48,8 @@ async fn scans_are_complete_ordered_and_current(mut cluster: Cluster) {
         assert_eq!(reversed, expected(left().rev()), "limit {limit}, reversed");
     }
     assert_eq!(scan_all(&client, "limit=1000").await.len(), 44);
-    assert_eq!(
-        client.get("/kv?prefix=nobody").await.1,
-        json!({ "items": [], "next": null })
-    );
-    assert_eq!(
-        client.get("/kv?prefix=s%3A&after=s%3A050&limit=2").await.1["items"][0]["key"],
-        "s:052"
-    );
+    assert_eq!(client.get("/kv?prefix=nobody").await.1, json!({ "items": [], "next": null }));
+    assert_eq!(client.get("/kv?prefix=s%3A&after=s%3A050&limit=2").await.1["items"][0]["key"], "s:052");
     for bad in ["limit=0", "limit=1001", "limit=x", "reverse=maybe"] {
         assert_eq!(client.get(&format!("/kv?{bad}")).await.0, 422, "{bad}");
     }
@@ -66,18 +58,11 @@ async fn scans_are_complete_ordered_and_current(mut cluster: Cluster) {
     cluster.stop_node(0).await;
     cluster.client.put("s:999", json!(999)).await;
     let all: Vec<_> = left().chain([999]).collect();
-    assert_eq!(
-        scan_all(&client, "prefix=s%3A&limit=7").await,
-        expected(all.iter().copied())
-    );
+    assert_eq!(scan_all(&client, "prefix=s%3A&limit=7").await, expected(all.iter().copied()));
     // With two nodes down, the scan fails.
     cluster.stop_node(1).await;
     let (status, response) = client.get("/kv?prefix=s%3A").await;
-    assert_eq!(
-        (status, &response["answered"], &response["replicas"]),
-        (503, &json!(1), &json!(3)),
-        "{response}"
-    );
+    assert_eq!((status, &response["answered"], &response["replicas"]), (503, &json!(1), &json!(3)), "{response}");
     cluster.start_node(0).await;
     cluster.start_node(1).await;
     until("complete again", async || {
@@ -85,10 +70,7 @@ async fn scans_are_complete_ordered_and_current(mut cluster: Cluster) {
         status == 200
     })
     .await;
-    assert_eq!(
-        scan_all(&client, "prefix=s%3A&limit=7").await,
-        expected(all.iter().copied())
-    );
+    assert_eq!(scan_all(&client, "prefix=s%3A&limit=7").await, expected(all.iter().copied()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -120,10 +102,7 @@ async fn a_page_ends_early_when_deleted_keys_must_be_read_one_by_one() {
     let (status, page) = client.get("/kv?prefix=s%3A&limit=100").await;
     assert_eq!((status, &page["items"]), (200, &json!([])), "{page}");
     assert!(page["next"].is_string(), "{page}");
-    assert_eq!(
-        scan_all(&client, "prefix=s%3A&limit=100").await,
-        expected([999].into_iter())
-    );
+    assert_eq!(scan_all(&client, "prefix=s%3A&limit=100").await, expected([999].into_iter()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -159,11 +138,7 @@ async fn a_get_is_never_older_than_an_earlier_scan() {
         for item in page["items"].as_array().into_iter().flatten() {
             let key: usize = item["key"].as_str().unwrap()[2..].parse().unwrap();
             let value = item["value"].as_u64().unwrap();
-            assert!(
-                value >= shown[key],
-                "key {key}: a scan shows {value} after {}",
-                shown[key]
-            );
+            assert!(value >= shown[key], "key {key}: a scan shows {value} after {}", shown[key]);
             shown[key] = value;
         }
         for (key, shown) in shown.iter_mut().enumerate() {
@@ -204,27 +179,16 @@ async fn a_batch_has_a_response_for_each_operation(cluster: Cluster) {
     assert_eq!(status, 200, "{response}");
     let results = response["results"].as_array().unwrap();
     let statuses: Vec<_> = results.iter().map(|r| r["status"].as_u64().unwrap()).collect();
-    assert_eq!(
-        statuses,
-        [200, 200, 200, 200, 200, 404, 200, 200, 422, 422],
-        "{response}"
-    );
+    assert_eq!(statuses, [200, 200, 200, 200, 200, 404, 200, 200, 422, 422], "{response}");
     assert_eq!((&results[1]["value"], &results[2]["ok"]), (&json!(1), &json!(true)));
     assert_eq!((&results[3]["ok"], &results[3]["current"]), (&json!(false), &json!(2)));
-    assert_eq!(
-        (&results[6]["ok"], &results[7]["ok"]),
-        (&json!(true), &json!(false)),
-        "an owned lock needs its token"
-    );
+    assert_eq!((&results[6]["ok"], &results[7]["ok"]), (&json!(true), &json!(false)), "an owned lock needs its token");
 
     let many: Vec<_> = (0..1_025).map(|_| json!({ "op": "get", "key": "a" })).collect();
     let (status, response) = cluster.client.post("/kv/batch", json!({ "ops": many })).await;
     assert_eq!(status, 413);
     assert!(response["detail"].as_str().unwrap().contains("1025"));
-    let (status, response) = cluster
-        .client
-        .post("/kv/batch", json!({ "ops": [{ "op": "jump", "key": "a" }] }))
-        .await;
+    let (status, response) = cluster.client.post("/kv/batch", json!({ "ops": [{ "op": "jump", "key": "a" }] })).await;
     assert_eq!(status, 422, "{response}");
     assert!(response["detail"].as_str().unwrap().contains("jump"), "{response}");
 }
@@ -235,22 +199,12 @@ async fn an_ordered_batch_stops_at_the_first_rejection(cluster: Cluster) {
         { "op": "cas", "key": "y", "old": 5, "new": 6 },
         { "op": "put", "key": "z", "value": 1 },
     ]);
-    let (_, response) = cluster
-        .client
-        .post("/kv/batch", json!({ "ops": ops, "ordered": true }))
-        .await;
-    let statuses: Vec<_> = response["results"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|r| r["status"].as_u64().unwrap())
-        .collect();
+    let (_, response) = cluster.client.post("/kv/batch", json!({ "ops": ops, "ordered": true })).await;
+    let statuses: Vec<_> =
+        response["results"].as_array().unwrap().iter().map(|r| r["status"].as_u64().unwrap()).collect();
     assert_eq!(statuses, [200, 200, 424], "{response}");
     assert_eq!(response["results"][1]["ok"], false);
-    assert_eq!(
-        (cluster.client.value("x").await, cluster.client.value("z").await),
-        (Some(json!(1)), None)
-    );
+    assert_eq!((cluster.client.value("x").await, cluster.client.value("z").await), (Some(json!(1)), None));
     let (_, response) = cluster.client.post("/kv/batch", json!({ "ops": ops })).await;
     assert_eq!(response["results"][2]["status"], 200, "unordered, each is on its own");
 }

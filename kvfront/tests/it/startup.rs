@@ -48,26 +48,14 @@ async fn a_cluster_that_does_not_get_ready_is_reported_at_the_deadline() {
         async move { client.get(&format!("/kv/k{n}")).await }
     });
     let responses = futures_util::future::join_all(calls).await;
-    assert!(
-        sent_at.elapsed() > Duration::from_secs(1),
-        "{:?}: they waited",
-        sent_at.elapsed()
-    );
+    assert!(sent_at.elapsed() > Duration::from_secs(1), "{:?}: they waited", sent_at.elapsed());
     let count_errors = |text: &str| {
         let has_text =
             |(status, response): &&(u16, Value)| *status == 503 && response["detail"].as_str().unwrap().contains(text);
         responses.iter().filter(has_text).count()
     };
-    assert_eq!(
-        count_errors("starting: waiting for the clocks of a quorum of nodes"),
-        4,
-        "{responses:?}"
-    );
-    assert_eq!(
-        count_errors("MAX_CONCURRENT_OPS"),
-        1,
-        "waiting takes room: {responses:?}"
-    );
+    assert_eq!(count_errors("starting: waiting for the clocks of a quorum of nodes"), 4, "{responses:?}");
+    assert_eq!(count_errors("MAX_CONCURRENT_OPS"), 1, "waiting takes room: {responses:?}");
     nodes.iter().for_each(|node| node.set(Behaviour::Well));
     until("served", async || client.get("/kv/k").await.0 == 404).await;
 }

@@ -88,9 +88,8 @@ impl Store {
     fn serve(&mut self, listener: TcpListener) {
         let file = self.file.to_str().unwrap();
         // A node that outlives its temporary folder would create the reserve again, and leave it behind.
-        let args = ["kvstore", "--db-file", file, "--disk-reserve-bytes", "0"]
-            .into_iter()
-            .chain(self.flags.iter().copied());
+        let args =
+            ["kvstore", "--db-file", file, "--disk-reserve-bytes", "0"].into_iter().chain(self.flags.iter().copied());
         let config: kvstore::Config = service::settings::try_parse_from(args).unwrap();
         let shutdown = Shutdown::new();
         self.running = Some((shutdown.clone(), tokio::spawn(kvstore::run(config, listener, shutdown))));
@@ -128,12 +127,7 @@ impl Store {
     pub(crate) fn disk(&self) -> Vec<(PathBuf, Vec<u8>)> {
         let (folder, name) = (self.file().parent().unwrap(), self.file().file_name().unwrap());
         let files = std::fs::read_dir(folder).unwrap().map(|file| file.unwrap().path());
-        let is_its = |file: &PathBuf| {
-            file.file_name()
-                .unwrap()
-                .as_encoded_bytes()
-                .starts_with(name.as_encoded_bytes())
-        };
+        let is_its = |file: &PathBuf| file.file_name().unwrap().as_encoded_bytes().starts_with(name.as_encoded_bytes());
         let content = |file: PathBuf| (file.clone(), std::fs::read(file).unwrap());
         files.filter(is_its).map(content).collect()
     }
@@ -186,11 +180,7 @@ impl Store {
     /// All that it holds with a value, as it would be given to another node.
     pub(crate) async fn copies(&self) -> Vec<(Key, Request)> {
         let storage = self.open();
-        let list = List::Keys {
-            prefix: Key::DATA.to_string(),
-            after: None,
-            reverse: false,
-        };
+        let list = List::Keys { prefix: Key::DATA.to_string(), after: None, reverse: false };
         let page = storage.page(list, 10_000).await.unwrap();
         assert!(page.end);
         storage.close().await;
@@ -222,15 +212,8 @@ impl Store {
 
     /// Its status.
     pub(crate) async fn status(&self, epoch: Epoch) -> NodeStatus {
-        let envelope = NodeEnvelope {
-            clock: now(),
-            sender: 1,
-            epoch,
-            request: NodeRequest::Status,
-        };
-        self.call_internal::<_, NodeEnvelopeReply>("node", &envelope)
-            .await
-            .status
+        let envelope = NodeEnvelope { clock: now(), sender: 1, epoch, request: NodeRequest::Status };
+        self.call_internal::<_, NodeEnvelopeReply>("node", &envelope).await.status
     }
 
     /// Its response to a request about its ring document, which it gives under any ring.
@@ -240,12 +223,7 @@ impl Store {
 
     /// Sends it a document, as a coordinator would.
     pub(crate) async fn adopt(&self, adoption: Option<Adoption>) -> RingReply {
-        let request = RingRequest {
-            clock: now(),
-            sender: 1,
-            epoch: Epoch::default(),
-            adoption,
-        };
+        let request = RingRequest { clock: now(), sender: 1, epoch: Epoch::default(), adoption };
         self.call_internal("ring", &request).await
     }
 
@@ -262,13 +240,7 @@ impl Store {
                 after: records.last().map(|record| record.key.as_text().to_owned()),
                 reverse: false,
             };
-            let request = PageRequest {
-                clock: now(),
-                sender: 1,
-                epoch,
-                list,
-                limit: 1_000,
-            };
+            let request = PageRequest { clock: now(), sender: 1, epoch, list, limit: 1_000 };
             let page: PageReply = self.call_internal("page", &request).await;
             records.extend(page.records);
             if page.end {
@@ -279,12 +251,7 @@ impl Store {
 
     /// One request of a coordinator.
     pub(crate) async fn request(&self, epoch: Epoch, key: Key, request: Request) -> Reply {
-        let envelope = Envelope {
-            clock: now(),
-            sender: 1,
-            epoch,
-            requests: vec![(key, request)],
-        };
+        let envelope = Envelope { clock: now(), sender: 1, epoch, requests: vec![(key, request)] };
         let mut response: EnvelopeReply = self.call_internal("exchange", &envelope).await;
         response.replies.remove(0)
     }
@@ -318,10 +285,7 @@ pub(crate) type HttpResponse = (u16, Value);
 impl Client {
     /// A client of the kvfront at this URL.
     pub(crate) fn of(base: String) -> Self {
-        Self {
-            base,
-            http: reqwest::Client::new(),
-        }
+        Self { base, http: reqwest::Client::new() }
     }
 
     pub(crate) async fn start(backends: &[SocketAddr], flags: &[&str]) -> Self {
@@ -331,9 +295,7 @@ impl Client {
 
     /// Starts a kvfront with this `BACKENDS`.
     pub(crate) async fn on(list: &str, flags: &[&str]) -> Self {
-        let args = ["kvfront", "--backends", list, "--hint-flush-sec", "0.3"]
-            .into_iter()
-            .chain(flags.iter().copied());
+        let args = ["kvfront", "--backends", list, "--hint-flush-sec", "0.3"].into_iter().chain(flags.iter().copied());
         let config: kvfront::Config = service::settings::try_parse_from(args).unwrap();
         let listener = listen(any_port()).await;
         let base = format!("http://{}", listener.local_addr().unwrap());
@@ -368,13 +330,11 @@ impl Client {
     }
 
     pub(crate) async fn post(&self, path: &str, body: Value) -> HttpResponse {
-        self.send(self.http.post(format!("{}{path}", self.base)).body(body.to_string()))
-            .await
+        self.send(self.http.post(format!("{}{path}", self.base)).body(body.to_string())).await
     }
 
     pub(crate) async fn put_raw(&self, path: &str, body: impl Into<reqwest::Body>) -> HttpResponse {
-        self.send(self.http.put(format!("{}{path}", self.base)).body(body))
-            .await
+        self.send(self.http.put(format!("{}{path}", self.base)).body(body)).await
     }
 
     /// Writes a value; must succeed. On a busy machine the deadline may pass. Then it writes again, as any client does.
@@ -424,9 +384,7 @@ pub(crate) async fn metric(client: &Client, name: &str) -> u64 {
     let (_, text) = client.get("/metrics").await;
     let name = format!("kvfront_{name}");
     let lines = text.as_str().unwrap().lines().filter(|line| line.starts_with(&name));
-    lines
-        .map(|line| line.rsplit_once(' ').unwrap().1.parse::<u64>().unwrap())
-        .sum()
+    lines.map(|line| line.rsplit_once(' ').unwrap().1.parse::<u64>().unwrap()).sum()
 }
 
 /// Three real kvstores or members of etcd, and a kvfront.
@@ -447,12 +405,7 @@ impl Cluster {
         etcd.start(etcd_flags);
         let client = Client::on(&etcd.backends(), &[]).await;
         client.until_ready().await;
-        Self {
-            stores: Vec::new(),
-            client,
-            etcd: Some(etcd),
-            dir: None,
-        }
+        Self { stores: Vec::new(), client, etcd: Some(etcd), dir: None }
     }
 
     /// A further kvfront, once it is ready.
@@ -487,12 +440,7 @@ impl Cluster {
     pub(crate) async fn with(nodes: usize, flags: &[&str]) -> Self {
         let (stores, dir) = Self::stores(nodes).await;
         let client = Client::ready(&stores.iter().map(|s| s.addr).collect::<Vec<_>>(), flags).await;
-        Self {
-            stores,
-            client,
-            etcd: None,
-            dir: Some(dir),
-        }
+        Self { stores, client, etcd: None, dir: Some(dir) }
     }
 
     /// A new cluster, whose kvfront has responded to `/health` and nothing else yet.
@@ -500,12 +448,7 @@ impl Cluster {
         let (stores, dir) = Self::stores(3).await;
         let client = Client::start(&stores.iter().map(|s| s.addr).collect::<Vec<_>>(), &[]).await;
         assert_eq!(client.get("/health").await.0, 200);
-        Self {
-            stores,
-            client,
-            etcd: None,
-            dir: Some(dir),
-        }
+        Self { stores, client, etcd: None, dir: Some(dir) }
     }
 
     /// A cluster of which one node has never run: it can be started later.
@@ -515,12 +458,7 @@ impl Cluster {
         last.stop().await;
         last.lose_disk();
         let client = Client::ready(&stores.iter().map(|s| s.addr).collect::<Vec<_>>(), flags).await;
-        Self {
-            stores,
-            client,
-            etcd: None,
-            dir: Some(dir),
-        }
+        Self { stores, client, etcd: None, dir: Some(dir) }
     }
 
     pub(crate) async fn stores(nodes: usize) -> (Vec<Store>, tempfile::TempDir) {
@@ -536,8 +474,7 @@ impl Cluster {
     pub(crate) async fn start_spare(&mut self) -> usize {
         let index = self.stores.len();
         let dir = self.dir.as_ref().expect("a cluster of kvstores");
-        self.stores
-            .push(Store::start(dir.path(), &format!("node{index}")).await);
+        self.stores.push(Store::start(dir.path(), &format!("node{index}")).await);
         index
     }
 
@@ -563,10 +500,7 @@ impl Cluster {
         let (status, body) = self.propose(stores, rf).await;
         assert_eq!(status, 202, "{body}");
         let is_complete = |document: &Document| document.formed_at > before;
-        eventually("the change is complete", || async {
-            self.document().await.filter(is_complete)
-        })
-        .await
+        eventually("the change is complete", || async { self.document().await.filter(is_complete) }).await
     }
 
     /// Waits until all nodes are up, vote, and have nothing to hand over.
@@ -616,12 +550,7 @@ impl Cluster {
         let names = &ring.preference(&Key::data(key)).names;
         names
             .iter()
-            .map(|name| {
-                self.stores
-                    .iter()
-                    .position(|s| **name == *format!("http://{}", s.addr))
-                    .unwrap()
-            })
+            .map(|name| self.stores.iter().position(|s| **name == *format!("http://{}", s.addr)).unwrap())
             .collect()
     }
 
@@ -629,11 +558,7 @@ impl Cluster {
     pub(crate) async fn copies(&self, key: &str) -> Vec<Option<Value>> {
         let mut copies = Vec::new();
         for store in &self.stores {
-            copies.push(if store.running.is_some() {
-                store.own(key).await
-            } else {
-                None
-            });
+            copies.push(if store.running.is_some() { store.own(key).await } else { None });
         }
         copies
     }

@@ -60,11 +60,7 @@ async fn a_node_that_missed_a_thousand_deletes_resurrects_no_key() {
         let results = response["results"].as_array().unwrap();
         assert!(results.iter().all(|result| result["ok"] == true), "{response}");
     };
-    batch(
-        &cluster,
-        &|n| json!({ "op": "put", "key": format!("k{n}"), "value": n }),
-    )
-    .await;
+    batch(&cluster, &|n| json!({ "op": "put", "key": format!("k{n}"), "value": n })).await;
     cluster.stores[1].stop().await;
     batch(&cluster, &|n| json!({ "op": "delete", "key": format!("k{n}") })).await;
     until("their tombstones wait for it", async || {
@@ -76,12 +72,7 @@ async fn a_node_that_missed_a_thousand_deletes_resurrects_no_key() {
     assert!(tombstones >= KEYS, "{tombstones}: on a quorum each");
     cluster.stores[1].start_again().await;
     cluster.whole().await;
-    assert!(
-        cluster.client.get("/kv?prefix=k").await.1["items"]
-            .as_array()
-            .unwrap()
-            .is_empty()
-    );
+    assert!(cluster.client.get("/kv?prefix=k").await.1["items"].as_array().unwrap().is_empty());
     nothing_is_left(&cluster).await;
     for n in 0..KEYS {
         assert_eq!(cluster.client.value(&format!("k{n}")).await, None);
@@ -90,10 +81,7 @@ async fn a_node_that_missed_a_thousand_deletes_resurrects_no_key() {
 
 async fn a_promise_without_an_accept_is_dropped() {
     let cluster = Cluster::with(3, &QUICKLY).await;
-    let ballot = Ballot {
-        time: now(),
-        incarnation: 77,
-    };
+    let ballot = Ballot { time: now(), incarnation: 77 };
     let (key, epoch) = (Key::data("promised"), cluster.ring().epoch());
     for store in &cluster.stores {
         let reply = store.request(epoch, key.clone(), Request::Prepare { ballot }).await;
@@ -102,10 +90,7 @@ async fn a_promise_without_an_accept_is_dropped() {
     }
     nothing_is_left(&cluster).await;
     let reply = cluster.stores[0].request(epoch, key, Request::Prepare { ballot }).await;
-    assert!(
-        matches!(reply, Reply::Refused { .. }),
-        "what was promised stays rejected: {reply:?}"
-    );
+    assert!(matches!(reply, Reply::Refused { .. }), "what was promised stays rejected: {reply:?}");
     cluster.client.put("promised", json!(1)).await;
     assert_eq!(cluster.client.value("promised").await, Some(json!(1)));
 }

@@ -39,10 +39,7 @@ impl Events {
         assert_eq!(response.status(), 200, "{:?}", response.text().await);
         assert_eq!(response.headers()["content-type"], "text/event-stream");
         assert_eq!(response.headers()["x-accel-buffering"], "no");
-        Self {
-            response,
-            text: String::new(),
-        }
+        Self { response, text: String::new() }
     }
 
     /// From now on: what was done before this returns is not reported.
@@ -72,9 +69,7 @@ impl Events {
                     data: serde_json::from_str(&field("data: ")).unwrap(),
                 });
             }
-            let piece = timeout(DEADLINE, self.response.chunk())
-                .await
-                .expect("an event in time");
+            let piece = timeout(DEADLINE, self.response.chunk()).await.expect("an event in time");
             let piece = piece.ok()??;
             self.text.push_str(std::str::from_utf8(&piece).unwrap());
         }
@@ -144,36 +139,19 @@ async fn changes_of_the_prefix_come_in_order_and_locks_do_not(cluster: Cluster) 
     // Use the same key, because events are ordered only per key.
     client.put("w:1", json!("end")).await;
     let changes = events.until(&json!("end")).await;
-    assert_eq!(
-        values(&changes),
-        [
-            json!({"a": 1}),
-            json!({"two": 2}),
-            json!(null),
-            json!(null),
-            json!("end")
-        ]
-    );
+    assert_eq!(values(&changes), [json!({"a": 1}), json!({"two": 2}), json!(null), json!(null), json!("end")]);
     let deleted: Vec<_> = changes.iter().map(|change| change.data["deleted"] == true).collect();
     assert_eq!(deleted, [false, false, false, true, false]);
     assert_eq!(changes[0].data["version"], first["version"]);
-    assert!(
-        changes.iter().all(|change| change.data.get("conflated").is_none()),
-        "{changes:?}"
-    );
+    assert!(changes.iter().all(|change| change.data.get("conflated").is_none()), "{changes:?}");
     assert_in_order(&changes);
 
     // An expired value gets its tombstone at the next read.
-    client
-        .put_raw("/kv/w:ttl", json!({"value": 1, "ttl_sec": 0.2}).to_string())
-        .await;
+    client.put_raw("/kv/w:ttl", json!({"value": 1, "ttl_sec": 0.2}).to_string()).await;
     assert_eq!(events.change().await.data["value"], 1);
     until("it has ended", async || client.value("w:ttl").await.is_none()).await;
     let ended = events.change().await;
-    assert_eq!(
-        (&ended.data["deleted"], &ended.data["value"]),
-        (&json!(true), &json!(null))
-    );
+    assert_eq!((&ended.data["deleted"], &ended.data["value"]), (&json!(true), &json!(null)));
 }
 
 async fn no_change_is_missed_while_nodes_stop_and_come_back(mut cluster: Cluster) {
@@ -193,9 +171,8 @@ async fn no_change_is_missed_while_nodes_stop_and_come_back(mut cluster: Cluster
         .await;
     }
     assert_in_order(&seen);
-    let expected: BTreeSet<String> = (0..3)
-        .flat_map(|stopped| (0..20).map(move |n| json!([stopped, n]).to_string()))
-        .collect();
+    let expected: BTreeSet<String> =
+        (0..3).flat_map(|stopped| (0..20).map(move |n| json!([stopped, n]).to_string())).collect();
     let got: BTreeSet<String> = values(&seen).iter().map(Value::to_string).collect();
     assert_eq!(got, expected);
 }
@@ -230,10 +207,7 @@ async fn a_watcher_resumes_at_another_kvfront_after_a_node_was_restarted(mut clu
         let all = async {
             while !(first..16).chain([3]).all(|n| is_received(&received, n)) {
                 let event = events.change().await;
-                received.insert(
-                    event.data["key"].as_str().unwrap().to_owned(),
-                    event.data["value"].clone(),
-                );
+                received.insert(event.data["key"].as_str().unwrap().to_owned(), event.data["value"].clone());
             }
         };
         let in_time = timeout(DEADLINE, all).await;
@@ -260,10 +234,7 @@ async fn when_all_nodes_have_forgotten_the_newest_is_reported_or_a_gap() {
             break;
         }
     }
-    until("the nodes vote again", async || {
-        client.put_raw("/kv/k", "{\"value\":2}").await.0 == 200
-    })
-    .await;
+    until("the nodes vote again", async || client.put_raw("/kv/k", "{\"value\":2}").await.0 == 200).await;
     events.until(&json!(2)).await;
 }
 
@@ -276,10 +247,7 @@ async fn a_reader_behind_the_retention_of_the_nodes_gets_a_gap() {
     let large = "x".repeat(250_000);
     for n in 0..256 {
         let body = format!(r#"{{"value":"{n}{large}"}}"#);
-        until("it is written", async || {
-            client.put_raw("/kv/large", body.clone()).await.0 == 200
-        })
-        .await;
+        until("it is written", async || client.put_raw("/kv/large", body.clone()).await.0 == 200).await;
     }
     let (mut changes, mut cut_off) = (0, 0);
     let gap = loop {
@@ -326,10 +294,7 @@ async fn a_reader_behind_the_retention_of_the_nodes_gets_a_gap() {
         gaps > 0 && gaps == metric(client, "watch_events_total{kind=\"gap\"}").await
     })
     .await;
-    assert!(
-        metric(client, "watch_waits_total").await > 0,
-        "nobody waited for the reader"
-    );
+    assert!(metric(client, "watch_waits_total").await > 0, "nobody waited for the reader");
     drop(never_read);
     until("the reader that left without reading is counted", async || {
         metric(client, "watchers_dropped_total").await == 1 + cut_off
@@ -338,9 +303,7 @@ async fn a_reader_behind_the_retention_of_the_nodes_gets_a_gap() {
 }
 
 async fn watchers_and_their_events_are_counted(cluster: Cluster) {
-    let client = &cluster
-        .another_kvfront_with(&["--max-watchers", &WATCHERS_MAX.to_string()])
-        .await;
+    let client = &cluster.another_kvfront_with(&["--max-watchers", &WATCHERS_MAX.to_string()]).await;
     assert_eq!(metric(client, "watchers ").await, 0);
     let (mut events, _) = Events::from_now(client, "prefix=w:").await;
     for n in 0..3 {
@@ -370,15 +333,9 @@ async fn an_invalid_position_is_rejected(cluster: Cluster) {
     assert_eq!((status, &response["field"]), (422, &json!("after")), "{response}");
     let path = format!("/watch?prefix={}", "p".repeat(kv_api::MAX_KEY_BYTES + 1));
     assert_eq!(cluster.client.get(&path).await.0, 422);
-    let request = reqwest::Client::new()
-        .get(format!("{}/watch", cluster.client.base))
-        .header("Last-Event-ID", "1-");
+    let request = reqwest::Client::new().get(format!("{}/watch", cluster.client.base)).header("Last-Event-ID", "1-");
     let (status, response) = cluster.client.send(request).await;
-    assert_eq!(
-        (status, &response["field"]),
-        (422, &json!("Last-Event-ID")),
-        "{response}"
-    );
+    assert_eq!((status, &response["field"]), (422, &json!("Last-Event-ID")), "{response}");
 }
 
 async fn a_concurrent_scan_returns_every_remaining_key_exactly_once(mut cluster: Cluster) {
@@ -392,9 +349,7 @@ async fn a_concurrent_scan_returns_every_remaining_key_exactly_once(mut cluster:
         async move {
             for round in 1..6 {
                 for (n, key) in stay.iter().enumerate().step_by(3) {
-                    client
-                        .put_raw(&format!("/kv/{key}"), json!({ "value": round }).to_string())
-                        .await;
+                    client.put_raw(&format!("/kv/{key}"), json!({ "value": round }).to_string()).await;
                     let other = format!("/kv/s:{n:02}-gone");
                     client.put_raw(&other, "{\"value\":1}").await;
                     client.delete(&other).await;
@@ -438,25 +393,15 @@ async fn a_concurrent_scan_returns_every_remaining_key_exactly_once(mut cluster:
 #[ignore = "needs etcd"]
 async fn on_etcd_an_expiry_needs_no_reader_and_lost_history_is_a_gap() {
     let cluster = Cluster::on_etcd(&[]).await;
-    let client = Client::on(
-        &cluster.etcd.as_ref().unwrap().backends(),
-        &["--collect-every-sec", "0.1"],
-    )
-    .await;
+    let client = Client::on(&cluster.etcd.as_ref().unwrap().backends(), &["--collect-every-sec", "0.1"]).await;
     let (mut events, start) = Events::from_now(&client, "").await;
-    client
-        .put_raw("/kv/k", json!({"value": 1, "ttl_sec": 0.1}).to_string())
-        .await;
+    client.put_raw("/kv/k", json!({"value": 1, "ttl_sec": 0.1}).to_string()).await;
     let changes = events.until(&Value::Null).await;
     assert_eq!(values(&changes), [json!(1), Value::Null]);
 
     let (cluster_id, revision) = changes[1].id.rsplit_once('-').unwrap();
     cluster.etcd.as_ref().unwrap().control(&["compact", revision]).unwrap();
-    for lost in [
-        start.id,
-        format!("{cluster_id}-{}", i64::MAX),
-        format!("etcd-1-{revision}"),
-    ] {
+    for lost in [start.id, format!("{cluster_id}-{}", i64::MAX), format!("etcd-1-{revision}")] {
         let mut events = Events::open(&client, &format!("after={lost}")).await;
         while events.next().await.kind != "gap" {}
         client.put("k", json!(lost)).await;

@@ -63,10 +63,7 @@ impl OpResult {
 
 impl From<ApiError> for OpResult {
     fn from(error: ApiError) -> Self {
-        Self {
-            body: Body::Error(error.body()),
-            status: error.status.as_u16(),
-        }
+        Self { body: Body::Error(error.body()), status: error.status.as_u16() }
     }
 }
 
@@ -94,15 +91,9 @@ pub(super) async fn batch(
     let budget = Arc::new(ResponseBudget::of_request());
     // Runs to its end even if the client disconnects: the operations of an ordered batch belong together.
     let results = detached(async move {
-        if body.ordered {
-            Ok(ordered(&node, ops, &budget).await)
-        } else {
-            concurrent(&node, ops, &budget).await
-        }
+        if body.ordered { Ok(ordered(&node, ops, &budget).await) } else { concurrent(&node, ops, &budget).await }
     });
-    Ok(Json(Results {
-        results: results.await?,
-    }))
+    Ok(Json(Results { results: results.await? }))
 }
 
 async fn ordered(node: &Node, ops: Vec<Operation>, budget: &ResponseBudget) -> Vec<OpResult> {
@@ -127,10 +118,7 @@ async fn concurrent(
     let mut by_target: HashMap<(String, bool), Vec<(usize, Operation)>> = HashMap::new();
     for (index, op) in ops.into_iter().enumerate() {
         let (key, is_lock) = op.target();
-        by_target
-            .entry((key.to_owned(), is_lock))
-            .or_default()
-            .push((index, op));
+        by_target.entry((key.to_owned(), is_lock)).or_default().push((index, op));
     }
     let mut running = JoinSet::new();
     let gets = Arc::new(Semaphore::new(PARALLEL_GETS));
@@ -168,28 +156,19 @@ async fn run(node: &Node, op: Operation, budget: &ResponseBudget) -> OpResult {
         Operation::Put(key, body) => ops::put(node, &key, body, None).await.map(Body::Put),
         Operation::Cas(body) => ops::cas(node, body).await.map(Body::Cas),
         // A retry would count again, because a node's own API has no request ids.
-        Operation::Incr(_) => Err(ApiError::invalid(
-            "op: got \"incr\", which a kvstore's own API does not have; send it to kvfront",
-        )
-        .with("field", "op")),
+        Operation::Incr(_) => {
+            Err(ApiError::invalid("op: got \"incr\", which a kvstore's own API does not have; send it to kvfront")
+                .with("field", "op"))
+        }
         Operation::Delete(key, query) => ops::delete(node, &key, &query, None).await.map(Body::Cas),
         Operation::Lock(name, query) => {
             let response = ops::acquire(node, &name, query.ttl_sec, query.owner.as_deref()).await;
             response.map(Body::Lock)
         }
-        Operation::Unlock(name, query) => ops::release(node, &name, query.token.as_deref())
-            .await
-            .map(Body::Unlock),
+        Operation::Unlock(name, query) => ops::release(node, &name, query.token.as_deref()).await.map(Body::Unlock),
     };
     // A get or a failed CAS has changed nothing, so the client can retry it alone.
-    if let Ok(
-        Body::Item(Item { value, .. })
-        | Body::Cas(CasAnswer {
-            ok: false,
-            current: Some(value),
-            ..
-        }),
-    ) = &body
+    if let Ok(Body::Item(Item { value, .. }) | Body::Cas(CasAnswer { ok: false, current: Some(value), .. })) = &body
         && let Err(full) = budget.reserve(value.get().len())
     {
         return full.into();

@@ -7,11 +7,7 @@ use crate::storage::StoreError;
 
 /// A request that breaks a rule of the API: 400 if it cannot be parsed, 422 if it can but is not allowed.
 pub(super) fn rule_violation(rule: &kv_api::ApiRuleError) -> ApiError {
-    if rule.is_malformed() {
-        ApiError::malformed(rule.to_string())
-    } else {
-        ApiError::invalid(rule.to_string())
-    }
+    if rule.is_malformed() { ApiError::malformed(rule.to_string()) } else { ApiError::invalid(rule.to_string()) }
 }
 
 /// Maps a storage error to its HTTP response.

@@ -90,8 +90,9 @@ pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> FastPaths 
 }
 
 fn key_routes(path: &str) -> Routes<Arc<Node>> {
-    Routes::new()
-        .get(path, Right::Admin, routes::get)
-        .put(path, Right::Admin, routes::put)
-        .delete(path, Right::Admin, routes::delete)
+    Routes::new().get(path, Right::Admin, routes::get).put(path, Right::Admin, routes::put).delete(
+        path,
+        Right::Admin,
+        routes::delete,
+    )
 }

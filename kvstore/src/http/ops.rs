@@ -32,17 +32,12 @@ pub(super) fn not_found() -> ApiError {
 
 /// The store, unless its records may be stale or missing after damage.
 fn own_store(node: &Node) -> Result<&Store, ApiError> {
-    Some(node.store())
-        .filter(|store| !store.is_salvaged())
-        .ok_or_else(|| ApiError::unavailable(SALVAGED))
+    Some(node.store()).filter(|store| !store.is_salvaged()).ok_or_else(|| ApiError::unavailable(SALVAGED))
 }
 
 /// `GET /kv/{key}`: the stored envelope.
 pub(super) async fn get(node: &Node, name: &str) -> Result<Item, ApiError> {
-    let stored = own_store(node)?
-        .record(&Key::data(name))
-        .await
-        .map_err(|error| store_error(&error))?;
+    let stored = own_store(node)?.record(&Key::data(name)).await.map_err(|error| store_error(&error))?;
     let now_unix_ms = node.store().clock().now_unix_ms();
     let record = stored.as_deref().map(|stored| &stored.record);
     let item = record.and_then(|record| item(name, record.accepted, record.state.as_ref(), now_unix_ms));
@@ -54,16 +49,9 @@ fn item(name: &str, accepted: Ballot, state: Option<&State>, now_unix_ms: u64) -
     let state = state.filter(|state| !state.is_expired(now_unix_ms))?;
     let value = state.value.as_deref()?;
     let item = kv_api::stored_value(value).map_err(internal).and_then(|data| {
-        let envelope = StoredEnvelope {
-            ts: accepted.time.unix_sec(),
-            data,
-        };
+        let envelope = StoredEnvelope { ts: accepted.time.unix_sec(), data };
         let value = serde_json::value::to_raw_value(&envelope).map_err(internal)?;
-        Ok(Item {
-            key: name.to_owned(),
-            value,
-            version: None,
-        })
+        Ok(Item { key: name.to_owned(), value, version: None })
     });
     Some(item)
 }
@@ -100,12 +88,7 @@ async fn write_if(
     ttl_ms: Option<u64>,
     fence: Option<u64>,
 ) -> Result<Answer, ApiError> {
-    let command = Command::WriteIf {
-        expect: Expect::Versions(precondition),
-        new,
-        ttl_ms,
-        fence,
-    };
+    let command = Command::WriteIf { expect: Expect::Versions(precondition), new, ttl_ms, fence };
     match change(node, Key::data(name), command).await? {
         Answer::NotSwapped { version, .. } => Err(precondition_failed(version)),
         result => Ok(result),
@@ -157,42 +140,23 @@ async fn put_replica(
     }
     let time = HlcTime::from_unix_sec(envelope.ts);
     if time == HlcTime::ZERO {
-        let detail = format!(
-            "value._ts: {} is not a valid time; Unix seconds above 0 are expected",
-            envelope.ts
-        );
+        let detail = format!("value._ts: {} is not a valid time; Unix seconds above 0 are expected", envelope.ts);
         return Err(ApiError::invalid(detail));
     }
     let store = own_store(node)?;
-    node.observe(time)
-        .map_err(|error| ApiError::conflict(error.to_string()))?;
-    let ballot = Ballot {
-        time,
-        incarnation: hash_of(envelope.data.get(), body.fence),
-    };
+    node.observe(time).map_err(|error| ApiError::conflict(error.to_string()))?;
+    let ballot = Ballot { time, incarnation: hash_of(envelope.data.get(), body.fence) };
     let state = State {
         value: Some(envelope.data.get().into()),
         version: ballot,
         fence: body.fence.unwrap_or(0),
         expires_at_ms: None,
         // The writer does not know which value it replaces.
-        lineage: Lineage {
-            since: ballot,
-            changes: Vec::new(),
-        },
+        lineage: Lineage { since: ballot, changes: Vec::new() },
     };
-    let accept = Request::Accept {
-        ballot,
-        state,
-        blind: true,
-        reserve: None,
-        hint_for: None,
-    };
+    let accept = Request::Accept { ballot, state, blind: true, reserve: None, hint_for: None };
     let key = Key::data(name);
-    let reply = store
-        .decide_locally(key.clone(), accept)
-        .await
-        .map_err(|error| store_error(&error))?;
+    let reply = store.decide_locally(key.clone(), accept).await.map_err(|error| store_error(&error))?;
     match reply {
         Reply::Accepted { .. } => put_response(Answer::Written { version: ballot }),
         Reply::Fenced { fence } => put_response(Answer::FenceTooLow { seen: fence }),
@@ -200,23 +164,13 @@ async fn put_replica(
             let record = store.record(&key).await.map_err(|error| store_error(&error))?;
             if record.is_none_or(|stored| stored.record.accepted > ballot) {
                 // The stored value is newer, or a newer one has been dropped since.
-                return Ok(PutAnswer {
-                    ok: true,
-                    written: 0,
-                    rf: 1,
-                    version: None,
-                    fence_seen: None,
-                });
+                return Ok(PutAnswer { ok: true, written: 0, rf: 1, version: None, fence_seen: None });
             }
-            Err(ApiError::conflict(
-                "a coordinator is changing this key with a higher ballot; retry later",
-            ))
+            Err(ApiError::conflict("a coordinator is changing this key with a higher ballot; retry later"))
         }
         Reply::Failed { reason } => Err(ApiError::unavailable(reason)),
         Reply::Corrupt { ballot } => Err(store_error(&StoreError::Corrupt { ballot })),
-        other => Err(ApiError::internal(format!(
-            "the acceptor replied to an accept with {other:?}"
-        ))),
+        other => Err(ApiError::internal(format!("the acceptor replied to an accept with {other:?}"))),
     }
 }
 
@@ -245,12 +199,8 @@ pub(super) async fn cas(node: &Node, body: CasRequest) -> Result<CasAnswer, ApiE
         (old, None) => Expect::Exact(ExactJson::new(old.as_deref().map_or("null", RawValue::get))),
         (None, Some(version)) => Expect::Version(version.as_ref().map(parse_version).transpose()?),
     };
-    let command = Command::WriteIf {
-        expect,
-        new: Some(body.new.get().into()),
-        ttl_ms: ttl_ms(body.ttl_sec)?,
-        fence: body.fence,
-    };
+    let command =
+        Command::WriteIf { expect, new: Some(body.new.get().into()), ttl_ms: ttl_ms(body.ttl_sec)?, fence: body.fence };
     CasAnswer::of_cas(change(node, Key::data(&body.key), command).await?).map_err(internal)
 }
 
@@ -266,28 +216,19 @@ pub(super) async fn acquire(
         kv_api::check_name("owner", owner).map_err(|error| rule_violation(&error))?;
     }
     let token = format!("{:032x}", rand::random::<u128>());
-    let command = Command::Acquire {
-        token: token.into(),
-        owner: owner.map(Arc::from),
-        ttl_ms,
-    };
+    let command = Command::Acquire { token: token.into(), owner: owner.map(Arc::from), ttl_ms };
     LockAnswer::of_lock(change(node, Key::lock(name), command).await?).map_err(internal)
 }
 
 /// `POST /lock/release/{key}`
 pub(super) async fn release(node: &Node, name: &str, token: Option<&str>) -> Result<OkAnswer, ApiError> {
-    let command = Command::Release {
-        token: token.map(Arc::from),
-    };
+    let command = Command::Release { token: token.map(Arc::from) };
     OkAnswer::of_release(change(node, Key::lock(name), command).await?).map_err(internal)
 }
 
 /// `POST /lock/renew/{key}`
 pub(super) async fn renew(node: &Node, name: &str, token: &str, ttl_sec: Option<f64>) -> Result<LockAnswer, ApiError> {
-    let command = Command::Renew {
-        token: token.into(),
-        ttl_ms: lock_ttl_ms(ttl_sec)?,
-    };
+    let command = Command::Renew { token: token.into(), ttl_ms: lock_ttl_ms(ttl_sec)? };
     LockAnswer::of_lock(change(node, Key::lock(name), command).await?).map_err(internal)
 }
 
@@ -311,15 +252,8 @@ pub(super) async fn scan(node: &Node, query: ScanQuery) -> Result<ScanAnswer, Ap
     let now_unix_ms = node.store().clock().now_unix_ms();
     let (mut items, mut bytes) = (Vec::new(), 0);
     for _ in 0..SCAN_PAGES_MAX {
-        let list = List::Keys {
-            prefix: prefix.clone(),
-            after: after.clone(),
-            reverse: query.reverse,
-        };
-        let page = own_store(node)?
-            .page(list, limit)
-            .await
-            .map_err(|error| store_error(&error))?;
+        let list = List::Keys { prefix: prefix.clone(), after: after.clone(), reverse: query.reverse };
+        let page = own_store(node)?.page(list, limit).await.map_err(|error| store_error(&error))?;
         let records = page.records.len();
         for (number, record) in page.records.into_iter().enumerate() {
             let name = record.key.name();
@@ -330,10 +264,7 @@ pub(super) async fn scan(node: &Node, query: ScanQuery) -> Result<ScanAnswer, Ap
             }
             let is_last = page.end && number + 1 == records;
             if (items.len() >= limit || bytes >= MAX_PAGE_BYTES) && !is_last {
-                return Ok(ScanAnswer {
-                    items,
-                    next: Some(name.to_owned()),
-                });
+                return Ok(ScanAnswer { items, next: Some(name.to_owned()) });
             }
             after = Some(record.key.as_text().to_owned());
         }
@@ -341,19 +272,13 @@ pub(super) async fn scan(node: &Node, query: ScanQuery) -> Result<ScanAnswer, Ap
             return Ok(ScanAnswer { items, next: None });
         }
     }
-    let next = after
-        .as_deref()
-        .and_then(Key::from_text)
-        .map(|key| key.name().to_owned());
+    let next = after.as_deref().and_then(Key::from_text).map(|key| key.name().to_owned());
     Ok(ScanAnswer { items, next })
 }
 
 async fn change(node: &Node, key: Key, command: Command) -> Result<Answer, ApiError> {
     let request = RequestId(rand::random());
-    own_store(node)?
-        .change(key, command, request)
-        .await
-        .map_err(|error| store_error(&error))
+    own_store(node)?.change(key, command, request).await.map_err(|error| store_error(&error))
 }
 
 fn check_value(node: &Node, value: &RawValue) -> Result<(), ApiError> {
@@ -367,9 +292,7 @@ fn check_value(node: &Node, value: &RawValue) -> Result<(), ApiError> {
 }
 
 fn parse_version(version: &Version) -> Result<Ballot, ApiError> {
-    version
-        .ballot()
-        .map_err(|error| ApiError::invalid(format!("version: {error}")))
+    version.ballot().map_err(|error| ApiError::invalid(format!("version: {error}")))
 }
 
 fn internal(error: impl std::fmt::Display) -> ApiError {

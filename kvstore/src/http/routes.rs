@@ -26,12 +26,10 @@ impl<S: Sync> FromRequestParts<S> for PathKey {
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
         let path = parts.uri.path();
-        let raw = path
-            .strip_prefix("/kv/")
-            .or_else(|| path.strip_prefix("/lock/")?.split_once('/').map(|(_, key)| key));
+        let raw =
+            path.strip_prefix("/kv/").or_else(|| path.strip_prefix("/lock/")?.split_once('/').map(|(_, key)| key));
         let key = kv_api::decode_key(raw.unwrap_or_default());
-        key.map(|key| Self(key.into_owned()))
-            .map_err(|error| rule_violation(&error))
+        key.map(|key| Self(key.into_owned())).map_err(|error| rule_violation(&error))
     }
 }
 
@@ -116,9 +114,7 @@ pub(super) async fn acquire(
             format!("wait_sec: got {wait_sec}, but a kvstore does not wait for locks; send the request to kvfront");
         return Err(ApiError::invalid(detail).with("field", "wait_sec"));
     }
-    ops::acquire(&node, &key, query.ttl_sec, query.owner.as_deref())
-        .await
-        .map(Json)
+    ops::acquire(&node, &key, query.ttl_sec, query.owner.as_deref()).await.map(Json)
 }
 
 /// `POST /lock/release/{key}`

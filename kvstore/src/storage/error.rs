@@ -15,10 +15,7 @@ pub(super) fn is_io_out_of_space(error: &io::Error) -> bool {
 
 /// Whether SQLite could not extend a file. It has a code of its own for the index of its log.
 pub(super) fn is_sqlite_out_of_space(error: &rusqlite::Error) -> bool {
-    matches!(
-        error.sqlite_extended_error_code(),
-        Some(ffi::SQLITE_FULL | ffi::SQLITE_IOERR_SHMSIZE)
-    )
+    matches!(error.sqlite_extended_error_code(), Some(ffi::SQLITE_FULL | ffi::SQLITE_IOERR_SHMSIZE))
 }
 
 /// The error for content of the database that fails a check.
@@ -40,16 +37,14 @@ pub(super) fn is_sqlite_damage(error: &rusqlite::Error) -> bool {
     match error {
         // Our statements are valid, so SQLite's generic error means that the stored schema is not.
         Error::SqliteFailure(error, _) | Error::SqlInputError { error, .. } => {
-            matches!(
-                error.code,
-                ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt | ErrorCode::Unknown
-            ) || matches!(
-                error.extended_code.get(),
-                ffi::SQLITE_IOERR_READ
-                    | ffi::SQLITE_IOERR_SHORT_READ
-                    | ffi::SQLITE_IOERR_CORRUPTFS
-                    | ffi::SQLITE_CONSTRAINT_PRIMARYKEY
-            )
+            matches!(error.code, ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt | ErrorCode::Unknown)
+                || matches!(
+                    error.extended_code.get(),
+                    ffi::SQLITE_IOERR_READ
+                        | ffi::SQLITE_IOERR_SHORT_READ
+                        | ffi::SQLITE_IOERR_CORRUPTFS
+                        | ffi::SQLITE_CONSTRAINT_PRIMARYKEY
+                )
         }
         Error::FromSqlConversionFailure(..)
         | Error::InvalidColumnType(..)

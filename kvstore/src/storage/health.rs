@@ -47,13 +47,8 @@ impl Health {
     /// The current trouble, if any.
     pub(crate) fn trouble(&self) -> Option<Trouble> {
         let inner = self.lock();
-        let hanging = inner
-            .committing_since
-            .map(|since| since.elapsed())
-            .filter(|elapsed| *elapsed > HANGING_AFTER);
-        hanging
-            .map(Trouble::Hanging)
-            .or_else(|| inner.failure.clone().map(Trouble::Failing))
+        let hanging = inner.committing_since.map(|since| since.elapsed()).filter(|elapsed| *elapsed > HANGING_AFTER);
+        hanging.map(Trouble::Hanging).or_else(|| inner.failure.clone().map(Trouble::Failing))
     }
 
     /// Runs one commit and records its outcome.

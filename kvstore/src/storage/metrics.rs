@@ -63,10 +63,8 @@ impl StoreMetrics {
                 Histogram::new(BATCH_BOUNDS),
             ),
             commit_seconds: metrics.latency("commit_seconds", "Seconds of the COMMIT, fsync included"),
-            checkpoint_seconds: metrics.latency(
-                "checkpoint_seconds",
-                "Seconds of a checkpoint, which commits do not wait for",
-            ),
+            checkpoint_seconds: metrics
+                .latency("checkpoint_seconds", "Seconds of a checkpoint, which commits do not wait for"),
             cache_hits: counter("cache_hits", "Reads served from memory, including those of absent keys"),
             cache_misses: counter("cache_misses", "Reads that missed the cache"),
             cache_items: gauge("cache_items", "Records in the cache"),
@@ -86,21 +84,12 @@ impl StoreMetrics {
             heap_bytes: gauge("heap_bytes", "Bytes of the segments that records are kept in"),
             heap_live_bytes: gauge("heap_live_bytes", "Bytes of live records in the segments"),
             damaged_keys: gauge("damaged_keys", "Keys whose record is damaged and not restored yet"),
-            kept_folders: gauge(
-                "damage_kept_folders",
-                "Folders with damaged files that are kept for a rescue",
-            ),
+            kept_folders: gauge("damage_kept_folders", "Folders with damaged files that are kept for a rescue"),
             damage_found: counter("damage_found", "Damaged files that were found, repaired ones included"),
             scrub_passes: counter("scrub_passes", "Complete checks of all files"),
-            disk_state: gauge(
-                "disk_state",
-                "0 with enough disk space, 1 while it is low, 2 while growth is rejected",
-            ),
+            disk_state: gauge("disk_state", "0 with enough disk space, 1 while it is low, 2 while growth is rejected"),
             disk_free_bytes: gauge("disk_free_bytes", "Free bytes of the file system, without the reserve"),
-            disk_reserve_bytes: gauge(
-                "disk_reserve_bytes",
-                "Bytes that are left of the reserve for a full disk",
-            ),
+            disk_reserve_bytes: gauge("disk_reserve_bytes", "Bytes that are left of the reserve for a full disk"),
         }
     }
 

@@ -75,9 +75,7 @@ pub struct StoreOptions {
 
 impl std::fmt::Debug for StoreOptions {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("StoreOptions")
-            .field("cache", &self.cache)
-            .finish_non_exhaustive()
+        f.debug_struct("StoreOptions").field("cache", &self.cache).finish_non_exhaustive()
     }
 }
 
@@ -131,13 +129,7 @@ impl Store {
         let identity = identity::read(&opened.writer)
             .map(SharedIdentity::new)
             .map_err(|source| OpenError::of_sqlite(path, source))?;
-        let Loaded {
-            found,
-            node,
-            peers,
-            placement,
-            was_log_damaged,
-        } = opened.loaded;
+        let Loaded { found, node, peers, placement, was_log_damaged } = opened.loaded;
         options.metrics.damage_found.inc_by(was_log_damaged.into());
         let view = Arc::new(View::new(
             options.cache,
@@ -251,9 +243,7 @@ impl Store {
 
     /// The budget of records as of the last commit.
     pub(crate) fn memory(&self) -> MemoryStatus {
-        self.memory
-            .with_standing(self.progress().standing)
-            .status(self.records())
+        self.memory.with_standing(self.progress().standing).status(self.records())
     }
 
     /// The current disk fault. `None` if the last commit succeeded and none hangs.
@@ -299,13 +289,7 @@ impl Store {
         requests: Vec<(Key, Request)>,
     ) -> Result<Vec<Reply>, StoreError> {
         let count = requests.len();
-        let result = self
-            .submit(|responder| Job::Decide {
-                requests,
-                from,
-                responder,
-            })
-            .await;
+        let result = self.submit(|responder| Job::Decide { requests, from, responder }).await;
         match result {
             Err(StoreError::Failed { reason }) => Ok(vec![Reply::Failed { reason }; count]),
             other => other,
@@ -317,13 +301,7 @@ impl Store {
     /// # Errors
     /// [`StoreError`]; only [`StoreError::Unknown`] may have taken effect.
     pub async fn change(&self, key: Key, command: Command, request: RequestId) -> Result<Answer, StoreError> {
-        self.submit(|responder| Job::Change {
-            key,
-            command,
-            request,
-            responder,
-        })
-        .await
+        self.submit(|responder| Job::Change { key, command, request, responder }).await
     }
 
     /// Decides a coordinator's request about the node itself. Returns the node's durable status afterwards, and false if the request did
@@ -349,12 +327,7 @@ impl Store {
         }
         loop {
             let request = request.clone();
-            let step = self.submit(|responder| Job::Node {
-                request,
-                amendment,
-                epoch,
-                responder,
-            });
+            let step = self.submit(|responder| Job::Node { request, amendment, epoch, responder });
             if let Some(decided) = step.await? {
                 return Ok(decided);
             }
@@ -363,9 +336,7 @@ impl Store {
 
     /// Checks table `keys` against its checksum, beside the writer.
     pub(super) async fn verify_keys(&self) -> Result<(), StoreError> {
-        self.readers
-            .run_on_snapshot(&self.view, |snapshot| snapshot.verify_keys())
-            .await
+        self.readers.run_on_snapshot(&self.view, |snapshot| snapshot.verify_keys()).await
     }
 
     /// Adopts a ring document if one is given and it is newer, durably. Returns the state afterwards.
@@ -466,12 +437,10 @@ impl Store {
                 simulate_write_time().await;
                 result
             }
-            Ok(Err(_)) => Err(StoreError::Unknown {
-                reason: "the storage writer dropped the request".to_owned(),
-            }),
-            Err(_) => Err(StoreError::Unknown {
-                reason: format!("no response from the disk for {RESPONSE_TIMEOUT:?}"),
-            }),
+            Ok(Err(_)) => Err(StoreError::Unknown { reason: "the storage writer dropped the request".to_owned() }),
+            Err(_) => {
+                Err(StoreError::Unknown { reason: format!("no response from the disk for {RESPONSE_TIMEOUT:?}") })
+            }
         }
     }
 }

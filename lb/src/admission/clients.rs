@@ -94,10 +94,7 @@ pub(crate) struct ConnectionLimitReached(pub(crate) usize);
 
 impl ConnectionLimit {
     pub(crate) fn new(max: usize) -> Arc<Self> {
-        Arc::new(Self {
-            max,
-            open: Mutex::default(),
-        })
+        Arc::new(Self { max, open: Mutex::default() })
     }
 
     /// Counts a connection. Returns `None` if there is no limit.
@@ -115,10 +112,7 @@ impl ConnectionLimit {
                 first.insert(1);
             }
         }
-        Ok(Some(ConnectionPermit {
-            limit: Arc::clone(self),
-            client,
-        }))
+        Ok(Some(ConnectionPermit { limit: Arc::clone(self), client }))
     }
 }
 
@@ -185,11 +179,7 @@ mod tests {
         let _second = limit.take(alice).unwrap();
         assert_eq!(limit.take(alice).unwrap_err(), ConnectionLimitReached(2));
         let held = [limit.take(bob).unwrap(), limit.take(ip("2001:db8::2")).unwrap()];
-        assert_eq!(
-            limit.take(ip("2001:db8::3")).unwrap_err(),
-            ConnectionLimitReached(2),
-            "one network"
-        );
+        assert_eq!(limit.take(ip("2001:db8::3")).unwrap_err(), ConnectionLimitReached(2), "one network");
         drop(first);
         assert!(limit.take(alice).is_ok());
         drop(held);

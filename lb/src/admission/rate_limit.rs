@@ -232,10 +232,7 @@ mod tests {
     fn a_key_has_one_limit_for_all_its_addresses() {
         let (limiter, now) = (RateLimiter::new(None, Limit::new(1.0, 1.0)), Instant::now());
         assert_eq!(limiter.check(Kind::Other, ALICE, Some("one"), now), Ok(()));
-        assert_eq!(
-            limiter.check(Kind::Other, BOB, Some("one"), now).unwrap_err().scope,
-            Scope::Key
-        );
+        assert_eq!(limiter.check(Kind::Other, BOB, Some("one"), now).unwrap_err().scope, Scope::Key);
         assert_eq!(limiter.check(Kind::Other, BOB, Some("other"), now), Ok(()));
     }
 
@@ -291,11 +288,7 @@ mod tests {
                     limiter.count_success(kind, ALICE, now);
                 }
                 assert!(limiter.check(kind, ALICE, Some("three"), now).is_err());
-                assert!(
-                    limiter
-                        .check(kind, ALICE, Some("three"), now + Duration::from_secs(1))
-                        .is_ok()
-                );
+                assert!(limiter.check(kind, ALICE, Some("three"), now + Duration::from_secs(1)).is_ok());
             }
         }
     }
@@ -316,24 +309,11 @@ mod tests {
                 && limiter.check(Kind::Other, ALICE, None, now).is_ok()
         );
         for _ in 0..10 {
-            assert_eq!(
-                limiter.check(Kind::Other, ALICE, None, now).unwrap_err().scope,
-                Scope::Client
-            );
+            assert_eq!(limiter.check(Kind::Other, ALICE, None, now).unwrap_err().scope, Scope::Client);
         }
-        assert!(
-            limiter.check(Kind::Other, BOB, None, now).is_ok(),
-            "one global token is left"
-        );
-        assert_eq!(
-            limiter.check(Kind::Other, BOB, None, now).unwrap_err().scope,
-            Scope::Global
-        );
-        assert!(
-            limiter
-                .check(Kind::Other, BOB, None, now + Duration::from_secs(1))
-                .is_ok()
-        );
+        assert!(limiter.check(Kind::Other, BOB, None, now).is_ok(), "one global token is left");
+        assert_eq!(limiter.check(Kind::Other, BOB, None, now).unwrap_err().scope, Scope::Global);
+        assert!(limiter.check(Kind::Other, BOB, None, now + Duration::from_secs(1)).is_ok());
     }
 
     #[test]
@@ -350,27 +330,12 @@ mod tests {
     fn addresses_of_one_ipv6_network_share_a_bucket() {
         let limiter = RateLimiter::new(None, Limit::new(0.1, 1.0));
         let now = Instant::now();
-        assert!(
-            limiter
-                .check(Kind::Other, "2001:db8::1".parse().unwrap(), None, now)
-                .is_ok()
-        );
-        assert!(
-            limiter
-                .check(Kind::Other, "2001:db8::2".parse().unwrap(), None, now)
-                .is_err()
-        );
-        assert!(
-            limiter
-                .check(Kind::Other, "2001:db8:0:1::1".parse().unwrap(), None, now)
-                .is_ok()
-        );
+        assert!(limiter.check(Kind::Other, "2001:db8::1".parse().unwrap(), None, now).is_ok());
+        assert!(limiter.check(Kind::Other, "2001:db8::2".parse().unwrap(), None, now).is_err());
+        assert!(limiter.check(Kind::Other, "2001:db8:0:1::1".parse().unwrap(), None, now).is_ok());
         assert!(limiter.check(Kind::Other, ALICE, None, now).is_ok());
         let mapped = "::ffff:10.0.0.1".parse().unwrap();
-        assert!(
-            limiter.check(Kind::Other, mapped, None, now).is_err(),
-            "the same client over IPv6 notation"
-        );
+        assert!(limiter.check(Kind::Other, mapped, None, now).is_err(), "the same client over IPv6 notation");
     }
 
     #[test]

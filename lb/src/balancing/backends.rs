@@ -70,10 +70,7 @@ impl Backend {
 
 impl Pick {
     fn of(backend: &Arc<Backend>, probe: bool) -> Self {
-        Self {
-            backend: Arc::clone(backend),
-            probe,
-        }
+        Self { backend: Arc::clone(backend), probe }
     }
 
     /// Records that the gateway refused a connection.
@@ -244,11 +241,7 @@ impl Backends {
         now: Instant,
     ) -> Option<Pick> {
         let is_due = |backend: &&Arc<Backend>| untried(backend) && backend.health.state(now) == State::ProbeDue;
-        if let Some(backend) = list
-            .iter()
-            .filter(is_due)
-            .find(|backend| self.claim_probe(backend, now))
-        {
+        if let Some(backend) = list.iter().filter(is_due).find(|backend| self.claim_probe(backend, now)) {
             return Some(Pick::of(backend, true));
         }
         let healthy = |backend: &&Arc<Backend>| untried(backend) && backend.health.state(now) == State::Healthy;
@@ -256,10 +249,7 @@ impl Backends {
         let backend = match self.settings.policy {
             Policy::P2cEwma if count > 1 => {
                 let (one, other) = self.rng.two_below(count);
-                let (one, other) = (
-                    list.iter().filter(healthy).nth(one)?,
-                    list.iter().filter(healthy).nth(other)?,
-                );
+                let (one, other) = (list.iter().filter(healthy).nth(one)?, list.iter().filter(healthy).nth(other)?);
                 let now_ms = self.ms(now);
                 let cost = |backend: &Backend| self.weighted_cost(backend.load.cost(now_ms), backend, now);
                 if cost(other) < cost(one) { other } else { one }
@@ -267,15 +257,9 @@ impl Backends {
             // Equally busy gateways take turns.
             _ => {
                 let from = turn.checked_rem(count)?;
-                let rotated = list
-                    .iter()
-                    .filter(healthy)
-                    .skip(from)
-                    .chain(list.iter().filter(healthy));
+                let rotated = list.iter().filter(healthy).skip(from).chain(list.iter().filter(healthy));
                 let cost = |backend: &Backend| self.weighted_cost(backend.load.requests(), backend, now);
-                rotated
-                    .take(count)
-                    .min_by(|one, other| cost(one).total_cmp(&cost(other)))?
+                rotated.take(count).min_by(|one, other| cost(one).total_cmp(&cost(other)))?
             }
         };
         Some(Pick::of(backend, false))
@@ -360,10 +344,7 @@ impl Backends {
         let is_healthy_peer =
             |other: &&Arc<Backend>| other.addr != backend.addr && other.health.state(now) == State::Healthy;
         let remaining = list.iter().filter(is_healthy_peer).count();
-        let another_has_no_errors = list
-            .iter()
-            .filter(is_healthy_peer)
-            .any(|other| other.health.has_no_errors());
+        let another_has_no_errors = list.iter().filter(is_healthy_peer).any(|other| other.health.has_no_errors());
         if another_has_no_errors && is_at_least_half(remaining, list.len()) {
             backend.health.eject(now);
             self.metrics.ejections.inc();
@@ -432,10 +413,7 @@ impl Backends {
             .collect();
         // With fewer gateways, fewer may be ejected. The next health checks decide which.
         while let Some(out) = new.iter().find(|backend| backend.health.is_unhealthy())
-            && !is_at_least_half(
-                new.iter().filter(|backend| !backend.health.is_excluded()).count(),
-                new.len(),
-            )
+            && !is_at_least_half(new.iter().filter(|backend| !backend.health.is_excluded()).count(), new.len())
         {
             self.mark_healthy(out, now);
         }
@@ -465,11 +443,7 @@ mod tests {
     }
 
     fn three_by(policy: Policy) -> Backends {
-        let settings = BackendSettings {
-            policy,
-            slow_start: Duration::ZERO,
-            ..BackendSettings::defaults()
-        };
+        let settings = BackendSettings { policy, slow_start: Duration::ZERO, ..BackendSettings::defaults() };
         three_with(settings)
     }
 
@@ -482,9 +456,7 @@ mod tests {
     fn shares(backends: &Backends, tried: &[SocketAddr], now: Instant) -> BTreeMap<u16, usize> {
         let mut shares = BTreeMap::new();
         for _ in 0..60 {
-            *shares
-                .entry(backends.pick(tried, now).unwrap().backend.addr.port())
-                .or_default() += 1;
+            *shares.entry(backends.pick(tried, now).unwrap().backend.addr.port()).or_default() += 1;
         }
         shares
     }
@@ -495,11 +467,7 @@ mod tests {
         assert_eq!(shares(&backends, &[], now), BTreeMap::from([(1, 20), (2, 20), (3, 20)]));
         assert_eq!(shares(&backends, &[addr(2)], now), BTreeMap::from([(1, 30), (3, 30)]));
         assert!(backends.pick(&[addr(1), addr(2), addr(3)], now).is_none());
-        assert!(
-            Backends::new(BackendSettings::defaults(), 1, Arc::clone(&backends.metrics))
-                .pick(&[], now)
-                .is_none()
-        );
+        assert!(Backends::new(BackendSettings::defaults(), 1, Arc::clone(&backends.metrics)).pick(&[], now).is_none());
     }
 
     #[test]
@@ -507,19 +475,12 @@ mod tests {
         let (backends, start) = (three(), Instant::now());
         let failing = Arc::clone(&backends.list()[0]);
         assert!(failing.health.back_off(start, false));
-        assert!(
-            !failing.health.back_off(start, false),
-            "failures at the same time count once"
-        );
+        assert!(!failing.health.back_off(start, false), "failures at the same time count once");
         assert_eq!(shares(&backends, &[], start), BTreeMap::from([(2, 30), (3, 30)]));
         let later = start + EJECT_MIN;
         assert_eq!(shares(&backends, &[], later)[&1], 1, "one probe");
         assert!(failing.health.back_off(later, true));
-        assert_eq!(
-            failing.health.state(later + EJECT_MIN),
-            State::Ejected,
-            "twice as long now"
-        );
+        assert_eq!(failing.health.state(later + EJECT_MIN), State::Ejected, "twice as long now");
         assert_eq!(failing.health.state(later + EJECT_MIN * 2), State::ProbeDue);
         failing.health.record_success(later);
         assert_eq!(shares(&backends, &[], later)[&1], 20);
@@ -530,27 +491,16 @@ mod tests {
         let (backends, start) = (three(), Instant::now());
         let frozen = Arc::clone(&backends.list()[0]);
         frozen.health.record_request(start);
-        assert_eq!(
-            shares(&backends, &[], start + SILENT_MAX)[&1],
-            20,
-            "slow is not silent yet"
-        );
+        assert_eq!(shares(&backends, &[], start + SILENT_MAX)[&1], 20, "slow is not silent yet");
         let mut now = start + SILENT_MAX + EJECT_MIN;
         for _ in 0..3 {
             assert_eq!(shares(&backends, &[], now)[&1], 1, "one probe");
             frozen.health.record_request(now);
             frozen.health.record_connect(now);
-            assert_eq!(
-                shares(&backends, &[], now).get(&1),
-                None,
-                "a connection is not a response"
-            );
+            assert_eq!(shares(&backends, &[], now).get(&1), None, "a connection is not a response");
             now += EJECT_MAX;
         }
-        assert!(
-            backends.another_is_healthy(&frozen, now),
-            "its requests may go elsewhere"
-        );
+        assert!(backends.another_is_healthy(&frozen, now), "its requests may go elsewhere");
         frozen.health.record_success(now);
         assert!(!backends.another_is_healthy(&frozen, now));
         assert_eq!(shares(&backends, &[], now)[&1], 20);
@@ -563,15 +513,9 @@ mod tests {
             backend.health.record_request(start);
         }
         let later = start + SILENT_MAX + EJECT_MIN;
-        assert!(
-            !backends.another_is_healthy(&backends.list()[0], later),
-            "no other backend is healthy"
-        );
+        assert!(!backends.another_is_healthy(&backends.list()[0], later), "no other backend is healthy");
         assert_eq!(shares(&backends, &[], later).len(), 3);
-        assert_eq!(
-            shares(&backends, &[], later),
-            BTreeMap::from([(1, 20), (2, 20), (3, 20)])
-        );
+        assert_eq!(shares(&backends, &[], later), BTreeMap::from([(1, 20), (2, 20), (3, 20)]));
     }
 
     #[test]
@@ -598,11 +542,7 @@ mod tests {
         let (backends, now) = (three_by(Policy::LeastConn), Instant::now());
         assert_eq!(shares(&backends, &[], now), BTreeMap::from([(1, 20), (2, 20), (3, 20)]));
         let list = backends.list();
-        let held = [
-            backends.begin(&list[0]),
-            backends.begin(&list[0]),
-            backends.begin(&list[1]),
-        ];
+        let held = [backends.begin(&list[0]), backends.begin(&list[0]), backends.begin(&list[1])];
         assert!(held.iter().all(Option::is_some));
         assert_eq!(shares(&backends, &[], now), BTreeMap::from([(3, 60)]));
         assert_eq!(shares(&backends, &[addr(3)], now), BTreeMap::from([(2, 60)]));
@@ -641,11 +581,7 @@ mod tests {
             for backend in backends.list().iter() {
                 backend.health.back_off(start, true);
             }
-            assert_eq!(
-                shares(&backends, &[], start).len(),
-                3,
-                "if all are ejected, all are used"
-            );
+            assert_eq!(shares(&backends, &[], start).len(), 3, "if all are ejected, all are used");
         }
     }
 
@@ -655,10 +591,7 @@ mod tests {
         let list = backends.list();
         assert!(backends.begin(&list[0]).is_none());
         backends.record_response(&list[0], 200, Duration::from_secs(9), Instant::now());
-        assert_eq!(
-            shares(&backends, &[], Instant::now()),
-            BTreeMap::from([(1, 20), (2, 20), (3, 20)])
-        );
+        assert_eq!(shares(&backends, &[], Instant::now()), BTreeMap::from([(1, 20), (2, 20), (3, 20)]));
     }
 
     /// Records `times` error responses of this gateway.
@@ -680,11 +613,7 @@ mod tests {
         assert_eq!(shares(&backends, &[], now), BTreeMap::from([(2, 30), (3, 30)]));
         assert_eq!(shares(&backends, &[], now + EJECT_MIN)[&1], 1, "one probe");
         respond_with_errors(&backends, 1, limit, now);
-        assert_eq!(
-            shares(&backends, &[], now),
-            BTreeMap::from([(2, 30), (3, 30)]),
-            "fewer than half would be left"
-        );
+        assert_eq!(shares(&backends, &[], now), BTreeMap::from([(2, 30), (3, 30)]), "fewer than half would be left");
         backends.record_response(&backends.list()[0], 200, Duration::ZERO, now);
         assert_eq!(shares(&backends, &[], now)[&1], 20);
     }
@@ -703,21 +632,14 @@ mod tests {
     #[test]
     fn slow_start_applies_to_every_policy() {
         for policy in [Policy::RoundRobin, Policy::LeastConn, Policy::P2cEwma] {
-            let backends = three_with(BackendSettings {
-                policy,
-                ..BackendSettings::defaults()
-            });
+            let backends = three_with(BackendSettings { policy, ..BackendSettings::defaults() });
             let now = Instant::now();
             let recovered = Arc::clone(&backends.list()[0]);
             recovered.health.back_off(now, false);
             recovered.health.record_success(now);
             let early = shares(&backends, &[], now).get(&1).copied().unwrap_or(0);
             assert!(early < 8, "{policy:?}: {early}");
-            assert_eq!(
-                shares(&backends, &[addr(2), addr(3)], now)[&1],
-                60,
-                "but all when it is the only one"
-            );
+            assert_eq!(shares(&backends, &[addr(2), addr(3)], now)[&1], 60, "but all when it is the only one");
             let later = now + BackendSettings::defaults().slow_start * 2;
             assert!(shares(&backends, &[], later)[&1] > 8, "{policy:?}");
         }
@@ -733,10 +655,7 @@ mod tests {
         assert_eq!(shares(&backends, &[], now), BTreeMap::from([(2, 30), (3, 30)]));
         // The gateway that was ejected for its errors may be ejected for longer.
         backends.mark_unhealthy(&list[0], &error);
-        assert_eq!(
-            shares(&backends, &[], now + EJECT_MAX),
-            BTreeMap::from([(2, 30), (3, 30)])
-        );
+        assert_eq!(shares(&backends, &[], now + EJECT_MAX), BTreeMap::from([(2, 30), (3, 30)]));
         // One of two gateways may be ejected, but never the only one.
         backends.replace(&[addr(1), addr(2)]);
         assert_eq!(shares(&backends, &[], now), BTreeMap::from([(2, 60)]));

@@ -59,15 +59,9 @@ struct Streak {
 impl Streak {
     fn record(&mut self, is_good: bool) {
         *self = if is_good {
-            Self {
-                good: self.good.saturating_add(1),
-                bad: 0,
-            }
+            Self { good: self.good.saturating_add(1), bad: 0 }
         } else {
-            Self {
-                good: 0,
-                bad: self.bad.saturating_add(1),
-            }
+            Self { good: 0, bad: self.bad.saturating_add(1) }
         };
     }
 }
@@ -130,10 +124,7 @@ pub(crate) async fn check(hosts: &Hosts, tls: &Tls, addr: SocketAddr, path: &str
     stream.flush().await?;
     let mut head = Vec::new();
     let mut response = stream.take(CHECK_HEAD_MAX_BYTES);
-    while !head
-        .windows(3)
-        .any(|bytes| bytes == b"\n\r\n" || bytes.ends_with(b"\n\n"))
-    {
+    while !head.windows(3).any(|bytes| bytes == b"\n\r\n" || bytes.ends_with(b"\n\n")) {
         if response.read_buf(&mut head).await? == 0 {
             break;
         }
@@ -156,25 +147,13 @@ pub(crate) async fn connect(hosts: &Hosts, tls: &Tls, addr: SocketAddr) -> io::R
 
 /// The cluster that a response's head names.
 fn cluster(head: &[u8]) -> Option<&str> {
-    let mut headers = head
-        .utf8_chunks()
-        .next()?
-        .valid()
-        .lines()
-        .filter_map(|line| line.split_once(':'));
-    Some(
-        headers
-            .find(|(name, _)| name.eq_ignore_ascii_case(CLUSTER_HEADER))?
-            .1
-            .trim(),
-    )
+    let mut headers = head.utf8_chunks().next()?.valid().lines().filter_map(|line| line.split_once(':'));
+    Some(headers.find(|(name, _)| name.eq_ignore_ascii_case(CLUSTER_HEADER))?.1.trim())
 }
 
 /// The status in a status line.
 fn status(line: &[u8]) -> Option<u16> {
-    let rest = line
-        .strip_prefix(b"HTTP/1.1 ")
-        .or_else(|| line.strip_prefix(b"HTTP/1.0 "))?;
+    let rest = line.strip_prefix(b"HTTP/1.1 ").or_else(|| line.strip_prefix(b"HTTP/1.0 "))?;
     let digits = rest.get(..3).filter(|digits| digits.iter().all(u8::is_ascii_digit))?;
     let ends = matches!(rest.get(3), Some(b' ' | b'\r' | b'\n'));
     ends.then(|| digits.iter().fold(0, |sum, digit| sum * 10 + u16::from(digit - b'0')))
@@ -209,10 +188,7 @@ mod tests {
 
     impl Fixture {
         fn new(count: u16) -> Self {
-            let settings = BackendSettings {
-                slow_start: Duration::ZERO,
-                ..BackendSettings::defaults()
-            };
+            let settings = BackendSettings { slow_start: Duration::ZERO, ..BackendSettings::defaults() };
             let metrics = Arc::new(LbMetrics::new(&Metrics::new("lb")));
             let fixture = Self {
                 backends: Arc::new(Backends::new(settings, 1, metrics)),
@@ -228,22 +204,20 @@ mod tests {
                 fall: 3,
             };
             let (backends, bad) = (Arc::clone(&fixture.backends), Arc::clone(&fixture.bad));
-            fixture
-                .tasks
-                .spawn("health", Duration::from_secs(60), move |heartbeat, shutdown| {
-                    let check = move |addr: SocketAddr| {
-                        let is_bad = bad.lock().unwrap().contains(&addr.port());
-                        async move {
-                            match (is_bad, addr.port()) {
-                                (false, _) => Ok(()),
-                                // One gateway never responds, the others refuse connections.
-                                (true, 1) => std::future::pending().await,
-                                (true, _) => Err(io::ErrorKind::ConnectionRefused.into()),
-                            }
+            fixture.tasks.spawn("health", Duration::from_secs(60), move |heartbeat, shutdown| {
+                let check = move |addr: SocketAddr| {
+                    let is_bad = bad.lock().unwrap().contains(&addr.port());
+                    async move {
+                        match (is_bad, addr.port()) {
+                            (false, _) => Ok(()),
+                            // One gateway never responds, the others refuse connections.
+                            (true, 1) => std::future::pending().await,
+                            (true, _) => Err(io::ErrorKind::ConnectionRefused.into()),
                         }
-                    };
-                    keep_checked(backends, checks, check, heartbeat, shutdown)
-                });
+                    }
+                };
+                keep_checked(backends, checks, check, heartbeat, shutdown)
+            });
             fixture
         }
 

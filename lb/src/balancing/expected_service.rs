@@ -26,10 +26,7 @@ pub(crate) enum Responder {
 impl Responder {
     pub(crate) fn named(name: &[u8]) -> Self {
         let is_named = |kind: &Self| includes(kind.names().as_bytes(), name);
-        [Self::Gateway, Self::Routed]
-            .into_iter()
-            .find(is_named)
-            .unwrap_or(Self::Other)
+        [Self::Gateway, Self::Routed].into_iter().find(is_named).unwrap_or(Self::Other)
     }
 
     const fn names(self) -> &'static str {
@@ -50,19 +47,12 @@ pub(crate) struct ExpectedService {
 
 impl ExpectedService {
     pub(crate) const fn new(expected: Responder) -> Self {
-        Self {
-            expected,
-            is_confirmed: AtomicBool::new(false),
-        }
+        Self { expected, is_confirmed: AtomicBool::new(false) }
     }
 
     /// The services that may carry out a request.
     pub(crate) fn names(&self) -> &'static str {
-        if self.is_confirmed.load(Ordering::Relaxed) {
-            self.expected.names()
-        } else {
-            ANY
-        }
+        if self.is_confirmed.load(Ordering::Relaxed) { self.expected.names() } else { ANY }
     }
 
     /// Adds the header to a request's head. If the client has sent that header too, both must match.

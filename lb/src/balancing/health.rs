@@ -72,10 +72,7 @@ impl Health {
         let until = self.ejected_until_ms.load(Ordering::Relaxed);
         let next = self.ms(now + EJECT_MAX);
         self.state(now) == State::ProbeDue
-            && self
-                .ejected_until_ms
-                .compare_exchange(until, next, Ordering::Relaxed, Ordering::Relaxed)
-                .is_ok()
+            && self.ejected_until_ms.compare_exchange(until, next, Ordering::Relaxed, Ordering::Relaxed).is_ok()
     }
 
     /// Ejects the gateway with exponential backoff. Returns true if that starts or extends an ejection. If many
@@ -89,9 +86,7 @@ impl Health {
         let pause = backoff::delay(EJECT_MIN, EJECT_MAX, failures);
         let until = self.ms(now + pause).max(1);
         // The swap fails if another request has just set the same time or a later one.
-        let _ = self
-            .ejected_until_ms
-            .compare_exchange(before, until, Ordering::Relaxed, Ordering::Relaxed);
+        let _ = self.ejected_until_ms.compare_exchange(before, until, Ordering::Relaxed, Ordering::Relaxed);
         true
     }
 
@@ -210,10 +205,7 @@ impl Health {
     }
 
     fn end_ejection(&self, until: u64, now: Instant) -> bool {
-        let ended = self
-            .ejected_until_ms
-            .compare_exchange(until, 0, Ordering::Relaxed, Ordering::Relaxed)
-            .is_ok();
+        let ended = self.ejected_until_ms.compare_exchange(until, 0, Ordering::Relaxed, Ordering::Relaxed).is_ok();
         if ended {
             self.failures.store(0, Ordering::Relaxed);
             self.ejected_for_responses.store(false, Ordering::Relaxed);
@@ -252,18 +244,10 @@ mod tests {
         health.record_success(now);
         assert_eq!(health.share(now, slow_start), Some(SLOW_START_SHARE_MIN));
         now += slow_start / 2;
-        assert!(
-            health
-                .share(now, slow_start)
-                .is_some_and(|share| (share - 0.5).abs() < 0.01)
-        );
+        assert!(health.share(now, slow_start).is_some_and(|share| (share - 0.5).abs() < 0.01));
         health.record_success(now);
         now += slow_start / 2;
-        assert_eq!(
-            health.share(now, slow_start),
-            None,
-            "further responses do not restart the slow start"
-        );
+        assert_eq!(health.share(now, slow_start), None, "further responses do not restart the slow start");
         health.back_off(now, false);
         health.record_success(now);
         assert_eq!(health.share(now, Duration::ZERO), None, "unless that is turned off");
@@ -282,11 +266,7 @@ mod tests {
         let later = now + EJECT_MIN;
         assert!(health.claim_probe(later), "one request probes it");
         assert_eq!(health.record_error_response(later), 4);
-        assert_eq!(
-            health.state(later + EJECT_MIN),
-            State::Ejected,
-            "the backoff has doubled"
-        );
+        assert_eq!(health.state(later + EJECT_MIN), State::Ejected, "the backoff has doubled");
         health.record_success(later + EJECT_MAX);
         assert_eq!(health.state(later + EJECT_MAX), State::Healthy);
         assert!(health.has_no_errors());
@@ -312,21 +292,11 @@ mod tests {
     fn passed_health_checks_extend_the_silence_limit() {
         let created = Instant::now();
         let at = |sec| created + Duration::from_secs(sec);
-        for (passed, now, is_silent) in [
-            (1, 5, true),
-            (4, 5, false),
-            (4, 8, true),
-            (10, 11, false),
-            (12, 13, true),
-        ] {
+        for (passed, now, is_silent) in [(1, 5, true), (4, 5, false), (4, 8, true), (10, 11, false), (12, 13, true)] {
             let health = Health::new(created);
             health.record_request(at(1));
             health.record_passed_check(at(passed));
-            assert_eq!(
-                health.is_silent(at(now)),
-                is_silent,
-                "passed at {passed} s, now {now} s"
-            );
+            assert_eq!(health.is_silent(at(now)), is_silent, "passed at {passed} s, now {now} s");
         }
     }
 }

@@ -59,10 +59,7 @@ impl Average {
 
     fn unpack(bits: u64) -> Self {
         let half = |bits: u64| u32::try_from(bits & u64::from(u32::MAX)).unwrap_or(0);
-        Self {
-            seconds: f32::from_bits(half(bits >> 32)),
-            at_ms: half(bits),
-        }
+        Self { seconds: f32::from_bits(half(bits >> 32)), at_ms: half(bits) }
     }
 
     /// The remaining weight of the average.
@@ -76,15 +73,8 @@ impl Average {
 
     fn with(self, sample: f32, now_ms: u64) -> Self {
         let weight = self.weight(now_ms);
-        let seconds = if sample > self.seconds {
-            sample
-        } else {
-            self.seconds * weight + sample * (1.0 - weight)
-        };
-        Self {
-            seconds,
-            at_ms: wrapped(now_ms),
-        }
+        let seconds = if sample > self.seconds { sample } else { self.seconds * weight + sample * (1.0 - weight) };
+        Self { seconds, at_ms: wrapped(now_ms) }
     }
 }
 
@@ -95,14 +85,8 @@ fn wrapped(ms: u64) -> u32 {
 impl Load {
     /// Starts with a typical latency, because nothing is known yet.
     pub(crate) fn new(now_ms: u64) -> Self {
-        let average = Average {
-            seconds: INITIAL_LATENCY.as_secs_f32(),
-            at_ms: wrapped(now_ms),
-        };
-        Self {
-            in_flight: AtomicUsize::new(0),
-            average: AtomicU64::new(average.pack()),
-        }
+        let average = Average { seconds: INITIAL_LATENCY.as_secs_f32(), at_ms: wrapped(now_ms) };
+        Self { in_flight: AtomicUsize::new(0), average: AtomicU64::new(average.pack()) }
     }
 
     fn in_flight(&self) -> usize {
@@ -212,10 +196,7 @@ mod tests {
         load.record_response(MS(500), decay_ms);
         assert!((load.cost(decay_ms) - 0.5).abs() < 1e-6);
         assert!(load.cost(decay_ms * 20) < 1e-4, "old samples have no weight");
-        assert!(
-            load.cost(decay_ms - 5) >= load.cost(decay_ms),
-            "a clock that is behind does no harm"
-        );
+        assert!(load.cost(decay_ms - 5) >= load.cost(decay_ms), "a clock that is behind does no harm");
     }
 
     #[test]
@@ -249,22 +230,12 @@ mod tests {
         assert!(counts.iter().all(|count| (1800..2200).contains(count)), "{counts:?}");
         for (a, row) in pairs.iter().enumerate() {
             for (b, count) in row.iter().enumerate() {
-                assert!(
-                    if a == b {
-                        *count == 0
-                    } else {
-                        (350..650).contains(count)
-                    },
-                    "{pairs:?}"
-                );
+                assert!(if a == b { *count == 0 } else { (350..650).contains(count) }, "{pairs:?}");
             }
         }
         assert_eq!(rng.below(0), 0);
         let yes = (0..10_000).filter(|_| rng.chance(0.1)).count();
-        assert!(
-            (850..1150).contains(&yes) && !rng.chance(0.0) && rng.chance(1.0),
-            "{yes}"
-        );
+        assert!((850..1150).contains(&yes) && !rng.chance(0.0) && rng.chance(1.0), "{yes}");
         let draw = |seed| {
             let rng = SharedRng::new(seed);
             (0..20).map(|_| rng.below(1000)).collect::<Vec<_>>()

@@ -98,12 +98,7 @@ pub(crate) async fn keep_resolved(
 async fn look_up(resolver: &dyn Resolver, target: &Target) -> io::Result<Vec<SocketAddr>> {
     let addrs = tokio::time::timeout(RESOLVE_TIMEOUT, resolver.resolve(target))
         .await
-        .map_err(|_| {
-            io::Error::new(
-                io::ErrorKind::TimedOut,
-                format!("no response within {RESOLVE_TIMEOUT:?}"),
-            )
-        })??;
+        .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, format!("no response within {RESOLVE_TIMEOUT:?}")))??;
     if addrs.is_empty() {
         return Err(io::Error::new(io::ErrorKind::NotFound, "the name has no address"));
     }
@@ -128,23 +123,14 @@ mod tests {
 
     impl Resolver for MockResolver {
         fn resolve<'a>(&'a self, _: &'a Target) -> Lookup<'a> {
-            Box::pin(async {
-                self.0
-                    .lock()
-                    .unwrap()
-                    .clone()
-                    .ok_or_else(|| io::Error::other("DNS is down"))
-            })
+            Box::pin(async { self.0.lock().unwrap().clone().ok_or_else(|| io::Error::other("DNS is down")) })
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_last_addresses_are_kept_when_a_lookup_fails() {
-        let backends = Arc::new(Backends::new(
-            BackendSettings::defaults(),
-            1,
-            Arc::new(LbMetrics::new(&Metrics::new("lb"))),
-        ));
+        let backends =
+            Arc::new(Backends::new(BackendSettings::defaults(), 1, Arc::new(LbMetrics::new(&Metrics::new("lb")))));
         let tasks = Tasks::new(Shutdown::new());
         let script = MockResolver::default();
         let (list, resolver) = (Arc::clone(&backends), Arc::new(script.clone()));
@@ -161,21 +147,13 @@ mod tests {
         let addr = |port| Some(vec![SocketAddr::from(([127, 0, 0, 1], port))]);
         assert_eq!(after(None, Duration::from_millis(100)).await, None);
         assert!(!tasks.readiness().is_ready());
-        assert_eq!(
-            after(addr(1), RESOLVE_RETRY_PAUSE).await,
-            Some(1),
-            "soon, not only after a TTL"
-        );
+        assert_eq!(after(addr(1), RESOLVE_RETRY_PAUSE).await, Some(1), "soon, not only after a TTL");
         assert!(tasks.readiness().is_ready());
         assert_eq!(after(addr(2), ttl).await, Some(2));
         assert_eq!(after(None, ttl * 3).await, Some(2));
         assert!(tasks.readiness().is_ready());
         assert!(tasks.readiness().checks["resolve"].error.is_some());
-        assert_eq!(
-            after(Some(Vec::new()), ttl).await,
-            Some(2),
-            "an empty result counts as a failure"
-        );
+        assert_eq!(after(Some(Vec::new()), ttl).await, Some(2), "an empty result counts as a failure");
         assert_eq!(after(addr(3), ttl).await, Some(3));
         tasks.stop().await;
     }

@@ -32,11 +32,7 @@ impl RetryBudget {
         Self {
             share,
             min_per_sec,
-            account: Mutex::new(Account {
-                balance: min_per_sec * RETRY_WINDOW.as_secs_f64(),
-                requests: 0,
-                at: now,
-            }),
+            account: Mutex::new(Account { balance: min_per_sec * RETRY_WINDOW.as_secs_f64(), requests: 0, at: now }),
         }
     }
 

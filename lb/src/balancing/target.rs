@@ -25,15 +25,11 @@ impl Target {
         // With a certificate both schemes mean TLS. Without one, `https` must not quietly become plain text.
         let is_https = uri.scheme_str() == Some("https");
         if is_https && !is_set("TLS_CERT") {
-            return Err(format!(
-                "{EXPECTED}; with a certificate (TLS_CERT), http:// means TLS too"
-            ));
+            return Err(format!("{EXPECTED}; with a certificate (TLS_CERT), http:// means TLS too"));
         }
         let plain = (is_https || uri.scheme_str() == Some("http")) && uri.path() == "/" && uri.query().is_none();
-        let authority = uri
-            .authority()
-            .filter(|authority| plain && !authority.as_str().contains('@'))
-            .ok_or(EXPECTED)?;
+        let authority =
+            uri.authority().filter(|authority| plain && !authority.as_str().contains('@')).ok_or(EXPECTED)?;
         let port = match authority.as_str().strip_prefix(authority.host()) {
             Some("") if is_https => 443,
             Some("") => 80,
@@ -44,10 +40,7 @@ impl Target {
         if host.is_empty() || port == 0 {
             return Err(EXPECTED.to_owned());
         }
-        Ok(Self {
-            host: host.to_owned(),
-            port,
-        })
+        Ok(Self { host: host.to_owned(), port })
     }
 }
 
@@ -82,10 +75,7 @@ impl PathRoute {
         if !prefix.starts_with('/') || !prefix.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'?') {
             return Err(expected.to_owned());
         }
-        Ok(Self {
-            prefix: prefix.to_owned(),
-            target: Target::parse(url)?,
-        })
+        Ok(Self { prefix: prefix.to_owned(), target: Target::parse(url)? })
     }
 }
 

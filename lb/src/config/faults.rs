@@ -18,13 +18,7 @@ pub struct FaultArgs {
 
     /// Consecutive errors (500, 502, 503, 504 or a broken connection) after which a gateway is temporarily ejected, if
     /// others are healthy; 0 = never
-    #[arg(
-        long,
-        env = "LB_EJECT_ERRORS",
-        default_value = "5",
-        value_name = "N",
-        help_heading = "Health checks"
-    )]
+    #[arg(long, env = "LB_EJECT_ERRORS", default_value = "5", value_name = "N", help_heading = "Health checks")]
     pub lb_eject_errors: u32,
 
     /// Time over which a recovered gateway ramps up to its full share of requests, seconds; 0 = immediately

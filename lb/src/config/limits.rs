@@ -17,13 +17,7 @@ pub struct LimitArgs {
 
     /// Maximum concurrent connections per client (an IPv4 address or an IPv6 /64), except trusted proxies; others get
     /// 429; 0 = no limit
-    #[arg(
-        long,
-        env = "LB_MAX_CONNECTIONS_PER_CLIENT",
-        default_value = "0",
-        value_name = "N",
-        help_heading = "Limits"
-    )]
+    #[arg(long, env = "LB_MAX_CONNECTIONS_PER_CLIENT", default_value = "0", value_name = "N", help_heading = "Limits")]
     pub lb_max_connections_per_client: usize,
 
     /// Maximum requests in flight, including open event streams; others get 503
@@ -48,13 +42,7 @@ pub struct LimitArgs {
     pub lb_max_uri_bytes: usize,
 
     /// Maximum size of a request body, bytes; larger requests get 413; 0 = no limit
-    #[arg(
-        long,
-        env = "LB_MAX_BODY_BYTES",
-        default_value = "67108864",
-        value_name = "BYTES",
-        help_heading = "Limits"
-    )]
+    #[arg(long, env = "LB_MAX_BODY_BYTES", default_value = "67108864", value_name = "BYTES", help_heading = "Limits")]
     pub lb_max_body_bytes: u64,
 
     /// Largest request body that is buffered for retries, bytes; larger ones are streamed and not retried; 0 disables

@@ -84,9 +84,9 @@ impl Chunked {
         let Some(line) = line(input, CHUNK_LINE_MAX_BYTES)? else {
             return Ok(Piece::Incomplete);
         };
-        let size = input[..digits].iter().fold(0, |size: u64, digit| {
-            size * 16 + u64::from(char::from(*digit).to_digit(16).unwrap_or(0))
-        });
+        let size = input[..digits]
+            .iter()
+            .fold(0, |size: u64, digit| size * 16 + u64::from(char::from(*digit).to_digit(16).unwrap_or(0)));
         self.0 = if size == 0 { State::Trailers } else { State::Data(size) };
         Ok(Piece::Framing(line))
     }
@@ -116,11 +116,7 @@ impl Chunked {
 fn line(input: &[u8], max_bytes: usize) -> Result<Option<usize>, BadChunk> {
     let seen = &input[..input.len().min(max_bytes)];
     let Some(end) = seen.iter().position(|byte| !is_line_byte(*byte)) else {
-        return if seen.len() == max_bytes {
-            Err(BadChunk("a line is too long"))
-        } else {
-            Ok(None)
-        };
+        return if seen.len() == max_bytes { Err(BadChunk("a line is too long")) } else { Ok(None) };
     };
     match &input[end..] {
         [b'\r', b'\n', ..] => Ok(Some(end + 2)),

@@ -43,12 +43,7 @@ pub(crate) struct Buffer {
 
 impl Buffer {
     pub(crate) fn new(pool: &Rc<BufferPool>) -> Self {
-        Self {
-            pool: Rc::clone(pool),
-            bytes: Box::default(),
-            start: 0,
-            end: 0,
-        }
+        Self { pool: Rc::clone(pool), bytes: Box::default(), start: 0, end: 0 }
     }
 
     pub(crate) fn data(&self) -> &[u8] {
@@ -120,9 +115,7 @@ mod tests {
 
     fn fill(buffer: &mut Buffer, mut from: &[u8]) -> usize {
         let mut cx = Context::from_waker(std::task::Waker::noop());
-        let Poll::Ready(read) = buffer.poll_fill(&mut from, &mut cx) else {
-            panic!("a slice is always ready")
-        };
+        let Poll::Ready(read) = buffer.poll_fill(&mut from, &mut cx) else { panic!("a slice is always ready") };
         read.unwrap()
     }
 

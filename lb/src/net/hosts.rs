@@ -36,10 +36,7 @@ impl Hosts {
 
     pub(crate) fn of(&self, addr: SocketAddr) -> Host {
         let hosts = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        hosts.get(&addr).cloned().unwrap_or_else(|| Host {
-            name: addr.ip().to_string(),
-            is_old: false,
-        })
+        hosts.get(&addr).cloned().unwrap_or_else(|| Host { name: addr.ip().to_string(), is_old: false })
     }
 
     pub(crate) async fn connect(&self, addr: SocketAddr, tls: &Tls) -> io::Result<Stream> {

@@ -38,9 +38,7 @@ impl Socket {
     /// a byte may have been consumed, and the connection must be closed.
     pub(crate) fn is_quiet(&self) -> bool {
         let mut cx = Context::from_waker(Waker::noop());
-        Pin::new(&mut self.half())
-            .poll_read(&mut cx, &mut ReadBuf::new(&mut [0]))
-            .is_pending()
+        Pin::new(&mut self.half()).poll_read(&mut cx, &mut ReadBuf::new(&mut [0])).is_pending()
     }
 }
 

@@ -89,11 +89,7 @@ impl Clock {
     pub(crate) async fn tick(&self, latest_ms: u64) -> u64 {
         let at = |time_ms| self.start + Duration::from_millis(time_ms);
         if self.is_sleeping.get() {
-            let _ = timeout_at(
-                at(latest_ms.min(self.next_deadline_ms.get())),
-                self.sleep_ended.notified(),
-            )
-            .await;
+            let _ = timeout_at(at(latest_ms.min(self.next_deadline_ms.get())), self.sleep_ended.notified()).await;
         }
         sleep_until(at(self.now_ms.get()) + TICK).await;
         self.is_sleeping.set(true);
@@ -212,10 +208,7 @@ mod tests {
             tokio::time::sleep(Duration::from_secs(10)).await;
             assert_eq!((ticks.get(), clock.now_ms()), (1, 10_000));
             let (timer, limit, began) = (Timer::new(&clock).await, Duration::from_secs(5), Instant::now());
-            assert_eq!(
-                timer.within(Direction::Up, limit, |_| Poll::<()>::Pending).await,
-                Err(Elapsed)
-            );
+            assert_eq!(timer.within(Direction::Up, limit, |_| Poll::<()>::Pending).await, Err(Elapsed));
             assert_eq!((ticks.get(), began.elapsed()), (3, limit + TICK));
         };
         // The set polls the connection only when it is woken, like a task of its own.
@@ -234,9 +227,7 @@ mod tests {
             let clock = Rc::clone(&clock);
             async move {
                 let timer = Timer::new(&clock).await;
-                timer
-                    .within(Direction::Down, Duration::from_millis(limit), |_| Poll::<()>::Pending)
-                    .await
+                timer.within(Direction::Down, Duration::from_millis(limit), |_| Poll::<()>::Pending).await
             }
         };
         let (first, second) = (Waker::from(Arc::clone(&early)), Waker::from(Arc::clone(&late)));
@@ -246,14 +237,8 @@ mod tests {
         clock.advance(Duration::from_millis(99));
         assert_eq!(early.0.load(Ordering::Relaxed), 0);
         clock.advance(Duration::from_millis(100) + TICK);
-        assert_eq!(
-            (early.0.load(Ordering::Relaxed), late.0.load(Ordering::Relaxed)),
-            (1, 0)
-        );
-        assert_eq!(
-            a.as_mut().poll(&mut Context::from_waker(&first)),
-            Poll::Ready(Err(Elapsed))
-        );
+        assert_eq!((early.0.load(Ordering::Relaxed), late.0.load(Ordering::Relaxed)), (1, 0));
+        assert_eq!(a.as_mut().poll(&mut Context::from_waker(&first)), Poll::Ready(Err(Elapsed)));
         clock.enter(Phase::Stopping);
         assert_eq!(late.0.load(Ordering::Relaxed), 1, "the shutdown wakes every task");
         assert!(b.as_mut().poll(&mut Context::from_waker(&second)).is_pending());

@@ -52,11 +52,7 @@ pub(crate) struct Pool {
 
 impl Pool {
     pub(crate) fn new(max: usize, timeout: Duration) -> Self {
-        Self {
-            idle: RefCell::default(),
-            max,
-            timeout,
-        }
+        Self { idle: RefCell::default(), max, timeout }
     }
 
     /// Takes the most recently used connection to a gateway, if it is suitable.
@@ -83,10 +79,7 @@ impl Pool {
         let mut idle = self.idle.borrow_mut();
         let idle = idle.entry(upstream.backend.addr).or_default();
         if idle.len() < self.max {
-            idle.push(Idle {
-                upstream,
-                since_ms: now_ms,
-            });
+            idle.push(Idle { upstream, since_ms: now_ms });
         }
     }
 

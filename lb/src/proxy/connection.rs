@@ -67,11 +67,7 @@ pub(crate) async fn serve(
     // Small responses must not wait for the client's delayed ACK.
     let _ = stream.set_nodelay(true);
     let timer = Timer::new(&worker.clock).await;
-    let timeout = if too_many.is_some() {
-        LINGER
-    } else {
-        worker.shared.timeouts.keep_alive
-    };
+    let timeout = if too_many.is_some() { LINGER } else { worker.shared.timeouts.keep_alive };
     let Some(stream) = accept(&worker, &timer, stream, timeout).await else {
         return;
     };
@@ -101,10 +97,7 @@ async fn accept(worker: &Worker, timer: &Timer, socket: TcpStream, timeout: Dura
         Poll::Pending if worker.clock.is_stopping() => Poll::Ready(Err(io::ErrorKind::Interrupted.into())),
         polled => polled,
     });
-    let stream = accepted
-        .await
-        .ok()?
-        .inspect_err(|error| tracing::debug!(%error, "the TLS handshake failed"));
+    let stream = accepted.await.ok()?.inspect_err(|error| tracing::debug!(%error, "the TLS handshake failed"));
     stream.ok().map(Socket::new)
 }
 
@@ -194,10 +187,7 @@ impl Connection {
             }
             seen = self.input.len();
             if self.input.is_full() {
-                return Err(ProxyError::HeadersTooLarge {
-                    bytes: seen,
-                    max_bytes: limits.head_bytes,
-                });
+                return Err(ProxyError::HeadersTooLarge { bytes: seen, max_bytes: limits.head_bytes });
             }
             let idle = self.input.is_empty();
             let limit = if idle {
@@ -214,16 +204,7 @@ impl Connection {
                 timeouts.request_head.saturating_sub(spent)
             };
             let stop = || clock.is_aborting() || (idle && clock.is_stopping());
-            match fill(
-                &self.timer,
-                Direction::Up,
-                limit,
-                &mut self.stream.half(),
-                &mut self.input,
-                stop,
-            )
-            .await
-            {
+            match fill(&self.timer, Direction::Up, limit, &mut self.stream.half(), &mut self.input, stop).await {
                 Ok(0) => return Ok(None),
                 Ok(_) if idle => began_ms = clock.now_ms(),
                 Ok(_) => {}
@@ -264,11 +245,7 @@ impl Connection {
         let (status, kind, body) = match allowed {
             _ if path == "/ready" => {
                 let readiness = service::internal::CodedReadiness::of(&shared.tasks);
-                (
-                    readiness.status_code(),
-                    "application/json",
-                    readiness.json(allowed.is_ok()),
-                )
+                (readiness.status_code(), "application/json", readiness.json(allowed.is_ok()))
             }
             Ok(()) => {
                 shared.routes.gateways().export_health(Instant::now());
@@ -285,18 +262,12 @@ impl Connection {
         let shared = &worker.shared;
         if !UNLIMITED_PATHS.contains(&&*self.entry.path) {
             let kind = Kind::of(&self.entry.method, &self.entry.path);
-            shared
-                .limiter
-                .check(
-                    kind,
-                    self.entry.client,
-                    self.entry.credential.text(),
-                    self.entry.started,
-                )
-                .map_err(|rejection| {
+            shared.limiter.check(kind, self.entry.client, self.entry.credential.text(), self.entry.started).map_err(
+                |rejection| {
                     shared.metrics.limited(rejection.scope);
                     ProxyError::RateLimited(rejection)
-                })?;
+                },
+            )?;
         }
         rest.check(shared.limits.body_bytes).map_err(ProxyError::RequestBody)?;
         let _slot =
@@ -311,15 +282,7 @@ impl Connection {
             if request.expects_continue && self.input.is_empty() {
                 let interim = b"HTTP/1.1 100 Continue\r\n\r\n";
                 let limit = shared.timeouts.write;
-                let sent = write_all(
-                    &self.timer,
-                    Direction::Down,
-                    limit,
-                    &mut self.stream.half(),
-                    interim,
-                    b"",
-                )
-                .await;
+                let sent = write_all(&self.timer, Direction::Down, limit, &mut self.stream.half(), interim, b"").await;
                 if sent.is_err() {
                     return Ok(Outcome::ClientClosed);
                 }
@@ -385,27 +348,14 @@ impl Connection {
 
     async fn reject(&mut self, error: &ProxyError, keep_alive: bool) -> bool {
         let body = error.body().to_string();
-        self.respond(
-            error.status(),
-            ("application/json", &body),
-            &error.headers(),
-            keep_alive,
-        )
-        .await
+        self.respond(error.status(), ("application/json", &body), &error.headers(), keep_alive).await
     }
 
     /// Like [`Self::reject`], with a page as the body.
     async fn show_outage(&mut self, error: &ProxyError, keep_alive: bool) -> bool {
         let lines = [&self.entry.cors[..], outage::HEADERS].concat();
         let content = (outage::MEDIA_TYPE, outage::PAGE.len());
-        own_head(
-            &mut self.out,
-            error.status(),
-            content,
-            &error.headers(),
-            &lines,
-            keep_alive,
-        );
+        own_head(&mut self.out, error.status(), content, &error.headers(), &lines, keep_alive);
         self.out.extend_from_slice(outage::PAGE.as_bytes());
         self.flush(keep_alive).await
     }
@@ -430,16 +380,8 @@ impl Connection {
     /// Sends what is in `out`.
     async fn flush(&mut self, keep_alive: bool) -> bool {
         let limit = self.worker.shared.timeouts.write;
-        let sent = write_all(
-            &self.timer,
-            Direction::Down,
-            limit,
-            &mut self.stream.half(),
-            &self.out,
-            b"",
-        )
-        .await
-        .is_ok();
+        let sent =
+            write_all(&self.timer, Direction::Down, limit, &mut self.stream.half(), &self.out, b"").await.is_ok();
         if sent && !keep_alive {
             self.close(true).await;
         }
@@ -455,16 +397,7 @@ impl Connection {
         while unread && begun.elapsed() < LINGER_MAX {
             self.input.consume(self.input.len());
             let stop = || self.worker.clock.is_aborting();
-            match fill(
-                &self.timer,
-                Direction::Up,
-                LINGER,
-                &mut self.stream.half(),
-                &mut self.input,
-                stop,
-            )
-            .await
-            {
+            match fill(&self.timer, Direction::Up, LINGER, &mut self.stream.half(), &mut self.input, stop).await {
                 Ok(1..) => {}
                 _ => return,
             }

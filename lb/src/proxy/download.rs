@@ -86,11 +86,7 @@ impl Download<'_, '_, '_> {
             }
             let timeout = self.timeouts.response_head;
             let check_after = timeout.min(SILENCE_CHECK_INTERVAL);
-            match fill(self.timer, Direction::Down, check_after, self.from, self.input, || {
-                clock.is_aborting()
-            })
-            .await
-            {
+            match fill(self.timer, Direction::Down, check_after, self.from, self.input, || clock.is_aborting()).await {
                 Ok(0) => {
                     return Err(HeadError::Broken("connection closed without a response".to_owned()));
                 }
@@ -187,15 +183,7 @@ impl Download<'_, '_, '_> {
     /// Writes `out`, followed by `bytes` bytes of what was read.
     async fn write(&mut self, bytes: usize) -> io::Result<()> {
         let body = &self.input.data()[..bytes];
-        write_all(
-            self.timer,
-            Direction::Down,
-            self.timeouts.write,
-            self.to,
-            self.out,
-            body,
-        )
-        .await?;
+        write_all(self.timer, Direction::Down, self.timeouts.write, self.to, self.out, body).await?;
         self.out.clear();
         self.input.consume(bytes);
         Ok(())
@@ -206,15 +194,7 @@ impl Download<'_, '_, '_> {
     async fn read(&mut self, is_event_stream: bool) -> io::Result<usize> {
         let clock = &self.timer.clock;
         let stop = || clock.is_aborting() || (is_event_stream && clock.is_stopping());
-        fill(
-            self.timer,
-            Direction::Down,
-            self.timeouts.response_idle,
-            self.from,
-            self.input,
-            stop,
-        )
-        .await
+        fill(self.timer, Direction::Down, self.timeouts.response_idle, self.from, self.input, stop).await
     }
 }
 

@@ -72,10 +72,7 @@ struct TriedAddrs {
 
 impl TriedAddrs {
     fn none() -> Self {
-        Self {
-            addrs: [SocketAddr::from(([0; 4], 0)); MAX_ATTEMPTS],
-            count: 0,
-        }
+        Self { addrs: [SocketAddr::from(([0; 4], 0)); MAX_ATTEMPTS], count: 0 }
     }
 
     fn push(&mut self, addr: SocketAddr) {
@@ -127,10 +124,7 @@ impl Connection {
                         let failed_at = Instant::now();
                         backends.record_failure(&pick.backend, failed_at - now, failed_at);
                         let reason = error.to_string();
-                        last_error = Some(ProxyError::Unreachable {
-                            backend: service.server(backend),
-                            reason,
-                        });
+                        last_error = Some(ProxyError::Unreachable { backend: service.server(backend), reason });
                         break;
                     }
                 };
@@ -140,10 +134,7 @@ impl Connection {
                     SendOutcome::Ended(outcome) => return outcome,
                     SendOutcome::NotSent(error) => {
                         let reason = error.to_string();
-                        last_error = Some(ProxyError::Unreachable {
-                            backend: service.server(backend),
-                            reason,
-                        });
+                        last_error = Some(ProxyError::Unreachable { backend: service.server(backend), reason });
                         if reused {
                             reuse = Reuse::Never;
                             continue;
@@ -224,24 +215,14 @@ impl Connection {
         worker.shared.metrics.connects.inc();
         let limit = worker.shared.timeouts.connect;
         let mut connecting = Box::pin(check::connect(&backends.hosts, worker.shared.access.tls(), addr));
-        let connected = self
-            .timer
-            .within(Direction::Down, limit, |cx| connecting.as_mut().poll(cx));
-        let timed_out = |Elapsed| {
-            Err(io::Error::new(
-                io::ErrorKind::TimedOut,
-                format!("no connection within {limit:?}"),
-            ))
-        };
+        let connected = self.timer.within(Direction::Down, limit, |cx| connecting.as_mut().poll(cx));
+        let timed_out =
+            |Elapsed| Err(io::Error::new(io::ErrorKind::TimedOut, format!("no connection within {limit:?}")));
         let connected = connected.await.unwrap_or_else(timed_out);
         match connected {
             Ok(stream) => {
                 pick.backend.record_connect();
-                Ok(Upstream {
-                    stream: Socket::new(stream),
-                    backend: Arc::clone(&pick.backend),
-                    reused: false,
-                })
+                Ok(Upstream { stream: Socket::new(stream), backend: Arc::clone(&pick.backend), reused: false })
             }
             Err(error) => {
                 pick.record_connect_failure(&error, &worker.shared.metrics);
@@ -279,9 +260,7 @@ impl Connection {
             };
             let of_head = sent.min(self.head.len());
             let unsent = [&self.head[of_head..], &self.body[sent - of_head..]];
-            progress
-                .ended
-                .set(unsent == [b"", b""] && *rest == RemainingBody::Nothing);
+            progress.ended.set(unsent == [b"", b""] && *rest == RemainingBody::Nothing);
             let mut upload = Upload {
                 timer,
                 timeouts: &shared.timeouts,
@@ -302,24 +281,19 @@ impl Connection {
                 let now = Instant::now();
                 may_fail_over && backends.another_is_healthy(&backend, now) && backends.take_retry(now)
             };
-            let response = match race(
-                download.head(request, &progress, &self.entry.cors, silent),
-                uploading.as_mut(),
-            )
-            .await
-            {
-                Ok(Ok(response)) => response,
-                Ok(Err(HeadError::Broken(reason))) => return SendOutcome::Broken(reason),
-                Ok(Err(HeadError::Silent)) => return SendOutcome::Silent,
-                Ok(Err(HeadError::TimedOut)) => return SendOutcome::TimedOut,
-                Ok(Err(HeadError::Aborting)) | Err(Err(BodyError::ClientClosed)) => {
-                    return SendOutcome::Ended(Outcome::ClientClosed);
-                }
-                Err(Err(fault)) => return SendOutcome::Ended(Outcome::Rejected(ProxyError::RequestBody(fault))),
-            };
-            let is_wrong_peer = response
-                .responder
-                .is_some_and(|responder| service.expected_service.is_wrong_peer(responder));
+            let response =
+                match race(download.head(request, &progress, &self.entry.cors, silent), uploading.as_mut()).await {
+                    Ok(Ok(response)) => response,
+                    Ok(Err(HeadError::Broken(reason))) => return SendOutcome::Broken(reason),
+                    Ok(Err(HeadError::Silent)) => return SendOutcome::Silent,
+                    Ok(Err(HeadError::TimedOut)) => return SendOutcome::TimedOut,
+                    Ok(Err(HeadError::Aborting)) | Err(Err(BodyError::ClientClosed)) => {
+                        return SendOutcome::Ended(Outcome::ClientClosed);
+                    }
+                    Err(Err(fault)) => return SendOutcome::Ended(Outcome::Rejected(ProxyError::RequestBody(fault))),
+                };
+            let is_wrong_peer =
+                response.responder.is_some_and(|responder| service.expected_service.is_wrong_peer(responder));
             if is_wrong_peer && response.status == 421 {
                 return SendOutcome::WrongPeer;
             }
@@ -339,10 +313,7 @@ impl Connection {
             };
             // Streams have their own limit, and the result of a change must reach its client.
             let may_reject = !is_stream && request.is_safe();
-            let _buffer = match may_reject
-                .then(|| shared.reserve_response(response.framing))
-                .transpose()
-            {
+            let _buffer = match may_reject.then(|| shared.reserve_response(response.framing)).transpose() {
                 Ok(reservation) => reservation,
                 Err(error) => return SendOutcome::Ended(Outcome::Rejected(error)),
             };
@@ -366,9 +337,7 @@ impl Connection {
         }
         // An unread rest of the request would be taken for the next one.
         *rest = if sent_all { RemainingBody::Nothing } else { *rest };
-        SendOutcome::Ended(Outcome::Responded {
-            keep_alive: response.keep_alive && sent_all,
-        })
+        SendOutcome::Ended(Outcome::Responded { keep_alive: response.keep_alive && sent_all })
     }
 }
 

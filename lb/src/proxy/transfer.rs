@@ -57,9 +57,7 @@ pub(crate) async fn write_all(
         body = &body[written - of_head..];
     }
     // TLS may have buffered some of the data.
-    let flush = timer.within(direction, limit, |cx| {
-        unless_aborting(timer, Pin::new(&mut *to).poll_flush(cx))
-    });
+    let flush = timer.within(direction, limit, |cx| unless_aborting(timer, Pin::new(&mut *to).poll_flush(cx)));
     flush.await.unwrap_or_else(|Elapsed| Err(timeout_error(limit)))
 }
 
@@ -168,10 +166,7 @@ mod tests {
         for piece in wire.chunks(step) {
             let mut piece = piece;
             while !piece.is_empty() {
-                assert!(
-                    buffer.poll_fill(&mut piece, &mut cx).is_ready(),
-                    "a slice is always ready"
-                );
+                assert!(buffer.poll_fill(&mut piece, &mut cx).is_ready(), "a slice is always ready");
                 let (bytes, ended) = recode(&mut decoder, &mut buffer, chunked, &mut out)?;
                 total += bytes;
                 if ended {

@@ -46,10 +46,7 @@ pub(crate) async fn run(
         let (mut up_ended, mut down_ended) = (false, false);
         std::future::poll_fn(|cx| {
             for (ended, direction) in [
-                (
-                    &mut up_ended,
-                    up.as_mut() as Pin<&mut dyn Future<Output = io::Result<()>>>,
-                ),
+                (&mut up_ended, up.as_mut() as Pin<&mut dyn Future<Output = io::Result<()>>>),
                 (&mut down_ended, down.as_mut()),
             ] {
                 if !*ended && let Poll::Ready(result) = direction.poll(cx) {
@@ -60,11 +57,7 @@ pub(crate) async fn run(
                     *ended = true;
                 }
             }
-            if up_ended && down_ended {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
+            if up_ended && down_ended { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
     }

@@ -38,10 +38,7 @@ pub(crate) struct ReplayReservation {
 
 impl ReplayMemory {
     pub(crate) fn new(total_bytes: usize) -> Self {
-        Self {
-            used: AtomicUsize::new(0),
-            total_bytes,
-        }
+        Self { used: AtomicUsize::new(0), total_bytes }
     }
 
     fn reserve(self: &Arc<Self>, bytes: usize) -> Option<ReplayReservation> {
@@ -50,10 +47,7 @@ impl ReplayMemory {
                 used.checked_add(bytes).filter(|used| *used <= self.total_bytes)
             })
             .ok()?;
-        Some(ReplayReservation {
-            memory: Arc::clone(self),
-            bytes,
-        })
+        Some(ReplayReservation { memory: Arc::clone(self), bytes })
     }
 }
 
@@ -158,9 +152,7 @@ impl Upload<'_, '_> {
             RemainingBody::Chunks(..) => Some(kept_bytes),
             RemainingBody::Bytes(left) => usize::try_from(*left).ok(),
         };
-        let reserved = more
-            .filter(|bytes| may_retry && *bytes <= kept_bytes)
-            .and_then(|bytes| memory.reserve(bytes));
+        let reserved = more.filter(|bytes| may_retry && *bytes <= kept_bytes).and_then(|bytes| memory.reserve(bytes));
         if reserved.is_some() {
             while *rest != RemainingBody::Nothing && body.len() <= kept_bytes {
                 self.read().await?;
@@ -182,10 +174,7 @@ impl Upload<'_, '_> {
     ) -> Result<Infallible, BodyError> {
         let limit = self.timeouts.write;
         let [first, second] = unsent;
-        if write_all(self.timer, Direction::Up, limit, to, first, second)
-            .await
-            .is_err()
-        {
+        if write_all(self.timer, Direction::Up, limit, to, first, second).await.is_err() {
             return pending().await;
         }
         let mut out = Vec::new();
@@ -194,10 +183,7 @@ impl Upload<'_, '_> {
             self.read().await?;
             out.clear();
             rest.take(self.input, &mut out, self.limits.body_bytes)?;
-            if write_all(self.timer, Direction::Up, limit, to, &out, b"")
-                .await
-                .is_err()
-            {
+            if write_all(self.timer, Direction::Up, limit, to, &out, b"").await.is_err() {
                 return pending().await;
             }
         }
@@ -225,10 +211,7 @@ pub(crate) struct Progress {
 
 impl Progress {
     pub(crate) fn new(now_ms: u64) -> Self {
-        Self {
-            last_ms: Cell::new(now_ms),
-            ended: Cell::new(false),
-        }
+        Self { last_ms: Cell::new(now_ms), ended: Cell::new(false) }
     }
 }
 

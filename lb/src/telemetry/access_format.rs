@@ -88,16 +88,12 @@ fn tenths_of_ms(duration: Duration) -> u64 {
 /// Appends a field so that it stays one token on one line: quotes, backslashes and everything but printable ASCII are
 /// percent-encoded.
 fn write_token(out: &mut Vec<u8>, raw: &[u8]) {
-    escape(out, raw, |byte| {
-        byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\\')
-    });
+    escape(out, raw, |byte| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\\'));
 }
 
 /// Like [`write_token`], but spaces are allowed.
 fn write_text(out: &mut Vec<u8>, raw: &[u8]) {
-    escape(out, raw, |byte| {
-        (byte.is_ascii_graphic() || byte == b' ') && !matches!(byte, b'"' | b'\\')
-    });
+    escape(out, raw, |byte| (byte.is_ascii_graphic() || byte == b' ') && !matches!(byte, b'"' | b'\\'));
 }
 
 fn escape(out: &mut Vec<u8>, raw: &[u8], is_plain: impl Fn(u8) -> bool) {
@@ -150,10 +146,7 @@ mod tests {
 
     fn line(kind: AccessFormat, entry: &Entry) -> String {
         let mut out = Vec::new();
-        let ended = ResponseEnd {
-            took: Duration::from_micros(12_340),
-            at: Duration::from_secs(1_763_704_765),
-        };
+        let ended = ResponseEnd { took: Duration::from_micros(12_340), at: Duration::from_secs(1_763_704_765) };
         format(&mut out, kind, entry, ended);
         String::from_utf8(out).unwrap()
     }
@@ -162,10 +155,7 @@ mod tests {
     fn each_format_is_the_documented_one() {
         let order = entry("/deliveries", false);
         assert_eq!(line(AccessFormat::Text, &order), "[access] POST /deliveries 201 12.3ms");
-        assert_eq!(
-            line(AccessFormat::Text, &entry("/events", true)),
-            "[access] POST /events 201 12.3ms stream"
-        );
+        assert_eq!(line(AccessFormat::Text, &entry("/events", true)), "[access] POST /events 201 12.3ms stream");
         assert_eq!(
             line(AccessFormat::Combined, &order),
             "192.0.2.1 - - [21/Nov/2025:05:59:25 +0000] \"POST /deliveries HTTP/1.1\" 201 17 \"-\" \"curl/8 %22x%22\""
@@ -190,13 +180,7 @@ mod tests {
             (AccessFormat::Json, Some(1_763_704_765_000), Some(123)),
             (AccessFormat::Combined, Some(1_763_704_765_000), None),
         ] {
-            let expected = Request {
-                at_ms,
-                method: b"POST",
-                path: b"/deliveries",
-                status: 201,
-                took,
-            };
+            let expected = Request { at_ms, method: b"POST", path: b"/deliveries", status: 201, took };
             assert_eq!(read(line(kind, &order).as_bytes()), Line::Request(expected), "{kind:?}");
             let events = line(kind, &entry("/events", true));
             assert_eq!(read(events.as_bytes()), Line::Stream, "{kind:?}");
@@ -206,10 +190,7 @@ mod tests {
     #[test]
     fn long_paths_are_shortened() {
         let line = line(AccessFormat::Text, &entry(&"x".repeat(5000), false));
-        assert!(
-            line.len() < ACCESS_FIELD_MAX_BYTES + 60 && line.contains("x... 201"),
-            "{line}"
-        );
+        assert!(line.len() < ACCESS_FIELD_MAX_BYTES + 60 && line.contains("x... 201"), "{line}");
     }
 
     proptest! {

@@ -48,20 +48,13 @@ impl AccessLog {
     pub(crate) fn start(format: AccessFormat, out: Box<dyn Write + Send>, dropped: Counter) -> io::Result<Self> {
         let log = Self {
             format,
-            shared: Arc::new(Shared {
-                queue: Mutex::default(),
-                wake: Condvar::new(),
-                ended: Condvar::new(),
-                dropped,
-            }),
+            shared: Arc::new(Shared { queue: Mutex::default(), wake: Condvar::new(), ended: Condvar::new(), dropped }),
         };
         if format == AccessFormat::Off {
             log.shared.lock().writer_ended = true;
         } else {
             let shared = Arc::clone(&log.shared);
-            std::thread::Builder::new()
-                .name("access-log".to_owned())
-                .spawn(move || shared.write_until_closed(out))?;
+            std::thread::Builder::new().name("access-log".to_owned()).spawn(move || shared.write_until_closed(out))?;
         }
         Ok(log)
     }
@@ -102,10 +95,7 @@ impl AccessLog {
         let mut queue = self.shared.lock();
         queue.closing = true;
         self.shared.wake.notify_one();
-        let _ = self
-            .shared
-            .ended
-            .wait_timeout_while(queue, ACCESS_FLUSH_TIMEOUT, |queue| !queue.writer_ended);
+        let _ = self.shared.ended.wait_timeout_while(queue, ACCESS_FLUSH_TIMEOUT, |queue| !queue.writer_ended);
     }
 }
 

@@ -26,9 +26,7 @@ struct BackendLabels {
 
 impl BackendLabels {
     fn of(backend: SocketAddr) -> Self {
-        Self {
-            backend: backend.to_string(),
-        }
+        Self { backend: backend.to_string() }
     }
 }
 
@@ -104,10 +102,7 @@ impl LbMetrics {
         };
         Self {
             classes: by_class("requests", "Responses by status class"),
-            orders: by_class(
-                "orders",
-                "Requests to POST /deliveries by status class; `other` if the client gave up",
-            ),
+            orders: by_class("orders", "Requests to POST /deliveries by status class; `other` if the client gave up"),
             order_seconds: metrics.register("order_seconds", "Total seconds of those requests", Counter::default()),
             errors: metrics.register(
                 "backend_errors",
@@ -124,11 +119,7 @@ impl LbMetrics {
                 "Duration of the last passed health check, by gateway address",
                 Family::default(),
             ),
-            picks: metrics.register(
-                "backend_picks",
-                "Requests sent to each gateway address",
-                Family::default(),
-            ),
+            picks: metrics.register("backend_picks", "Requests sent to each gateway address", Family::default()),
             healthy: metrics.register(
                 "backend_healthy",
                 "1 if the gateway address is in rotation, 0 if it is ejected or unresponsive",
@@ -162,11 +153,7 @@ impl LbMetrics {
             ),
             in_flight: metrics.register("in_flight", "Requests in flight", Gauge::default()),
             backends: metrics.register("backends", "Gateway addresses known", Gauge::default()),
-            connects: metrics.register(
-                "upstream_connects",
-                "Connections opened to gateways",
-                Counter::default(),
-            ),
+            connects: metrics.register("upstream_connects", "Connections opened to gateways", Counter::default()),
             upstream_seconds: metrics.latency("upstream_seconds", "Seconds until a gateway's response headers"),
             connections_rejected: metrics.register(
                 "connections_refused",
@@ -189,10 +176,7 @@ impl LbMetrics {
             self.classes[class].inc();
         }
         // Gateways ignore surplus slashes.
-        let segments = entry
-            .path
-            .split(|byte| *byte == b'/')
-            .filter(|segment| !segment.is_empty());
+        let segments = entry.path.split(|byte| *byte == b'/').filter(|segment| !segment.is_empty());
         if entry.method == b"POST" && segments.eq([b"deliveries"]) {
             self.orders[class].inc();
             self.order_seconds.inc_by(entry.started.elapsed().as_secs_f64());

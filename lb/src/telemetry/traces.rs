@@ -111,15 +111,8 @@ mod tests {
         const THEIRS: &str = "0af7651916cd43dd8448eb211c80319c";
         let state: [(&str, &[u8]); 2] = [("TraceState", b"a=1"), ("tracestate", b"b=2")];
         let context = begun(&[&[("Traceparent", PARENT)], state.as_slice()].concat(), b"/deliveries");
-        assert_eq!(
-            context.as_ref().and_then(|context| context.state.as_deref()),
-            Some("a=1,b=2")
-        );
-        assert_ne!(
-            context.as_ref().unwrap().span.unwrap().traceparent().as_bytes(),
-            PARENT,
-            "a span of its own"
-        );
+        assert_eq!(context.as_ref().and_then(|context| context.state.as_deref()), Some("a=1,b=2"));
+        assert_ne!(context.as_ref().unwrap().span.unwrap().traceparent().as_bytes(), PARENT, "a span of its own");
         assert_eq!(trace_of(context).as_deref(), Some(THEIRS));
         for headers in [
             [&[("traceparent", b"00-xyz".as_slice())], state.as_slice()].concat(),
@@ -131,10 +124,7 @@ mod tests {
             assert_eq!(context.as_ref().and_then(|context| context.state.clone()), None);
             assert!(trace_of(context).is_some_and(|id| id != THEIRS), "{headers:?}");
         }
-        assert_eq!(
-            trace_of(begun(&[("traceparent", PARENT)], b"/health")).as_deref(),
-            Some(THEIRS)
-        );
+        assert_eq!(trace_of(begun(&[("traceparent", PARENT)], b"/health")).as_deref(), Some(THEIRS));
         assert!(begun(&[], b"/health").is_none());
     }
 }

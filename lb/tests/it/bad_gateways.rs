@@ -46,11 +46,7 @@ async fn a_response_sent_byte_by_byte_arrives_complete() {
         for _ in 0..3 {
             assert_eq!(lb.get("/").await.text().await.unwrap(), "order");
         }
-        assert_eq!(
-            lb.metric("lb_upstream_connects_total").await,
-            1,
-            "and its connection is kept"
-        );
+        assert_eq!(lb.metric("lb_upstream_connects_total").await, 1, "and its connection is kept");
     }
 }
 
@@ -72,11 +68,7 @@ async fn a_reset_before_the_response_is_a_broken_connection() {
     // Gateways are not ejected for errors here, so that this one still gets requests.
     let lb = Lb::start(&[resets, healthy], &["--lb-eject-errors", "0"]).await;
     for _ in 0..6 {
-        assert_eq!(
-            lb.get("/drones").await.text().await.unwrap(),
-            "good",
-            "retried on the other gateway"
-        );
+        assert_eq!(lb.get("/drones").await.text().await.unwrap(), "good", "retried on the other gateway");
     }
     let retried = requests.load(Ordering::SeqCst);
     assert!(retried >= 2, "its share: {retried}");
@@ -141,11 +133,7 @@ async fn a_head_that_never_ends_is_502() {
     let gateway = raw_gateway(|_, mut stream| async move {
         read_head(&mut stream).await;
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\n").await;
-        while stream
-            .write_all(b"X: yyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyy\r\n")
-            .await
-            .is_ok()
-        {}
+        while stream.write_all(b"X: yyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyyy\r\n").await.is_ok() {}
     })
     .await;
     let lb = Lb::start(&[gateway], &[]).await;
@@ -171,11 +159,7 @@ async fn excess_response_bytes_never_reach_another_request() {
         let responses = lb.raw(&format!("{request}{request}{last}")).await;
         assert!(!responses.contains("poison"), "{head:?}: {responses}");
         assert_eq!(responses.matches("HTTP/1.1 ").count(), 3, "{head:?}: {responses}");
-        assert_eq!(
-            lb.metric("lb_upstream_connects_total").await,
-            3,
-            "{head:?}: none is used again"
-        );
+        assert_eq!(lb.metric("lb_upstream_connects_total").await, 3, "{head:?}: none is used again");
     }
 }
 
@@ -228,23 +212,13 @@ async fn a_gateway_removed_from_dns_is_drained() {
     let slow = tokio::spawn(lb.client.get(format!("{}/slow", lb.base)).send());
     until("it is in flight", async || lb.metric("lb_in_flight").await == 1).await;
     *names.0.lock().unwrap() = vec![stays];
-    until("new requests go elsewhere", async || {
-        lb.get("/drones").await.text().await.unwrap() == "stays"
-    })
-    .await;
+    until("new requests go elsewhere", async || lb.get("/drones").await.text().await.unwrap() == "stays").await;
     for _ in 0..5 {
         assert_eq!(lb.get("/drones").await.text().await.unwrap(), "stays");
     }
     assert!(!slow.is_finished());
     go.notify_one();
     let response = tokio::time::timeout(TIMEOUT, slow).await.unwrap().unwrap().unwrap();
-    assert_eq!(
-        response.text().await.unwrap(),
-        "gone",
-        "the request in flight completes"
-    );
-    until("its idle connections are closed", async || {
-        closed.load(Ordering::SeqCst)
-    })
-    .await;
+    assert_eq!(response.text().await.unwrap(), "gone", "the request in flight completes");
+    until("its idle connections are closed", async || closed.load(Ordering::SeqCst)).await;
 }

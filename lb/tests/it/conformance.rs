@@ -54,11 +54,7 @@ async fn nothing_ambiguous_reaches_a_gateway() {
     ] {
         let response = lb.raw(attempt).await;
         assert!(response.starts_with("HTTP/1.1 400 "), "{attempt:?}: {response}");
-        assert_eq!(
-            response.matches("HTTP/1.1").count(),
-            1,
-            "one response, then the connection closes: {response}"
-        );
+        assert_eq!(response.matches("HTTP/1.1").count(), 1, "one response, then the connection closes: {response}");
         assert!(response.contains("connection: close"), "{response}");
     }
     assert_eq!(requests.load(Ordering::SeqCst), 0);
@@ -127,19 +123,9 @@ async fn pipelined_requests_get_responses_in_order() {
     })
     .await;
     let lb = Lb::start(&[gateway], &[]).await;
-    let requests: String = (0..20)
-        .map(|n| format!("GET /{n} HTTP/1.1\r\nHost: x\r\n\r\n"))
-        .collect();
-    let responses = lb
-        .raw(&format!(
-            "{requests}GET /end HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
-        ))
-        .await;
-    let bodies: Vec<_> = responses
-        .split("\r\n\r\n")
-        .skip(1)
-        .map(|rest| rest.split("HTTP").next().unwrap())
-        .collect();
+    let requests: String = (0..20).map(|n| format!("GET /{n} HTTP/1.1\r\nHost: x\r\n\r\n")).collect();
+    let responses = lb.raw(&format!("{requests}GET /end HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")).await;
+    let bodies: Vec<_> = responses.split("\r\n\r\n").skip(1).map(|rest| rest.split("HTTP").next().unwrap()).collect();
     let expected: Vec<_> = (0..20).map(|n| format!("/{n}")).chain(["/end".to_owned()]).collect();
     assert_eq!(bodies, expected);
     assert_eq!(lb.lines(21).await.len(), 21);
@@ -160,10 +146,7 @@ async fn lb_sends_100_continue_itself() {
     let mut stream = TcpStream::connect(lb.addr).await.unwrap();
     let head = b"POST / HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n";
     stream.write_all(head).await.unwrap();
-    assert_eq!(
-        read_until(&mut stream, "\r\n\r\n").await,
-        "HTTP/1.1 100 Continue\r\n\r\n"
-    );
+    assert_eq!(read_until(&mut stream, "\r\n\r\n").await, "HTTP/1.1 100 Continue\r\n\r\n");
     stream.write_all(b"order").await.unwrap();
     assert!(read_until(&mut stream, "ok").await.starts_with("HTTP/1.1 200 "));
 }
@@ -176,18 +159,12 @@ async fn http_1_0_clients_get_no_chunks_and_may_use_keep_alive() {
     let response = lb.raw("GET / HTTP/1.0\r\n\r\n").await;
     let (head, body) = response.split_once("\r\n\r\n").unwrap();
     assert_eq!(body, "abcde");
-    assert!(
-        !head.contains("chunked") && head.contains("connection: close"),
-        "{head}"
-    );
+    assert!(!head.contains("chunked") && head.contains("connection: close"), "{head}");
     let sized = canned_gateway(OK, Arc::default()).await;
     let lb = Lb::start(&[sized], &[]).await;
     let mut stream = TcpStream::connect(lb.addr).await.unwrap();
     for _ in 0..2 {
-        stream
-            .write_all(b"GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n")
-            .await
-            .unwrap();
+        stream.write_all(b"GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n").await.unwrap();
         let response = read_until(&mut stream, "\r\n\r\nok").await;
         assert!(response.contains("connection: keep-alive"), "{response}");
     }
@@ -224,10 +201,7 @@ async fn trailers_are_forwarded_in_both_directions() {
 async fn a_tunnel_passes_bytes_at_once_in_both_directions() {
     let gateway = raw_gateway(|_, mut stream| async move {
         let head = read_head(&mut stream).await.to_ascii_lowercase();
-        assert!(
-            head.contains("connection: upgrade\r\n") && head.contains("upgrade: websocket\r\n"),
-            "{head}"
-        );
+        assert!(head.contains("connection: upgrade\r\n") && head.contains("upgrade: websocket\r\n"), "{head}");
         let switched = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nhello";
         stream.write_all(switched.as_bytes()).await.unwrap();
         let mut piece = [0; 64];
@@ -242,10 +216,7 @@ async fn a_tunnel_passes_bytes_at_once_in_both_directions() {
     let request = b"GET /ws HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nearly";
     stream.write_all(request).await.unwrap();
     let head = read_until(&mut stream, "\r\n\r\n").await;
-    assert!(
-        head.starts_with("HTTP/1.1 101 ") && head.contains("connection: upgrade\r\n"),
-        "{head}"
-    );
+    assert!(head.starts_with("HTTP/1.1 101 ") && head.contains("connection: upgrade\r\n"), "{head}");
     assert_eq!(read_until(&mut stream, "EARLY").await, "helloEARLY");
     for word in ["one", "two"] {
         stream.write_all(word.as_bytes()).await.unwrap();
@@ -253,10 +224,7 @@ async fn a_tunnel_passes_bytes_at_once_in_both_directions() {
     }
     drop(stream);
     let lines = lb.lines(1).await;
-    assert!(
-        lines[0].starts_with("[access] GET /ws 101 ") && lines[0].ends_with(" stream"),
-        "{lines:?}"
-    );
+    assert!(lines[0].starts_with("[access] GET /ws 101 ") && lines[0].ends_with(" stream"), "{lines:?}");
 }
 
 #[tokio::test]
@@ -318,13 +286,8 @@ async fn an_early_response_to_an_upload_arrives() {
     })
     .await;
     let lb = Lb::start(&[gateway], &[]).await;
-    let response = lb
-        .raw("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\nonly the beginning")
-        .await;
-    assert!(
-        response.starts_with("HTTP/1.1 413 ") && response.ends_with("big"),
-        "{response}"
-    );
+    let response = lb.raw("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\nonly the beginning").await;
+    assert!(response.starts_with("HTTP/1.1 413 ") && response.ends_with("big"), "{response}");
     assert!(response.contains("connection: close"), "{response}");
 }
 

@@ -25,10 +25,7 @@ async fn recorder() -> (std::net::SocketAddr, Arc<Mutex<Vec<String>>>) {
                     }
                 };
                 let request: Vec<u8> = held.drain(..end).collect();
-                record
-                    .lock()
-                    .unwrap()
-                    .push(String::from_utf8_lossy(&request).into_owned());
+                record.lock().unwrap().push(String::from_utf8_lossy(&request).into_owned());
                 let response = b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
                 if stream.write_all(response).await.is_err() {
                     return;
@@ -238,19 +235,9 @@ async fn unusual_but_legal_requests_are_normalized() {
     // The request, and the beginning, middle and end of what the gateway receives.
     for (request, begin, middle, end) in [
         // Empty lines before a request are ignored.
-        (
-            "\r\n\r\nGET /seen HTTP/1.1\r\nHost: x\r\n",
-            "GET /seen HTTP/1.1\r\n",
-            "host: x\r\n",
-            "\r\n\r\n",
-        ),
+        ("\r\n\r\nGET /seen HTTP/1.1\r\nHost: x\r\n", "GET /seen HTTP/1.1\r\n", "host: x\r\n", "\r\n\r\n"),
         // Blanks around a value do not belong to it, and names are case-insensitive.
-        (
-            "POST /seen HTTP/1.1\r\nhOsT:x\r\nX: \t y \t\r\ncOnTeNt-LeNgTh:\t5 \r\n",
-            "POST",
-            "X: y\r\n",
-            "\r\n\r\norder",
-        ),
+        ("POST /seen HTTP/1.1\r\nhOsT:x\r\nX: \t y \t\r\ncOnTeNt-LeNgTh:\t5 \r\n", "POST", "X: y\r\n", "\r\n\r\norder"),
         (
             "POST /seen HTTP/1.1\r\nHost: x\r\nTransfer-Encoding:\tCHUNKED \r\n",
             "POST",
@@ -258,12 +245,7 @@ async fn unusual_but_legal_requests_are_normalized() {
             "5\r\norder\r\n0\r\n\r\n",
         ),
         // Leading zeros in a length are allowed.
-        (
-            "POST /seen HTTP/1.1\r\nHost: x\r\nContent-Length: 005\r\n",
-            "POST",
-            "content-length: 5\r\n",
-            "\r\n\r\norder",
-        ),
+        ("POST /seen HTTP/1.1\r\nHost: x\r\nContent-Length: 005\r\n", "POST", "content-length: 5\r\n", "\r\n\r\norder"),
         // Headers named by `Connection` are not forwarded, but the message stays the same.
         (
             "POST /seen HTTP/1.1\r\nHost: x\r\nConnection: content-length, host, close, transfer-encoding\r\nContent-Length: 5\r\n",
@@ -272,18 +254,8 @@ async fn unusual_but_legal_requests_are_normalized() {
             "\r\n\r\norder",
         ),
         // A request may have a body with any method.
-        (
-            "GET /seen HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n",
-            "GET",
-            "content-length: 5\r\n",
-            "\r\n\r\norder",
-        ),
-        (
-            "DELETE /seen HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n",
-            "DELETE",
-            "content-length: 5\r\n",
-            "order",
-        ),
+        ("GET /seen HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n", "GET", "content-length: 5\r\n", "\r\n\r\norder"),
+        ("DELETE /seen HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n", "DELETE", "content-length: 5\r\n", "order"),
         // The authority of an absolute target takes precedence over `Host`.
         (
             "GET HTTP://y:81/seen?a HTTP/1.1\r\nHost: x\r\n",
@@ -291,18 +263,8 @@ async fn unusual_but_legal_requests_are_normalized() {
             "\r\nhost: y:81\r\n",
             "\r\n\r\n",
         ),
-        (
-            "GET http://y HTTP/1.1\r\nHost: x\r\n",
-            "GET / HTTP/1.1\r\n",
-            "\r\nhost: y\r\n",
-            "\r\n\r\n",
-        ),
-        (
-            "OPTIONS * HTTP/1.1\r\nHost: x\r\n",
-            "OPTIONS * HTTP/1.1\r\n",
-            "host: x\r\n",
-            "\r\n\r\n",
-        ),
+        ("GET http://y HTTP/1.1\r\nHost: x\r\n", "GET / HTTP/1.1\r\n", "\r\nhost: y\r\n", "\r\n\r\n"),
+        ("OPTIONS * HTTP/1.1\r\nHost: x\r\n", "OPTIONS * HTTP/1.1\r\n", "host: x\r\n", "\r\n\r\n"),
         // Paths with `..`, `//` and escapes are forwarded unchanged.
         (
             "GET //a/../b/%2e%2E/%00?q=/../ HTTP/1.1\r\nHost: x\r\n",
@@ -318,18 +280,8 @@ async fn unusual_but_legal_requests_are_normalized() {
             "\r\n\r\norder",
         ),
         // The gateway decides about unknown methods.
-        (
-            "BREW /seen HTTP/1.1\r\nHost: x\r\n",
-            "BREW /seen HTTP/1.1\r\n",
-            "host: x\r\n",
-            "\r\n\r\n",
-        ),
-        (
-            "GET /seen HTTP/1.0\r\n",
-            "GET /seen HTTP/1.1\r\n",
-            "host: localhost\r\n",
-            "\r\n\r\n",
-        ),
+        ("BREW /seen HTTP/1.1\r\nHost: x\r\n", "BREW /seen HTTP/1.1\r\n", "host: x\r\n", "\r\n\r\n"),
+        ("GET /seen HTTP/1.0\r\n", "GET /seen HTTP/1.1\r\n", "host: localhost\r\n", "\r\n\r\n"),
     ] {
         let body = match end {
             "\r\n\r\norder" | "order" => "order",
@@ -337,28 +289,14 @@ async fn unusual_but_legal_requests_are_normalized() {
             _ => "",
         };
         let response = lb.raw(&format!("{request}Connection: close\r\n\r\n{body}")).await;
-        assert!(
-            response.starts_with("HTTP/1.1 200 ") && response.ends_with("\r\n\r\nok"),
-            "{request:?}: {response}"
-        );
+        assert!(response.starts_with("HTTP/1.1 200 ") && response.ends_with("\r\n\r\nok"), "{request:?}: {response}");
         let got = std::mem::take(&mut *seen.lock().unwrap());
-        let [got] = got.as_slice() else {
-            panic!("{request:?}: {got:?}")
-        };
+        let [got] = got.as_slice() else { panic!("{request:?}: {got:?}") };
         assert!(got.starts_with(begin) && got.contains(middle), "{request:?}: {got}");
-        let data: String = got
-            .split("\r\n\r\n")
-            .nth(1)
-            .unwrap_or_default()
-            .chars()
-            .filter(|c| c.is_alphabetic())
-            .collect();
+        let data: String =
+            got.split("\r\n\r\n").nth(1).unwrap_or_default().chars().filter(|c| c.is_alphabetic()).collect();
         assert_eq!(data, if body.is_empty() { "" } else { "order" }, "{request:?}: {got}");
-        assert_eq!(
-            got.to_ascii_lowercase().matches("\r\nhost: ").count(),
-            1,
-            "{request:?}: {got}"
-        );
+        assert_eq!(got.to_ascii_lowercase().matches("\r\nhost: ").count(), 1, "{request:?}: {got}");
     }
 }
 
@@ -369,10 +307,7 @@ async fn the_next_request_begins_where_the_body_ends() {
     let lb = Lb::start(&[gateway], &[]).await;
     let inner = "GET /hidden HTTP/1.1\r\nHost: x\r\n\r\n";
     for key in ["", "Idempotency-Key: k\r\n"] {
-        let sized = format!(
-            "POST /1 HTTP/1.1\r\nHost: x\r\n{key}Content-Length: {}\r\n\r\n{inner}",
-            inner.len()
-        );
+        let sized = format!("POST /1 HTTP/1.1\r\nHost: x\r\n{key}Content-Length: {}\r\n\r\n{inner}", inner.len());
         let chunked = format!(
             "POST /2 HTTP/1.1\r\nHost: x\r\n{key}Transfer-Encoding: chunked\r\n\r\n{:x}\r\n{inner}\r\n0\r\n\r\n",
             inner.len()

@@ -73,11 +73,7 @@ async fn each_gateway_gets_its_share() {
     let expected = ["a", "b", "c"].map(|name| (name.to_owned(), 10));
     assert_eq!(shares(&lb, 30).await, BTreeMap::from(expected));
     assert_eq!(lb.metric("lb_backends").await, 3);
-    assert_eq!(
-        lb.metric("lb_upstream_connects_total").await,
-        3,
-        "connections are used again"
-    );
+    assert_eq!(lb.metric("lb_upstream_connects_total").await, 3, "connections are used again");
 }
 
 #[tokio::test]
@@ -92,14 +88,7 @@ async fn no_request_fails_when_a_gateway_stops_under_load() {
             match n % 3 {
                 0 => lb.get("/drones").await.status(),
                 1 => lb.post("/deliveries", Some(&key), "{}").await.status(),
-                _ => lb
-                    .client
-                    .put(format!("{}/x", lb.base))
-                    .body("1")
-                    .send()
-                    .await
-                    .unwrap()
-                    .status(),
+                _ => lb.client.put(format!("{}/x", lb.base)).body("1").send().await.unwrap().status(),
             }
         }
     });
@@ -138,10 +127,7 @@ async fn any_request_fails_over_if_nothing_was_sent() {
     let lb = Lb::start(&[dead[0].addr, dead[1].addr, alive.addr], &[]).await;
     for _ in 0..12 {
         let response = lb.post("/deliveries", None, "{}").await;
-        assert_eq!(
-            (response.status().as_u16(), response.text().await.unwrap().as_str()),
-            (200, "alive")
-        );
+        assert_eq!((response.status().as_u16(), response.text().await.unwrap().as_str()), (200, "alive"));
     }
     assert_eq!(lb.metric("lb_retries_total").await, 0);
 }
@@ -149,10 +135,7 @@ async fn any_request_fails_over_if_nothing_was_sent() {
 #[tokio::test]
 async fn only_idempotent_requests_are_retried_and_only_once() {
     let requests = Arc::new(AtomicUsize::new(0));
-    let bad = [
-        closing_gateway(Arc::clone(&requests)).await,
-        closing_gateway(Arc::clone(&requests)).await,
-    ];
+    let bad = [closing_gateway(Arc::clone(&requests)).await, closing_gateway(Arc::clone(&requests)).await];
     let lb = Lb::start(&bad, &[]).await;
     let without_key = lb.post("/deliveries", None, "{}").await;
     assert_eq!(without_key.status(), 502);
@@ -165,10 +148,7 @@ async fn only_idempotent_requests_are_retried_and_only_once() {
     assert_eq!(requests.swap(0, Ordering::SeqCst), 2, "sent again once, to the other");
     let get = lb.get("/drones").await;
     assert_eq!(get.status(), 502);
-    assert!(
-        !get.text().await.unwrap().contains("outcome"),
-        "reading changes nothing"
-    );
+    assert!(!get.text().await.unwrap().contains("outcome"), "reading changes nothing");
     assert_eq!(requests.swap(0, Ordering::SeqCst), 2);
     let piece = vec![0_u8; 300_000];
     let big = stream::iter((0..5).map(move |_| Ok::<_, Infallible>(piece.clone())));
@@ -186,9 +166,7 @@ async fn a_gateway_that_returns_errors_is_ejected_unless_it_is_the_only_one() {
     let lb = Lb::start(&[bad.addr, healthy.addr], &["--lb-eject-errors", "3"]).await;
     let mut responses = BTreeMap::new();
     for _ in 0..100 {
-        *responses
-            .entry(lb.get("/drones").await.text().await.unwrap())
-            .or_insert(0) += 1;
+        *responses.entry(lb.get("/drones").await.text().await.unwrap()).or_insert(0) += 1;
     }
     assert!(responses["bad"] < 40 && responses["bad"] >= 3, "{responses:?}");
     assert!(lb.metric("lb_ejections_total").await >= 1);
@@ -206,20 +184,9 @@ async fn a_gateway_that_fails_its_health_checks_gets_no_requests_until_it_passes
     let flag = Arc::clone(&is_healthy);
     let health = axum::routing::get(move || {
         let is_healthy = flag.load(Ordering::SeqCst);
-        async move {
-            if is_healthy {
-                axum::http::StatusCode::OK
-            } else {
-                axum::http::StatusCode::SERVICE_UNAVAILABLE
-            }
-        }
+        async move { if is_healthy { axum::http::StatusCode::OK } else { axum::http::StatusCode::SERVICE_UNAVAILABLE } }
     });
-    let failing = Gateway::start(
-        Router::new()
-            .route("/alive", health)
-            .fallback(any(|| async { "failing" })),
-    )
-    .await;
+    let failing = Gateway::start(Router::new().route("/alive", health).fallback(any(|| async { "failing" }))).await;
     // It does not know the path of the health check. Its 404 counts as healthy.
     let healthy = named("good").await;
     let flags = [
@@ -235,10 +202,7 @@ async fn a_gateway_that_fails_its_health_checks_gets_no_requests_until_it_passes
     let lb = Lb::start(&[failing.addr, healthy.addr], &flags).await;
     assert_eq!(shares(&lb, 20).await.len(), 2);
     is_healthy.store(false, Ordering::SeqCst);
-    until("the failing gateway is ejected", async || {
-        !shares(&lb, 4).await.contains_key("failing")
-    })
-    .await;
+    until("the failing gateway is ejected", async || !shares(&lb, 4).await.contains_key("failing")).await;
     assert_eq!(shares(&lb, 20).await, BTreeMap::from([("good".to_owned(), 20)]));
     is_healthy.store(true, Ordering::SeqCst);
     until("it is back", async || shares(&lb, 4).await.len() == 2).await;
@@ -249,20 +213,14 @@ async fn a_gateway_that_fails_its_health_checks_gets_no_requests_until_it_passes
 #[tokio::test]
 async fn retries_have_a_budget() {
     let requests = Arc::new(AtomicUsize::new(0));
-    let bad = [
-        closing_gateway(Arc::clone(&requests)).await,
-        closing_gateway(Arc::clone(&requests)).await,
-    ];
+    let bad = [closing_gateway(Arc::clone(&requests)).await, closing_gateway(Arc::clone(&requests)).await];
     let flags = ["--lb-retry-budget-pct", "0", "--lb-retry-min-per-sec", "0.3"];
     let lb = Lb::start(&bad, &flags).await;
     // At the start there are three retries, and one more comes every few seconds.
     for _ in 0..20 {
         assert_eq!(lb.get("/drones").await.status(), 502);
     }
-    let (retried, rejected) = (
-        lb.metric("lb_retries_total").await,
-        lb.metric("lb_retries_refused_total").await,
-    );
+    let (retried, rejected) = (lb.metric("lb_retries_total").await, lb.metric("lb_retries_refused_total").await);
     assert!((2..=10).contains(&retried), "{retried}");
     assert_eq!(retried + rejected, 20);
     assert_eq!(requests.load(Ordering::SeqCst) as u64, 20 + retried);
@@ -287,9 +245,7 @@ async fn the_only_gateway_may_close_idle_connections() {
     // worst moment.
     let gateway = raw_gateway(|_, mut stream| async move {
         read_head(&mut stream).await;
-        let _ = stream
-            .write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok")
-            .await;
+        let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok").await;
         read_head(&mut stream).await;
     })
     .await;
@@ -325,9 +281,7 @@ async fn a_response_timeout_is_504_and_not_retried() {
 async fn a_stalled_response_is_aborted() {
     let gateway = raw_gateway(|_, mut stream| async move {
         read_head(&mut stream).await;
-        let _ = stream
-            .write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhalf")
-            .await;
+        let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhalf").await;
         read_head(&mut stream).await;
     })
     .await;
@@ -344,9 +298,7 @@ async fn a_stalled_request_body_is_408() {
     let lb = Lb::start_with(&[gateway.addr], &[], |parts| parts.timeouts.request_idle = idle).await;
     for method in ["PUT", "POST"] {
         let response = lb
-            .raw(&format!(
-                "{method} /x HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 9\r\n\r\nhalf"
-            ))
+            .raw(&format!("{method} /x HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 9\r\n\r\nhalf"))
             .await;
         assert!(response.starts_with("HTTP/1.1 408"), "{method}: {response}");
     }
@@ -362,33 +314,21 @@ async fn a_refused_connection_is_502_and_no_address_is_503() {
 
     let script = MockResolver::default();
     let resolver = Arc::new(script.clone());
-    let lb = Lb::start_with(
-        &[],
-        &["--target-url", "http://gateway:8000", "--lb-resolve-ttl-sec", "0.02"],
-        move |parts| {
+    let lb =
+        Lb::start_with(&[], &["--target-url", "http://gateway:8000", "--lb-resolve-ttl-sec", "0.02"], move |parts| {
             parts.resolver = resolver;
-        },
-    )
-    .await;
+        })
+        .await;
     let response = lb.get("/drones").await;
     assert_eq!(response.status(), 503);
-    assert!(
-        response
-            .text()
-            .await
-            .unwrap()
-            .contains("no address of http://gateway:8000")
-    );
+    assert!(response.text().await.unwrap().contains("no address of http://gateway:8000"));
     assert_eq!(lb.get("/ready").await.status(), 503);
 
     // A name that grows and shrinks, as `--scale gateway=N` does.
     let gateways = three().await;
     for count in [1, 3, 2] {
         script.0.lock().unwrap().clone_from(&addrs(&gateways[..count]));
-        until("the new addresses are known", async || {
-            lb.metric("lb_backends").await == count as u64
-        })
-        .await;
+        until("the new addresses are known", async || lb.metric("lb_backends").await == count as u64).await;
         assert_eq!(shares(&lb, count * 4).await.len(), count);
     }
     script.0.lock().unwrap().clear();

@@ -17,45 +17,28 @@ use tokio::sync::mpsc;
 
 /// Responds with the request head that it received, as text.
 async fn echo_head(headers: HeaderMap) -> String {
-    headers
-        .iter()
-        .map(|(name, value)| format!("{name}: {}\n", value.to_str().unwrap()))
-        .collect()
+    headers.iter().map(|(name, value)| format!("{name}: {}\n", value.to_str().unwrap())).collect()
 }
 
 async fn gateway() -> Gateway {
     let cookies = || async {
         let mut response = "cookies".into_response();
-        response
-            .headers_mut()
-            .append("set-cookie", HeaderValue::from_static("a=1"));
-        response
-            .headers_mut()
-            .append("set-cookie", HeaderValue::from_static("b=2"));
-        response
-            .headers_mut()
-            .insert("connection", HeaderValue::from_static("x-private"));
-        response
-            .headers_mut()
-            .insert("x-private", HeaderValue::from_static("1"));
+        response.headers_mut().append("set-cookie", HeaderValue::from_static("a=1"));
+        response.headers_mut().append("set-cookie", HeaderValue::from_static("b=2"));
+        response.headers_mut().insert("connection", HeaderValue::from_static("x-private"));
+        response.headers_mut().insert("x-private", HeaderValue::from_static("1"));
         response.headers_mut().insert("x-public", HeaderValue::from_static("1"));
         response
     };
     Gateway::start(
         Router::new()
-            .route(
-                "/health",
-                get(|| async { axum::Json(serde_json::json!({"status": "ok"})) }),
-            )
+            .route("/health", get(|| async { axum::Json(serde_json::json!({"status": "ok"})) }))
             .route("/zones", get(|| async { "zones" }))
             .route("/head", any(echo_head))
             .route("/cookies", get(cookies))
             .route("/teapot", get(|| async { StatusCode::IM_A_TEAPOT }))
             .route("/length", post(|body: Bytes| async move { body.len().to_string() }))
-            .route(
-                "/echo",
-                post(|body: Body| async move { body }).layer(axum::extract::DefaultBodyLimit::disable()),
-            )
+            .route("/echo", post(|body: Body| async move { body }).layer(axum::extract::DefaultBodyLimit::disable()))
             .layer(axum::extract::DefaultBodyLimit::disable()),
     )
     .await
@@ -67,31 +50,17 @@ async fn lb_forwards_health_but_serves_ready_and_metrics_itself() {
     let lb = Lb::start(&[gateway.addr], &[]).await;
     assert_eq!(lb.get("/health").await.text().await.unwrap(), "{\"status\":\"ok\"}");
     let ready: serde_json::Value = serde_json::from_str(&lb.get("/ready").await.text().await.unwrap()).unwrap();
-    assert_eq!(
-        (&ready["status"], &ready["checks"]["resolve"]["ok"]),
-        (&"ready".into(), &true.into())
-    );
+    assert_eq!((&ready["status"], &ready["checks"]["resolve"]["ok"]), (&"ready".into(), &true.into()));
     assert_eq!(lb.metric("lb_requests_total{class=\"2xx\"}").await, 1);
-    assert_eq!(
-        lb.metric(&format!("lb_backend_picks_total{{backend=\"{}\"}}", gateway.addr))
-            .await,
-        1
-    );
-    assert_eq!(
-        lb.metric(&format!("lb_backend_answers_total{{backend=\"{}\"}}", gateway.addr))
-            .await,
-        1
-    );
+    assert_eq!(lb.metric(&format!("lb_backend_picks_total{{backend=\"{}\"}}", gateway.addr)).await, 1);
+    assert_eq!(lb.metric(&format!("lb_backend_answers_total{{backend=\"{}\"}}", gateway.addr)).await, 1);
     let text = lb.get("/metrics").await.text().await.unwrap();
     let seconds = format!("lb_backend_answer_seconds_total{{backend=\"{}\"}} ", gateway.addr);
     let took = text.lines().find_map(|line| line.strip_prefix(&seconds)).unwrap();
     assert!(took.parse::<f64>().unwrap() > 0.0, "{took}");
     assert_eq!(lb.metric("lb_in_flight").await, 0);
     let rejected = lb.post("/ready", None, "").await;
-    assert_eq!(
-        (rejected.status().as_u16(), &rejected.headers()["allow"]),
-        (405, &"GET, HEAD".parse().unwrap())
-    );
+    assert_eq!((rejected.status().as_u16(), &rejected.headers()["allow"]), (405, &"GET, HEAD".parse().unwrap()));
     assert_eq!(lb.stop().await.len(), 1, "lb's own responses are not logged");
 }
 
@@ -155,32 +124,18 @@ async fn unsupported_requests_are_rejected_with_a_reason() {
         let response = lb.raw(text).await;
         let (head, body) = response.split_once("\r\n\r\n").unwrap();
         let body: serde_json::Value = serde_json::from_str(body).unwrap();
-        (
-            head.split(' ').nth(1).unwrap().to_owned(),
-            body["detail"].as_str().unwrap().to_owned(),
-        )
+        (head.split(' ').nth(1).unwrap().to_owned(), body["detail"].as_str().unwrap().to_owned())
     };
     let (status, detail) =
         rejected("GET /events HTTP/1.1\r\nHost: x\r\nConnection: upgrade, close\r\nUpgrade: websocket\r\n\r\n").await;
     assert_eq!(status, "501");
     assert!(detail.contains("Upgrade"), "{detail}");
-    assert_eq!(
-        rejected("CONNECT example:443 HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
-            .await
-            .0,
-        "501"
-    );
+    assert_eq!(rejected("CONNECT example:443 HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await.0, "501");
     assert_eq!(rejected("GET / HTTP/1.1\r\nConnection: close\r\n\r\n").await.0, "400");
-    let huge = format!(
-        "GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX: {}\r\n\r\n",
-        "y".repeat(40_000)
-    );
+    let huge = format!("GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX: {}\r\n\r\n", "y".repeat(40_000));
     assert_eq!(rejected(&huge).await.0, "431");
     let offer = "GET /zones HTTP/1.1\r\nHost: x\r\nConnection: upgrade, close\r\nUpgrade: h2c\r\n\r\n";
-    assert!(
-        lb.raw(offer).await.starts_with("HTTP/1.1 200"),
-        "an offer of HTTP/2 may be ignored"
-    );
+    assert!(lb.raw(offer).await.starts_with("HTTP/1.1 200"), "an offer of HTTP/2 may be ignored");
 }
 
 #[tokio::test]
@@ -225,21 +180,14 @@ async fn events_pass_at_once_and_end_with_the_stop_signal() {
     for event in ["data: 1\n\n", "data: 2\n\n", "data: 3\n\n"] {
         // The next event is sent only after this one has arrived, so nothing may be held back.
         sender.send(event).await.unwrap();
-        let got = tokio::time::timeout(TIMEOUT, body.next())
-            .await
-            .unwrap()
-            .unwrap()
-            .unwrap();
+        let got = tokio::time::timeout(TIMEOUT, body.next()).await.unwrap().unwrap().unwrap();
         assert_eq!(got, event);
     }
     // Streams do not delay the stop: the test waits for less time than the grace period.
     let lines = lb.stop().await;
     assert!(body.next().await.is_none(), "a proper end");
     assert_eq!(lines.len(), 1);
-    assert!(
-        lines[0].starts_with("[access] GET /events 200 ") && lines[0].ends_with("ms stream"),
-        "{lines:?}"
-    );
+    assert!(lines[0].starts_with("[access] GET /events 200 ") && lines[0].ends_with("ms stream"), "{lines:?}");
 }
 
 #[tokio::test]
@@ -288,15 +236,9 @@ async fn a_client_that_hangs_up_stops_the_gateways_work() {
     .await;
     let lb = Lb::start(&[gateway], &[]).await;
     let hanging = tokio::spawn(lb.client.get(format!("{}/slow", lb.base)).send());
-    until("the request is in flight", async || {
-        lb.metric("lb_in_flight").await == 1
-    })
-    .await;
+    until("the request is in flight", async || lb.metric("lb_in_flight").await == 1).await;
     hanging.abort();
-    until("the connection to the gateway is closed", async || {
-        stopped.load(Ordering::SeqCst)
-    })
-    .await;
+    until("the connection to the gateway is closed", async || stopped.load(Ordering::SeqCst)).await;
     let lines = lb.lines(1).await;
     assert!(lines[0].starts_with("[access] GET /slow 499 "), "{lines:?}");
 }
@@ -305,16 +247,11 @@ async fn a_client_that_hangs_up_stops_the_gateways_work() {
 async fn the_client_detects_a_response_aborted_at_shutdown() {
     let gateway = raw_gateway(|_, mut stream| async move {
         read_head(&mut stream).await;
-        let _ = stream
-            .write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nonly this")
-            .await;
+        let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nonly this").await;
         read_head(&mut stream).await;
     })
     .await;
-    let lb = Lb::start_with(&[gateway], &[], |parts| {
-        parts.timeouts.grace = Duration::from_millis(100)
-    })
-    .await;
+    let lb = Lb::start_with(&[gateway], &[], |parts| parts.timeouts.grace = Duration::from_millis(100)).await;
     let response = lb.get("/half").await;
     assert_eq!(response.status(), 200);
     let body = tokio::spawn(response.bytes());
@@ -326,16 +263,8 @@ async fn the_client_detects_a_response_aborted_at_shutdown() {
 #[tokio::test]
 async fn over_the_limit_is_429_but_never_for_health_and_zones() {
     let gateway = gateway().await;
-    let limits = [
-        "--rl-global-rate",
-        "0.01",
-        "--rl-global-burst",
-        "3",
-        "--rl-client-rate",
-        "0.01",
-        "--rl-client-burst",
-        "2",
-    ];
+    let limits =
+        ["--rl-global-rate", "0.01", "--rl-global-burst", "3", "--rl-client-rate", "0.01", "--rl-client-burst", "2"];
     let lb = Lb::start(&[gateway.addr], &limits).await;
     assert_eq!(lb.get("/head").await.status(), 200);
     assert_eq!(lb.get("/head").await.status(), 200);
@@ -395,14 +324,9 @@ async fn behind_a_trusted_proxy_the_limit_and_the_log_are_about_its_clients() {
         .collect();
     assert_eq!(clients, ["203.0.113.1", "203.0.113.2", "203.0.113.1", "203.0.113.2"]);
     // No proxy is trusted, so all requests on this connection are from one client.
-    let lb = Lb::start(
-        &[gateway.addr],
-        &["--trusted-proxies", "192.0.2.1", "--rl-client-rate", "0.01"],
-    )
-    .await;
-    let text = lb
-        .raw("GET /head HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX-Forwarded-For: 203.0.113.1\r\n\r\n")
-        .await;
+    let lb = Lb::start(&[gateway.addr], &["--trusted-proxies", "192.0.2.1", "--rl-client-rate", "0.01"]).await;
+    let text =
+        lb.raw("GET /head HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX-Forwarded-For: 203.0.113.1\r\n\r\n").await;
     assert!(text.contains("x-forwarded-for: 127.0.0.1\n"), "{text}");
     assert_eq!(lb.get("/head").await.status(), 429);
 }
@@ -453,10 +377,7 @@ async fn requests_over_the_concurrency_limit_are_503() {
     .await;
     let lb = Lb::start(&[gateway], &["--lb-max-requests", "1"]).await;
     let hanging = tokio::spawn(lb.client.get(format!("{}/slow", lb.base)).send());
-    until("the request is in flight", async || {
-        lb.metric("lb_in_flight").await == 1
-    })
-    .await;
+    until("the request is in flight", async || lb.metric("lb_in_flight").await == 1).await;
     let rejected = lb.get("/other").await;
     assert_eq!(rejected.status(), 503);
     assert_eq!(rejected.headers()["retry-after"], "1");
@@ -469,14 +390,9 @@ async fn requests_over_the_concurrency_limit_are_503() {
 async fn paths_are_routed_by_the_longest_prefix() {
     let named = |name: &'static str| Gateway::start(Router::new().fallback(move || async move { name }));
     let (gateways, api, events) = (named("gateways").await, named("api").await, named("events").await);
-    let closed_port = std::net::TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap();
-    let routes = format!(
-        "/api/v1=http://{},/api/v1/events/=http://{},/away=http://{closed_port}",
-        api.addr, events.addr
-    );
+    let closed_port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let routes =
+        format!("/api/v1=http://{},/api/v1/events/=http://{},/away=http://{closed_port}", api.addr, events.addr);
     let lb = Lb::start(&[gateways.addr], &["--routes", &routes]).await;
     for (path, expected) in [
         ("/", "gateways"),
@@ -491,16 +407,9 @@ async fn paths_are_routed_by_the_longest_prefix() {
     }
     let away = lb.get("/away").await;
     assert_eq!(away.status(), 502);
-    let (detail, expected) = (
-        away.text().await.unwrap(),
-        format!("the service for /away (http://{closed_port})"),
-    );
+    let (detail, expected) = (away.text().await.unwrap(), format!("the service for /away (http://{closed_port})"));
     assert!(detail.contains(&expected) && !detail.contains("gateway"), "{detail}");
-    assert_eq!(
-        lb.get("/ready").await.status(),
-        200,
-        "it does not depend on other services"
-    );
+    assert_eq!(lb.get("/ready").await.status(), 200, "it does not depend on other services");
 }
 
 #[tokio::test]
@@ -514,12 +423,7 @@ async fn other_requests_use_up_neither_stops_nor_reports() {
             (reqwest::Method::PUT, "/fleet/out-of-service"),
         ] {
             for is_limited in [false, true] {
-                let response = lb
-                    .client
-                    .request(method.clone(), format!("{}{path}", lb.base))
-                    .send()
-                    .await
-                    .unwrap();
+                let response = lb.client.request(method.clone(), format!("{}{path}", lb.base)).send().await.unwrap();
                 assert_eq!(response.status() == 429, is_limited, "{limit} {path}");
             }
         }

@@ -25,11 +25,7 @@ async fn an_oversized_body_is_413_with_any_framing() {
     let fits = "Content-Length: 10\r\n";
     assert!(lb.raw(&request(fits, "0123456789")).await.ends_with("\r\n\r\n10"));
     let chunks = "Transfer-Encoding: chunked\r\n";
-    assert!(
-        lb.raw(&request(chunks, "a\r\n0123456789\r\n0\r\n\r\n"))
-            .await
-            .ends_with("\r\n\r\n10")
-    );
+    assert!(lb.raw(&request(chunks, "a\r\n0123456789\r\n0\r\n\r\n")).await.ends_with("\r\n\r\n10"));
     for key in ["", "Idempotency-Key: k\r\n"] {
         for (headers, body) in [
             ("Content-Length: 11\r\n", "01234567890"),
@@ -52,9 +48,7 @@ async fn a_body_that_exceeds_the_limit_while_streaming_is_413() {
     let head = request("Transfer-Encoding: chunked\r\n", "6\r\n012345\r\n");
     stream.write_all(head.as_bytes()).await.unwrap();
     until("the request has been sent to the gateway", async || {
-        lb.metric(&format!("lb_backend_picks_total{{backend=\"{}\"}}", gateway.addr))
-            .await
-            == 1
+        lb.metric(&format!("lb_backend_picks_total{{backend=\"{}\"}}", gateway.addr)).await == 1
     })
     .await;
     stream.write_all(b"6\r\n012345\r\n0\r\n\r\n").await.unwrap();
@@ -70,16 +64,10 @@ async fn header_and_uri_limits_are_configurable() {
     let flags = ["--lb-max-head-bytes", "100", "--lb-max-uri-bytes", "50"];
     let lb = Lb::start(&[gateway.addr], &flags).await;
     let response = lb.raw(&request(&format!("X: {}\r\n", "y".repeat(100)), "")).await;
-    assert!(
-        response.starts_with("HTTP/1.1 431 ") && response.contains("at most 100"),
-        "{response}"
-    );
+    assert!(response.starts_with("HTTP/1.1 431 ") && response.contains("at most 100"), "{response}");
     let long = format!("GET /{} HTTP/1.1\r\nHost: x\r\n\r\n", "y".repeat(50));
     let response = lb.raw(&long).await;
-    assert!(
-        response.starts_with("HTTP/1.1 414 ") && response.contains("longer than 50"),
-        "{response}"
-    );
+    assert!(response.starts_with("HTTP/1.1 414 ") && response.contains("longer than 50"), "{response}");
 }
 
 #[tokio::test]
@@ -120,10 +108,7 @@ async fn connections_over_the_per_client_limit_are_429() {
     let gateway = gateway().await;
     // One connection belongs to the test's own client.
     let lb = Lb::start(&[gateway.addr], &["--lb-max-connections-per-client", "3"]).await;
-    let held = [
-        TcpStream::connect(lb.addr).await.unwrap(),
-        TcpStream::connect(lb.addr).await.unwrap(),
-    ];
+    let held = [TcpStream::connect(lb.addr).await.unwrap(), TcpStream::connect(lb.addr).await.unwrap()];
     until("the limit is reached", async || {
         let response = lb.raw("").await;
         response.starts_with("HTTP/1.1 429 ") && response.contains("more than 3 connections")
@@ -131,10 +116,7 @@ async fn connections_over_the_per_client_limit_are_429() {
     .await;
     assert!(lb.metric("lb_connections_refused_total").await >= 1);
     drop(held);
-    until("a connection is accepted again", async || {
-        lb.raw(&request("", "")).await.starts_with("HTTP/1.1 200 ")
-    })
-    .await;
+    until("a connection is accepted again", async || lb.raw(&request("", "")).await.starts_with("HTTP/1.1 200 ")).await;
 }
 
 #[tokio::test]
@@ -142,8 +124,6 @@ async fn a_client_that_sends_a_huge_body_still_receives_the_413() {
     let gateway = gateway().await;
     let lb = Lb::start(&[gateway.addr], &["--lb-max-body-bytes", "10"]).await;
     let length = 20_000_000;
-    let response = lb
-        .raw(&request(&format!("Content-Length: {length}\r\n"), &"x".repeat(length)))
-        .await;
+    let response = lb.raw(&request(&format!("Content-Length: {length}\r\n"), &"x".repeat(length))).await;
     assert!(response.starts_with("HTTP/1.1 413 "), "{response}");
 }

@@ -22,13 +22,8 @@ async fn gateway() -> (Gateway, Arc<AtomicUsize>) {
 
 /// A request with these headers on a connection of its own.
 async fn send(lb: &Lb, line: &str, headers: &str) -> String {
-    let host = if headers.contains("Host: ") {
-        String::new()
-    } else {
-        format!("Host: {}\r\n", lb.addr)
-    };
-    lb.raw(&format!("{line} HTTP/1.1\r\n{host}{headers}Connection: close\r\n\r\n"))
-        .await
+    let host = if headers.contains("Host: ") { String::new() } else { format!("Host: {}\r\n", lb.addr) };
+    lb.raw(&format!("{line} HTTP/1.1\r\n{host}{headers}Connection: close\r\n\r\n")).await
 }
 
 #[tokio::test]
@@ -38,10 +33,7 @@ async fn cross_site_writes_and_dns_rebinding_are_rejected() {
     for change in ["POST /deliveries", "PUT /x", "DELETE /x", "PATCH /x"] {
         let rejected = send(&lb, change, FOREIGN).await;
         assert!(rejected.starts_with("HTTP/1.1 403 "), "{change}: {rejected}");
-        assert!(
-            rejected.contains("{\"detail\":") && rejected.contains("HOSTS"),
-            "{rejected}"
-        );
+        assert!(rejected.contains("{\"detail\":") && rejected.contains("HOSTS"), "{rejected}");
         assert!(!rejected.contains("access-control"), "{rejected}");
     }
     let socket = "GET /ws HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nOrigin: http://evil.example\r\n";
@@ -50,17 +42,11 @@ async fn cross_site_writes_and_dns_rebinding_are_rejected() {
     let rebound = format!("Host: evil.example:{}\r\n", lb.addr.port());
     for path in ["/deliveries", "/ready", "/metrics"] {
         let rejected = send(&lb, &format!("GET {path}"), &rebound).await;
-        assert!(
-            rejected.starts_with("HTTP/1.1 421 ") && rejected.contains("HOSTS"),
-            "{rejected}"
-        );
+        assert!(rejected.starts_with("HTTP/1.1 421 ") && rejected.contains("HOSTS"), "{rejected}");
     }
     assert_eq!(seen.load(Ordering::Relaxed), 0, "a request has reached the gateway");
     let logged = lb.lines(8).await;
-    assert!(
-        logged[0].contains("POST /deliveries 403") && !logged.join("").contains("evil"),
-        "{logged:?}"
-    );
+    assert!(logged[0].contains("POST /deliveries 403") && !logged.join("").contains("evil"), "{logged:?}");
 }
 
 #[tokio::test]
@@ -68,14 +54,7 @@ async fn allowed_origins_get_each_cors_header_once() {
     let (gateway, seen) = gateway().await;
     let lb = Lb::start(
         &[gateway.addr],
-        &[
-            "--hosts",
-            "https://app.example",
-            "--rl-client-rate",
-            "0.001",
-            "--rl-client-burst",
-            "2",
-        ],
+        &["--hosts", "https://app.example", "--rl-client-rate", "0.001", "--rl-client-burst", "2"],
     )
     .await;
     for origin in ["http://localhost:3000", "https://app.example"] {
@@ -106,17 +85,10 @@ async fn allowed_origins_get_each_cors_header_once() {
         }
         assert_eq!(response.matches("access-control-").count(), 2, "{response}");
     }
-    assert_eq!(
-        seen.load(Ordering::Relaxed),
-        2,
-        "lb responds to preflight requests itself"
-    );
+    assert_eq!(seen.load(Ordering::Relaxed), 2, "lb responds to preflight requests itself");
     let limited = send(&lb, "POST /deliveries", "Origin: http://localhost:3000\r\n").await;
     assert!(limited.starts_with("HTTP/1.1 429 "), "{limited}");
-    assert!(
-        limited.contains("access-control-allow-origin: http://localhost:3000\r\n"),
-        "{limited}"
-    );
+    assert!(limited.contains("access-control-allow-origin: http://localhost:3000\r\n"), "{limited}");
 }
 
 #[tokio::test]
@@ -151,11 +123,8 @@ async fn an_error_response_to_head_has_no_body() {
     let closed_port = crate::support::closed_port();
     let lb = Lb::start(&[closed_port.addr], &[]).await;
     let host = format!("Host: {}\r\n", lb.addr);
-    let responses = lb
-        .raw(&format!(
-            "HEAD /x HTTP/1.1\r\n{host}\r\nGET /ready HTTP/1.1\r\n{host}Connection: close\r\n\r\n"
-        ))
-        .await;
+    let responses =
+        lb.raw(&format!("HEAD /x HTTP/1.1\r\n{host}\r\nGET /ready HTTP/1.1\r\n{host}Connection: close\r\n\r\n")).await;
     let (rejected, next) = responses.split_once("\r\n\r\n").unwrap();
     assert!(rejected.starts_with("HTTP/1.1 502 "), "{responses}");
     assert!(next.starts_with("HTTP/1.1 200 "), "{responses}");

@@ -10,12 +10,7 @@ use axum::routing::{any, get};
 /// Responds with its name, but never responds to `/hang`.
 async fn named(name: &'static str) -> Gateway {
     let hang = get(|| async { std::future::pending::<StatusCode>().await });
-    Gateway::start(
-        Router::new()
-            .route("/hang", hang)
-            .fallback(any(move || async move { name })),
-    )
-    .await
+    Gateway::start(Router::new().route("/hang", hang).fallback(any(move || async move { name }))).await
 }
 
 async fn shares(lb: &Lb, requests: usize) -> BTreeMap<String, usize> {
@@ -32,10 +27,7 @@ async fn the_least_busy_gateway_gets_the_next_request() {
     let gateways = [named("a").await, named("b").await];
     let addrs = [gateways[0].addr, gateways[1].addr];
     let lb = Lb::start(&addrs, &["--lb-policy", "least_conn"]).await;
-    assert_eq!(
-        shares(&lb, 10).await,
-        BTreeMap::from([("a".to_owned(), 5), ("b".to_owned(), 5)])
-    );
+    assert_eq!(shares(&lb, 10).await, BTreeMap::from([("a".to_owned(), 5), ("b".to_owned(), 5)]));
     let hanging = tokio::spawn(lb.client.get(format!("{}/hang", lb.base)).send());
     until("the other gets them all", async || shares(&lb, 10).await.len() == 1).await;
     hanging.abort();

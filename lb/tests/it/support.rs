@@ -36,11 +36,7 @@ impl Write for Sink {
 
 impl Sink {
     pub fn lines(&self) -> Vec<String> {
-        String::from_utf8(self.0.lock().unwrap().clone())
-            .unwrap()
-            .lines()
-            .map(str::to_owned)
-            .collect()
+        String::from_utf8(self.0.lock().unwrap().clone()).unwrap().lines().map(str::to_owned).collect()
     }
 }
 
@@ -92,10 +88,7 @@ impl Lb {
         if !gateways.is_empty() {
             // With a short keep-alive, lb may close the connection before the request is sent.
             let ready = || lb.client.get(format!("{}/ready", lb.base)).send();
-            until("lb is ready", async || {
-                ready().await.is_ok_and(|response| response.status() == 200)
-            })
-            .await;
+            until("lb is ready", async || ready().await.is_ok_and(|response| response.status() == 200)).await;
         }
         lb
     }
@@ -114,9 +107,7 @@ impl Lb {
 
     pub async fn metric(&self, line: &str) -> u64 {
         let text = self.get("/metrics").await.text().await.unwrap();
-        text.lines()
-            .find_map(|found| found.strip_prefix(line))
-            .map_or(0, |value| value.trim().parse().unwrap())
+        text.lines().find_map(|found| found.strip_prefix(line)).map_or(0, |value| value.trim().parse().unwrap())
     }
 
     /// Sends bytes unchanged, and reads until the server closes the connection or the time is over.
@@ -124,10 +115,7 @@ impl Lb {
         let mut stream = TcpStream::connect(self.addr).await.unwrap();
         stream.write_all(text.as_bytes()).await.unwrap();
         let mut response = Vec::new();
-        tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut response))
-            .await
-            .unwrap()
-            .unwrap();
+        tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut response)).await.unwrap().unwrap();
         String::from_utf8_lossy(&response).into_owned()
     }
 
@@ -138,11 +126,7 @@ impl Lb {
 
     pub async fn stop(self) -> Vec<String> {
         self.shutdown.stop();
-        tokio::time::timeout(TIMEOUT, self.task)
-            .await
-            .unwrap()
-            .unwrap()
-            .unwrap();
+        tokio::time::timeout(TIMEOUT, self.task).await.unwrap().unwrap().unwrap();
         self.log.lines()
     }
 }
@@ -163,11 +147,8 @@ impl Gateway {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let shutdown = Shutdown::new();
-        let limits = service::http::Limits {
-            service,
-            grace: Duration::from_millis(200),
-            ..service::http::Limits::default()
-        };
+        let limits =
+            service::http::Limits { service, grace: Duration::from_millis(200), ..service::http::Limits::default() };
         let task = tokio::spawn(service::http::serve_router(listener, router, limits, shutdown.clone()));
         Self { addr, task, shutdown }
     }
@@ -223,10 +204,7 @@ pub(crate) fn closed_port() -> ClosedPort {
 
 /// Waits until a condition holds.
 pub async fn until(what: &str, holds: impl AsyncFnMut() -> bool) {
-    Wait::up_to(TIMEOUT)
-        .every(Duration::from_millis(5))
-        .until(what, holds)
-        .await;
+    Wait::up_to(TIMEOUT).every(Duration::from_millis(5)).until(what, holds).await;
 }
 
 /// Resolves every name to the addresses that the test has set. An empty list is a failure.
@@ -237,11 +215,7 @@ impl Resolver for MockResolver {
     fn resolve<'a>(&'a self, _: &'a Target) -> Lookup<'a> {
         Box::pin(async {
             let addrs = self.0.lock().unwrap().clone();
-            if addrs.is_empty() {
-                Err(io::Error::other("DNS is down"))
-            } else {
-                Ok(addrs)
-            }
+            if addrs.is_empty() { Err(io::Error::other("DNS is down")) } else { Ok(addrs) }
         })
     }
 }

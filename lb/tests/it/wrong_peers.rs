@@ -34,13 +34,7 @@ async fn any_service_can_be_the_target_and_a_clients_mistake_ejects_none() {
         let server = service(name).await;
         let lb = Lb::start(&[server.addr], &[]).await;
         for (meant, status) in [(name, 200), ("kvstore", 421), (name, 200)] {
-            let response = lb
-                .client
-                .get(&lb.base)
-                .header("dronedispatch-for", meant)
-                .send()
-                .await
-                .unwrap();
+            let response = lb.client.get(&lb.base).header("dronedispatch-for", meant).send().await.unwrap();
             assert_eq!(response.status(), status);
             assert_eq!(response.headers().contains_key("dronedispatch-service"), status == 421);
         }

@@ -32,10 +32,7 @@ async fn every_backup_during_a_ring_change_is_complete_and_restorable() {
         let puts = (0..400).map(|n| op::put(format!("own:{page}/{n}"), &json!([page, n])).expect("JSON"));
         kv.batch(puts.collect(), false).await.expect("a batch");
     }
-    let fenced = |fence| PutOptions {
-        ttl: Some(Duration::from_secs(900)),
-        fence: Some(fence),
-    };
+    let fenced = |fence| PutOptions { ttl: Some(Duration::from_secs(900)), fence: Some(fence) };
     kv.put_with("a", &Value::Null, fenced(7)).await.expect("a put");
     let back_up = async |name: &str| {
         let words = ["backup", &path(name), "--url", &url];
@@ -51,10 +48,7 @@ async fn every_backup_during_a_ring_change_is_complete_and_restorable() {
     assert_eq!(body(begun).await["phase"], "copying");
     let mut backups = 0;
     wait_until(CHANGED_WITHIN, "the change ends", async || {
-        assert!(
-            back_up(&backups.to_string()).await == before,
-            "backup {backups} differs"
-        );
+        assert!(back_up(&backups.to_string()).await == before, "backup {backups} differs");
         backups += 1;
         let status = body(send(old.http.get(old.url("/ring/change"))).await).await;
         status["last_change"] == "completed" && status["tidying"] == false

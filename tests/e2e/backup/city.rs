@@ -51,12 +51,6 @@ async fn the_last_good_city_is_restored_with_its_chunks() {
     assert!(new.call("", "GET /zones", &Value::Null).await == city);
     delivers_in_bern(&new).await;
     let status = new.call("", "GET /zones/status", &Value::Null).await;
-    assert!(
-        status["problem"].as_str().is_some_and(|text| text.contains("rows")),
-        "{status}"
-    );
-    assert_eq!(
-        new.call("", "GET /kv/zones_config", &Value::Null).await["value"],
-        broken
-    );
+    assert!(status["problem"].as_str().is_some_and(|text| text.contains("rows")), "{status}");
+    assert_eq!(new.call("", "GET /kv/zones_config", &Value::Null).await["value"], broken);
 }

@@ -54,10 +54,7 @@ async fn drill(postgres: Option<&Server>) {
     settings.extend(FAST_FLIGHTS);
     let empty = Installation::start(&new_data, &["--secure", "--kv-only"], &settings);
     let restored = empty.transfer(&["restore", "-"], &backup).await;
-    assert!(
-        restored.is_success && !restored.stderr.contains("warning"),
-        "{restored:?}"
-    );
+    assert!(restored.is_success && !restored.stderr.contains("warning"), "{restored:?}");
     empty.stop();
 
     let new = Installation::start(&new_data, &["--secure"], &settings);
@@ -67,10 +64,7 @@ async fn drill(postgres: Option<&Server>) {
     no_effect_has_vanished(&new, &shop, &work.admin, &load).await;
     work.is_audited(&new, "restore").await;
     let again = new.transfer(&["restore", "-"], &backup).await;
-    assert!(
-        !again.is_success && again.stderr.contains("nothing was restored"),
-        "{again:?}"
-    );
+    assert!(!again.is_success && again.stderr.contains("nothing was restored"), "{again:?}");
     new.stop();
     if postgres.is_none() {
         databases_are_whole_in_their_files(&new_data);
@@ -80,10 +74,7 @@ async fn drill(postgres: Option<&Server>) {
 fn settings(database: Option<&str>) -> Vec<(&str, &str)> {
     // One of the two drills has encrypted rows.
     let database = database.map(|url| [("DATABASE_URL", url), ("ENCRYPT_PAYLOADS", "1")]);
-    [("ALLOW_NETS", "127.0.0.0/8")]
-        .into_iter()
-        .chain(database.into_iter().flatten())
-        .collect()
+    [("ALLOW_NETS", "127.0.0.0/8")].into_iter().chain(database.into_iter().flatten()).collect()
 }
 
 /// What is under way when the backup is taken.
@@ -104,12 +95,8 @@ impl Work {
         system.call(&admin, "PUT /kv/note", &json!({"value": "kept"})).await;
         let configuration = json!({"endpoint": format!("{}/hook", shop.url), "events": ["delivery_*"]});
         let destination = json!({"name": "shop", "protocol": "REST", "configuration": configuration});
-        system
-            .call(&admin, "POST /api/v1/destinations/register", &destination)
-            .await;
-        system
-            .call(&admin, "PUT /api/v1/services/shop", &json!({"url": shop.url}))
-            .await;
+        system.call(&admin, "POST /api/v1/destinations/register", &destination).await;
+        system.call(&admin, "PUT /api/v1/services/shop", &json!({"url": shop.url})).await;
         let invoice = json!({"data_type": "invoice", "payload": {"n": "waiting"}, "destinations": [{"name": "shop"}]});
         system.call(&admin, "POST /api/v1/distribution/submit", &invoice).await;
 
@@ -125,19 +112,9 @@ impl Work {
             json!([{"id": "pack", "service": "shop", "action": "POST later", "callback": true, "timeout": "10m"}]);
         let waits_for_event = start(system, &admin, &paid).await;
         let waits_for_callback = start(system, &admin, &later).await;
-        let callback = shop
-            .receives("a call with a callback", |one| one.path == "/later")
-            .await
-            .callback;
+        let callback = shop.receives("a call with a callback", |one| one.path == "/later").await.callback;
         let callback = reqwest::Url::parse(&callback.expect("a callback")).expect("a URL");
-        Self {
-            admin,
-            customer,
-            orders,
-            waits_for_event,
-            waits_for_callback,
-            callback_path: callback.path().to_owned(),
-        }
+        Self { admin, customer, orders, waits_for_event, waits_for_callback, callback_path: callback.path().to_owned() }
     }
 
     async fn continues(&self, system: &Installation, shop: &Shop) {
@@ -149,22 +126,15 @@ impl Work {
         let callback = format!("POST {}", self.callback_path);
         system.call(admin, &callback, &json!({"status": "completed"})).await;
         for id in [&self.waits_for_event, &self.waits_for_callback] {
-            system
-                .reaches(admin, &format!("/api/v1/workflows/{id}/status"), "completed")
-                .await;
+            system.reaches(admin, &format!("/api/v1/workflows/{id}/status"), "completed").await;
         }
-        shop.receives("the step after the event", |one| one.path == "/ship")
-            .await;
-        shop.receives("the waiting webhook", |one| one.body["data"]["n"] == "waiting")
-            .await;
+        shop.receives("the step after the event", |one| one.path == "/ship").await;
+        shop.receives("the waiting webhook", |one| one.body["data"]["n"] == "waiting").await;
         let new = text(&system.call(&self.customer, "POST /deliveries", &order(3)).await["id"]);
         for id in self.orders.iter().chain([&new]) {
-            system
-                .reaches(&self.customer, &format!("/deliveries/{id}"), "delivered")
-                .await;
+            system.reaches(&self.customer, &format!("/deliveries/{id}"), "delivered").await;
             for event in ["delivery_pending", "delivery_completed"] {
-                shop.receives(event, |one| one.body["type"] == event && one.body["data"]["id"] == **id)
-                    .await;
+                shop.receives(event, |one| one.body["type"] == event && one.body["data"]["id"] == **id).await;
             }
         }
     }
@@ -173,11 +143,7 @@ impl Work {
         wait_until(TIMEOUT, &format!("the audit log has a {event}"), async || {
             let log = system.call(&self.admin, "GET /audit?limit=1000", &Value::Null).await;
             let entries = log["items"].as_array().expect("entries");
-            let has = |service| {
-                entries
-                    .iter()
-                    .any(|entry| entry["event"] == event && entry["service"] == service)
-            };
+            let has = |service| entries.iter().any(|entry| entry["event"] == event && entry["service"] == service);
             ["kvfront", "distributor", "workflow"].into_iter().all(has)
         })
         .await;
@@ -185,10 +151,7 @@ impl Work {
 }
 
 fn text(value: &Value) -> String {
-    value
-        .as_str()
-        .unwrap_or_else(|| panic!("{value} is no text"))
-        .to_owned()
+    value.as_str().unwrap_or_else(|| panic!("{value} is no text")).to_owned()
 }
 
 async fn start(system: &Installation, key: &str, steps: &Value) -> String {
@@ -222,11 +185,7 @@ async fn save_under_load(system: &Installation, admin: &str) -> (String, Vec<Str
         saved
     };
     let ((), saved) = tokio::join!(load, save);
-    assert!(
-        saved.is_success && !saved.stderr.contains("warning"),
-        "{}",
-        saved.stderr
-    );
+    assert!(saved.is_success && !saved.stderr.contains("warning"), "{}", saved.stderr);
     for needed in ["`secret`", "`distributor.key`", "archive table"] {
         assert!(saved.stderr.contains(needed), "{needed}: {}", saved.stderr);
     }
@@ -260,8 +219,7 @@ async fn no_effect_has_vanished(system: &Installation, shop: &Shop, admin: &str,
         }
         let order = format!("GET /deliveries/{}", order_of(system, admin, id).await);
         system.call(admin, &order, &Value::Null).await;
-        shop.receives(&format!("message {n}"), |one| one.body["data"]["n"] == n)
-            .await;
+        shop.receives(&format!("message {n}"), |one| one.body["data"]["n"] == n).await;
     }
 }
 

@@ -82,14 +82,9 @@ async fn an_expiring_key_does_not_overwrite_a_concurrent_write() {
     let (cluster, folder) = (Cluster::start().await, tempfile::tempdir().expect("a folder"));
     let (kv, url) = (cluster.client(), cluster.front().url());
     let file = folder.path().join("backup").display().to_string();
-    let options = PutOptions {
-        ttl: Some(TTL),
-        fence: None,
-    };
+    let options = PutOptions { ttl: Some(TTL), fence: None };
     kv.put_with("app:1", "saved", options).await.expect("a put");
-    dronedispatch(&["backup", &file, "--url", &url])
-        .await
-        .expect("a backup");
+    dronedispatch(&["backup", &file, "--url", &url]).await.expect("a backup");
 
     // A proxy lets another writer go just before the restore's write.
     let writer = kv.clone();
@@ -106,9 +101,7 @@ async fn an_expiring_key_does_not_overwrite_a_concurrent_write() {
     tokio::spawn(axum::serve(listener, axum::Router::new().fallback(forward)).into_future());
     for flag in ["--prefix=app:", "--parts=kv"] {
         kv.delete("app:1").await.expect("a delete");
-        let output = dronedispatch(&["restore", &file, "--url", &proxy, flag])
-            .await
-            .expect("a restore");
+        let output = dronedispatch(&["restore", &file, "--url", &proxy, flag]).await.expect("a restore");
         assert_eq!(cluster.get("app:1").await, Some(json!("newer")), "{output}");
     }
 }

@@ -14,17 +14,13 @@ async fn the_backup_of_an_empty_kv_replaces_no_good_file() {
     let (kv, folder) = (Cluster::start().await, tempfile::tempdir().expect("a folder"));
     let (file, url) = (folder.path().join("backup").display().to_string(), kv.front().url());
     kv.client().put("a", &1).await.expect("a put");
-    let output = dronedispatch(&["backup", &file, "--url", &url])
-        .await
-        .expect("a backup");
+    let output = dronedispatch(&["backup", &file, "--url", &url]).await.expect("a backup");
     assert!(output.contains("without distributor; without workflow"), "{output}");
     let good = std::fs::read(&file).expect("a file");
     let output = dronedispatch(&["backup", &file, "--url", &url, "--parts", "kv,workflow"]).await;
     assert!(output.is_err_and(|output| output.contains("--workflow-url")));
     kv.client().delete("a").await.expect("a delete");
-    let output = dronedispatch(&["backup", &file, "--url", &url])
-        .await
-        .expect_err("it is empty");
+    let output = dronedispatch(&["backup", &file, "--url", &url]).await.expect_err("it is empty");
     assert!(output.contains("was not replaced"), "{output}");
     assert_eq!(std::fs::read(&file).expect("a file"), good);
 }
@@ -42,17 +38,9 @@ async fn a_missing_certificate_is_reported_at_once() {
     let secure = plain.replace("http:", "https:");
     for flags in [&["--url", &plain][..], &["--url", &secure, "--tls-ca", &ca]] {
         let begun = Instant::now();
-        let output = dronedispatch(&[&["backup", &file], flags].concat())
-            .await
-            .expect_err("no certificate");
-        assert!(
-            output.contains("TLS_CERT") && !output.contains("HTTP version"),
-            "{output}"
-        );
-        assert!(
-            begun.elapsed() < Duration::from_secs(50),
-            "it was retried like an outage"
-        );
+        let output = dronedispatch(&[&["backup", &file], flags].concat()).await.expect_err("no certificate");
+        assert!(output.contains("TLS_CERT") && !output.contains("HTTP version"), "{output}");
+        assert!(begun.elapsed() < Duration::from_secs(50), "it was retried like an outage");
     }
 }
 
@@ -76,12 +64,9 @@ async fn a_half_restored_system_does_not_serve_and_its_restore_overwrites_nothin
     // What a restore leaves behind when it is killed before its first key.
     let half = Installation::start(&new_data, &["--kv-only"], &[]);
     let trailer: Value = serde_json::from_str(backup.lines().last().expect("a trailer")).expect("JSON");
-    half.call("", "PUT /kv/restore:unfinished", &json!({"value": trailer}))
-        .await;
+    half.call("", "PUT /kv/restore:unfinished", &json!({"value": trailer})).await;
     half.stop();
-    let output = Installation::try_start(&new_data, &[], &[])
-        .err()
-        .expect("it does not start");
+    let output = Installation::try_start(&new_data, &[], &[]).err().expect("it does not start");
     assert!(output.contains("only a part of a backup"), "{output}");
 
     let half = Installation::start(&new_data, &["--kv-only"], &[]);
@@ -98,10 +83,7 @@ async fn a_half_restored_system_does_not_serve_and_its_restore_overwrites_nothin
     let restored = half.transfer(&["restore", "-"], &backup).await;
     assert!(restored.stdout.contains("1 more have a newer value"), "{restored:?}");
     for (key, value) in [("a", "newer"), ("b", "old")] {
-        assert_eq!(
-            half.call("", &format!("GET /kv/{key}"), &Value::Null).await["value"],
-            value
-        );
+        assert_eq!(half.call("", &format!("GET /kv/{key}"), &Value::Null).await["value"], value);
     }
     wait_until(TIMEOUT, "the gateway serves", async || ok(place_order()).await).await;
 }
@@ -127,15 +109,9 @@ async fn a_closed_installation_is_not_opened_by_mistake() {
     let whole = old.transfer(&["backup", "-"], "").await.stdout;
     let format_1 = old.transfer(&["backup", "-", "--parts", "kv"], "").await.stdout;
     for key in ["dd_wrong", own.stdout.trim()] {
-        for (words, input) in [
-            (&["backup", "-"][..], ""),
-            (&["restore", "-", "--parts", "workflow"], whole.as_str()),
-        ] {
+        for (words, input) in [(&["backup", "-"][..], ""), (&["restore", "-", "--parts", "workflow"], whole.as_str())] {
             let denied = old.transfer(&[words, &["--api-key", key]].concat(), input).await;
-            assert!(
-                !denied.is_success && denied.stderr.contains("takes precedence"),
-                "{denied:?}"
-            );
+            assert!(!denied.is_success && denied.stderr.contains("takes precedence"), "{denied:?}");
         }
     }
     drop(old);
@@ -150,10 +126,7 @@ async fn a_closed_installation_is_not_opened_by_mistake() {
     let wanted = Installation::start(&folder.path().join("wanted"), &["--kv-only"], &[("SECURE", "0")]);
     for (system, backup) in [(open, format_1), (wanted, whole)] {
         let restored = system.transfer(&["restore", "-"], &backup).await;
-        assert!(
-            restored.is_success && restored.stderr.contains("open to everybody"),
-            "{restored:?}"
-        );
+        assert!(restored.is_success && restored.stderr.contains("open to everybody"), "{restored:?}");
         assert_eq!(system.call("", "GET /kv/a", &Value::Null).await["value"], 1);
     }
 }
@@ -177,10 +150,7 @@ async fn a_service_accepts_a_restore_only_when_started_for_it() {
     let mut new = old.another_with(&[("DB_FILE", &path("new.db")), ("KV_URL", &new_url)]);
     for flags in [&[][..], &["--workflow-url", &new.url()]] {
         let output = restore(flags).await.expect_err("no service accepts the rows");
-        assert!(
-            output.contains("nothing was restored") && output.contains("FOR_RESTORE=1"),
-            "{output}"
-        );
+        assert!(output.contains("nothing was restored") && output.contains("FOR_RESTORE=1"), "{output}");
     }
     let output = restore(&["--workflow-url", &old.url()]).await.expect_err("it has data");
     assert!(output.contains("has data; expected an empty one"), "{output}");
@@ -197,9 +167,7 @@ async fn a_service_accepts_a_restore_only_when_started_for_it() {
     let lb = Process::server("lb", &[("TARGET_URL", &new_url), ("ROUTES", &routes)]);
     let status = format!("{}/api/v1/workflows/backup", lb.url());
     wait_until(TIMEOUT, "lb routes to it", async || ok(http.get(&status)).await).await;
-    restore(&["--parts", "workflow", "--lb-url", &lb.url()])
-        .await
-        .expect("the rest");
+    restore(&["--parts", "workflow", "--lb-url", &lb.url()]).await.expect("the rest");
     waiting.stop();
     let new = new.another();
     let list = send(http.get(format!("{}/api/v1/workflows", new.url()))).await;

@@ -17,12 +17,7 @@ use crate::process::dronedispatch;
 use crate::system::{FAST_FLIGHTS, Options, System, all_delivered, etcd, id_of, order, turn};
 
 async fn own_keys(kv: &Kv) -> Vec<(String, Value)> {
-    kv.scan_all("own:", 10_000)
-        .await
-        .expect("a scan")
-        .into_good()
-        .map(|item| (item.key, item.value))
-        .collect()
+    kv.scan_all("own:", 10_000).await.expect("a scan").into_good().map(|item| (item.key, item.value)).collect()
 }
 
 #[tokio::test]
@@ -41,19 +36,13 @@ async fn a_backup_of_kvstores_restores_into_etcd() {
 }
 
 async fn restores_into(front_settings: &[(&str, &str)]) {
-    let (mut old, folder) = (
-        System::start(Options::default()).await,
-        tempfile::tempdir().expect("a folder"),
-    );
+    let (mut old, folder) = (System::start(Options::default()).await, tempfile::tempdir().expect("a folder"));
     let (kv, file) = (old.kv.client(), folder.path().join("backup").display().to_string());
     for page in 0..3 {
         let puts = (0..400).map(|n| op::put(format!("own:{page}/ü {n}"), &json!([n, null])).expect("JSON"));
         kv.batch(puts.collect(), false).await.expect("a batch");
     }
-    let fenced = |fence| PutOptions {
-        ttl: Some(Duration::from_secs(900)),
-        fence: Some(fence),
-    };
+    let fenced = |fence| PutOptions { ttl: Some(Duration::from_secs(900)), fence: Some(fence) };
     kv.put_with("a", &Value::Null, fenced(7)).await.expect("a put");
     let mut ids = Vec::new();
     for n in 0..6 {
@@ -63,30 +52,17 @@ async fn restores_into(front_settings: &[(&str, &str)]) {
     old.dispatcher.kill();
     kv.delete(&format!("open:{}", ids[5])).await.expect("a delete");
     old.kv.stores[1].kill();
-    dronedispatch(&["backup", &file, "--url", &old.kv.front().url()])
-        .await
-        .expect("a backup");
-    let rejection = dronedispatch(&["restore", &file, "--url", &old.kv.front().url()])
-        .await
-        .expect_err("it has keys");
+    dronedispatch(&["backup", &file, "--url", &old.kv.front().url()]).await.expect("a backup");
+    let rejection = dronedispatch(&["restore", &file, "--url", &old.kv.front().url()]).await.expect_err("it has keys");
     assert!(rejection.contains("expected an empty one"), "{rejection}");
 
     let new = Cluster::start_with(front_settings).await;
-    dronedispatch(&["restore", &file, "--url", &new.front().url()])
-        .await
-        .expect("a restore");
+    dronedispatch(&["restore", &file, "--url", &new.front().url()]).await.expect("a restore");
     let restored = own_keys(&new.client()).await;
     assert!(restored.len() == 1_200 && restored == own_keys(&kv).await);
-    let end = async |kv: &Kv| {
-        kv.export("").await.expect("a page").items[0]
-            .expires_at_ms
-            .expect("an end")
-    };
+    let end = async |kv: &Kv| kv.export("").await.expect("a page").items[0].expires_at_ms.expect("an end");
     assert!(end(&new.client()).await.abs_diff(end(&kv).await) < 5_000);
-    assert_eq!(
-        new.client().put_with("a", &1, fenced(6)).await,
-        Ok(Put::FenceTooLow { seen: 7 })
-    );
+    assert_eq!(new.client().put_with("a", &1, fenced(6)).await, Ok(Put::FenceTooLow { seen: 7 }));
 
     let services = [&old.gateways[0], &old.dispatcher, &old.drones[0]]
         .map(|service| service.another_with(&[&FAST_FLIGHTS[..], &[("KV_URL", &new.front().url())]].concat()));
@@ -106,22 +82,11 @@ async fn an_old_backup_restores_and_reports_how_many_keys_have_expired() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&file, lines.join("\n")).expect("a file");
     let kv = Cluster::start_with(&[]).await;
-    let output = dronedispatch(&[
-        "restore",
-        &file.path().display().to_string(),
-        "--url",
-        &kv.front().url(),
-    ])
-    .await
-    .expect("a restore");
-    assert!(
-        output.starts_with("restored 1 ") && output.contains("1 more had expired"),
-        "{output}"
-    );
+    let output = dronedispatch(&["restore", &file.path().display().to_string(), "--url", &kv.front().url()])
+        .await
+        .expect("a restore");
+    assert!(output.starts_with("restored 1 ") && output.contains("1 more had expired"), "{output}");
     let items = kv.client().export("").await.expect("a page").items;
-    let found: Vec<_> = items
-        .iter()
-        .map(|item| (item.key.as_str(), item.value.get(), item.fence))
-        .collect();
+    let found: Vec<_> = items.iter().map(|item| (item.key.as_str(), item.value.get(), item.fence)).collect();
     assert_eq!(found, [("kept", "[1.5,null]", Some(7))]);
 }

@@ -36,10 +36,7 @@ async fn survivors_are_saved_and_restored_and_never_mixed_with_other_nodes() {
         let puts = (0..100).map(|n| op::put(format!("own:{page}/ü {n}"), &json!([n, null])).expect("JSON"));
         kv.batch(puts.collect(), false).await.expect("a batch");
     }
-    let options = PutOptions {
-        ttl: Some(Duration::from_secs(900)),
-        fence: Some(7),
-    };
+    let options = PutOptions { ttl: Some(Duration::from_secs(900)), fence: Some(7) };
     kv.put_with("a", &Value::Null, options).await.expect("a put");
     let expected = own_keys(&kv).await;
     old.fronts[0].kill();
@@ -52,17 +49,8 @@ async fn survivors_are_saved_and_restored_and_never_mixed_with_other_nodes() {
         assert!(output.contains(words), "{output}");
     }
     let output = rescue(&path("two"), &[&stale, &current]).await.expect("a backup");
-    assert!(
-        output.contains("2 of 3 nodes; the copies of 2 keys differed"),
-        "{output}"
-    );
-    let trailer = |name| {
-        std::fs::read_to_string(path(name))
-            .expect("a file")
-            .lines()
-            .last()
-            .map(str::to_owned)
-    };
+    assert!(output.contains("2 of 3 nodes; the copies of 2 keys differed"), "{output}");
+    let trailer = |name| std::fs::read_to_string(path(name)).expect("a file").lines().last().map(str::to_owned);
     assert_eq!(trailer("one"), trailer("two"));
     let output = rescue(&path("two"), &[&stale]).await.expect_err("it exists");
     assert!(output.contains("was not replaced"), "{output}");
@@ -82,10 +70,7 @@ async fn survivors_are_saved_and_restored_and_never_mixed_with_other_nodes() {
         (dead, "only nodes that run"),
     ] {
         let output = rescue(&path("none"), &[&current, &other]).await.expect_err(problem);
-        assert!(
-            output.contains(problem) && !folder.path().join("none").exists(),
-            "{output}"
-        );
+        assert!(output.contains(problem) && !folder.path().join("none").exists(), "{output}");
     }
 }
 
@@ -128,10 +113,7 @@ async fn a_secured_node_is_read_with_the_secret_and_the_certificate_of_kvfront()
     let server = |program, owner, own: &[(&str, &str)]| {
         let [cert, key, ca] = files(owner);
         let tls = [("TLS_CERT", &*cert), ("TLS_KEY", &*key), ("TLS_CA", &*ca)];
-        Process::server(
-            program,
-            &[&tls[..], &[("SECURE", "1"), ("SECRET", secret)], own].concat(),
-        )
+        Process::server(program, &[&tls[..], &[("SECURE", "1"), ("SECRET", secret)], own].concat())
     };
     let command = async |owner: &str, words: &[&str]| {
         let [cert, key, ca] = files(owner);
@@ -140,22 +122,14 @@ async fn a_secured_node_is_read_with_the_secret_and_the_certificate_of_kvfront()
     let node = server("kvstore", "kvstore_a", &[("DB_FILE", &path("a.db"))]);
     let mut front = server("kvfront", "kvfront", &[("BACKENDS", &node.url()), ("RF", "1")]);
     let (node_url, front_url) = (node.url(), front.url());
-    let create = [
-        "key", "create", "boss", "--role", "admin", "--url", &front_url, "--secret", secret,
-    ];
-    wait_until(TIMEOUT, "a key is stored", async || {
-        command("client", &create).await.is_ok()
-    })
-    .await;
+    let create = ["key", "create", "boss", "--role", "admin", "--url", &front_url, "--secret", secret];
+    wait_until(TIMEOUT, "a key is stored", async || command("client", &create).await.is_ok()).await;
     front.kill();
 
     let words = ["backup", "-", "--from-nodes", &node_url, "--secret", secret];
     for (owner, words) in [("client", &words[..]), ("kvfront", &words[..4])] {
         let output = command(owner, words).await.expect_err("it is denied");
-        assert!(
-            output.contains("SECRET_FILE") && output.contains("certificate of kvfront"),
-            "{output}"
-        );
+        assert!(output.contains("SECRET_FILE") && output.contains("certificate of kvfront"), "{output}");
     }
     let output = command("kvfront", &words).await.expect("a backup");
     assert!(output.contains(r#"{"key":"auth:key:"#), "{output}");

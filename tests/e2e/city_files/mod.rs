@@ -54,19 +54,11 @@ async fn synthetic_orders_are_delivered_around_the_geozones() {
         orders.len() >= ORDERS
     })
     .await;
-    assert!(
-        orders
-            .iter()
-            .all(|order| town.serves(order.origin) && town.serves(order.destination))
-    );
+    assert!(orders.iter().all(|order| town.serves(order.origin) && town.serves(order.destination)));
     let ids: Vec<String> = orders.iter().map(|order| order.id.to_string()).collect();
     all_delivered(&client(), &up.lb(), &ids, WITHIN).await;
     let drones: Vec<Drone> = items(&up, "/drones").await;
-    assert!(
-        drones
-            .iter()
-            .all(|drone| drone.pos.distance_km(town.bounds.center()) < 10.0)
-    );
+    assert!(drones.iter().all(|drone| drone.pos.distance_km(town.bounds.center()) < 10.0));
     let seen = watcher.seen();
     assert!(seen.inside.is_empty(), "over a zone: {:?}", seen.inside);
     assert!(seen.orders.len() >= ORDERS / 2, "flights were seen: {:?}", seen.orders);
@@ -95,40 +87,17 @@ async fn commands_change_the_city_and_a_restart_respects_that() {
     assert!(error.contains("bad.geojson: lat 7.4, lon 46.95"), "{error}");
     assert_eq!(current_city(&up).await, first);
 
-    city(&up, &["add", ZONES, "--name", "Fair"])
-        .await
-        .expect("they are added");
+    city(&up, &["add", ZONES, "--name", "Fair"]).await.expect("they are added");
     assert_eq!(current_city(&up).await.no_fly.zones().len(), 2);
     city(&up, &["remove", "Fair"]).await.expect("they are removed");
     assert_eq!(current_city(&up).await, first);
-    let flags = [
-        "check",
-        "--area",
-        TOWN,
-        "--chargers",
-        TOWN,
-        "--zones",
-        ZONES,
-        "--ceiling-m",
-        "120",
-        "--stay-in-area",
-    ];
+    let flags = ["check", "--area", TOWN, "--chargers", TOWN, "--zones", ZONES, "--ceiling-m", "120", "--stay-in-area"];
     let report = city(&up, &flags).await.expect("the files are good");
-    assert!(
-        ["120 m above", "stay in the area", "reachable"]
-            .iter()
-            .all(|line| report.contains(line)),
-        "{report}"
-    );
+    assert!(["120 m above", "stay in the area", "reachable"].iter().all(|line| report.contains(line)), "{report}");
 
-    city(&up, &["set", ZONES, "--except", "T2", "--name", "Città & Co"])
-        .await
-        .expect("it is set");
+    city(&up, &["set", ZONES, "--except", "T2", "--name", "Città & Co"]).await.expect("it is set");
     let second = current_city(&up).await;
-    assert_eq!(
-        (second.name.as_deref(), second.no_fly.zones().len()),
-        (Some("Città & Co"), 1)
-    );
+    assert_eq!((second.name.as_deref(), second.no_fly.zones().len()), (Some("Città & Co"), 1));
     up.stop_promptly();
     let up = start(TOWN);
     assert_eq!(current_city(&up).await, second, "unchanged files undo nothing");
@@ -151,24 +120,11 @@ async fn files_are_checked_without_a_system() {
     // With this port base the command has no address to try.
     let check = async |file| dronedispatch(&["city", "check", file, "--port-base", "0"]).await;
     assert!(check(TOWN).await.expect("the file is good").contains("Testtown"));
-    assert!(
-        check(ZONES)
-            .await
-            .expect_err("it has no area")
-            .contains("no area found")
-    );
+    assert!(check(ZONES).await.expect_err("it has no area").contains("no area found"));
 
     let folder = tempfile::tempdir().expect("a temporary folder");
     let data = folder.path().join("data");
-    let words = [
-        "up",
-        "--port-base",
-        "0",
-        "--city",
-        ZONES,
-        "--data-dir",
-        data.to_str().expect("UTF-8"),
-    ];
+    let words = ["up", "--port-base", "0", "--city", ZONES, "--data-dir", data.to_str().expect("UTF-8")];
     let error = dronedispatch(&words).await.expect_err("it has no area");
     assert!(error.contains("--city") && !data.exists(), "{error}");
 }

@@ -28,11 +28,7 @@ pub(super) struct Block {
 
 impl Block {
     fn new(file: &Path, range: Range<usize>) -> Self {
-        Self {
-            file: file.to_owned(),
-            content: range.clone(),
-            range,
-        }
+        Self { file: file.to_owned(), content: range.clone(), range }
     }
 }
 
@@ -62,13 +58,7 @@ impl Blocks {
                 "-shm" => {
                     blocks.add("shm header", Block::new(&file, 0..SHM_HEADER_BYTES));
                     let content = SHM_HEADER_BYTES..SHM_HEADER_BYTES + 4;
-                    blocks.add(
-                        "shm index",
-                        Block {
-                            content,
-                            ..Block::new(&file, SHM_HEADER_BYTES..8 * PAGE_BYTES)
-                        },
-                    );
+                    blocks.add("shm index", Block { content, ..Block::new(&file, SHM_HEADER_BYTES..8 * PAGE_BYTES) });
                 }
                 segment if segment.starts_with("-segment-") => {}
                 other => blocks.add(other.trim_start_matches(['-', '.']), Block::new(&file, 0..PAGE_BYTES)),
@@ -90,14 +80,7 @@ impl Blocks {
             if kind == "log leaf" {
                 let recent = positions(&bytes[block.range.clone()], marks.recent).last();
                 block.content.end = recent.map_or(block.content.start + SLOT_USED_BYTES, |at| block.range.start + at);
-                self.add(
-                    if recent.is_some() {
-                        "db live log slot"
-                    } else {
-                        "db dead log slot"
-                    },
-                    block,
-                );
+                self.add(if recent.is_some() { "db live log slot" } else { "db dead log slot" }, block);
             } else {
                 self.add(&format!("db {kind}"), block);
             }
@@ -122,11 +105,7 @@ impl Blocks {
         self.add("wal header", Block::new(file, 0..WAL_HEADER_BYTES));
         for (index, frame) in frames.as_chunks::<FRAME_BYTES>().0.iter().enumerate() {
             let (start, has_current_salt) = (WAL_HEADER_BYTES + index * FRAME_BYTES, frame[8..16] == header[16..24]);
-            let kind = if has_current_salt {
-                "wal live frame"
-            } else {
-                "wal dead frame"
-            };
+            let kind = if has_current_salt { "wal live frame" } else { "wal dead frame" };
             self.add(kind, Block::new(file, start..start + FRAME_BYTES));
         }
     }
@@ -145,10 +124,7 @@ impl Blocks {
             } else {
                 self.add("segment entry head", Block::new(file, start..start + ENTRY_HEAD_BYTES));
                 let end = block.range.end;
-                self.add(
-                    "segment many entries",
-                    Block::new(file, end.saturating_sub(PAGE_BYTES)..end),
-                );
+                self.add("segment many entries", Block::new(file, end.saturating_sub(PAGE_BYTES)..end));
                 "segment live"
             };
             self.add(kind, block);
@@ -159,16 +135,11 @@ impl Blocks {
 /// The pages of all tables and indexes, with kinds such as `keys leaf`.
 pub(super) fn pages(file: &Path) -> Vec<(String, Block)> {
     // Opening the original would apply its `-wal`.
-    let (folder, bytes) = (
-        tempfile::tempdir().expect("a folder"),
-        std::fs::read(file).expect("a file"),
-    );
+    let (folder, bytes) = (tempfile::tempdir().expect("a folder"), std::fs::read(file).expect("a file"));
     let copy = folder.path().join(DATABASE);
     std::fs::write(&copy, &bytes).expect("a copy");
     let connection = Connection::open(copy).expect("a database");
-    let mut query = connection
-        .prepare("SELECT name || ' ' || pagetype, pageno, ncell FROM dbstat")
-        .expect("a query");
+    let mut query = connection.prepare("SELECT name || ' ' || pagetype, pageno, ncell FROM dbstat").expect("a query");
     let pages = query.query_map([], |row| {
         let end = row.get::<_, u32>(1)? as usize * PAGE_BYTES;
         let start = (end - PAGE_BYTES).max(HEADER_BYTES);
@@ -176,13 +147,7 @@ pub(super) fn pages(file: &Path) -> Vec<(String, Block)> {
             0 => start..start + 8,
             _ => end - PAGE_BYTES + big_endian(&bytes[start + 5..][..2])..end,
         };
-        Ok((
-            row.get(0)?,
-            Block {
-                content,
-                ..Block::new(file, start..end)
-            },
-        ))
+        Ok((row.get(0)?, Block { content, ..Block::new(file, start..end) }))
     });
     pages.and_then(Iterator::collect).expect("its pages")
 }
@@ -206,11 +171,7 @@ pub(super) fn entries(folder: &Path) -> Vec<Entry> {
             let body = bytes[start + ENTRY_HEAD_BYTES..end].to_vec();
             // The length of a short key, the letter of its namespace, and its name.
             let key = String::from_utf8_lossy(&body[2..=usize::from(body[0])]).into_owned();
-            entries.push(Entry {
-                key,
-                body,
-                block: Block::new(file, start..end),
-            });
+            entries.push(Entry { key, body, block: Block::new(file, start..end) });
             start = end.next_multiple_of(ENTRY_ALIGNMENT);
         }
     }
@@ -219,9 +180,7 @@ pub(super) fn entries(folder: &Path) -> Vec<Entry> {
 
 /// The names and paths in a folder.
 pub(super) fn files(folder: &Path) -> impl Iterator<Item = (String, PathBuf)> {
-    let entries = std::fs::read_dir(folder)
-        .expect("a folder")
-        .map(|entry| entry.expect("a file"));
+    let entries = std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("a file"));
     entries.map(|entry| (entry.file_name().display().to_string(), entry.path()))
 }
 

@@ -66,20 +66,13 @@ impl CheckedCluster {
             store.set(&STORE_SETTINGS);
         }
         layout.stores[0].set(first);
-        layout.fronts[0].set(&[
-            ("HINT_FLUSH_SEC", "0.5"),
-            ("REPAIR_EVERY_SEC", "2"),
-            ("TOMBSTONE_KEEP_SEC", "3600"),
-        ]);
+        layout.fronts[0].set(&[("HINT_FLUSH_SEC", "0.5"), ("REPAIR_EVERY_SEC", "2"), ("TOMBSTONE_KEEP_SEC", "3600")]);
         layout.absent = absent;
         let cluster = layout.start().await;
         for node in (0..3).filter(|node| Some(*node) != absent) {
             cluster.wait_for_vote(node).await;
         }
-        Self {
-            cluster,
-            expected: Values::new(),
-        }
+        Self { cluster, expected: Values::new() }
     }
 
     pub(super) fn folder(&self, node: usize) -> PathBuf {
@@ -110,9 +103,7 @@ impl CheckedCluster {
 
     pub(super) async fn scrub_passes(&self, node: usize) -> Option<u64> {
         let metrics = self.node_text(node, "/metrics").await?;
-        metrics
-            .lines()
-            .find_map(|line| line.strip_prefix("kvstore_scrub_passes_total ")?.parse().ok())
+        metrics.lines().find_map(|line| line.strip_prefix("kvstore_scrub_passes_total ")?.parse().ok())
     }
 
     async fn batch(&self, ops: &[Value]) -> Option<Vec<Value>> {
@@ -140,33 +131,18 @@ impl CheckedCluster {
     }
 
     fn live(&self) -> Values {
-        self.expected
-            .clone()
-            .into_iter()
-            .filter(|(_, value)| !value.is_null())
-            .collect()
+        self.expected.clone().into_iter().filter(|(_, value)| !value.is_null()).collect()
     }
 
     /// Gets every key, scans and counts. Fails on any wrong response, and returns the reads that got 503.
     pub(super) async fn check_reads(&self) -> Vec<&str> {
-        let gets: Vec<_> = self
-            .expected
-            .keys()
-            .map(|key| json!({"op": "get", "key": key}))
-            .collect();
-        let (scan, count, results) = tokio::join!(
-            self.try_get("/kv?prefix=&limit=1000"),
-            self.try_get("/count?prefix="),
-            self.batch(&gets)
-        );
+        let gets: Vec<_> = self.expected.keys().map(|key| json!({"op": "get", "key": key})).collect();
+        let (scan, count, results) =
+            tokio::join!(self.try_get("/kv?prefix=&limit=1000"), self.try_get("/count?prefix="), self.batch(&gets));
         let (mut unavailable, live) = (Vec::new(), self.live());
         for (index, (key, expected)) in self.expected.iter().enumerate() {
             let status = if expected.is_null() { 404 } else { 200 };
-            match results
-                .as_ref()
-                .map(|results| &results[index])
-                .filter(|result| result["status"] != 503)
-            {
+            match results.as_ref().map(|results| &results[index]).filter(|result| result["status"] != 503) {
                 Some(got) => assert!(
                     got["status"] == status && got["value"] == *expected,
                     "get {key}: {got}; expected {expected}"
@@ -233,9 +209,7 @@ impl CheckedCluster {
         self.wait_until_healed().await;
         for node in 0..3 {
             wait_until(HUNG_AFTER, "no hint is left", async || {
-                self.node_text(node, "/metrics")
-                    .await
-                    .is_some_and(|text| text.contains("\nkvstore_hints 0\n"))
+                self.node_text(node, "/metrics").await.is_some_and(|text| text.contains("\nkvstore_hints 0\n"))
             })
             .await;
         }
@@ -250,10 +224,7 @@ impl CheckedCluster {
         let mut keys = Vec::new();
         for key in self.expected.keys() {
             let explained = self.try_get(&format!("/explain/{key}")).await.expect("the key's nodes");
-            if list(&explained["nodes"])
-                .iter()
-                .any(|node| node["name"] == NAMES[2] && node["role"] == "spare")
-            {
+            if list(&explained["nodes"]).iter().any(|node| node["name"] == NAMES[2] && node["role"] == "spare") {
                 keys.push(key.clone());
             }
         }
@@ -278,9 +249,8 @@ impl CheckedCluster {
     pub(super) fn checkpoint(&self, node: usize) {
         let connection = Connection::open(self.folder(node).join(DATABASE)).expect("a database");
         wait_until_blocking(HUNG_AFTER, "a complete checkpoint", || {
-            let counts = connection.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |row| {
-                <(i64, i64, i64)>::try_from(row)
-            });
+            let counts =
+                connection.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |row| <(i64, i64, i64)>::try_from(row));
             counts.is_ok_and(|(busy, frames, copied)| busy == 0 && frames == copied)
         });
     }
@@ -308,10 +278,7 @@ pub(super) fn list(value: &Value) -> &[Value] {
 
 fn items(page: &Value, pointer: &str) -> Values {
     let pair = |item: &Value| Some((item["key"].as_str()?.to_owned(), item.pointer(pointer)?.clone()));
-    list(&page["items"])
-        .iter()
-        .map(|item| pair(item).expect("a key and a value"))
-        .collect()
+    list(&page["items"]).iter().map(|item| pair(item).expect("a key and a value")).collect()
 }
 
 async fn unless_unavailable(request: RequestBuilder) -> Option<Value> {

@@ -50,11 +50,7 @@ const EARLIER: &str = "earlier";
 const A: usize = 0;
 const B: usize = 1;
 const C: usize = 2;
-const MARKS: Marks<'static> = Marks {
-    value: VALUE_MARK,
-    recent: "recent",
-    hint_for: NAMES[C],
-};
+const MARKS: Marks<'static> = Marks { value: VALUE_MARK, recent: "recent", hint_for: NAMES[C] };
 
 /// The node's state when the damage happens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -142,14 +138,8 @@ impl Template {
         // The growing log would use up the free pages of a small workload.
         let free_pages = "CREATE TABLE filler AS SELECT zeroblob(200000); DROP TABLE filler";
         let database = Connection::open(cluster.folder(A).join(DATABASE));
-        database
-            .and_then(|database| database.execute_batch(free_pages))
-            .expect("free pages");
-        Self {
-            library: BadSector::compile(cluster.dir.path()),
-            dir: cluster.cluster.dir,
-            expected: cluster.expected,
-        }
+        database.and_then(|database| database.execute_batch(free_pages)).expect("free pages");
+        Self { library: BadSector::compile(cluster.dir.path()), dir: cluster.cluster.dir, expected: cluster.expected }
     }
 
     /// A cluster without C. A has records in its segments, in its database's log, and in its `-wal`, and does not write.
@@ -161,13 +151,9 @@ impl Template {
         let settings = [&sector.settings(&self.library)[..], &[("SCRUB_EVERY_SEC", "0.5")]].concat();
         let mut cluster = CheckedCluster::start(dir, &settings, Some(C)).await;
         cluster.expected.clone_from(&self.expected);
-        cluster
-            .write(keys(60..64).chain(keys(10..12)), Some(MARKS.recent))
-            .await;
+        cluster.write(keys(60..64).chain(keys(10..12)), Some(MARKS.recent)).await;
         cluster.checkpoint(A);
-        cluster
-            .write(keys(11..14), Some(&format!("most {}", MARKS.recent)))
-            .await;
+        cluster.write(keys(11..14), Some(&format!("most {}", MARKS.recent))).await;
         if moment == Moment::Stopped {
             cluster.stores[A].stop();
         }
@@ -183,11 +169,7 @@ impl Template {
         let mut cases = Vec::new();
         for kind in Blocks::of(&cluster.folder(A), &MARKS).0.into_keys() {
             for moment in [Moment::Running, Moment::Killed, Moment::Stopped] {
-                cases.extend(Fault::ALL.map(|fault| Case {
-                    kind: kind.clone(),
-                    fault,
-                    moment,
-                }));
+                cases.extend(Fault::ALL.map(|fault| Case { kind: kind.clone(), fault, moment }));
             }
         }
         cases.retain(Case::is_possible);
@@ -210,13 +192,8 @@ impl<'a> Trial<'a> {
         let cluster = template.start(&sector, case.moment).await;
         let blocks = Blocks::of(&cluster.folder(A), &MARKS).0;
         let earlier = [NAMES[A], EARLIER].map(|name| template.dir.path().join(name));
-        case.fault
-            .inject(&blocks[&case.kind], &earlier, &mut sector, &mut random);
-        let mut trial = Self {
-            case,
-            cluster,
-            outcome: Outcome::Harmless,
-        };
+        case.fault.inject(&blocks[&case.kind], &earlier, &mut sector, &mut random);
+        let mut trial = Self { case, cluster, outcome: Outcome::Harmless };
 
         match case.moment {
             Moment::Running => trial.cluster.stores[A].signal("CONT"),
@@ -319,9 +296,7 @@ async fn no_damaged_block_is_served_or_spread() {
     let _turn = busy_turn().await;
     let template = Arc::new(Template::create().await);
     let chosen = std::env::var("DAMAGE_CASES").ok();
-    let parts = chosen
-        .as_ref()
-        .map_or(SAMPLE.to_vec(), |parts| parts.split(',').collect());
+    let parts = chosen.as_ref().map_or(SAMPLE.to_vec(), |parts| parts.split(',').collect());
     let selects = |part: &str, case: &Case| part == "all" || case.to_string().contains(part);
     let mut cases = template.cases().await;
     for part in &parts {
@@ -334,11 +309,7 @@ async fn no_damaged_block_is_served_or_spread() {
     cases.retain(|case| parts.iter().any(|part| selects(part, case)));
 
     let run = async |case: Case| {
-        let (name, template, runtime) = (
-            case.to_string(),
-            Arc::clone(&template),
-            tokio::runtime::Handle::current(),
-        );
+        let (name, template, runtime) = (case.to_string(), Arc::clone(&template), tokio::runtime::Handle::current());
         // Starting a program blocks, and a failure must not end the other cases.
         let result = tokio::task::spawn_blocking(move || runtime.block_on(Trial::run(&template, &case))).await;
         match &result {
@@ -347,17 +318,12 @@ async fn no_damaged_block_is_served_or_spread() {
         }
         result.unwrap_or(Outcome::Failed)
     };
-    let outcomes = stream::iter(cases)
-        .map(run)
-        .buffer_unordered(setting("DAMAGE_JOBS", 4).max(1));
+    let outcomes = stream::iter(cases).map(run).buffer_unordered(setting("DAMAGE_JOBS", 4).max(1));
     let mut counts = BTreeMap::new();
     for outcome in outcomes.collect::<Vec<_>>().await {
         *counts.entry(outcome).or_insert(0) += 1;
     }
     println!("{} cases: {counts:?}", counts.values().sum::<usize>());
     assert!(!counts.contains_key(&Outcome::Failed), "{counts:?}");
-    assert!(
-        chosen.is_some() || !counts.contains_key(&Outcome::Harmless),
-        "a fault of the sample went unnoticed"
-    );
+    assert!(chosen.is_some() || !counts.contains_key(&Outcome::Harmless), "a fault of the sample went unnoticed");
 }

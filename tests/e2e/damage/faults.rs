@@ -45,11 +45,7 @@ impl Fault {
             Self::FlippedBit => {
                 let (at, bit) = (random.random_range(block.content.clone()), random.random_range(0..8));
                 // The lock file is empty.
-                let byte = std::fs::read(&block.file)
-                    .expect("a file")
-                    .get(at)
-                    .copied()
-                    .unwrap_or(0);
+                let byte = std::fs::read(&block.file).expect("a file").get(at).copied().unwrap_or(0);
                 overwrite(&block.file, at, &[byte ^ (1 << bit)]);
             }
             Self::Zeros => zero(block),
@@ -61,10 +57,7 @@ impl Fault {
             Self::LostWrite => {
                 let versions = |block: &Block| {
                     let name = block.file.file_name().expect("a name");
-                    earlier
-                        .iter()
-                        .filter_map(|folder| read(&folder.join(name), block.range.clone()))
-                        .collect()
+                    earlier.iter().filter_map(|folder| read(&folder.join(name), block.range.clone())).collect()
                 };
                 if !replace_one(blocks, versions, random) {
                     zero(block);
@@ -83,17 +76,11 @@ impl Fault {
             Self::PreviousEntry => {
                 let entries = entries(block.file.parent().expect("a folder"));
                 let previous = |block: &Block| {
-                    let at = entries
-                        .iter()
-                        .position(|entry| entry.block == *block)
-                        .expect("an entry");
+                    let at = entries.iter().position(|entry| entry.block == *block).expect("an entry");
                     let older = entries[..at].iter().rev().filter(|entry| entry.key == entries[at].key);
                     older.filter_map(|entry| content(&entry.block)).collect()
                 };
-                assert!(
-                    replace_one(blocks, previous, random),
-                    "no key has a previous entry that fits"
-                );
+                assert!(replace_one(blocks, previous, random), "no key has a previous entry that fits");
             }
         }
     }
@@ -106,9 +93,7 @@ fn replace_one(blocks: &[Block], candidates: impl Fn(&Block) -> Vec<Vec<u8>>, ra
     let replaced = blocks.iter().find_map(|block| {
         let own = content(block)?;
         let fits = |bytes: &[u8]| bytes.len() <= own.len().next_multiple_of(ENTRY_ALIGNMENT);
-        let bytes = candidates(block)
-            .into_iter()
-            .find(|bytes| fits(bytes) && *bytes != own)?;
+        let bytes = candidates(block).into_iter().find(|bytes| fits(bytes) && *bytes != own)?;
         overwrite(&block.file, block.range.start, &bytes);
         Some(())
     });
@@ -144,10 +129,7 @@ impl BadSector {
     pub(super) fn compile(folder: &Path) -> PathBuf {
         let library = folder.join("bad_sector.so");
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/damage/bad_sector.c");
-        let compiled = Command::new("cc")
-            .args(["-shared", "-fPIC", source, "-o"])
-            .arg(&library)
-            .status();
+        let compiled = Command::new("cc").args(["-shared", "-fPIC", source, "-o"]).arg(&library).status();
         assert!(compiled.expect("this test needs cc").success());
         library
     }

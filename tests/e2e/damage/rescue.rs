@@ -17,20 +17,14 @@ use crate::system::{client, send, turn};
 
 /// The keys of a backup that was written to standard output.
 fn saved(output: &str) -> Values {
-    let lines = output
-        .lines()
-        .filter_map(|line| serde_json::from_str::<Value>(line).ok());
-    lines
-        .filter_map(|line| Some((line["key"].as_str()?.to_owned(), line["value"].clone())))
-        .collect()
+    let lines = output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    lines.filter_map(|line| Some((line["key"].as_str()?.to_owned(), line["value"].clone()))).collect()
 }
 
 /// Checks that a backup of these nodes has all values but the `lost` ones, and returns the command's output.
 pub(super) async fn backup(cluster: &CheckedCluster, nodes: &[&Process], lost: &[&String]) -> String {
     let urls: Vec<_> = nodes.iter().map(|node| node.url()).collect();
-    let output = dronedispatch(&["backup", "-", "--from-nodes", &urls.join(",")])
-        .await
-        .expect("a backup");
+    let output = dronedispatch(&["backup", "-", "--from-nodes", &urls.join(",")]).await.expect("a backup");
     let mut expected = cluster.expected.clone();
     expected.retain(|key, _| !lost.contains(&key));
     assert_eq!(saved(&output), expected, "{output}");
@@ -47,9 +41,7 @@ async fn damaged_records_are_listed_and_a_superseded_one_is_ignored() {
     cluster.settle().await;
     cluster.fronts[0].kill();
     cluster.stores.iter_mut().for_each(Process::kill);
-    let superseded = entries(&cluster.folder(0))
-        .into_iter()
-        .find(|entry| entry.key == *rewritten);
+    let superseded = entries(&cluster.folder(0)).into_iter().find(|entry| entry.key == *rewritten);
     cluster.destroy(0, &[lost, stale]);
     zero(&superseded.expect("the first value").block);
     cluster.destroy(1, &[lost]);
@@ -81,10 +73,7 @@ async fn a_salvaged_node_and_its_kept_files_supply_their_records() {
     let kept = damage["kept_folders"][0].as_str().expect("a kept folder");
     let [a, b, _] = cluster.first_stores();
     let output = backup(&cluster, &[a, b], &[]).await;
-    assert!(
-        output.contains("was salvaged") && output.contains(kept) && output.contains("2 of 3 nodes"),
-        "{output}"
-    );
+    assert!(output.contains("was salvaged") && output.contains(kept) && output.contains("2 of 3 nodes"), "{output}");
 
     let copy = cluster.dir.path().join("copy");
     copy_folder(Path::new(kept), &copy);
@@ -108,29 +97,14 @@ async fn a_node_that_fails_after_its_first_page_is_named_with_the_last_key() {
             return Err(StatusCode::INTERNAL_SERVER_ERROR);
         }
         let response = send(client().post(format!("{node}{uri}")).body(body)).await;
-        Ok((
-            response.status(),
-            response.headers().clone(),
-            response.bytes().await.expect("a body"),
-        ))
+        Ok((response.status(), response.headers().clone(), response.bytes().await.expect("a body")))
     };
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let failing = format!("http://{}", listener.local_addr().expect("an address"));
     tokio::spawn(axum::serve(listener, axum::Router::new().fallback(forward)).into_future());
 
     let nodes = format!("{failing},{}", cluster.stores[1].url());
-    let output = dronedispatch(&["backup", "-", "--from-nodes", &nodes])
-        .await
-        .expect_err("a node fails");
-    assert!(
-        saved(&output) == cluster.expected && output.contains("can be restored"),
-        "{output}"
-    );
-    assert!(
-        output.contains(&format!(
-            "the keys after {:?} were not read from {failing}",
-            account(999)
-        )),
-        "{output}"
-    );
+    let output = dronedispatch(&["backup", "-", "--from-nodes", &nodes]).await.expect_err("a node fails");
+    assert!(saved(&output) == cluster.expected && output.contains("can be restored"), "{output}");
+    assert!(output.contains(&format!("the keys after {:?} were not read from {failing}", account(999))), "{output}");
 }

@@ -35,20 +35,15 @@ async fn a_record_whose_key_is_damaged_into_another_key_is_not_served() {
 #[tokio::test]
 async fn the_scrub_repairs_a_record_that_nobody_reads() {
     let _turn = turn().await;
-    let mut cluster = CheckedCluster::start(
-        tempfile::tempdir().expect("a folder"),
-        &[("SCRUB_EVERY_SEC", "0.2")],
-        None,
-    )
-    .await;
+    let mut cluster =
+        CheckedCluster::start(tempfile::tempdir().expect("a folder"), &[("SCRUB_EVERY_SEC", "0.2")], None).await;
     cluster.write((0..30).map(account), Some("first")).await;
     let keys = cluster.keys_of_a_and_b().await;
     cluster.settle().await;
     cluster.destroy(0, &[&keys[0]]);
     wait_until_no_problem(async || {
-        let status = dronedispatch(&["ring", "status", "--url", &cluster.front().url()])
-            .await
-            .unwrap_or_else(|error| error);
+        let status =
+            dronedispatch(&["ring", "status", "--url", &cluster.front().url()]).await.unwrap_or_else(|error| error);
         (!status.contains("node-a has found damage") || status.contains("DAMAGED")).then_some(status)
     })
     .await;
@@ -104,30 +99,20 @@ async fn a_wiped_spare_is_refilled_while_a_damaged_key_waits_for_its_rescue() {
     })
     .await;
     wait_until_no_problem(async || {
-        let status = dronedispatch(&["ring", "status", "--url", &cluster.front().url()])
-            .await
-            .unwrap_or_else(|error| error);
+        let status =
+            dronedispatch(&["ring", "status", "--url", &cluster.front().url()]).await.unwrap_or_else(|error| error);
         let parts = ["DAMAGED", "1 damaged key(s) on node-a have no quorum", "ring rescue"];
         (!parts.iter().all(|part| status.contains(part))).then_some(status)
     })
     .await;
     let report = cluster.try_get("/damage").await.expect("a report");
-    assert!(
-        matches!(list(&report["keys"]), [only] if only["key"] == key && only["restorable"] == false),
-        "{report}"
-    );
+    assert!(matches!(list(&report["keys"]), [only] if only["key"] == key && only["restorable"] == false), "{report}");
     let output = super::rescue::backup(&cluster, &cluster.first_stores(), &[]).await;
-    assert!(
-        output.contains(&format!("{key:?}: saved from another copy, may be stale")),
-        "{output}"
-    );
+    assert!(output.contains(&format!("{key:?}: saved from another copy, may be stale")), "{output}");
 
     let url = cluster.front().url();
     let listed = dronedispatch(&["ring", "rescue", "--url", &url]).await.unwrap();
-    assert!(
-        listed.contains(&format!("{key:?} (data) is damaged on node-a")),
-        "{listed}"
-    );
+    assert!(listed.contains(&format!("{key:?} (data) is damaged on node-a")), "{listed}");
     let rescue = async || dronedispatch(&["ring", "rescue", &key, "--url", &url]).await.is_ok();
     wait_until(HUNG_AFTER, "the key is rescued", rescue).await;
     cluster.wait_until_healed().await;

@@ -33,11 +33,7 @@ async fn serve(shop: Arc<Mutex<Shop>>) -> String {
             shop.rejected_ids.extend((uri.path() == "/hook").then_some(id));
             return StatusCode::SERVICE_UNAVAILABLE;
         }
-        shop.accepted.push((
-            uri.path().to_owned(),
-            id,
-            serde_json::from_str(&text).unwrap_or_default(),
-        ));
+        shop.accepted.push((uri.path().to_owned(), id, serde_json::from_str(&text).unwrap_or_default()));
         StatusCode::OK
     });
     tokio::spawn(async move { axum::serve(listener, router).await });
@@ -89,22 +85,12 @@ async fn begin_work(up: &Installation, shop: &str) -> Work {
         "delivery_preferences": { "schedule": "0 7 * * MON", "channels": ["API_WEBHOOK"],
             "notification_settings": { "API_WEBHOOK": format!("{shop}/report") } } });
     post(up, "/api/v1/reporting/subscribe", report).await;
-    send(
-        client()
-            .put(format!("{}/api/v1/services/shop", up.lb()))
-            .json(&json!({ "url": shop })),
-    )
-    .await;
+    send(client().put(format!("{}/api/v1/services/shop", up.lb())).json(&json!({ "url": shop }))).await;
     let call = |id: &str| json!({ "id": id, "service": "shop", "action": id });
     let nightly = json!({ "id": "nightly", "schedule": { "cron": "0 3 * * *" }, "steps": [call("nightly")] });
     post(up, "/api/v1/workflow-definitions", nightly).await;
 
-    let place = async |order| {
-        post(up, "/deliveries", order).await["id"]
-            .as_str()
-            .expect("an id")
-            .to_owned()
-    };
+    let place = async |order| post(up, "/deliveries", order).await["id"].as_str().expect("an id").to_owned();
     let mut later = order(1);
     later["not_before"] = json!(clock::unix_sec() + 3_600.0);
     let orders = [place(order(0)).await, place(later).await];
@@ -140,10 +126,8 @@ async fn stop_for(days: u32) {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let (data, library) = (dir.path().join("data"), dir.path().join("later.so"));
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/downtime/later.c");
-    let compiled = Command::new("cc")
-        .args(["-shared", "-fPIC", &format!("-DDAYS={days}"), source, "-o"])
-        .arg(&library)
-        .status();
+    let compiled =
+        Command::new("cc").args(["-shared", "-fPIC", &format!("-DDAYS={days}"), source, "-o"]).arg(&library).status();
     assert!(compiled.expect("cc runs").success());
     let shared = Arc::<Mutex<Shop>>::default();
     let shop = || shared.lock().expect("no panic");
@@ -156,24 +140,14 @@ async fn stop_for(days: u32) {
     shop().is_open = true;
     settings.push(("LD_PRELOAD", library.to_str().expect("UTF-8")));
     let up = Installation::start(&data, &[], &settings);
-    let bodies = |path: &str| {
-        Vec::from_iter(
-            shop()
-                .accepted
-                .iter()
-                .filter(|one| one.0 == path)
-                .map(|one| one.2.clone()),
-        )
-    };
+    let bodies =
+        |path: &str| Vec::from_iter(shop().accepted.iter().filter(|one| one.0 == path).map(|one| one.2.clone()));
     reaches(&up, "workflows", &work.runs[0], "completed").await;
     wait_until(WITHIN, "approval is requested", async || {
         bodies("/hook").iter().any(|one| one["type"] == "workflow_approval")
     })
     .await;
-    let decision = format!(
-        "/api/v1/workflows/{}/steps/ask/decide",
-        work.runs[1].as_str().expect("an id")
-    );
+    let decision = format!("/api/v1/workflows/{}/steps/ask/decide", work.runs[1].as_str().expect("an id"));
     post(&up, &decision, json!({ "decision": "approve" })).await;
     reaches(&up, "workflows", &work.runs[1], "completed").await;
     reaches(&up, "distribution", &work.message, "completed").await;
@@ -184,29 +158,15 @@ async fn stop_for(days: u32) {
             events().iter().any(|one| one["type"] == "delivery_completed")
         })
         .await;
-        assert!(
-            events().iter().zip(1..).all(|(one, n)| one["sequence"] == n),
-            "{:?}",
-            events()
-        );
+        assert!(events().iter().zip(1..).all(|(one, n)| one["sequence"] == n), "{:?}", events());
     }
     for path in ["/report", "/nightly"] {
         wait_until(WITHIN, path, async || !bodies(path).is_empty()).await;
     }
     let report = &bodies("/report")[0]["data"];
-    assert!(
-        report["complete"] == true && report["orders"]["placed"] == 2,
-        "{report}"
-    );
-    assert_eq!(
-        ["/charge", "/refund", "/strict"].map(|path| bodies(path).len()),
-        [1, 0, 0]
-    );
+    assert!(report["complete"] == true && report["orders"]["placed"] == 2, "{report}");
+    assert_eq!(["/charge", "/refund", "/strict"].map(|path| bodies(path).len()), [1, 0, 0]);
     up.stop_promptly();
     let shop = shop();
-    assert!(
-        shop.rejected_ids
-            .iter()
-            .all(|id| shop.accepted.iter().any(|one| one.1 == *id))
-    );
+    assert!(shop.rejected_ids.iter().all(|id| shop.accepted.iter().any(|one| one.1 == *id)));
 }

@@ -83,12 +83,7 @@ impl Customers {
                 break;
             }
             let planned = PlannedOrder::new(number, &mut rng);
-            tasks.spawn(place_and_cancel(
-                self.http.clone(),
-                self.url.clone(),
-                self.seed,
-                planned,
-            ));
+            tasks.spawn(place_and_cancel(self.http.clone(), self.url.clone(), self.seed, planned));
             while let Some(ended) = tasks.try_join_next() {
                 orders.push(ended.map_err(|error| error.to_string())??);
             }
@@ -109,16 +104,10 @@ impl Customers {
         for order in orders {
             let request = || self.http.get(format!("{}/{}", self.url, order.id));
             let response = send_with_retries(request, &[200]).await?;
-            let record: Delivery = response
-                .json()
-                .await
-                .map_err(|error| format!("{}: {error}", order.id))?;
+            let record: Delivery = response.json().await.map_err(|error| format!("{}: {error}", order.id))?;
             let violation = |what: &str| Err(format!("order {order:?} {what}\n{}", watcher.timeline(&order.id)));
             if record.status.is_open() {
-                return violation(&format!(
-                    "has ended, but the API reports it as {}",
-                    record.status.name()
-                ));
+                return violation(&format!("has ended, but the API reports it as {}", record.status.name()));
             }
             let reason = record.reason.as_deref();
             let is_expected = match record.status {
@@ -133,10 +122,7 @@ impl Customers {
                 return violation(&format!("ended as {} ({reason:?})", record.status.name()));
             }
             if watcher.outcome(&order.id).split(' ').next() != Some(record.status.name()) {
-                return violation(&format!(
-                    "is reported as {}, which the watcher has not seen",
-                    record.status.name()
-                ));
+                return violation(&format!("is reported as {}, which the watcher has not seen", record.status.name()));
             }
         }
         Ok(())
@@ -161,12 +147,7 @@ impl PlannedOrder {
         }
         let is_cancelled = is_inside && rng.random_ratio(1, CANCEL_ONE_IN);
         let cancel_after = Duration::from_millis(rng.random_range(CANCEL_AFTER_MS));
-        Self {
-            number,
-            order,
-            is_inside,
-            cancel_after: is_cancelled.then_some(cancel_after),
-        }
+        Self { number, order, is_inside, cancel_after: is_cancelled.then_some(cancel_after) }
     }
 }
 
@@ -188,17 +169,9 @@ async fn place_and_cancel(http: Client, url: String, seed: u64, planned: Planned
         tokio::time::sleep(after).await;
         let request = || http.request(Method::DELETE, format!("{url}/{id}"));
         let response = send_with_retries(request, &[200, 409]).await?;
-        cancelled = if response.status() == 200 {
-            Cancelled::Yes
-        } else {
-            Cancelled::TooLate
-        };
+        cancelled = if response.status() == 200 { Cancelled::Yes } else { Cancelled::TooLate };
     }
-    Ok(Order {
-        id,
-        is_inside: planned.is_inside,
-        cancelled,
-    })
+    Ok(Order { id, is_inside: planned.is_inside, cancelled })
 }
 
 /// Repeats a request until its response has one of `statuses`. Failed connections and the statuses 502 to 504 are retried.

@@ -30,26 +30,11 @@ struct Timing {
     down_ms: Range<u64>,
 }
 
-const DISPATCHERS: Timing = Timing {
-    pause_ms: 1_000..8_000,
-    down_ms: 100..4_000,
-};
-const FLEET: Timing = Timing {
-    pause_ms: 3_000..9_000,
-    down_ms: 100..3_000,
-};
-const STORES: Timing = Timing {
-    pause_ms: 3_000..9_000,
-    down_ms: 300..4_000,
-};
-const RABBIT: Timing = Timing {
-    pause_ms: 5_000..15_000,
-    down_ms: 500..4_000,
-};
-const SILENCE: Timing = Timing {
-    pause_ms: 2_000..9_000,
-    down_ms: 0..1,
-};
+const DISPATCHERS: Timing = Timing { pause_ms: 1_000..8_000, down_ms: 100..4_000 };
+const FLEET: Timing = Timing { pause_ms: 3_000..9_000, down_ms: 100..3_000 };
+const STORES: Timing = Timing { pause_ms: 3_000..9_000, down_ms: 300..4_000 };
+const RABBIT: Timing = Timing { pause_ms: 5_000..15_000, down_ms: 500..4_000 };
+const SILENCE: Timing = Timing { pause_ms: 2_000..9_000, down_ms: 0..1 };
 
 /// The programs that may be killed.
 pub(super) struct Victims {
@@ -128,9 +113,7 @@ impl FaultTask {
     async fn pause(&mut self, range: Range<u64>) -> bool {
         let duration = Duration::from_millis(self.rng.random_range(range));
         // This fails only when everything is over, which also means the end.
-        tokio::time::timeout(duration, self.stopped.wait_for(|stopped| *stopped))
-            .await
-            .is_err()
+        tokio::time::timeout(duration, self.stopped.wait_for(|stopped| *stopped)).await.is_err()
     }
 
     fn log(&self, what: &str) {
@@ -156,11 +139,7 @@ impl FaultTask {
                 self.log(&format!("{name} {number} runs again"));
             }
         }
-        Ok(Survivors {
-            killed: BTreeMap::from([(format!("× {name}"), count)]),
-            _processes: processes,
-            _broker: None,
-        })
+        Ok(Survivors { killed: BTreeMap::from([(format!("× {name}"), count)]), _processes: processes, _broker: None })
     }
 
     /// Kills the broker, or stops it properly.
@@ -168,11 +147,7 @@ impl FaultTask {
         let mut count = 0;
         while self.pause(self.timing.pause_ms.clone()).await {
             let is_graceful = self.rng.random_bool(0.3);
-            self.log(if is_graceful {
-                "RabbitMQ is stopped"
-            } else {
-                "RabbitMQ is killed"
-            });
+            self.log(if is_graceful { "RabbitMQ is stopped" } else { "RabbitMQ is killed" });
             tokio::task::block_in_place(|| if is_graceful { broker.stop() } else { broker.kill() });
             count += 1;
             self.pause(self.timing.down_ms.clone()).await;
@@ -212,9 +187,6 @@ impl FaultTask {
                 }
             }
         }
-        Ok(Survivors {
-            killed: BTreeMap::from([("× a drone silent".to_owned(), count)]),
-            ..Survivors::default()
-        })
+        Ok(Survivors { killed: BTreeMap::from([("× a drone silent".to_owned(), count)]), ..Survivors::default() })
     }
 }

@@ -76,9 +76,7 @@ pub(super) fn inconsistencies(mirror: &Mirror) -> BTreeSet<Inconsistency> {
     }
     for (id, drones) in &holders {
         if drones.len() > 1 {
-            found.insert(Inconsistency::TwoHolders {
-                order: (*id).to_owned(),
-            });
+            found.insert(Inconsistency::TwoHolders { order: (*id).to_owned() });
         }
         let record = mirror.orders.get(*id).map(|known| &known.record);
         for drone in drones {
@@ -106,15 +104,9 @@ pub(super) fn inconsistencies(mirror: &Mirror) -> BTreeSet<Inconsistency> {
         let Some(drone) = record.drone_id.as_ref().filter(|_| record.status.has_drone()) else {
             continue;
         };
-        if !holders
-            .get(id.as_str())
-            .is_some_and(|drones| drones.contains(&drone.as_str()))
-        {
+        if !holders.get(id.as_str()).is_some_and(|drones| drones.contains(&drone.as_str())) {
             let drone = drone.clone();
-            found.insert(Inconsistency::NotHeld {
-                order: order.clone(),
-                drone,
-            });
+            found.insert(Inconsistency::NotHeld { order: order.clone(), drone });
         }
         if !given.insert(drone) {
             let drone = drone.clone();
@@ -122,11 +114,6 @@ pub(super) fn inconsistencies(mirror: &Mirror) -> BTreeSet<Inconsistency> {
         }
     }
     let ended = |id: &&str| mirror.status(id).is_some_and(|status| !status.is_open());
-    found.extend(
-        mirror
-            .listed()
-            .filter(ended)
-            .map(|id| Inconsistency::StillListed { order: id.to_owned() }),
-    );
+    found.extend(mirror.listed().filter(ended).map(|id| Inconsistency::StillListed { order: id.to_owned() }));
     found
 }

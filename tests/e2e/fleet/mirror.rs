@@ -74,11 +74,7 @@ impl Mirror {
         let result = validate_change(known.map(|known| &known.record), &new);
         let leg = new.leg.map_or(String::new(), |leg| format!(" {leg:?}"));
         let drone = new.drone_id.as_deref().unwrap_or("no drone");
-        self.add_event(
-            &id,
-            at,
-            &format!("is {}{leg}, {drone} ({})", new.status.name(), version.0),
-        );
+        self.add_event(&id, at, &format!("is {}{leg}, {drone} ({})", new.status.name(), version.0));
         let record = new;
         let version = version.clone();
         self.orders.insert(id.clone(), SeenRecord { record, version });
@@ -100,19 +96,11 @@ impl Mirror {
                 self.add_event(order, at, &format!("{drone} takes it ({})", version.0));
             }
         }
-        self.least_battery_pct = Some(
-            self.least_battery_pct
-                .map_or(new.battery, |least| least.min(new.battery)),
-        );
+        self.least_battery_pct = Some(self.least_battery_pct.map_or(new.battery, |least| least.min(new.battery)));
         let result = if new.is_consistent() {
             Ok(())
         } else {
-            Err(format!(
-                "{} is {} and holds {:?}",
-                new.id,
-                new.status.name(),
-                new.current_delivery
-            ))
+            Err(format!("{} is {} and holds {:?}", new.id, new.status.name(), new.current_delivery))
         };
         let version = version.clone();
         self.drones.insert(new.id.clone(), SeenRecord { record: new, version });
@@ -133,10 +121,7 @@ impl Mirror {
 
     /// The list of open orders.
     pub(super) fn listed(&self) -> impl Iterator<Item = &str> {
-        self.open
-            .iter()
-            .filter(|(_, (_, exists))| *exists)
-            .map(|(id, _)| id.as_str())
+        self.open.iter().filter(|(_, (_, exists))| *exists).map(|(id, _)| id.as_str())
     }
 
     /// The order's status, if the order is known.
@@ -175,10 +160,7 @@ fn validate_change(old: Option<&Delivery>, new: &Delivery) -> Result<(), String>
     }
     // A long history leaves out some steps.
     let is_complete = steps.len() < HISTORY_MAX;
-    if let Some(pair) = steps
-        .windows(2)
-        .find(|pair| is_complete && !is_transition(&pair[0], &pair[1]))
-    {
+    if let Some(pair) = steps.windows(2).find(|pair| is_complete && !is_transition(&pair[0], &pair[1])) {
         return Err(format!("went from {:?} to {:?}", pair[0], pair[1]));
     }
     let Some(old) = old else { return Ok(()) };
@@ -186,10 +168,7 @@ fn validate_change(old: Option<&Delivery>, new: &Delivery) -> Result<(), String>
         return Err(format!("changed after it was {}", old.status.name()));
     }
     if is_complete && !steps.starts_with(&old.history) {
-        return Err(format!(
-            "has a rewritten history; the earlier one was: {:?}",
-            old.history
-        ));
+        return Err(format!("has a rewritten history; the earlier one was: {:?}", old.history));
     }
     Ok(())
 }

@@ -84,16 +84,8 @@ async fn soak(mut system: System, broker: Broker, span: Duration, seed: u64) -> 
     let customers = Customers::new(system.url("/deliveries"), seed, begun);
     let another = system.dispatcher.another();
     let dispatchers = vec![system.dispatcher, another];
-    let metrics: Vec<_> = dispatchers
-        .iter()
-        .map(|process| format!("{}/metrics", process.url()))
-        .collect();
-    let victims = Victims {
-        dispatchers,
-        drones: system.drones,
-        stores: std::mem::take(&mut system.kv.stores),
-        broker,
-    };
+    let metrics: Vec<_> = dispatchers.iter().map(|process| format!("{}/metrics", process.url())).collect();
+    let victims = Victims { dispatchers, drones: system.drones, stores: std::mem::take(&mut system.kv.stores), broker };
     let faults = Faults::start(victims, kv, seed, begun);
     let finish_all_orders = async {
         let orders = customers.order_for(span).await?;
@@ -112,15 +104,8 @@ async fn soak(mut system: System, broker: Broker, span: Duration, seed: u64) -> 
         violation = watcher.violation() => return Err(violation),
     };
     report(&format!("killed: {}", format_counts(&survivors.killed)));
-    report(&format!(
-        "{} orders: {}",
-        orders.len(),
-        format_counts(&outcomes(&orders, &watcher))
-    ));
-    report(&format!(
-        "the last ended {drained:.1?} after the last kill; {}",
-        watcher.summary()
-    ));
+    report(&format!("{} orders: {}", orders.len(), format_counts(&outcomes(&orders, &watcher))));
+    report(&format!("the last ended {drained:.1?} after the last kill; {}", watcher.summary()));
     Ok(())
 }
 
@@ -149,10 +134,7 @@ async fn open_orders_of_dispatcher(http: &Client, url: &str) -> Vec<String> {
         Err(error) => Err(error),
     };
     let text = text.unwrap_or_else(|error| error.to_string());
-    let orders: Vec<_> = text
-        .lines()
-        .filter(|line| line.starts_with("dispatcher_orders{"))
-        .collect();
+    let orders: Vec<_> = text.lines().filter(|line| line.starts_with("dispatcher_orders{")).collect();
     if orders.is_empty() {
         return vec![format!("{url}: {text}")];
     }

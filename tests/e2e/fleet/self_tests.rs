@@ -23,10 +23,7 @@ struct TestMirror {
 impl TestMirror {
     /// A mirror that contains two idle drones.
     fn new() -> Self {
-        let mut mirror = Self {
-            mirror: Mirror::default(),
-            version: 0,
-        };
+        let mut mirror = Self { mirror: Mirror::default(), version: 0 };
         for number in [1, 2] {
             mirror.drone(&drone(number)).expect("an idle drone");
         }
@@ -49,15 +46,11 @@ impl TestMirror {
 
     fn open(&mut self, id: &str, value: impl Serialize) {
         let value = json!(value);
-        self.change(&keys::open(id), (!value.is_null()).then_some(&value))
-            .expect("any entry is allowed");
+        self.change(&keys::open(id), (!value.is_null()).then_some(&value)).expect("any entry is allowed");
     }
 
     fn inconsistency_kinds(&self) -> Vec<&'static str> {
-        inconsistencies(&self.mirror)
-            .iter()
-            .map(super::inconsistencies::Inconsistency::kind)
-            .collect()
+        inconsistencies(&self.mirror).iter().map(super::inconsistencies::Inconsistency::kind).collect()
     }
 }
 
@@ -94,10 +87,7 @@ fn a_normal_delivery_is_valid_and_inconsistent_only_between_two_writes() {
     mirror.version -= 1;
     mirror.order(&loaded).unwrap();
     mirror.order(&loaded.arrive(5.0).unwrap()).unwrap();
-    assert_eq!(
-        mirror.inconsistency_kinds(),
-        ["held by a drone that it is not assigned to", "ended and still listed"]
-    );
+    assert_eq!(mirror.inconsistency_kinds(), ["held by a drone that it is not assigned to", "ended and still listed"]);
     mirror.drone(&drone(1)).unwrap();
     mirror.open("a", Value::Null);
     assert_eq!(mirror.inconsistency_kinds(), [""; 0]);
@@ -127,29 +117,17 @@ fn invalid_changes_are_detected_at_once() {
         (&assigned, &exchanged, "went from"),
         (&loaded, &unloaded, "went from"),
         (&loaded, &waits, "has a rewritten history"),
-        (
-            &assigned,
-            &waits.assign("drone-2", 9.0).unwrap(),
-            "has a rewritten history",
-        ),
+        (&assigned, &waits.assign("drone-2", 9.0).unwrap(), "has a rewritten history"),
     ];
     for (before, after, what) in cases {
         let mut mirror = TestMirror::new();
         mirror.order(before).unwrap();
         let violation = mirror.order(after).unwrap_err();
-        assert!(
-            violation.contains(what) && violation.contains("its record: "),
-            "{what}: {violation}"
-        );
+        assert!(violation.contains(what) && violation.contains("its record: "), "{what}: {violation}");
     }
     let mut mirror = TestMirror::new();
     mirror.order(&waits).unwrap();
-    assert!(
-        mirror
-            .change(&keys::delivery("a"), None)
-            .unwrap_err()
-            .contains("was deleted")
-    );
+    assert!(mirror.change(&keys::delivery("a"), None).unwrap_err().contains("was deleted"));
     let mut empty = drone(1).take("a").unwrap();
     empty.current_delivery = None;
     assert!(mirror.drone(&empty).unwrap_err().contains("is busy and holds None"));
@@ -160,26 +138,17 @@ fn mismatches_between_orders_and_drones_are_inconsistencies() {
     let mut mirror = TestMirror::new();
     let assigned = pending("a").assign("drone-1", 2.0).unwrap();
     mirror.order(&assigned).unwrap();
-    assert_eq!(
-        mirror.inconsistency_kinds(),
-        ["open and not listed", "assigned to a drone that does not hold it"]
-    );
+    assert_eq!(mirror.inconsistency_kinds(), ["open and not listed", "assigned to a drone that does not hold it"]);
     mirror.open("a", "a");
     for number in [1, 2] {
         mirror.drone(&drone(number).take("a").unwrap()).unwrap();
     }
-    assert_eq!(
-        mirror.inconsistency_kinds(),
-        ["held by a drone that it is not assigned to", "held by two drones"]
-    );
+    assert_eq!(mirror.inconsistency_kinds(), ["held by a drone that it is not assigned to", "held by two drones"]);
     mirror.drone(&drone(2)).unwrap();
     mirror.open("b", "b");
     mirror.order(&pending("b").assign("drone-1", 3.0).unwrap()).unwrap();
     assert_eq!(
         mirror.inconsistency_kinds(),
-        [
-            "assigned to a drone that does not hold it",
-            "assigned to a drone that has another"
-        ]
+        ["assigned to a drone that does not hold it", "assigned to a drone that has another"]
     );
 }

@@ -53,11 +53,7 @@ struct WatchTask {
 
 impl Watcher {
     pub(super) fn start(kv: &Kv, begun: Instant) -> Self {
-        let task = WatchTask {
-            kv: kv.clone(),
-            begun,
-            seen: Arc::default(),
-        };
+        let task = WatchTask { kv: kv.clone(), begun, seen: Arc::default() };
         let mut tasks = JoinSet::new();
         for prefix in PREFIXES {
             let task = task.clone();
@@ -101,10 +97,7 @@ impl Watcher {
             }
             if deadline.is_over() {
                 let seen = self.task.lock();
-                let timelines: Vec<_> = open
-                    .iter()
-                    .map(|id| format!("{id}:\n{}", seen.mirror.timeline(id)))
-                    .collect();
+                let timelines: Vec<_> = open.iter().map(|id| format!("{id}:\n{}", seen.mirror.timeline(id))).collect();
                 return Err(format!(
                     "{} orders have not ended within {within:?}:\n{}",
                     open.len(),
@@ -133,10 +126,7 @@ impl Watcher {
             Some(format!("{} holds order {order}", known.record.id))
         });
         let found = inconsistencies(&seen.mirror);
-        listed
-            .chain(held)
-            .chain(found.iter().map(Inconsistency::to_string))
-            .collect()
+        listed.chain(held).chain(found.iter().map(Inconsistency::to_string)).collect()
     }
 
     /// How an order ended, in words.
@@ -146,11 +136,7 @@ impl Watcher {
             return "unknown".to_owned();
         };
         let status = known.record.status.name();
-        known
-            .record
-            .reason
-            .as_ref()
-            .map_or(status.to_owned(), |reason| format!("{status} ({reason})"))
+        known.record.reason.as_ref().map_or(status.to_owned(), |reason| format!("{status} ({reason})"))
     }
 
     /// All events of an order.
@@ -161,11 +147,7 @@ impl Watcher {
     /// A summary of all orders and drones.
     pub(super) fn summary(&self) -> String {
         let seen = self.task.lock();
-        let longest: Vec<_> = seen
-            .longest
-            .iter()
-            .map(|(kind, span)| format!("{kind} {span:.1?}"))
-            .collect();
+        let longest: Vec<_> = seen.longest.iter().map(|(kind, span)| format!("{kind} {span:.1?}")).collect();
         format!(
             "{} changes seen, {} gaps, lowest battery {:.0} %\nlongest inconsistencies: {}",
             seen.changes,
@@ -188,10 +170,7 @@ impl WatchTask {
         loop {
             match watch.next().await {
                 Ok(WatchEvent::Change(change)) => {
-                    let value = change
-                        .value
-                        .as_ref()
-                        .map(|value| serde_json::from_str::<Value>(value.get()));
+                    let value = change.value.as_ref().map(|value| serde_json::from_str::<Value>(value.get()));
                     match value.transpose() {
                         Ok(value) => self.apply(&change.key, &change.version, value.as_ref()),
                         Err(error) => self.found(format!("{} cannot be read: {error}", change.key)),
@@ -263,21 +242,14 @@ impl WatchTask {
         let mut durations = BTreeMap::new();
         for inconsistency in inconsistencies(&seen.mirror) {
             // An inconsistency begins when it is first seen.
-            let span = seen
-                .durations
-                .get(&inconsistency)
-                .map_or(Duration::ZERO, |span| *span + step);
+            let span = seen.durations.get(&inconsistency).map_or(Duration::ZERO, |span| *span + step);
             let longest = seen.longest.entry(inconsistency.kind()).or_default();
             *longest = (*longest).max(span);
             durations.insert(inconsistency, span);
         }
         seen.durations = durations;
         let is_overdue = |(_, span): &(&Inconsistency, &Duration)| **span > REPAIRED_WITHIN;
-        seen.durations
-            .iter()
-            .filter(is_overdue)
-            .map(|(inconsistency, _)| inconsistency.clone())
-            .collect()
+        seen.durations.iter().filter(is_overdue).map(|(inconsistency, _)| inconsistency.clone()).collect()
     }
 
     /// Whether the inconsistency exists in the KV too. Reads all records that it depends on twice.

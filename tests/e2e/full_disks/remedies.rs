@@ -20,18 +20,13 @@ const KEYS: usize = 150;
 impl SmallDisks {
     async fn put_all(&self, keys: Range<usize>) {
         for n in keys {
-            wait_until(HUNG_AFTER, "a put", async || {
-                self.kv.put(&key(n), &value(n)).await.status() == 200
-            })
-            .await;
+            wait_until(HUNG_AFTER, "a put", async || self.kv.put(&key(n), &value(n)).await.status() == 200).await;
         }
     }
 
     async fn assert_has_all(&self, keys: Range<usize>) {
         for n in keys {
-            let response = self
-                .request_with_retries(Method::GET, &format!("/kv/{}", key(n)), None)
-                .await;
+            let response = self.request_with_retries(Method::GET, &format!("/kv/{}", key(n)), None).await;
             assert!(response["value"] == value(n), "key {n}");
         }
     }
@@ -45,9 +40,7 @@ impl SmallDisks {
     }
 
     fn enlarge(&self, disk: usize) {
-        run(Command::new("mount")
-            .args(["-o", "remount,size=256m"])
-            .arg(&self.disks[disk]));
+        run(Command::new("mount").args(["-o", "remount,size=256m"]).arg(&self.disks[disk]));
     }
 
     /// Starts an empty node with plenty of space, and returns `NAME=URL`.
@@ -81,19 +74,14 @@ impl SmallDisks {
     /// Gives node a an empty, larger disk.
     fn swap_disk(&mut self) {
         self.kv.stores[0].kill();
-        run(Command::new("mount")
-            .args(["-t", "tmpfs", "-o", "size=256m", "tmpfs"])
-            .arg(&self.disks[0]));
+        run(Command::new("mount").args(["-t", "tmpfs", "-o", "size=256m", "tmpfs"]).arg(&self.disks[0]));
         self.kv.stores[0].start_again();
     }
 }
 
 /// The URL of a proxy behind which a node lacks `/internal/refill`, like one of 0.1.1. Its refill then commits every key again.
 async fn proxy_without_refill(url: &str) -> String {
-    let (listener, node) = (
-        TcpListener::bind("127.0.0.1:0").await.expect("a free port"),
-        url.replace("http://", ""),
-    );
+    let (listener, node) = (TcpListener::bind("127.0.0.1:0").await.expect("a free port"), url.replace("http://", ""));
     let proxy = format!("http://{}", listener.local_addr().expect("an address"));
     let forward = async |mut front: TcpStream, node: String| -> std::io::Result<()> {
         let mut node = TcpStream::connect(node).await?;
@@ -190,32 +178,22 @@ async fn a_refill_needs_more_promises_than_a_reserve_holds() {
     let collect_soon = [("TOMBSTONE_KEEP_SEC", "1"), ("COLLECT_EVERY_SEC", "0.5")];
     let [a, b, c] = [0, 1, 2].map(|node| setup.kv.stores[node].url());
     let backends = format!("a={},b={b},c={c}", proxy_without_refill(&a).await);
-    setup.kv.fronts[0] = setup
-        .kv
-        .front()
-        .another_with(&[&collect_soon[..], &[("BACKENDS", &backends)]].concat());
+    setup.kv.fronts[0] = setup.kv.front().another_with(&[&collect_soon[..], &[("BACKENDS", &backends)]].concat());
     setup.kv.ready().await;
     // A promise stores its key three times, and each spare gives about 600.
-    let puts: Vec<_> = (0..1_800)
-        .map(|n| json!({"op": "put", "key": format!("{n:0500}"), "value": n}))
-        .collect();
+    let puts: Vec<_> = (0..1_800).map(|n| json!({"op": "put", "key": format!("{n:0500}"), "value": n})).collect();
     for ops in puts.chunks(100) {
         wait_until(HUNG_AFTER, "a batch", async || {
             let request = setup.kv.http.post(setup.kv.url("/kv/batch"));
             let response = body(send(request.json(&json!({ "ops": ops }))).await).await;
-            response["results"]
-                .as_array()
-                .is_some_and(|results| results.iter().all(|result| result["ok"] == true))
+            response["results"].as_array().is_some_and(|results| results.iter().all(|result| result["ok"] == true))
         })
         .await;
     }
     setup.make_full(3).await;
     setup.swap_disk();
     setup.kv.wait_for_all_votes().await;
-    assert_eq!(
-        setup.request_with_retries(Method::GET, "/count", None).await["count"],
-        puts.len()
-    );
+    assert_eq!(setup.request_with_retries(Method::GET, "/count", None).await["count"], puts.len());
 }
 
 #[tokio::test]
@@ -249,12 +227,7 @@ async fn the_secret_creates_a_key_that_frees_space() {
     })
     .await;
     wait_until(HUNG_AFTER, "growth is accepted again", async || {
-        ok(kv
-            .http
-            .put(kv.url("/kv/new"))
-            .bearer_auth(api_key)
-            .json(&json!({"value": 1})))
-        .await
+        ok(kv.http.put(kv.url("/kv/new")).bearer_auth(api_key).json(&json!({"value": 1}))).await
     })
     .await;
     wait_until(HUNG_AFTER, "the audit log catches up", async || {

@@ -16,9 +16,7 @@ async fn swapped_and_foreign_urls_are_reported_and_change_nothing() {
     let swapped = front_on([b, a, c]);
     wait_for_error(&swapped, 0, "leads to the node b").await;
     wait_for_error(&swapped, 1, "leads to the node a").await;
-    let status = dronedispatch(&["ring", "status", "--url", &swapped.url()])
-        .await
-        .expect("a status");
+    let status = dronedispatch(&["ring", "status", "--url", &swapped.url()]).await.expect("a status");
     assert!(status.contains("leads to the node b"), "{status}");
     assert!(!try_put(&swapped, "wrong").await);
 
@@ -94,16 +92,9 @@ async fn adopt_ring_renames_nodes_and_keeps_their_cluster() {
     let (mut cluster, names) = (start_cluster().await, ["x", "y", "z"]);
     let id = wait_until_intact(cluster.front()).await;
     cluster.fronts[0].kill();
-    wait_for_error(
-        &front_with_names(names, cluster.first_stores().map(Process::url)),
-        0,
-        "ADOPT_RING=1",
-    )
-    .await;
+    wait_for_error(&front_with_names(names, cluster.first_stores().map(Process::url)), 0, "ADOPT_RING=1").await;
     cluster.stores.iter_mut().for_each(Process::kill);
-    let adopting = cluster
-        .first_stores()
-        .map(|store| store.another_with(&[("ADOPT_RING", "1")]));
+    let adopting = cluster.first_stores().map(|store| store.another_with(&[("ADOPT_RING", "1")]));
     let renamed = front_with_names(names, adopting.each_ref().map(Process::url));
     assert_eq!(wait_until_intact(&renamed).await, id);
     wait_for_value(&renamed, "original").await;

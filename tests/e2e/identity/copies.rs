@@ -64,10 +64,7 @@ async fn a_copy_with_a_new_id_is_another_cluster() {
     // The copy has the newer ring now.
     let mixed = front_on([copied_a, &original.stores[1], &original.stores[2]]);
     wait_for_value(&mixed, "original").await;
-    assert_eq!(
-        wait_until_intact(&mixed).await,
-        wait_until_intact(original.front()).await
-    );
+    assert_eq!(wait_until_intact(&mixed).await, wait_until_intact(original.front()).await);
     assert_eq!(get(&mixed, "/cluster").await["backends"], 4);
 }
 
@@ -81,10 +78,8 @@ async fn a_removed_node_leads_to_the_ring_only_with_the_former_backends() {
     change_ring(cluster.front(), &["add", &entries[0], &entries[1], &entries[2]]).await;
     change_ring(cluster.front(), &["remove", "a", "b", "c"]).await;
     let removed = &cluster.stores[0];
-    wait_until(HUNG_AFTER, "the node has left the ring", async || {
-        get(removed, "/status").await["standing"] == "left"
-    })
-    .await;
+    wait_until(HUNG_AFTER, "the node has left the ring", async || get(removed, "/status").await["standing"] == "left")
+        .await;
     for names in [NAMES, ["p", "q", "r"]] {
         let new = front_with_names(names, [removed, &x, &y].map(Process::url));
         wait_for_error(&new, 0, "was removed from a ring").await;

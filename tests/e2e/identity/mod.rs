@@ -44,11 +44,7 @@ fn front_on(stores: [&Process; 3]) -> Process {
 }
 
 fn front_with_names(names: [&str; 3], urls: [String; 3]) -> Process {
-    let entries: Vec<_> = names
-        .iter()
-        .zip(urls)
-        .map(|(name, url)| format!("{name}={url}"))
-        .collect();
+    let entries: Vec<_> = names.iter().zip(urls).map(|(name, url)| format!("{name}={url}")).collect();
     Process::server("kvfront", &[("BACKENDS", &entries.join(","))])
 }
 
@@ -65,10 +61,7 @@ async fn wait_for_view(front: &Process, what: &str, holds: impl Fn(&Value) -> bo
 
 /// Waits until the error that a kvfront reports for a node contains `text`.
 async fn wait_for_error(front: &Process, node: usize, text: &str) {
-    wait_for_view(front, text, |view| {
-        view["nodes"][node]["error"].to_string().contains(text)
-    })
-    .await;
+    wait_for_view(front, text, |view| view["nodes"][node]["error"].to_string().contains(text)).await;
 }
 
 /// Waits until all nodes vote, and none was ever refilled. Returns the cluster id.
@@ -93,7 +86,5 @@ async fn wait_for_value(front: &Process, value: &str) {
 }
 
 async fn change_ring(front: &Process, words: &[&str]) {
-    dronedispatch(&[&["ring"], words, &["--url", &front.url()]].concat())
-        .await
-        .expect("the ring changes");
+    dronedispatch(&[&["ring"], words, &["--url", &front.url()]].concat()).await.expect("the ring changes");
 }

@@ -40,11 +40,7 @@ pub(crate) async fn work(shared: Arc<Shared>, retire: UnboundedSender<Arc<Record
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while !shared.is_stopped() {
         ticks.tick().await;
-        let ops = if rng.random_range(0..100) < BATCH_PERCENT {
-            rng.random_range(BATCH_OPS)
-        } else {
-            1
-        };
+        let ops = if rng.random_range(0..100) < BATCH_PERCENT { rng.random_range(BATCH_OPS) } else { 1 };
         let pick = |_| {
             let record = shared.pick_key(&mut rng, &retire);
             let operation = shared.choose(&record, &mut rng);
@@ -64,9 +60,8 @@ pub(crate) async fn work(shared: Arc<Shared>, retire: UnboundedSender<Arc<Record
             shared.add(record, client, called, operation, &result);
             continue;
         }
-        for ((record, operation), result) in operations
-            .iter()
-            .zip(send_operations(&shared, &http, front, &operations).await)
+        for ((record, operation), result) in
+            operations.iter().zip(send_operations(&shared, &http, front, &operations).await)
         {
             shared.add(record, client, called, operation, &result);
         }
@@ -167,17 +162,8 @@ async fn send_operations(
         let (method, path, body) = operation.as_call(&record.name);
         return vec![requests::call(http, method, shared.url(front, &path), body.as_ref()).await];
     }
-    let ops: Vec<_> = operations
-        .iter()
-        .filter_map(|(record, operation)| operation.as_batch_op(&record.name))
-        .collect();
-    let result = requests::call(
-        http,
-        Method::POST,
-        shared.url(front, "/kv/batch"),
-        Some(&json!({ "ops": ops })),
-    )
-    .await;
+    let ops: Vec<_> = operations.iter().filter_map(|(record, operation)| operation.as_batch_op(&record.name)).collect();
+    let result = requests::call(http, Method::POST, shared.url(front, "/kv/batch"), Some(&json!({ "ops": ops }))).await;
     let CallResult::Response { status, body } = result else {
         return vec![result; operations.len()];
     };
@@ -201,22 +187,10 @@ mod tests {
     fn a_lock_that_is_denied_after_an_unknown_outcome_may_have_been_acquired() {
         let acquire = Operation::Acquire { id: 1, owned: false };
         let unknown = CallResult::Unknown("no response".to_owned());
-        let rejected = || CallResult::Response {
-            status: 200,
-            body: json!({ "ok": false }),
-        };
-        assert!(matches!(
-            merge_attempt(&unknown, &acquire, rejected()),
-            CallResult::Unknown(_)
-        ));
+        let rejected = || CallResult::Response { status: 200, body: json!({ "ok": false }) };
+        assert!(matches!(merge_attempt(&unknown, &acquire, rejected()), CallResult::Unknown(_)));
         let not_done = CallResult::NotDone("no quorum".to_owned());
-        assert!(matches!(
-            merge_attempt(&not_done, &acquire, rejected()),
-            CallResult::Response { .. }
-        ));
-        assert!(matches!(
-            merge_attempt(&unknown, &Operation::Release(None), rejected()),
-            CallResult::Response { .. }
-        ));
+        assert!(matches!(merge_attempt(&not_done, &acquire, rejected()), CallResult::Response { .. }));
+        assert!(matches!(merge_attempt(&unknown, &Operation::Release(None), rejected()), CallResult::Response { .. }));
     }
 }

@@ -23,16 +23,12 @@ async fn skew_store_clock(test: &TestRun, n: usize, offset_ms: i64) {
     let what = format!("the clock of kvstore {n} wrong by {offset_ms} ms");
     test.assert_served_for(&what, &[0, 1], SHORT_FAULT).await;
     let ready = format!("{}/ready", test.cluster.store_url(n));
-    wait_until(
-        REPORTED_WITHIN,
-        "the kvstore reports that its clock is wrong",
-        async || {
-            let Ok(response) = test.cluster.http.get(&ready).send().await else {
-                return false;
-            };
-            response.status() == 503 && response.text().await.is_ok_and(|text| text.contains("clock"))
-        },
-    )
+    wait_until(REPORTED_WITHIN, "the kvstore reports that its clock is wrong", async || {
+        let Ok(response) = test.cluster.http.get(&ready).send().await else {
+            return false;
+        };
+        response.status() == 503 && response.text().await.is_ok_and(|text| text.contains("clock"))
+    })
     .await;
     for front in 0..FRONTS {
         wait_until(REPORTED_WITHIN, "a kvfront shows how wrong the clock is", async || {
@@ -76,8 +72,7 @@ async fn a_kvfront_whose_clock_is_an_hour_ahead_rejects_writes_until_it_is_corre
     let test = TestRun::start("front-clock", 12).await;
     test.load.reset_gaps();
     test.cluster.set_front_clock(0, HOUR_MS);
-    test.assert_served_for("the clock of kvfront 0 wrong", &[1], LONG_FAULT)
-        .await;
+    test.assert_served_for("the clock of kvfront 0 wrong", &[1], LONG_FAULT).await;
     let http = requests::client();
     let url = format!("{}/kv/by-a-skewed-front", test.cluster.front_url(0));
     let result = requests::call(&http, Method::PUT, url, Some(&json!({ "value": 1 }))).await;
@@ -91,10 +86,7 @@ async fn a_kvfront_whose_clock_is_an_hour_ahead_rejects_writes_until_it_is_corre
     test.wait_for_recovery().await;
     let url = format!("{}/kv/by-a-skewed-front", test.cluster.front_url(1));
     let result = requests::call(&http, Method::GET, url, None).await;
-    assert!(
-        matches!(result, CallResult::Response { status: 404, .. }),
-        "the write had no effect: {result:?}"
-    );
+    assert!(matches!(result, CallResult::Response { status: 404, .. }), "the write had no effect: {result:?}");
     test.finish().await;
 }
 
@@ -105,8 +97,7 @@ async fn a_kvfront_whose_clock_is_wrong_leaves_the_kvstores_ready() {
     let test = TestRun::start("front-clock-readiness", 14).await;
     test.load.reset_gaps();
     test.cluster.set_front_clock(0, HOUR_MS);
-    test.assert_served_for("the clock of kvfront 0 wrong", &[1], LONG_FAULT)
-        .await;
+    test.assert_served_for("the clock of kvfront 0 wrong", &[1], LONG_FAULT).await;
     for n in 0..STORES {
         let ready = format!("{}/ready", test.cluster.store_url(n));
         assert!(ok(test.cluster.http.get(ready)).await, "kvstore {n} is not ready");

@@ -46,15 +46,9 @@ struct User {
 impl User {
     /// The body and the index from a random kvfront; `None` if the outcome is unknown.
     async fn attempt(&mut self, method: Method, path: &str, body: &Value) -> Option<(Value, u64)> {
-        let url = format!(
-            "{}/v1/{path}",
-            self.shared.urls.lock().expect("not poisoned")[self.rng.random_range(0..2)]
-        );
+        let url = format!("{}/v1/{path}", self.shared.urls.lock().expect("not poisoned")[self.rng.random_range(0..2)]);
         let request = self.shared.http.request(method, url);
-        let response = if body.is_null() { request } else { request.json(body) }
-            .send()
-            .await
-            .ok()?;
+        let response = if body.is_null() { request } else { request.json(body) }.send().await.ok()?;
         let index = response
             .headers()
             .get("x-consul-index")
@@ -86,9 +80,7 @@ impl User {
     async fn follow(&mut self, query: &str, condition: impl Fn(&[Value]) -> bool) -> Vec<Value> {
         let mut known = 0;
         loop {
-            let (body, index) = self
-                .retry(Method::GET, &format!("kv/{query}&index={known}"), Value::Null)
-                .await;
+            let (body, index) = self.retry(Method::GET, &format!("kv/{query}&index={known}"), Value::Null).await;
             let pairs = body.as_array().expect("a list");
             if condition(pairs) {
                 return pairs.clone();
@@ -99,10 +91,7 @@ impl User {
 
     async fn session(&mut self, behavior: &str, ttl: &str) -> String {
         let body = json!({"Behavior": behavior, "TTL": ttl, "LockDelay": "0s"});
-        self.retry(Method::PUT, "session/create", body).await.0["ID"]
-            .as_str()
-            .expect("an ID")
-            .to_owned()
+        self.retry(Method::PUT, "session/create", body).await.0["ID"].as_str().expect("an ID").to_owned()
     }
 
     fn now(&self) -> u64 {
@@ -115,9 +104,7 @@ impl User {
         let key = new / 50;
         let path = format!("kv/register/{key}");
         let (pairs, _) = self.retry(Method::GET, &path, Value::Null).await;
-        let expected = pairs[0]["Flags"]
-            .as_u64()
-            .map(|flags| u32::try_from(flags).expect("one of our values"));
+        let expected = pairs[0]["Flags"].as_u64().map(|flags| u32::try_from(flags).expect("one of our values"));
         let read = Entry::new(self.number, key, called, self.now(), Op::Read(expected));
         let index = pairs[0]["ModifyIndex"].as_u64().unwrap_or(0);
         let (method, query, write) = match self.rng.random_range(0..4) {
@@ -126,18 +113,9 @@ impl User {
             _ => (Method::PUT, format!("flags={new}&cas={index}"), None),
         };
         let called = self.now();
-        let swapped = self
-            .attempt(method, &format!("{path}?{query}"), &Value::Null)
-            .await
-            .map(|(body, _)| body == true);
-        let op = write.map_or(
-            Op::Cas {
-                expected,
-                new: Some(new),
-                swapped,
-            },
-            Op::Write,
-        );
+        let swapped =
+            self.attempt(method, &format!("{path}?{query}"), &Value::Null).await.map(|(body, _)| body == true);
+        let op = write.map_or(Op::Cas { expected, new: Some(new), swapped }, Op::Write);
         let write = Entry::new(self.number, key, called, swapped.map_or(NEVER, |_| self.now()), op);
         self.shared.history.lock().expect("not poisoned").extend([read, write]);
     }
@@ -152,9 +130,7 @@ impl User {
         while !self.put(&format!("kv/lock?acquire={session}")).await {
             // An attempt with an unknown outcome may still acquire it.
             self.follow("lock?consistent", |pairs| {
-                pairs
-                    .iter()
-                    .all(|pair| pair["Session"].is_null() || pair["Session"] == session)
+                pairs.iter().all(|pair| pair["Session"].is_null() || pair["Session"] == session)
             })
             .await;
         }
@@ -174,21 +150,10 @@ impl User {
             let live = pairs.iter().filter(|pair| pair["Session"].is_string());
             live.fold(0, |bits, pair| bits | pair["Flags"].as_u64().expect("a number")) & list(pairs, "Flags") & !bit
         };
-        assert!(
-            self.put(&format!("kv/semaphore/{session}?flags={bit}&acquire={session}"))
-                .await
-        );
+        assert!(self.put(&format!("kv/semaphore/{session}?flags={bit}&acquire={session}")).await);
         loop {
-            let pairs = self
-                .follow("semaphore/?recurse", |pairs| {
-                    others(pairs).count_ones() < SEMAPHORE_LIMIT
-                })
-                .await;
-            let path = format!(
-                "kv/semaphore/z?flags={}&cas={}",
-                others(&pairs) | bit,
-                list(&pairs, "ModifyIndex")
-            );
+            let pairs = self.follow("semaphore/?recurse", |pairs| others(pairs).count_ones() < SEMAPHORE_LIMIT).await;
+            let path = format!("kv/semaphore/z?flags={}&cas={}", others(&pairs) | bit, list(&pairs, "ModifyIndex"));
             // Bits are reused, so only the value makes each write a change.
             if self.retry(Method::PUT, &path, json!(session)).await.0 == true {
                 return;
@@ -242,11 +207,8 @@ impl Users {
             rounds: AtomicU32::new(0),
             is_done: AtomicBool::new(false),
         });
-        let user = |number: u32| User {
-            shared: Arc::clone(&shared),
-            number,
-            rng: StdRng::seed_from_u64(number.into()),
-        };
+        let user =
+            |number: u32| User { shared: Arc::clone(&shared), number, rng: StdRng::seed_from_u64(number.into()) };
         let mut tasks: JoinSet<()> = (0..CLIENTS).map(|number| user(number).work()).collect();
         tasks.spawn(user(CLIENTS).await_expiry());
         Self { shared, tasks }

@@ -31,11 +31,9 @@ async fn retry_until(
     loop {
         match send().await {
             CallResult::Response { status: 200, body } if good(&body) => return body,
-            result => assert!(
-                Instant::now() < deadline,
-                "{what}: not within {RESPONSE_WITHIN:?}: {}",
-                shortened(&result)
-            ),
+            result => {
+                assert!(Instant::now() < deadline, "{what}: not within {RESPONSE_WITHIN:?}: {}", shortened(&result))
+            }
         }
     }
 }
@@ -51,11 +49,7 @@ async fn batch(http: &Client, front: &str, ops: &[Value], wanted: &[u16]) -> Vec
     let body = json!({ "ops": ops });
     let is_wanted = |result: &Value| wanted.iter().any(|status| result["status"] == *status);
     let send = async || requests::call(http, Method::POST, url.clone(), Some(&body)).await;
-    let good = |body: &Value| {
-        body["results"]
-            .as_array()
-            .is_some_and(|results| results.iter().all(is_wanted))
-    };
+    let good = |body: &Value| body["results"].as_array().is_some_and(|results| results.iter().all(is_wanted));
     let response = retry_until("every operation of a batch is done", send, good).await;
     response["results"].as_array().cloned().unwrap_or_default()
 }
@@ -96,10 +90,7 @@ async fn ten_thousand_keys_stay_deleted_although_a_node_missed_the_deletes() {
     // A scan over tombstones only has to read all of them before it can respond.
     let http = requests::client_with_timeout(RESPONSE_WITHIN);
     let keys: Vec<_> = (0..DELETED).map(|n| format!("gone:{n:05}")).collect();
-    let kept: BTreeSet<_> = (0..DELETED)
-        .step_by(KEPT_EVERY)
-        .map(|n| format!("gone:{n:05}:kept"))
-        .collect();
+    let kept: BTreeSet<_> = (0..DELETED).step_by(KEPT_EVERY).map(|n| format!("gone:{n:05}:kept")).collect();
     let put = |key: &String| json!({ "op": "put", "key": key, "value": key });
     let puts: Vec<_> = keys.iter().chain(&kept).map(put).collect();
     for puts in puts.chunks(BATCH) {
@@ -124,17 +115,10 @@ async fn ten_thousand_keys_stay_deleted_although_a_node_missed_the_deletes() {
         }
         for front in 0..2 {
             let front = cluster.front_url(front);
-            assert_eq!(
-                scan(&http, &front, "gone:").await,
-                kept,
-                "a scan without kvstore {killed:?}"
-            );
+            assert_eq!(scan(&http, &front, "gone:").await, kept, "a scan without kvstore {killed:?}");
         }
         let resurrected = gets(&http, &cluster.front_url(0), &keys).await;
-        assert!(
-            resurrected.is_empty(),
-            "deleted keys are back without kvstore {killed:?}: {resurrected:?}"
-        );
+        assert!(resurrected.is_empty(), "deleted keys are back without kvstore {killed:?}: {resurrected:?}");
         if let Some(killed) = killed {
             cluster.start_store(killed);
             cluster.wait_until_healthy().await;

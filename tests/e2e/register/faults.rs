@@ -127,9 +127,7 @@ impl FaultyCluster {
     /// Starts a further kvfront, whose `BACKENDS` gives each store the URL of the next one.
     pub(crate) fn start_front_with_swapped_urls(&self, stores: &BTreeSet<usize>) -> Process {
         let pairs = stores.iter().zip(stores.iter().cycle().skip(1));
-        let entries: Vec<_> = pairs
-            .map(|(&own, &next)| format!("{}={}", name(own), self.store_url(next)))
-            .collect();
+        let entries: Vec<_> = pairs.map(|(&own, &next)| format!("{}={}", name(own), self.store_url(next))).collect();
         block_in_place(|| Process::server("kvfront", &[("BACKENDS", &entries.join(",")), ("LOG", "off")]))
     }
 
@@ -229,8 +227,7 @@ impl FaultyCluster {
         assert!(pages > 2, "{pages} pages are too few to be damaged in the middle");
         let junk = vec![0xa5; usize::try_from(PAGE_BYTES).expect("a small number")];
         for page in (1..pages).step_by(2) {
-            file.write_all_at(&junk, page * PAGE_BYTES)
-                .expect("room for the same bytes");
+            file.write_all_at(&junk, page * PAGE_BYTES).expect("room for the same bytes");
         }
         self.start_store(n);
     }
@@ -298,10 +295,7 @@ impl FaultyCluster {
             if is_healthy {
                 return begun.elapsed();
             }
-            assert!(
-                begun.elapsed() < HEALTHY_WITHIN,
-                "the cluster is not healthy within {HEALTHY_WITHIN:?}: {last:#}"
-            );
+            assert!(begun.elapsed() < HEALTHY_WITHIN, "the cluster is not healthy within {HEALTHY_WITHIN:?}: {last:#}");
             tokio::time::sleep(POLL_EVERY).await;
         }
     }

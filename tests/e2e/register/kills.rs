@@ -12,8 +12,7 @@ async fn clients_are_served_while_each_kvstore_is_killed_in_turn() {
     for n in 0..STORES {
         test.load.reset_gaps();
         test.cluster.kill_store(n);
-        test.assert_served_for(&format!("kvstore {n} killed"), &[0, 1], SHORT_FAULT)
-            .await;
+        test.assert_served_for(&format!("kvstore {n} killed"), &[0, 1], SHORT_FAULT).await;
         test.cluster.start_store(n);
         test.wait_for_recovery().await;
     }
@@ -28,8 +27,7 @@ async fn clients_are_served_while_each_kvstore_is_paused_beyond_every_timeout() 
     for n in 0..STORES {
         test.load.reset_gaps();
         test.cluster.pause_store(n);
-        test.assert_served_for(&format!("kvstore {n} paused"), &[0, 1], LONG_FAULT)
-            .await;
+        test.assert_served_for(&format!("kvstore {n} paused"), &[0, 1], LONG_FAULT).await;
         test.cluster.resume_store(n);
         test.wait_for_recovery().await;
     }
@@ -45,8 +43,7 @@ async fn one_kvfront_serves_while_the_other_is_killed_or_paused() {
         let other = 1 - n;
         test.load.reset_gaps();
         test.cluster.kill_front(n);
-        test.assert_served_for(&format!("kvfront {n} killed"), &[other], SHORT_FAULT)
-            .await;
+        test.assert_served_for(&format!("kvfront {n} killed"), &[other], SHORT_FAULT).await;
         test.cluster.start_front(n);
         test.cluster.ready().await;
         test.wait_for_recovery().await;

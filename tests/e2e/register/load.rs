@@ -55,11 +55,7 @@ impl Summary {
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            counts,
-            keys,
-            read_again,
-        } = self;
+        let Self { counts, keys, read_again } = self;
         write!(f, "{} operations", counts.values().sum::<u64>())?;
         for (name, count) in counts {
             write!(f, ", {count} {name}")?;
@@ -81,13 +77,7 @@ impl Load {
         }
         clients.spawn(sweep(Arc::clone(&shared), retire.clone(), StdRng::seed_from_u64(!seed)));
         let verifier = tokio::spawn(verify_all(Arc::clone(&shared), retired));
-        Self {
-            shared,
-            clients,
-            retire,
-            verifier,
-            machine: MachineLoad::new(),
-        }
+        Self { shared, clients, retire, verifier, machine: MachineLoad::new() }
     }
 
     /// Lets the clients run for this time. Fails as soon as something is wrong.
@@ -146,22 +136,13 @@ impl Load {
             // If nobody receives it, the checking task has failed. That is reported below.
             let _ = self.retire.send(record);
         }
-        let Self {
-            shared,
-            retire,
-            verifier,
-            ..
-        } = self;
+        let Self { shared, retire, verifier, .. } = self;
         drop(retire);
         let kept = verifier.await.expect("a verifier that does not panic");
         if let Some(violation) = shared.failure() {
             return Err(violation.clone());
         }
-        let summary = Summary {
-            counts: shared.counts(),
-            keys: shared.keys(),
-            read_again: kept.len(),
-        };
+        let summary = Summary { counts: shared.counts(), keys: shared.keys(), read_again: kept.len() };
         read_again(&shared, kept).await?;
         Ok(summary)
     }

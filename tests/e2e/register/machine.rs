@@ -61,15 +61,9 @@ impl MachineLoad {
     /// Measures how long a sync takes. Nodes acknowledge a change only after a sync, so no client gets a response while the disk hangs.
     async fn sync(&self) -> Duration {
         let (begun, mut file) = (Instant::now(), Arc::clone(&self.file));
-        let sync = move || {
-            file.rewind()
-                .and_then(|()| file.write_all(b"kept?"))
-                .and_then(|()| file.sync_data())
-        };
+        let sync = move || file.rewind().and_then(|()| file.write_all(b"kept?")).and_then(|()| file.sync_data());
         let synced = tokio::task::spawn_blocking(sync).await;
-        synced
-            .expect("it does not panic")
-            .expect("the disk has room for a few bytes");
+        synced.expect("it does not panic").expect("the disk has room for a few bytes");
         begun.elapsed()
     }
 

@@ -16,11 +16,7 @@ pub(crate) fn choose(kind: Kind, rng: &mut StdRng, now_us: u64, fresh: u32, seen
     match kind {
         Kind::Plain => plain(rng, fresh, seen),
         Kind::Expiring => match plain(rng, fresh, seen) {
-            Operation::Put { id, fence, .. } => Operation::Put {
-                id,
-                expires: true,
-                fence,
-            },
+            Operation::Put { id, fence, .. } => Operation::Put { id, expires: true, fence },
             other => other,
         },
         Kind::Fenced => fenced(rng, now_us, fresh, seen),
@@ -37,19 +33,10 @@ fn plain(rng: &mut StdRng, fresh: u32, seen: LastSeen) -> Operation {
     match (rng.random_range(0..100), seen) {
         (0..35, _) => Operation::Get,
         (35..42, _) => Operation::Delete,
-        (
-            42..48,
-            LastSeen {
-                value: Some(expected),
-                version: Some(version),
-                ..
-            },
-        ) => Operation::DeleteVersion { expected, version },
-        (42..68, _) => Operation::Put {
-            id: fresh,
-            expires: false,
-            fence: None,
-        },
+        (42..48, LastSeen { value: Some(expected), version: Some(version), .. }) => {
+            Operation::DeleteVersion { expected, version }
+        }
+        (42..68, _) => Operation::Put { id: fresh, expires: false, fence: None },
         (_, seen) => cas(rng, fresh, seen, None),
     }
 }
@@ -59,11 +46,7 @@ fn fenced(rng: &mut StdRng, now_us: u64, fresh: u32, seen: LastSeen) -> Operatio
     let fence = rng.random_bool(0.7).then(|| now + rng.random_range(0..3));
     match rng.random_range(0..100) {
         0..30 => Operation::Get,
-        30..65 => Operation::Put {
-            id: fresh,
-            expires: false,
-            fence,
-        },
+        30..65 => Operation::Put { id: fresh, expires: false, fence },
         _ => cas(rng, fresh, seen, fence),
     }
 }
@@ -71,17 +54,8 @@ fn fenced(rng: &mut StdRng, now_us: u64, fresh: u32, seen: LastSeen) -> Operatio
 /// A CAS that expects what the client saw last: the value, or the version if it is known (none: absent).
 fn cas(rng: &mut StdRng, id: u32, seen: LastSeen, fence: Option<u64>) -> Operation {
     let known = seen.version.is_some() || seen.value.is_none();
-    let by = if known && rng.random_bool(0.5) {
-        Compared::Version(seen.version)
-    } else {
-        Compared::Value
-    };
-    Operation::Cas {
-        expected: seen.value,
-        by,
-        id,
-        fence,
-    }
+    let by = if known && rng.random_bool(0.5) { Compared::Version(seen.version) } else { Compared::Value };
+    Operation::Cas { expected: seen.value, by, id, fence }
 }
 
 fn lock(rng: &mut StdRng, fresh: u32, seen: LastSeen) -> Operation {
@@ -89,9 +63,6 @@ fn lock(rng: &mut StdRng, fresh: u32, seen: LastSeen) -> Operation {
         (0..30, Some(holder)) => Operation::Release(Some(holder)),
         (30..50, Some((id, token))) => Operation::Renew { id, token },
         (95.., _) => Operation::Release(None),
-        (chance, _) => Operation::Acquire {
-            id: fresh,
-            owned: chance % 2 == 0,
-        },
+        (chance, _) => Operation::Acquire { id: fresh, owned: chance % 2 == 0 },
     }
 }

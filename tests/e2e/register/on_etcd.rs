@@ -56,30 +56,15 @@ async fn one_member_at_a_time_is_killed_paused_or_cut_off() {
     leader(&kv).await;
     let mut watch = kv.watch("watched");
     watch.next().await.expect("its first event");
-    let (load, begun) = (
-        Load::start(
-            &Arc::new(RwLock::new(fronts.iter().map(Process::url).collect())),
-            "etcd",
-            24,
-        ),
-        Instant::now(),
-    );
+    let (load, begun) =
+        (Load::start(&Arc::new(RwLock::new(fronts.iter().map(Process::url).collect())), "etcd", 24), Instant::now());
 
     let long = std::env::var("ETCD_FAULT_SEC")
         .ok()
         .map(|sec| Duration::from_secs(sec.parse().expect("ETCD_FAULT_SEC: seconds")));
-    for (offset, role) in ["leader", "follower"]
-        .into_iter()
-        .enumerate()
-        .take(1 + usize::from(long.is_some()))
-    {
-        for fault in [
-            Fault::Killed,
-            Fault::Paused,
-            Fault::CutFromMembers,
-            Fault::CutFromClients,
-            Fault::ResponsesLost,
-        ] {
+    for (offset, role) in ["leader", "follower"].into_iter().enumerate().take(1 + usize::from(long.is_some())) {
+        for fault in [Fault::Killed, Fault::Paused, Fault::CutFromMembers, Fault::CutFromClients, Fault::ResponsesLost]
+        {
             let victim = (leader(&kv).await + offset) % 3;
             load.run_for(QUIET).await;
             load.reset_gaps();
@@ -91,10 +76,7 @@ async fn one_member_at_a_time_is_killed_paused_or_cut_off() {
                 Fault::CutFromClients => clients[victim].set(Wire::CUT),
                 Fault::ResponsesLost => clients[victim].set(Wire::NO_ANSWERS),
             }
-            tokio::join!(
-                load.run_for(long.unwrap_or(LONG_FAULT)),
-                assert_watcher_gets_writes(&kv, &mut watch)
-            );
+            tokio::join!(load.run_for(long.unwrap_or(LONG_FAULT)), assert_watcher_gets_writes(&kv, &mut watch));
             report(&format!(
                 "{role} {fault:?}: the longest time without a response was {:?}",
                 load.longest_gap(&[0, 1])

@@ -86,30 +86,16 @@ impl Operation {
                 body["key"] = key.into();
                 (Method::POST, "/kv/cas".to_owned(), Some(body))
             }
-            Self::Incr(by) => (
-                Method::POST,
-                "/kv/incr".to_owned(),
-                Some(json!({ "key": key, "by": by })),
-            ),
+            Self::Incr(by) => (Method::POST, "/kv/incr".to_owned(), Some(json!({ "key": key, "by": by }))),
             Self::Inspect => (Method::GET, format!("/lock/{key}"), None),
             Self::Acquire { id, owned } => {
-                let owner = if *owned {
-                    format!("&owner=client-{id}")
-                } else {
-                    String::new()
-                };
+                let owner = if *owned { format!("&owner=client-{id}") } else { String::new() };
                 let wait = if self.waits() { WAIT } else { "" };
-                (
-                    Method::POST,
-                    format!("/lock/acquire/{key}?ttl_sec={ttl_sec}{owner}{wait}"),
-                    None,
-                )
+                (Method::POST, format!("/lock/acquire/{key}?ttl_sec={ttl_sec}{owner}{wait}"), None)
             }
-            Self::Renew { token, .. } => (
-                Method::POST,
-                format!("/lock/renew/{key}?token={token}&ttl_sec={ttl_sec}"),
-                None,
-            ),
+            Self::Renew { token, .. } => {
+                (Method::POST, format!("/lock/renew/{key}?token={token}&ttl_sec={ttl_sec}"), None)
+            }
             Self::Release(Some((_, token))) => (Method::POST, format!("/lock/release/{key}?token={token}"), None),
             Self::Release(None) => (Method::POST, format!("/lock/release/{key}"), None),
         }
@@ -140,17 +126,8 @@ impl Operation {
             Self::Put { id, expires: false, .. } => json!({ "value": id }),
             Self::Put { id, expires: true, .. } => json!({ "value": id, "ttl_sec": ttl_sec }),
             Self::DeleteVersion { version, .. } => json!({ "version": version }),
-            Self::Cas {
-                expected,
-                by: Compared::Value,
-                id,
-                ..
-            } => json!({ "old": expected, "new": id }),
-            Self::Cas {
-                by: Compared::Version(version),
-                id,
-                ..
-            } => json!({ "version": version, "new": id }),
+            Self::Cas { expected, by: Compared::Value, id, .. } => json!({ "old": expected, "new": id }),
+            Self::Cas { by: Compared::Version(version), id, .. } => json!({ "version": version, "new": id }),
             Self::Acquire { owned: false, .. } => json!({ "ttl_sec": ttl_sec }),
             Self::Acquire { owned: true, id } => json!({ "ttl_sec": ttl_sec, "owner": format!("client-{id}") }),
             Self::Release(Some((_, token))) => json!({ "token": token }),
@@ -181,21 +158,8 @@ pub(crate) struct ParsedResponse {
 /// Parses a response; none if it does not fit the operation.
 pub(crate) fn parse_response(operation: &Operation, status: u16, body: &Value) -> Option<ParsedResponse> {
     let version = || body["version"].as_str().map(str::to_owned);
-    let value = |value| {
-        Some(LastSeen {
-            value,
-            version: version(),
-            holder: None,
-        })
-    };
-    let parsed = |op, seen| {
-        Some(ParsedResponse {
-            op,
-            seen,
-            fence: None,
-            refused_below: None,
-        })
-    };
+    let value = |value| Some(LastSeen { value, version: version(), holder: None });
+    let parsed = |op, seen| Some(ParsedResponse { op, seen, fence: None, refused_below: None });
     if (status, operation) == (404, &Operation::Get) {
         return parsed(Op::Read(None), value(None));
     }
@@ -216,9 +180,7 @@ pub(crate) fn parse_response(operation: &Operation, status: u16, body: &Value) -
             _ => None,
         },
         Operation::DeleteVersion { expected, .. } => parse_cas(Some(*expected), None, None, body, version()),
-        Operation::Cas {
-            expected, id, fence, ..
-        } => parse_cas(*expected, Some(*id), *fence, body, version()),
+        Operation::Cas { expected, id, fence, .. } => parse_cas(*expected, Some(*id), *fence, body, version()),
         Operation::Incr(by) => {
             let result = Some(id_of(&body["value"])??);
             parsed(Op::Incr { by: *by, result }, value(result))
@@ -226,35 +188,16 @@ pub(crate) fn parse_response(operation: &Operation, status: u16, body: &Value) -
         Operation::Inspect if body["held"].as_bool()? => parsed(Op::Inspect(Some(holder_of(body)?)), None),
         Operation::Inspect => parsed(Op::Inspect(None), None),
         Operation::Acquire { id, owned } if ok()? => Some(ParsedResponse {
-            op: Op::Acquire {
-                token: *id,
-                owned: *owned,
-                took: Some(true),
-            },
-            seen: Some(LastSeen {
-                holder: Some((*id, body["token"].as_str()?.to_owned())),
-                ..LastSeen::default()
-            }),
+            op: Op::Acquire { token: *id, owned: *owned, took: Some(true) },
+            seen: Some(LastSeen { holder: Some((*id, body["token"].as_str()?.to_owned())), ..LastSeen::default() }),
             fence: Some(body["fence"].as_u64()?),
             refused_below: None,
         }),
         Operation::Acquire { .. } => parsed(Op::AcquireMissed(holder_of(body)?), None),
-        Operation::Renew { id, .. } => parsed(
-            Op::Renew {
-                token: *id,
-                held: Some(ok()?),
-            },
-            None,
-        ),
+        Operation::Renew { id, .. } => parsed(Op::Renew { token: *id, held: Some(ok()?) }, None),
         Operation::Release(token) => {
             let token = token.as_ref().map(|(id, _)| *id);
-            parsed(
-                Op::Release {
-                    token,
-                    freed: Some(ok()?),
-                },
-                None,
-            )
+            parsed(Op::Release { token, freed: Some(ok()?) }, None)
         }
     }
 }
@@ -264,12 +207,7 @@ fn parse_change(fence: Option<u64>, body: &Value, op: Op, seen: Option<LastSeen>
     let ok = body["ok"].as_bool()?;
     let refused_below = body["fence_seen"].as_u64();
     // The response names the fence that caused the rejection.
-    (ok == refused_below.is_none()).then_some(ParsedResponse {
-        op,
-        seen: seen.filter(|_| ok),
-        fence,
-        refused_below,
-    })
+    (ok == refused_below.is_none()).then_some(ParsedResponse { op, seen: seen.filter(|_| ok), fence, refused_below })
 }
 
 fn parse_cas(
@@ -281,29 +219,11 @@ fn parse_cas(
 ) -> Option<ParsedResponse> {
     let cas = |swapped| Op::Cas { expected, new, swapped };
     if body["ok"] == true || body.get("fence_seen").is_some() {
-        return parse_change(
-            fence,
-            body,
-            cas(Some(true)),
-            Some(LastSeen {
-                value: new,
-                version,
-                holder: None,
-            }),
-        );
+        return parse_change(fence, body, cas(Some(true)), Some(LastSeen { value: new, version, holder: None }));
     }
     let found = id_of(body.get("current")?)?;
-    let seen = Some(LastSeen {
-        value: found,
-        version,
-        holder: None,
-    });
-    Some(ParsedResponse {
-        op: Op::CasMissed { expected, found },
-        seen,
-        fence,
-        refused_below: None,
-    })
+    let seen = Some(LastSeen { value: found, version, holder: None });
+    Some(ParsedResponse { op: Op::CasMissed { expected, found }, seen, fence, refused_below: None })
 }
 
 /// The holder that a response to somebody else names; none if the response lacks the fence or has the token.
@@ -331,39 +251,14 @@ pub(crate) fn unknown_outcome(operation: &Operation) -> Option<(Op, Option<u64>)
         Operation::Incr(by) => (Op::Incr { by: *by, result: None }, None),
         Operation::Put { id, fence, .. } => (Op::Write(Some(*id)), *fence),
         Operation::Delete | Operation::DeletePrefix => (Op::Write(None), None),
-        Operation::DeleteVersion { expected, .. } => (
-            Op::Cas {
-                expected: Some(*expected),
-                new: None,
-                swapped: None,
-            },
-            None,
-        ),
-        Operation::Cas {
-            expected, id, fence, ..
-        } => (
-            Op::Cas {
-                expected: *expected,
-                new: Some(*id),
-                swapped: None,
-            },
-            *fence,
-        ),
-        Operation::Acquire { id, owned } => (
-            Op::Acquire {
-                token: *id,
-                owned: *owned,
-                took: None,
-            },
-            None,
-        ),
+        Operation::DeleteVersion { expected, .. } => {
+            (Op::Cas { expected: Some(*expected), new: None, swapped: None }, None)
+        }
+        Operation::Cas { expected, id, fence, .. } => {
+            (Op::Cas { expected: *expected, new: Some(*id), swapped: None }, *fence)
+        }
+        Operation::Acquire { id, owned } => (Op::Acquire { token: *id, owned: *owned, took: None }, None),
         Operation::Renew { id, .. } => (Op::Renew { token: *id, held: None }, None),
-        Operation::Release(token) => (
-            Op::Release {
-                token: token.as_ref().map(|(id, _)| *id),
-                freed: None,
-            },
-            None,
-        ),
+        Operation::Release(token) => (Op::Release { token: token.as_ref().map(|(id, _)| *id), freed: None }, None),
     })
 }

@@ -20,8 +20,7 @@ async fn clients_are_served_while_a_kvstore_is_isolated() {
     for (n, span) in [(0, LONG_FAULT), (1, SHORT_FAULT), (2, SHORT_FAULT)] {
         test.load.reset_gaps();
         test.cluster.set_store_wires(n, Wire::CUT);
-        test.assert_served_for(&format!("kvstore {n} cut off"), &[0, 1], span)
-            .await;
+        test.assert_served_for(&format!("kvstore {n} cut off"), &[0, 1], span).await;
         // Messages that were under way arrive here, seconds late.
         test.cluster.set_store_wires(n, Wire::WHOLE);
         test.wait_for_recovery().await;
@@ -37,8 +36,7 @@ async fn clients_are_served_while_a_kvstores_responses_are_held_back() {
     for n in 0..STORES {
         test.load.reset_gaps();
         test.cluster.set_store_wires(n, Wire::NO_ANSWERS);
-        test.assert_served_for(&format!("kvstore {n} without responses"), &[0, 1], SHORT_FAULT)
-            .await;
+        test.assert_served_for(&format!("kvstore {n} without responses"), &[0, 1], SHORT_FAULT).await;
         test.cluster.set_store_wires(n, Wire::WHOLE);
         test.wait_for_recovery().await;
     }

@@ -86,10 +86,7 @@ impl Sweep {
             return None;
         };
         let overlaps = write.called <= self.ended && write.returned >= self.entry.called;
-        overlaps.then_some(Entry {
-            op: Op::End(id),
-            ..self.entry
-        })
+        overlaps.then_some(Entry { op: Op::End(id), ..self.entry })
     }
 }
 
@@ -103,10 +100,7 @@ impl Inner {
         let Some(seen) = rejection.refused_below else {
             return true;
         };
-        let was_sent = self
-            .sent_fences
-            .iter()
-            .any(|&(fence, called)| fence == seen && called <= rejection.returned);
+        let was_sent = self.sent_fences.iter().any(|&(fence, called)| fence == seen && called <= rejection.returned);
         let took_effect =
             |entry: &Entry| entry.fence == Some(seen) && takes_effect(entry) && entry.returned < rejection.called;
         !was_sent || self.entries.iter().any(took_effect)
@@ -125,12 +119,7 @@ pub(crate) enum Outcome {
 
 impl Record {
     pub(crate) fn new(number: u32, name: String, kind: Kind) -> Self {
-        Self {
-            number,
-            name,
-            kind,
-            inner: Mutex::default(),
-        }
+        Self { number, name, kind, inner: Mutex::default() }
     }
 
     pub(crate) fn seen(&self) -> LastSeen {
@@ -149,32 +138,19 @@ impl Record {
         let entry = |returned, op| Entry::new(client, self.number, called, returned, op);
         let (outcome, new_entry) = match result {
             CallResult::Response { status, body } => match parse_response(operation, *status, body) {
-                Some(ParsedResponse {
-                    op,
-                    seen,
-                    fence,
-                    refused_below,
-                }) => {
+                Some(ParsedResponse { op, seen, fence, refused_below }) => {
                     if let Some(seen) = seen {
                         self.lock().seen = seen;
                     }
-                    let entry = Entry {
-                        fence,
-                        refused_below,
-                        ..entry(returned, op)
-                    };
+                    let entry = Entry { fence, refused_below, ..entry(returned, op) };
                     (Outcome::Responded, Some(entry))
                 }
                 None => return Outcome::Invalid(format!("{operation:?} got the response {status} {body}")),
             },
             CallResult::NotDone(_) => (Outcome::Unavailable, None),
-            CallResult::Unknown(_) => (
-                Outcome::Unknown,
-                unknown_outcome(operation).map(|(op, fence)| Entry {
-                    fence,
-                    ..entry(NEVER, op)
-                }),
-            ),
+            CallResult::Unknown(_) => {
+                (Outcome::Unknown, unknown_outcome(operation).map(|(op, fence)| Entry { fence, ..entry(NEVER, op) }))
+            }
             CallResult::Invalid(why) => return Outcome::Invalid(format!("{operation:?}: {why}")),
         };
         let mut inner = self.lock();
@@ -198,19 +174,10 @@ impl Record {
     pub(crate) fn history(&self) -> Vec<Entry> {
         let inner = self.lock();
         let expiries = inner.entries.iter().filter_map(|entry| self.expiry_of(entry, &inner));
-        let swept = inner
-            .sweeps
-            .iter()
-            .flat_map(|sweep| inner.entries.iter().filter_map(|write| sweep.removal_of(write)));
+        let swept =
+            inner.sweeps.iter().flat_map(|sweep| inner.entries.iter().filter_map(|write| sweep.removal_of(write)));
         let checked = |entry: &&Entry| inner.is_checked(entry);
-        inner
-            .entries
-            .iter()
-            .filter(checked)
-            .copied()
-            .chain(expiries)
-            .chain(swept)
-            .collect()
+        inner.entries.iter().filter(checked).copied().chain(expiries).chain(swept).collect()
     }
 
     /// How long a lock is certainly held, counted from before the request.
@@ -222,11 +189,7 @@ impl Record {
     fn expiry_of(&self, entry: &Entry, inner: &Inner) -> Option<Entry> {
         let (id, renewals) = match entry.op {
             Op::Write(Some(id)) if inner.expiring.contains(&id) && entry.refused_below.is_none() => (id, vec![]),
-            Op::Acquire {
-                token,
-                took: None | Some(true),
-                ..
-            } => {
+            Op::Acquire { token, took: None | Some(true), .. } => {
                 let renews_it = |other: &&Entry| matches!(other.op, Op::Renew { token: other, held: None | Some(true) } if other == token);
                 (token, inner.entries.iter().filter(renews_it).collect())
             }
@@ -235,27 +198,10 @@ impl Record {
         // The last successful renewal determines when the lock may expire at the earliest. Renewals with unknown outcome may have extended
         // it.
         let has_response = |entry: &&&Entry| entry.returned != NEVER;
-        let called = renewals
-            .iter()
-            .filter(has_response)
-            .map(|renewal| renewal.called)
-            .fold(entry.called, u64::max);
-        let returned = renewals
-            .iter()
-            .map(|renewal| renewal.returned)
-            .fold(entry.returned, u64::max);
-        let latest = if returned == NEVER {
-            NEVER
-        } else {
-            returned + micros(TTL + TTL_MARGIN)
-        };
-        Some(Entry::new(
-            entry.client,
-            self.number,
-            called + Self::certain_us(),
-            latest,
-            Op::End(id),
-        ))
+        let called = renewals.iter().filter(has_response).map(|renewal| renewal.called).fold(entry.called, u64::max);
+        let returned = renewals.iter().map(|renewal| renewal.returned).fold(entry.returned, u64::max);
+        let latest = if returned == NEVER { NEVER } else { returned + micros(TTL + TTL_MARGIN) };
+        Some(Entry::new(entry.client, self.number, called + Self::certain_us(), latest, Op::End(id)))
     }
 
     /// The values that the key may have later, if `last` is what a quorum returned after all operations had ended: this value, or one that
@@ -271,10 +217,7 @@ impl Record {
         };
         let entries = &self.lock().entries;
         let counted = (1..=entries.iter().map(may_add).sum()).map(|more| Some(last.unwrap_or(0) + more));
-        std::iter::once(last)
-            .chain(entries.iter().filter_map(pending))
-            .chain(counted)
-            .collect()
+        std::iter::once(last).chain(entries.iter().filter_map(pending)).chain(counted).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -299,11 +242,7 @@ mod tests {
     }
 
     fn put(id: u32) -> Operation {
-        Operation::Put {
-            id,
-            expires: false,
-            fence: None,
-        }
+        Operation::Put { id, expires: false, fence: None }
     }
 
     #[test]
@@ -322,23 +261,12 @@ mod tests {
     #[test]
     fn a_failed_cas_records_the_value_that_it_found() {
         let record = Record::new(0, "k".to_owned(), Kind::Plain);
-        let cas = Operation::Cas {
-            expected: Some(1),
-            by: Compared::Value,
-            id: 3,
-            fence: None,
-        };
+        let cas = Operation::Cas { expected: Some(1), by: Compared::Value, id: 3, fence: None };
         let rejected = call_result(200, json!({ "ok": false, "current": 2, "version": "v" }));
         assert_eq!(record.add(0, 1, 2, &cas, &rejected), Outcome::Responded);
-        let missed = Op::CasMissed {
-            expected: Some(1),
-            found: Some(2),
-        };
+        let missed = Op::CasMissed { expected: Some(1), found: Some(2) };
         assert_eq!(record.history(), [Entry::new(0, 0, 1, 2, missed)]);
-        assert_eq!(
-            (record.seen().value, record.seen().version.as_deref()),
-            (Some(2), Some("v"))
-        );
+        assert_eq!((record.seen().value, record.seen().version.as_deref()), (Some(2), Some("v")));
     }
 
     #[test]
@@ -347,25 +275,13 @@ mod tests {
         let taken = call_result(200, json!({ "ok": true, "token": "t", "fence": 5 }));
         record.add(0, 100, 200, &Operation::Acquire { id: 1, owned: false }, &taken);
         let end = |called: u64, returned: u64| {
-            let [.., last] = record.history()[..] else {
-                panic!("a history")
-            };
+            let [.., last] = record.history()[..] else { panic!("a history") };
             let certain = Record::certain_us();
             assert_eq!((last.op, last.called), (Op::End(1), called + certain));
-            assert_eq!(
-                last.returned,
-                if returned == NEVER {
-                    NEVER
-                } else {
-                    returned + micros(TTL + TTL_MARGIN)
-                }
-            );
+            assert_eq!(last.returned, if returned == NEVER { NEVER } else { returned + micros(TTL + TTL_MARGIN) });
         };
         end(100, 200);
-        let renew = Operation::Renew {
-            id: 1,
-            token: "t".to_owned(),
-        };
+        let renew = Operation::Renew { id: 1, token: "t".to_owned() };
         record.add(0, 300, 400, &renew, &call_result(200, json!({ "ok": true })));
         end(300, 400);
         record.add(0, 500, 600, &renew, &call_result(503, json!({ "outcome": "unknown" })));
@@ -375,11 +291,7 @@ mod tests {
     #[test]
     fn a_rejection_is_checked_unless_its_fence_was_sent_and_has_not_taken_effect() {
         let record = Record::new(0, "k".to_owned(), Kind::Fenced);
-        let fenced = |fence| Operation::Put {
-            id: 1,
-            expires: false,
-            fence: Some(fence),
-        };
+        let fenced = |fence| Operation::Put { id: 1, expires: false, fence: Some(fence) };
         let rejected = call_result(200, json!({ "ok": false, "fence_seen": 9 }));
         record.add(0, 1, 2, &fenced(3), &rejected);
         assert_eq!(record.history().len(), 1, "the fence was never sent");
@@ -401,11 +313,7 @@ mod tests {
             (put(1), 200, json!({ "ok": false })),
             (Operation::Acquire { id: 1, owned: true }, 200, json!({ "ok": true })),
             (Operation::Acquire { id: 1, owned: true }, 200, json!({ "ok": false })),
-            (
-                Operation::Inspect,
-                200,
-                json!({ "held": true, "fence": 1, "token": "t" }),
-            ),
+            (Operation::Inspect, 200, json!({ "held": true, "fence": 1, "token": "t" })),
         ] {
             let outcome = record.add(0, 1, 2, &operation, &call_result(status, body));
             assert!(matches!(outcome, Outcome::Invalid(_)), "{operation:?}: {outcome:?}");

@@ -55,10 +55,7 @@ pub(crate) async fn attempt(
     request_id: &str,
     attempt: u32,
 ) -> CallResult {
-    let request = http
-        .request(method, url)
-        .header("Request-Id", request_id)
-        .header("Request-Attempt", attempt);
+    let request = http.request(method, url).header("Request-Id", request_id).header("Request-Attempt", attempt);
     send(request, body).await
 }
 

@@ -52,10 +52,7 @@ pub(crate) async fn verify_all(shared: Arc<Shared>, mut retired: UnboundedReceiv
             },
         };
         if let (Kind::Plain | Kind::Fenced | Kind::Counter, Some(last)) = (record.kind, last) {
-            kept.push(RetiredKey {
-                name: record.name.clone(),
-                possible: record.possible(last),
-            });
+            kept.push(RetiredKey { name: record.name.clone(), possible: record.possible(last) });
         }
         let run = shared.run.clone();
         let checked = tokio::task::spawn_blocking(move || {
@@ -83,10 +80,7 @@ async fn read(shared: &Shared, http: &Client, record: &Record) -> Result<Option<
             match result {
                 CallResult::Response { .. } => return Ok(record.seen().value),
                 result if begun.elapsed() > READ_WITHIN => {
-                    return Err(format!(
-                        "{} cannot be read within {READ_WITHIN:?}: {result:?}",
-                        record.name
-                    ));
+                    return Err(format!("{} cannot be read within {READ_WITHIN:?}: {result:?}", record.name));
                 }
                 _ => tokio::time::sleep(POLL_EVERY).await,
             }
@@ -112,10 +106,7 @@ pub(crate) async fn read_again(shared: &Shared, kept: Vec<RetiredKey>) -> Result
                 let found = read(shared, http, &record).await;
                 match found {
                     Ok(found) if kept.possible.contains(&found) => None,
-                    found => Some(format!(
-                        "{} is {found:?}, should be one of {:?}",
-                        record.name, kept.possible
-                    )),
+                    found => Some(format!("{} is {found:?}, should be one of {:?}", record.name, kept.possible)),
                 }
             }
         })
@@ -123,9 +114,5 @@ pub(crate) async fn read_again(shared: &Shared, kept: Vec<RetiredKey>) -> Result
         .filter_map(async |lost| lost)
         .collect::<Vec<_>>()
         .await;
-    if lost.is_empty() {
-        Ok(())
-    } else {
-        Err(format!("acknowledged writes are lost: {lost:#?}"))
-    }
+    if lost.is_empty() { Ok(()) } else { Err(format!("acknowledged writes are lost: {lost:#?}")) }
 }

@@ -31,10 +31,7 @@ impl Ring {
         let view = cluster.view(0).await;
         let nodes = view["nodes"].as_array().expect("nodes");
         let is_member = |store: &usize| nodes.iter().any(|node| node["name"] == *name(*store));
-        Self {
-            stores: (0..ALL_STORES).filter(is_member).collect(),
-            rf: view["rf"].as_u64().expect("a number"),
-        }
+        Self { stores: (0..ALL_STORES).filter(is_member).collect(), rf: view["rf"].as_u64().expect("a number") }
     }
 }
 
@@ -67,11 +64,7 @@ impl Change {
     pub(super) fn adding(from: Ring, store: usize) -> Self {
         let mut to = from.clone();
         to.stores.insert(store);
-        Self {
-            from,
-            to,
-            replaces: false,
-        }
+        Self { from, to, replaces: false }
     }
 
     /// The stores of both rings.
@@ -126,10 +119,7 @@ impl Change {
     /// Whether it was completed. The only other end is the old ring.
     pub(super) fn was_completed(&self, ring: &Ring, was_abandoned: bool) -> bool {
         let is_completed = *ring == self.to;
-        assert!(
-            is_completed || was_abandoned && *ring == self.from,
-            "{self} has ended with {ring:?}"
-        );
+        assert!(is_completed || was_abandoned && *ring == self.from, "{self} has ended with {ring:?}");
         is_completed
     }
 }

@@ -77,13 +77,7 @@ impl Shared {
         let next_key = AtomicU32::new(0);
         let hot = (0..HOT_KEYS).map(|index| (HOT_KINDS[index % HOT_KINDS.len()], HOT_USES));
         let cold = (0..COLD_KEYS).map(|index| (COLD_KINDS[index % COLD_KINDS.len()], COLD_USES));
-        let slot = |(kind, uses_max)| {
-            Mutex::new(Slot {
-                record: fresh_record(kind, &next_key),
-                uses: 0,
-                uses_max,
-            })
-        };
+        let slot = |(kind, uses_max)| Mutex::new(Slot { record: fresh_record(kind, &next_key), uses: 0, uses_max });
         let slots = hot.chain(cold).map(slot).collect();
         let by_client = || (0..CLIENTS).map(|_| AtomicU64::new(0)).collect();
         Self {
@@ -162,12 +156,7 @@ impl Shared {
     /// Adds a client's operation and its result.
     pub(crate) fn add(&self, record: &Record, client: u32, called: u64, operation: &Operation, result: &CallResult) {
         let now = self.clock.now_us();
-        let describe = || {
-            format!(
-                "client {client}, {} at {called} us: {operation:?}: {result:?}",
-                record.name
-            )
-        };
+        let describe = || format!("client {client}, {} at {called} us: {operation:?}: {result:?}", record.name);
         self.update_slowest(now - called, describe, result);
         let name = match record.add(client, called, now, operation, result) {
             Outcome::Responded => "ok",
@@ -196,9 +185,7 @@ impl Shared {
 
     /// True once every client has had a response.
     pub(crate) fn all_served(&self) -> bool {
-        self.last_response_us
-            .iter()
-            .all(|last| last.load(Ordering::Relaxed) > 0)
+        self.last_response_us.iter().all(|last| last.load(Ordering::Relaxed) > 0)
     }
 
     /// Resets the gaps and slow operations.

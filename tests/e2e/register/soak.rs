@@ -113,9 +113,7 @@ impl Changes {
         let wanted = if rng.random() {
             "joint"
         } else {
-            test.load
-                .run_for(Duration::from_millis(rng.random_range(COPYING_MS)))
-                .await;
+            test.load.run_for(Duration::from_millis(rng.random_range(COPYING_MS))).await;
             "copying"
         };
         let phase = Change::reaches(&test.cluster, front, wanted).await;
@@ -195,9 +193,7 @@ pub(crate) async fn run() {
         ));
         if gap > GAP_MAX {
             let slowest = test.load.slowest();
-            report(&format!(
-                "           the limit is {allowed:.1?}; the slowest call took {slowest}"
-            ));
+            report(&format!("           the limit is {allowed:.1?}; the slowest call took {slowest}"));
         }
         let stats = stats_by_fault.entry(fault).or_default();
         stats.faults += 1;
@@ -207,9 +203,7 @@ pub(crate) async fn run() {
             stats.slowest = test.load.slowest();
         }
         stats.longest_recovery = stats.longest_recovery.max(recovery);
-        test.load
-            .run_for(Duration::from_millis(rng.random_range(REST_MS)))
-            .await;
+        test.load.run_for(Duration::from_millis(rng.random_range(REST_MS))).await;
     }
     let summary = test.load.stop().await.unwrap_or_else(|violation| panic!("{violation}"));
     report(&summary.to_string());
@@ -220,11 +214,7 @@ pub(crate) async fn run() {
     (0..FRONTS).for_each(|front| second.start_front(front));
     second.wait_until_healthy().await;
     for store in 0..STORES {
-        assert_eq!(
-            second.node_view(0, store).await["commit"],
-            0,
-            "nothing was written to the second cluster"
-        );
+        assert_eq!(second.node_view(0, store).await["commit"], 0, "nothing was written to the second cluster");
     }
     check_gaps(&stats_by_fault);
 }
@@ -262,12 +252,8 @@ async fn inject(
     match fault {
         Fault::Swapped => return Some(Box::new(test.cluster.start_front_with_swapped_urls(&ring.stores))),
         Fault::Doubled => {
-            let other = ring
-                .stores
-                .iter()
-                .filter(|other| **other != node)
-                .choose(rng)
-                .expect("a ring has several nodes");
+            let other =
+                ring.stores.iter().filter(|other| **other != node).choose(rng).expect("a ring has several nodes");
             test.cluster.redirect(node, test.cluster.store_addr(*other));
         }
         Fault::Foreign => test.cluster.redirect(node, second.store_addr(node % STORES)),

@@ -17,9 +17,7 @@ impl FailingSyncs {
         let pid = cluster.store_pid(store);
         let inject = format!("inject=fsync,fdatasync:error=EIO:when={every}+{every}");
         let mut strace = attach(&pid);
-        let tracer = strace
-            .args(["-f", "-e", "trace=fsync,fdatasync", "-e", &inject])
-            .spawn();
+        let tracer = strace.args(["-f", "-e", "trace=fsync,fdatasync", "-e", &inject]).spawn();
         Self(tracer.expect("strace is installed"))
     }
 }

@@ -38,18 +38,7 @@ async fn programs_are_replaced_one_by_one() {
     upgrade(4, &[Front(0), new, old, Store(1), Store(2), new, Front(1)]).await;
     upgrade(
         3,
-        &[
-            ChangeRing,
-            Store(0),
-            Front(1),
-            Store(3),
-            ChangeRing,
-            Store(1),
-            Store(4),
-            ChangeRing,
-            Store(2),
-            Front(0),
-        ],
+        &[ChangeRing, Store(0), Front(1), Store(3), ChangeRing, Store(1), Store(4), ChangeRing, Store(2), Front(0)],
     )
     .await;
 }
@@ -72,11 +61,7 @@ async fn upgrade(seed: u64, steps: &[Step]) {
                 test.cluster.replace_disk(store).await;
                 test.cluster.programs = built_programs();
             }
-            Step::ChangeRing => {
-                Change::random(Ring::of(&test.cluster).await, &mut rng)
-                    .begin(&test.cluster, 0)
-                    .await
-            }
+            Step::ChangeRing => Change::random(Ring::of(&test.cluster).await, &mut rng).begin(&test.cluster, 0).await,
         }
         test.assert_served_for(&format!("{step:?}"), &fronts, SHORT_FAULT).await;
         test.wait_for_recovery().await;

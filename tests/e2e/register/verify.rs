@@ -35,11 +35,8 @@ fn report(run: &str, record: &Record, violation: &Violation) -> String {
         ("timeline.svg", timeline::svg(&violation.history)),
         ("violation.txt", text.clone()),
     ];
-    let written = fs::create_dir_all(&folder).and_then(|()| {
-        files
-            .iter()
-            .try_for_each(|(name, content)| fs::write(folder.join(name), content))
-    });
+    let written = fs::create_dir_all(&folder)
+        .and_then(|()| files.iter().try_for_each(|(name, content)| fs::write(folder.join(name), content)));
     let place = match written {
         Ok(()) => format!("the whole history is in {}", folder.display()),
         Err(error) => format!("the history could not be written to {}: {error}", folder.display()),

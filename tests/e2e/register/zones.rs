@@ -18,11 +18,7 @@ const EVENT_WITHIN: Duration = Duration::from_secs(20);
 
 async fn ring(url: &str, words: impl IntoIterator<Item = String>) {
     let words = Vec::from_iter(words);
-    let words = Vec::from_iter(
-        ["ring", "--url", url]
-            .into_iter()
-            .chain(words.iter().map(String::as_str)),
-    );
+    let words = Vec::from_iter(["ring", "--url", url].into_iter().chain(words.iter().map(String::as_str)));
     dronedispatch(&words).await.expect("a change of the ring");
 }
 
@@ -37,9 +33,7 @@ async fn a_zone_is_killed_and_returns_empty() {
     let mut cluster = FaultyCluster::start().await;
     cluster.start_spare_stores(2 * STORES).await;
     let mut test = TestRun::on(cluster, "zones", 21).await;
-    let (url, entry) = (test.cluster.front_url(0), |store| {
-        format!("{}/{}", ZONES[store % STORES], name(store))
-    });
+    let (url, entry) = (test.cluster.front_url(0), |store| format!("{}/{}", ZONES[store % STORES], name(store)));
     ring(&url, ["zones".to_owned()].into_iter().chain((0..STORES).map(entry))).await;
     let added = (STORES..2 * STORES).map(|store| format!("{}={}", entry(store), test.cluster.shared_url(store)));
     ring(&url, ["add".to_owned()].into_iter().chain(added)).await;
@@ -54,10 +48,7 @@ async fn a_zone_is_killed_and_returns_empty() {
         }
         let mut changes = 0;
         while changes < KEYS {
-            match tokio::time::timeout(EVENT_WITHIN, watch.next())
-                .await
-                .expect("an event")
-            {
+            match tokio::time::timeout(EVENT_WITHIN, watch.next()).await.expect("an event") {
                 Ok(WatchEvent::Change(change)) => changes += usize::from(change.value.is_some()),
                 Ok(WatchEvent::Alive) => {}
                 other => panic!("{other:?}"),
@@ -74,35 +65,27 @@ async fn a_zone_is_killed_and_returns_empty() {
     // A backup is a scan of all keys.
     let folder = temp_dir();
     let backup = folder.path().join("backup").display().to_string();
-    dronedispatch(&["backup", &backup, "--url", &url])
-        .await
-        .expect("a backup");
+    dronedispatch(&["backup", &backup, "--url", &url]).await.expect("a backup");
 
     test.load.reset_gaps();
     for store in east {
         test.cluster.replace_disk(store).await;
     }
-    test.assert_served_for("that zone on new disks", &[0, 1], SHORT_FAULT)
-        .await;
+    test.assert_served_for("that zone on new disks", &[0, 1], SHORT_FAULT).await;
     test.wait_for_recovery().await;
 
     // From here on every quorum needs the refilled zone, so anything it lacks would be missing.
     test.load.reset_gaps();
     west.into_iter().for_each(|store| test.cluster.kill_store(store));
-    test.assert_served_for("another zone killed after that", &[0, 1], SHORT_FAULT)
-        .await;
+    test.assert_served_for("another zone killed after that", &[0, 1], SHORT_FAULT).await;
     assert_eq!(values(&test.cluster).await, vec![Some(json!(2)); KEYS]);
     write_and_watch(3).await;
     test.finish().await;
 
     let other = Cluster::start().await;
-    let (url, entry) = (other.front().url(), |store: usize| {
-        format!("z{store}/{}", other.stores[store].url())
-    });
+    let (url, entry) = (other.front().url(), |store: usize| format!("z{store}/{}", other.stores[store].url()));
     ring(&url, ["zones".to_owned()].into_iter().chain((0..STORES).map(entry))).await;
     other.stores[0].signal("KILL");
-    dronedispatch(&["restore", &backup, "--url", &url])
-        .await
-        .expect("a restore");
+    dronedispatch(&["restore", &backup, "--url", &url]).await.expect("a restore");
     assert_eq!(values(&other).await, vec![Some(json!(2)); KEYS]);
 }

@@ -25,10 +25,7 @@ const RELEASE_0_1_3: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e/released/0
 fn start(dir: &Path, manifest: &Value, data: &str, flags: &[&str]) -> Installation {
     let (clock, made_at) = (dir.join("clock"), manifest["made_at"].as_f64().expect("a time"));
     std::fs::write(&clock, offset_after_ms(Duration::from_secs_f64(made_at)).to_string()).expect("a file");
-    let settings = [
-        ("TEST_CLOCK_OFFSET_FILE", clock.to_str().expect("UTF-8")),
-        ("ENCRYPT_PAYLOADS", "1"),
-    ];
+    let settings = [("TEST_CLOCK_OFFSET_FILE", clock.to_str().expect("UTF-8")), ("ENCRYPT_PAYLOADS", "1")];
     Installation::start(&dir.join(data), flags, &settings)
 }
 
@@ -107,9 +104,7 @@ async fn opens_and_grows(archive: &str) {
         assert_eq!(&request["drone_id"], drone);
     }
     if let Some(zones) = zones {
-        let ring = system
-            .run(&["ring", "status", "--json", "--url", &system.kv()], "")
-            .await;
+        let ring = system.run(&["ring", "status", "--json", "--url", &system.kv()], "").await;
         let ring: Value = serde_json::from_str(&ring.stdout).expect("JSON");
         assert_eq!(ring["zones"].as_object().expect("zones").len(), zones.len(), "{ring}");
         for zone in zones {
@@ -120,9 +115,7 @@ async fn opens_and_grows(archive: &str) {
         let stops = get(&system, "/fleet/out-of-service").await;
         assert_eq!(&stops["unmarked"][0]["id"], drone, "{stops}");
     }
-    system
-        .reaches("", &format!("/api/v1/workflows/{}/status", text("loop")), "running")
-        .await;
+    system.reaches("", &format!("/api/v1/workflows/{}/status", text("loop")), "running").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

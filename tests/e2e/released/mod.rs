@@ -70,12 +70,7 @@ async fn grow(
 /// The files of an archive, and its manifest.
 pub(crate) fn unpack(archive: &str) -> (TempDir, Value) {
     let dir = tempfile::tempdir().expect("a temporary folder");
-    let unpacked = Command::new("tar")
-        .arg("-xzf")
-        .arg(archive)
-        .arg("-C")
-        .arg(dir.path())
-        .status();
+    let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status();
     assert!(unpacked.is_ok_and(|status| status.success()), "tar -xzf {archive}");
     let manifest = std::fs::read_to_string(dir.path().join("manifest.json")).expect("a manifest");
     let manifest: Value = serde_json::from_str(&manifest).expect("JSON");
@@ -123,16 +118,9 @@ impl Programs {
         }
         let url = format!("{}/kv?prefix=note:&limit=1000", self.kv.front().url());
         let listed = body_with_status(self.kv.http.get(url), 200).await;
-        let listed = listed["items"]
-            .as_array()
-            .expect("items")
-            .iter()
-            .map(|item| &item["key"]);
+        let listed = listed["items"].as_array().expect("items").iter().map(|item| &item["key"]);
         let notes = manifest["kv"].as_object().expect("keys and values").keys();
-        assert!(
-            listed.eq(notes.filter(|key| key.starts_with("note:"))),
-            "the listed keys differ from the manifest"
-        );
+        assert!(listed.eq(notes.filter(|key| key.starts_with("note:"))), "the listed keys differ from the manifest");
     }
 
     /// The KV still knows the last fence of each lock, so writes of earlier holders are rejected.
@@ -140,10 +128,7 @@ impl Programs {
         let fence = manifest["fence"].as_u64().expect("a number");
         let late = json!({ "value": "late", "fence": fence - 1 });
         let rejected = body_with_status(self.kv.http.put(self.key("report")).json(&late), 200).await;
-        assert_eq!(
-            (&rejected["ok"], &rejected["fence_seen"]),
-            (&json!(false), &json!(fence))
-        );
+        assert_eq!((&rejected["ok"], &rejected["fence_seen"]), (&json!(false), &json!(fence)));
     }
 
     async fn compare_orders(&self, manifest: &Value) {
@@ -158,17 +143,8 @@ impl Programs {
         }
         for sent in manifest["idem"].as_array().expect("requests") {
             let key = sent[0].as_str().expect("a key");
-            let again = self
-                .kv
-                .http
-                .post(&deliveries)
-                .header("Idempotency-Key", key)
-                .json(&sent[1]);
-            assert_eq!(
-                body_with_status(again, 200).await["id"],
-                sent[2],
-                "{key} makes no second order"
-            );
+            let again = self.kv.http.post(&deliveries).header("Idempotency-Key", key).json(&sent[1]);
+            assert_eq!(body_with_status(again, 200).await["id"], sent[2], "{key} makes no second order");
         }
     }
 }
@@ -184,9 +160,7 @@ async fn body_with_status(request: RequestBuilder, expected: u16) -> Value {
 /// The clock offset that makes it shortly after the last order.
 fn clock_offset_ms(manifest: &Value) -> i64 {
     let orders = manifest["orders"].as_array().expect("orders").iter();
-    let last = orders
-        .filter_map(|order| order["timestamp"].as_f64())
-        .fold(0.0, f64::max);
+    let last = orders.filter_map(|order| order["timestamp"].as_f64()).fold(0.0, f64::max);
     offset_after_ms(Duration::from_secs_f64(last))
 }
 

@@ -32,11 +32,7 @@ impl Archive {
     }
 
     fn start(&self, data: &Path, flags: &[&str]) -> Installation {
-        Installation::start(
-            data,
-            flags,
-            &[("TEST_CLOCK_OFFSET_FILE", self.clock.to_str().expect("UTF-8"))],
-        )
+        Installation::start(data, flags, &[("TEST_CLOCK_OFFSET_FILE", self.clock.to_str().expect("UTF-8"))])
     }
 
     fn text(&self, pointer: &str) -> &str {
@@ -74,9 +70,7 @@ impl Archive {
 
         // The stored address has a fixed port, so the destination is moved before the stored rule sends it anything.
         let moved = json!({"configuration": {"endpoint": format!("{}/lake", shop.url), "headers": {}}});
-        system
-            .call(admin, &format!("PUT /api/v1/destinations/{id}"), &moved)
-            .await;
+        system.call(admin, &format!("PUT /api/v1/destinations/{id}"), &moved).await;
         let weighed = json!({"data_type": "weighed", "payload": {"weight": 6}});
         system.call(admin, "POST /api/v1/distribution/submit", &weighed).await;
         shop.receives("the rule's message", |one| one.path == "/lake").await;
@@ -85,20 +79,15 @@ impl Archive {
     async fn compare_workflows(&self, system: &Installation, shop: &Shop) {
         let admin = self.text("/admin");
         let status = |pointer: &str| format!("/api/v1/workflows/{}/status", self.text(pointer));
-        system
-            .call(admin, "GET /api/v1/workflow-definitions/paid", &Value::Null)
-            .await;
+        system.call(admin, "GET /api/v1/workflow-definitions/paid", &Value::Null).await;
         system.reaches(admin, &status("/ended"), "completed").await;
-        system
-            .call(admin, "PUT /api/v1/services/stub", &json!({"url": shop.url}))
-            .await;
+        system.call(admin, "PUT /api/v1/services/stub", &json!({"url": shop.url})).await;
         for (pointer, who) in [("/waiting/0", "a"), ("/waiting/1", "b")] {
             system.reaches(admin, &status(pointer), "running").await;
             let event = json!({"event": "paid", "key": who, "id": who});
             system.call(admin, "POST /api/v1/events", &event).await;
             system.reaches(admin, &status(pointer), "completed").await;
-            shop.receives(pointer, |one| one.path == "/ship" && one.body["who"] == who)
-                .await;
+            shop.receives(pointer, |one| one.path == "/ship" && one.body["who"] == who).await;
         }
     }
 }
@@ -117,11 +106,7 @@ async fn the_data_folder_opens_completely_and_grows() {
     let closed = [("SECURE", "1"), ("SECRET", &*secret), ("KV_URL", &*url)];
     let _new_nodes = grow(archive.dir.path(), NEW_NODES, &closed, async |words| {
         let printed = system.run(&[words, &["--url", &url]].concat(), "").await;
-        if printed.is_success {
-            Ok(printed.stdout)
-        } else {
-            Err(printed.stderr)
-        }
+        if printed.is_success { Ok(printed.stdout) } else { Err(printed.stderr) }
     })
     .await;
     archive.compare_kv(&system).await;
@@ -134,14 +119,9 @@ async fn the_backup_restores_and_a_wrong_secret_is_reported() {
     let [data, file, secret] = ["new", "backup.dd", "data/secret"].map(|name| archive.dir.path().join(name));
     let empty = archive.start(&data, &["--secure", "--kv-only"]);
     let restored = empty.transfer(&["restore", file.to_str().expect("UTF-8")], "").await;
-    assert!(
-        restored.is_success && restored.stderr.contains("made with another secret"),
-        "{restored:?}"
-    );
+    assert!(restored.is_success && restored.stderr.contains("made with another secret"), "{restored:?}");
     wait_until(TIMEOUT, "the response says why the key is rejected", async || {
-        let (status, body) = empty
-            .request(archive.text("/admin"), "GET /kv/note:0", &Value::Null)
-            .await;
+        let (status, body) = empty.request(archive.text("/admin"), "GET /kv/note:0", &Value::Null).await;
         status == 401 && body.to_string().contains("another SECRET")
     })
     .await;

@@ -47,11 +47,7 @@ async fn start(folder: &Path) -> (Cluster, Syncs) {
 /// The entry in `/cluster` of the node with the slow disk.
 async fn slow_node(cluster: &Cluster) -> Value {
     let status = cluster.status().await;
-    let node = status["nodes"]
-        .as_array()
-        .expect("nodes")
-        .iter()
-        .find(|node| node["name"] == "kv0");
+    let node = status["nodes"].as_array().expect("nodes").iter().find(|node| node["name"] == "kv0");
     node.unwrap_or_else(|| panic!("no kv0 in {status}")).clone()
 }
 

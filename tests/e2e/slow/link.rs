@@ -60,10 +60,7 @@ async fn assert_recovers(cluster: &Cluster, factor: u32, end_fault: impl Fn()) {
         }
     };
     let result = timeout(RECOVERED_WITHIN, recovery).await;
-    assert!(
-        result.is_ok(),
-        "the overload continues: of {ended} puts, {served} were served after the fault"
-    );
+    assert!(result.is_ok(), "the overload continues: of {ended} puts, {served} were served after the fault");
 }
 
 #[tokio::test]

@@ -38,18 +38,10 @@ impl Disk {
         for file in fs::read_dir(folder).expect("a folder") {
             let path = file.expect("a file").path();
             let bytes = fs::read(&path).expect("a file that can be read");
-            let pages = Pages {
-                written: bytes.clone(),
-                on_disk: bytes,
-                has_name: true,
-                ..Pages::default()
-            };
+            let pages = Pages { written: bytes.clone(), on_disk: bytes, has_name: true, ..Pages::default() };
             files.insert(path, pages);
         }
-        Self {
-            folder: folder.to_owned(),
-            files,
-        }
+        Self { folder: folder.to_owned(), files }
     }
 
     /// Applies the calls of a program. Returns how many syncs have failed.
@@ -80,10 +72,7 @@ impl Disk {
                 file.is_traced = true;
                 file.written.resize(number(0), 0);
             }
-            "unlink" => drop(
-                self.files
-                    .remove(Path::new(&String::from_utf8_lossy(&call.data).into_owned())),
-            ),
+            "unlink" => drop(self.files.remove(Path::new(&String::from_utf8_lossy(&call.data).into_owned()))),
             other => panic!("{other} is not supported"),
         }
     }
@@ -149,23 +138,14 @@ mod tests {
             let trace: String = lines
                 .iter()
                 .map(|line| {
-                    format!(
-                        "7 100.000001 {} <0.000001>\n",
-                        line.replace("FILE", &format!("3<{}>", path.display()))
-                    )
+                    format!("7 100.000001 {} <0.000001>\n", line.replace("FILE", &format!("3<{}>", path.display())))
                 })
                 .collect();
             disk.replay(&parse(&trace));
             disk.files[&path].on_disk.clone()
         };
-        let (write, other) = (
-            "pwrite64(FILE, \"one\", 3, 0) = 3",
-            "pwrite64(FILE, \"two\", 3, 4096) = 3",
-        );
-        let (works, fails) = (
-            "fdatasync(FILE) = 0",
-            "fdatasync(FILE) = -1 EIO (Input/output error) (INJECTED)",
-        );
+        let (write, other) = ("pwrite64(FILE, \"one\", 3, 0) = 3", "pwrite64(FILE, \"two\", 3, 4096) = 3");
+        let (works, fails) = ("fdatasync(FILE) = 0", "fdatasync(FILE) = -1 EIO (Input/output error) (INJECTED)");
         let lost = run(&[write, fails, other, works]);
         assert_eq!((&lost[..3], &lost[4096..]), (&[0; 3][..], &b"two"[..]));
         assert_eq!(run(&[write, fails, write, works]), b"one");

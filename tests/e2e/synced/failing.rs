@@ -49,12 +49,7 @@ enum Files {
 
 impl Round {
     const fn new(files: Files, first: u32, every: u32, writes: u64) -> Self {
-        Self {
-            files,
-            first,
-            every,
-            writes,
-        }
+        Self { files, first, every, writes }
     }
 
     fn inject(self) -> String {
@@ -112,10 +107,7 @@ async fn acknowledged_writes_survive_failing_syncs_and_a_power_cut() {
                 (known.acknowledged..=known.attempted).contains(&found),
                 "{key} has {found} of {known:?} after {round:?}"
             );
-            *known = KeyState {
-                acknowledged: found,
-                attempted: found,
-            };
+            *known = KeyState { acknowledged: found, attempted: found };
         }
     }
     assert!(failed > ROUNDS.len(), "only {failed} syncs have failed");
@@ -125,10 +117,7 @@ async fn acknowledged_writes_survive_failing_syncs_and_a_power_cut() {
 fn start(data: &Path, settings: &[(&str, String)]) -> Process {
     let (file, program) = (text(&data.join("kv.db")), text(&program("kvstore")));
     let mut all = vec![("DB_FILE", file.as_str()), ("PROGRAM", program.as_str())];
-    all.extend([
-        ("CALLS", "fdatasync,fsync,pwrite64,ftruncate,unlink"),
-        ("BYTES", "4194304"),
-    ]);
+    all.extend([("CALLS", "fdatasync,fsync,pwrite64,ftruncate,unlink"), ("BYTES", "4194304")]);
     all.extend(settings.iter().map(|(name, value)| (*name, value.as_str())));
     let name = if settings.is_empty() { "kvstore" } else { START_TRACED };
     tokio::task::block_in_place(|| Process::server(name, &all))
@@ -140,15 +129,7 @@ async fn write_to(url: &str, known: Vec<Keys>, round: usize, writes: u64) -> Vec
     let writers: Vec<_> = known
         .into_iter()
         .enumerate()
-        .map(|(writer, keys)| {
-            tokio::spawn(write(
-                url.to_owned(),
-                keys,
-                (writer, round),
-                writes,
-                Arc::clone(&is_done),
-            ))
-        })
+        .map(|(writer, keys)| tokio::spawn(write(url.to_owned(), keys, (writer, round), writes, Arc::clone(&is_done))))
         .collect();
     let mut known = Vec::new();
     for writer in writers {

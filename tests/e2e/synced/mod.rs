@@ -79,10 +79,7 @@ impl Traced {
         let mut layout = Layout::unnamed(dir);
         for (number, launch) in layout.stores.iter_mut().chain(&mut layout.fronts).enumerate() {
             let (traced, trace) = (program(&launch.program), trace_file(layout.dir.path(), number));
-            launch.set(&[
-                ("PROGRAM", traced.to_str().expect("UTF-8")),
-                ("TRACE_FILE", trace.to_str().expect("UTF-8")),
-            ]);
+            launch.set(&[("PROGRAM", traced.to_str().expect("UTF-8")), ("TRACE_FILE", trace.to_str().expect("UTF-8"))]);
             START_TRACED.clone_into(&mut launch.program);
         }
         let cluster = layout.start().await;
@@ -96,9 +93,7 @@ impl Traced {
         let mut writes = Vec::new();
         for key in 0..KEYS {
             let value = format!("put-{key:04}");
-            let put = http
-                .put(self.0.url(&format!("/kv/put-{key}")))
-                .json(&json!({ "value": value }));
+            let put = http.put(self.0.url(&format!("/kv/put-{key}"))).json(&json!({ "value": value }));
             writes.push(acknowledged(value, &body(send(put).await).await));
             let cas = async |value: String, version: Value| {
                 let cas = json!({ "key": format!("cas-{key}"), "version": version, "new": value });
@@ -116,12 +111,7 @@ impl Traced {
             let response = send(http.post(self.0.url("/kv/batch")).json(&json!({ "ops": ops }))).await;
             let response = body(response).await;
             let results = response["results"].as_array().expect("results");
-            writes.extend(
-                results
-                    .iter()
-                    .enumerate()
-                    .map(|(key, result)| acknowledged(value(key), result)),
-            );
+            writes.extend(results.iter().enumerate().map(|(key, result)| acknowledged(value(key), result)));
         }
         writes
     }
@@ -193,9 +183,7 @@ fn verify(write: &Written, nodes: &[Vec<Call>], front: &[Call]) -> Result<(), St
     if copies >= COPIES {
         Ok(())
     } else {
-        Err(format!(
-            "on {copies} disks when kvfront responded, at {acknowledged_at_us} us; {COPIES} are required"
-        ))
+        Err(format!("on {copies} disks when kvfront responded, at {acknowledged_at_us} us; {COPIES} are required"))
     }
 }
 
@@ -214,10 +202,7 @@ fn synced(value: &str, calls: &[Call]) -> Result<Option<Synced>, String> {
             continue;
         };
         let at_us = synced_after(write, response, calls)?;
-        first = first.or(Some(Synced {
-            at_us,
-            responded_at_us: response.begun.1,
-        }));
+        first = first.or(Some(Synced { at_us, responded_at_us: response.begun.1 }));
     }
     Ok(first)
 }
@@ -228,9 +213,7 @@ fn synced_after(write: &Call, response: &Call, calls: &[Call]) -> Result<u64, St
     let after = |call: &&Call| call.thread == write.thread && write.is_before(call);
     let mut next = calls.iter().filter(after);
     let Some(sync) = next.find(|call| call.syncs() && call.is_on_log() && call.is_before(response)) else {
-        return Err(format!(
-            "responded to a write that was not synced (line {line} of its trace)"
-        ));
+        return Err(format!("responded to a write that was not synced (line {line} of its trace)"));
     };
     if sync.result != Some(0) {
         return Err(format!("responded although its sync failed: {sync:?}"));
@@ -246,9 +229,7 @@ fn synced_after(write: &Call, response: &Call, calls: &[Call]) -> Result<u64, St
 
 /// Fails unless strace is installed and may be used.
 fn require_strace() {
-    let probe = Command::new("strace")
-        .args(["-D", "-f", "-y", "-o", "/dev/null", "true"])
-        .output();
+    let probe = Command::new("strace").args(["-D", "-f", "-y", "-o", "/dev/null", "true"]).output();
     let probe = probe.expect("this test needs strace: install the package strace");
     assert!(probe.status.success(), "strace may not be used here: {probe:?}");
 }
@@ -274,16 +255,9 @@ mod tests {
     #[test]
     fn a_sync_before_the_response_is_accepted() {
         let good = node(&[ARRIVES, HEADER, PAGE, LAST_HEADER, LAST_PAGE, SYNC, RESPONDS]).unwrap();
-        let expected = Synced {
-            at_us: 100_000_350,
-            responded_at_us: 100_000_400,
-        };
+        let expected = Synced { at_us: 100_000_350, responded_at_us: 100_000_400 };
         assert_eq!(good, Some(expected));
-        assert_eq!(
-            node(&[ARRIVES, RESPONDS, HEADER, PAGE]),
-            Ok(None),
-            "nothing was written for it"
-        );
+        assert_eq!(node(&[ARRIVES, RESPONDS, HEADER, PAGE]), Ok(None), "nothing was written for it");
     }
 
     #[test]
@@ -293,19 +267,9 @@ mod tests {
             (vec![&*frames, RESPONDS], not_synced),
             (vec![&*frames, RESPONDS, SYNC], not_synced),
             (vec![&*frames, SYNC_BEGINS, RESPONDS, SYNC_ENDS], not_synced),
-            (
-                vec![ARRIVES, SYNC, HEADER, PAGE, LAST_HEADER, LAST_PAGE, RESPONDS],
-                not_synced,
-            ),
+            (vec![ARRIVES, SYNC, HEADER, PAGE, LAST_HEADER, LAST_PAGE, RESPONDS], not_synced),
             (vec![ARRIVES, HEADER, PAGE, SYNC, RESPONDS], "half a transaction"),
-            (
-                vec![
-                    &*frames,
-                    "7 100.000300 fdatasync(3</a-wal>) = -1 EIO (I/O error) <0.000001>\n",
-                    RESPONDS,
-                ],
-                "failed",
-            ),
+            (vec![&*frames, "7 100.000300 fdatasync(3</a-wal>) = -1 EIO (I/O error) <0.000001>\n", RESPONDS], "failed"),
         ] {
             let found = node(&lines).unwrap_err();
             assert!(found.contains(violation), "{lines:?}: {found}");
@@ -314,21 +278,13 @@ mod tests {
 
     #[test]
     fn one_disk_is_not_enough() {
-        let write = Written {
-            value: "the-value".to_owned(),
-            version: "the-version".to_owned(),
-        };
+        let write = Written { value: "the-value".to_owned(), version: "the-version".to_owned() };
         let synced = parse(&[ARRIVES, HEADER, PAGE, LAST_HEADER, LAST_PAGE, SYNC, RESPONDS].concat());
         let front = |at: &str| {
-            parse(&format!(
-                "9 {at} sendto(5<socket:[1]>, \"the-version\", 11, 0, NULL, 0) = 11 <0.000001>\n"
-            ))
+            parse(&format!("9 {at} sendto(5<socket:[1]>, \"the-version\", 11, 0, NULL, 0) = 11 <0.000001>\n"))
         };
         let (late, early) = (front("100.000500"), front("100.000320"));
-        assert_eq!(
-            verify(&write, &[synced.clone(), synced.clone(), Vec::new()], &late),
-            Ok(())
-        );
+        assert_eq!(verify(&write, &[synced.clone(), synced.clone(), Vec::new()], &late), Ok(()));
         for (nodes, front) in [
             (vec![synced.clone(), Vec::new(), Vec::new()], &late),
             (vec![synced.clone(), synced.clone(), synced], &early),

@@ -130,9 +130,7 @@ fn call(thread: u32, text: &str, begun: (usize, u64), resumed: Option<(usize, u6
         None => (rest, None),
     };
     let result = end.and_then(|end| end.split_whitespace().next()?.parse().ok());
-    let took_us = end
-        .and_then(|end| microseconds(end.rsplit_once('<')?.1.strip_suffix('>')?))
-        .unwrap_or_default();
+    let took_us = end.and_then(|end| microseconds(end.rsplit_once('<')?.1.strip_suffix('>')?)).unwrap_or_default();
     let data = data(arguments);
     let behind = arguments.rsplit('"').next().unwrap_or_default().split(',');
     let numbers = behind.filter_map(|number| number.trim().parse().ok()).collect();
@@ -205,10 +203,7 @@ mod tests {
         assert!(write.writes_log() && write.has("hi") && !write.has("ho"));
         assert_eq!(write.ended, (0, 100_000_031));
         assert!(sync.syncs() && sync.is_on_log());
-        assert_eq!(
-            (sync.result, sync.begun, sync.ended),
-            (Some(0), (1, 100_000_050), (3, 100_000_090))
-        );
+        assert_eq!((sync.result, sync.begun, sync.ended), (Some(0), (1, 100_000_050), (3, 100_000_090)));
         assert_eq!((nothing.result, nothing.file.as_str()), (Some(-1), "5<socket:[9]>"));
         assert!(write.is_before(sync) && sync.is_before(response) && !sync.is_before(nothing));
         assert!(response.sends() && response.has("a") && response.has("b") && response.file == nothing.file);

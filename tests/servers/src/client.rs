@@ -43,45 +43,25 @@ impl Response {
 
     /// The latest time at which a change can take effect.
     pub fn latest_effect(&self) -> Duration {
-        if self.is_unknown() {
-            Duration::MAX
-        } else {
-            self.received
-        }
+        if self.is_unknown() { Duration::MAX } else { self.received }
     }
 
     /// The body of a 2xx, or else a description.
     pub fn ok(self) -> Result<Value, String> {
-        if self.status / 100 == 2 {
-            Ok(self.body)
-        } else {
-            Err(self.to_string())
-        }
+        if self.status / 100 == 2 { Ok(self.body) } else { Err(self.to_string()) }
     }
 }
 
 impl fmt::Display for Response {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} after {:.3?}: {:.1000}",
-            self.status,
-            self.took(),
-            self.body.to_string()
-        )
+        write!(f, "{} after {:.3?}: {:.1000}", self.status, self.took(), self.body.to_string())
     }
 }
 
 impl Api {
     pub fn new(url: String) -> Self {
-        let options = Options {
-            is_streaming: true,
-            ..Options::new(secs(1), TIMEOUT)
-        };
-        Self {
-            url,
-            client: Client::new(&Credentials::default(), options).into(),
-        }
+        let options = Options { is_streaming: true, ..Options::new(secs(1), TIMEOUT) };
+        Self { url, client: Client::new(&Credentials::default(), options).into() }
     }
 
     /// Drops the idle connections, which are dead after a restart of the server.
@@ -94,8 +74,7 @@ impl Api {
     }
 
     pub async fn put(&self, key: &str, value: impl Into<Value>) -> Response {
-        self.request(&format!("PUT /kv/{key}"), json!({"value": value.into()}))
-            .await
+        self.request(&format!("PUT /kv/{key}"), json!({"value": value.into()})).await
     }
 
     pub async fn delete(&self, key: &str) -> Response {
@@ -127,10 +106,7 @@ impl Api {
     pub async fn watch(&self, path: &str) -> Result<Stream, Response> {
         let (sent, client) = (now(), self.client.borrow().clone());
         match client.get(format!("{}{path}", self.url)).send().await {
-            Ok(response) if response.status() == 200 => Ok(Stream {
-                response,
-                unread: String::new(),
-            }),
+            Ok(response) if response.status() == 200 => Ok(Stream { response, unread: String::new() }),
             other => Err(read(sent, other).await),
         }
     }
@@ -142,20 +118,14 @@ async fn read(sent: Duration, head: Result<http_client::Response, Error>) -> Res
         Ok((head.status().as_u16(), head.bytes().await?))
     };
     let (status, body) = match whole.await {
-        Ok((status, bytes)) => (
-            status,
-            serde_json::from_slice(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into()),
-        ),
+        Ok((status, bytes)) => {
+            (status, serde_json::from_slice(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into()))
+        }
         Err(Error::Connect(reason)) => (NOT_SENT, reason.into()),
         Err(error @ (Error::Timeout | Error::Broken(_))) => (NO_RESPONSE, error.to_string().into()),
         Err(error) => panic!("{error}"),
     };
-    Response {
-        status,
-        body,
-        sent,
-        received: now(),
-    }
+    Response { status, body, sent, received: now() }
 }
 
 /// Server-Sent Events, in ASCII.

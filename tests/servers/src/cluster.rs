@@ -104,10 +104,7 @@ impl Server {
         self.shutdown.replace(shutdown.clone());
         let (name, flags) = (self.name.clone(), self.flags.borrow().clone());
         scheduler::spawn(self.pid, async move {
-            let (words, listener) = (
-                [&*name].into_iter().chain(flags.split_whitespace()),
-                scheduler::listen(port),
-            );
+            let (words, listener) = ([&*name].into_iter().chain(flags.split_whitespace()), scheduler::listen(port));
             let running = match program {
                 Program::Kvfront => kvfront::run(Parser::parse_from(words), listener, shutdown),
                 Program::Kvstore => {
@@ -137,10 +134,7 @@ impl Server {
         self.shutdown.borrow().stop();
         scheduler::resume(self.pid);
         let exited = async || (!self.is_running()).then_some(()).ok_or_else(String::new);
-        if tokio::time::timeout(secs(10), eventually("exit", secs(20), exited))
-            .await
-            .is_err()
-        {
+        if tokio::time::timeout(secs(10), eventually("exit", secs(20), exited)).await.is_err() {
             self.kill();
         }
     }
@@ -165,11 +159,7 @@ impl Server {
 
     pub fn replace_files(&self, files: &Files) {
         assert!(!self.is_running(), "{} has its files open", self.name);
-        note(format_args!(
-            "{} gets another disk, with {} files",
-            self.name,
-            files.0.len()
-        ));
+        note(format_args!("{} gets another disk, with {} files", self.name, files.0.len()));
         self.write_files(files);
     }
 
@@ -235,27 +225,16 @@ impl Cluster {
         let flags = front_flags(&nodes, &shape);
         let front = |at: usize| {
             let partner = nodes.get(at).filter(|_| shape.placement == Placement::Paired);
-            Server::new(
-                Program::Kvfront,
-                &format!("f{at}"),
-                partner.map_or_else(machine, |node| node.machine),
-                &flags,
-            )
+            Server::new(Program::Kvfront, &format!("f{at}"), partner.map_or_else(machine, |node| node.machine), &flags)
         };
-        let cluster = Self {
-            fronts: (0..shape.fronts).map(front).collect(),
-            nodes,
-        };
+        let cluster = Self { fronts: (0..shape.fronts).map(front).collect(), nodes };
         eventually("the cluster starts", secs(30), async || cluster.health().await).await;
         cluster
     }
 
     /// Puts the nodes, in order, into the zones `z0`, `z1`, … of these sizes. Without sizes it does nothing.
     pub async fn set_zones(&self, sizes: &[usize]) -> ZoneByNode {
-        let zones = sizes
-            .iter()
-            .enumerate()
-            .flat_map(|(zone, size)| vec![format!("z{zone}"); *size]);
+        let zones = sizes.iter().enumerate().flat_map(|(zone, size)| vec![format!("z{zone}"); *size]);
         let zones = ZoneByNode::from_iter(self.nodes.iter().map(|node| node.name.clone()).zip(zones));
         if !zones.is_empty() {
             let entries = zones.iter().map(|(node, zone)| format!("{zone}/{node}"));
@@ -272,9 +251,7 @@ impl Cluster {
             eventually("the ring changes", secs(120), async || {
                 let status = front.get("/ring/change").await.ok()?;
                 let has_ended = status["began_at_ms"] == began_at_ms && status["last_change"] == "completed";
-                (has_ended && status["tidying"] == false)
-                    .then_some(())
-                    .ok_or(status.to_string())
+                (has_ended && status["tidying"] == false).then_some(()).ok_or(status.to_string())
             })
             .await;
         }
@@ -287,10 +264,7 @@ impl Cluster {
     /// Succeeds if all nodes vote, and every kvfront knows that and is ready.
     pub async fn health(&self) -> Result<(), String> {
         for node in &self.nodes {
-            node.get("/ready/voting")
-                .await
-                .ok()
-                .map_err(|error| format!("{}: {error}", node.name))?;
+            node.get("/ready/voting").await.ok().map_err(|error| format!("{}: {error}", node.name))?;
         }
         for front in &self.fronts {
             let named = |error: String| format!("{}: {error}", front.name);
@@ -307,10 +281,5 @@ impl Cluster {
 
 pub fn front_flags(nodes: &[Rc<Server>], shape: &Shape) -> String {
     let backends: Vec<String> = nodes.iter().map(|node| node.entry()).collect();
-    format!(
-        "--backends={} --rf={} {}",
-        backends.join(","),
-        shape.rf,
-        shape.front_flags
-    )
+    format!("--backends={} --rf={} {}", backends.join(","), shape.rf, shape.front_flags)
 }

@@ -38,9 +38,8 @@ where
     F: Future<Output = Result<ItemResult, ApiError>>,
 {
     let results = stream::iter(items.into_iter().enumerate().map(|(number, item)| handle(number, item)));
-    let results = results
-        .buffered(CONCURRENCY)
-        .map(|result| result.unwrap_or_else(|error| ItemResult::Error(error.coded().1)));
+    let results =
+        results.buffered(CONCURRENCY).map(|result| result.unwrap_or_else(|error| ItemResult::Error(error.coded().1)));
     let results = results.collect().await;
     Ok(Json(BulkResults { results }))
 }
@@ -54,11 +53,7 @@ pub(super) async fn start(
 ) -> JsonResult<BulkResults> {
     app.need_room()?;
     check_count("workflows", body.workflows.len())?;
-    if let Some(number) = body
-        .workflows
-        .iter()
-        .position(|item| item["dry_run"].as_bool() == Some(true))
-    {
+    if let Some(number) = body.workflows.iter().position(|item| item["dry_run"].as_bool() == Some(true)) {
         let issue = "only POST /workflows has dry runs, so nothing was started";
         return Err(Error::invalid(format!("workflows[{number}].dry_run"), issue).into());
     }
@@ -103,9 +98,7 @@ pub(super) async fn cancel(
     check_count("workflow_ids", body.workflow_ids.len())?;
     let reason = checked_reason(body.reason)?;
     each(body.workflow_ids, async |_, id| {
-        cancel_one(&app, &principal, &warnings, id, reason.clone())
-            .await
-            .map(ItemResult::Cancelled)
+        cancel_one(&app, &principal, &warnings, id, reason.clone()).await.map(ItemResult::Cancelled)
     })
     .await
 }
@@ -126,11 +119,7 @@ pub(super) async fn clean_up(
         return Err(Error::invalid("status_filter", issue).into());
     }
     let before = app.clock.timestamp() - Duration::from_hours(24).mul_f64(days);
-    let selection = Selection {
-        owner,
-        statuses,
-        before,
-    };
+    let selection = Selection { owner, statuses, before };
     let counted = selection.clone();
     let matched = app.read(move |_, tx| Ok(counted.count(tx)?)).await?;
     let (mut deleted, mut has_more) = (0, !body.dry_run);

@@ -33,21 +33,14 @@ pub(super) async fn receive(
             if !body.result.is_null() {
                 warnings.add(r#"result is ignored, because status is "failed""#);
             }
-            CallResult::Rejected(
-                body.error
-                    .unwrap_or_else(|| "the service says that it failed".to_owned()),
-            )
+            CallResult::Rejected(body.error.unwrap_or_else(|| "the service says that it failed".to_owned()))
         }
     };
     app.write(move |engine, tx, now| {
         let id = workflows::find_by_callback(tx, &prefix)?.unwrap_or_else(|| WorkflowId::new(&prefix));
         let workflow = timeline::lock(engine, tx, &id, now)?.ok_or_else(|| no_workflow(&id))?;
         let (step, purpose) = (workflow.definition.step(&step).ok_or_else(unknown)?, Purpose::Call);
-        workflow.apply_events(
-            tx,
-            [Event::CalledBack(JobKey { step, run, purpose }, result.clone())],
-            now,
-        )
+        workflow.apply_events(tx, [Event::CalledBack(JobKey { step, run, purpose }, result.clone())], now)
     })
     .await?;
     let status = ReceiptStatus::Accepted;
@@ -57,9 +50,5 @@ pub(super) async fn receive(
 /// Reads the public id of a call: `PREFIX.STEP.RUN`.
 fn split_call(call: &str) -> Option<(String, String, u32)> {
     let mut parts = call.split('.');
-    Some((
-        parts.next()?.into(),
-        parts.next()?.to_owned(),
-        parts.next()?.parse().ok()?,
-    ))
+    Some((parts.next()?.into(), parts.next()?.to_owned(), parts.next()?.parse().ok()?))
 }

@@ -28,8 +28,7 @@ pub(super) async fn add(
     let now = app.clock.timestamp();
     let (added, is_new) = match definition {
         Ok(definition) if !is_dry_run => {
-            app.write(move |engine, tx, now| versions::add(engine, tx, &owner, &definition, &json, now))
-                .await?
+            app.write(move |engine, tx, now| versions::add(engine, tx, &owner, &definition, &json, now)).await?
         }
         definition => {
             let check = app.read(move |engine, tx| versions::check(engine, tx, &owner, &definition, &json, now));
@@ -60,10 +59,7 @@ pub(super) async fn versions(
         if versions.is_empty() {
             return Err(Error::not_found(format!("no workflow {id:?}")));
         }
-        if let Some(newest) = versions
-            .iter_mut()
-            .find(|version| version.status == DefinitionStatus::Active)
-        {
+        if let Some(newest) = versions.iter_mut().find(|version| version.status == DefinitionStatus::Active) {
             let stored = definitions::find(tx, &owner, &id, Some(&newest.version))?;
             newest.warnings = engine.definition(tx, &stored.document_hash)?.warnings.clone();
         }

@@ -47,10 +47,7 @@ pub(super) async fn delete(
 
 /// Deletes the items and child workflows of deleted workflows. If the request ends early, the sweep does the rest.
 pub(super) async fn delete_descendants(app: &App, cause: Cause) -> Result<(), ApiError> {
-    while app
-        .write(move |_, tx, _| Ok(deletion::delete_descendants(tx, cause)?))
-        .await?
-    {}
+    while app.write(move |_, tx, _| Ok(deletion::delete_descendants(tx, cause)?)).await? {}
     Ok(())
 }
 
@@ -61,10 +58,7 @@ pub(super) async fn erase(
     Json(body): Json<EraseRequest>,
 ) -> JsonResult<Erased> {
     let data_subject = key("data_subject", &body.data_subject)?;
-    let erasure = Erasure {
-        person: Person { owner, data_subject },
-        is_dry_run: body.dry_run,
-    };
+    let erasure = Erasure { person: Person { owner, data_subject }, is_dry_run: body.dry_run };
     let erased = detached(erasure.run(app)).await?;
     if erased.running > 0 {
         warnings.add(format!(
@@ -148,9 +142,7 @@ impl Erasure {
     fn erase_batch(&self, tx: &mut dyn Transaction, after: &str) -> error::Result<(Roots, Option<WorkflowId>)> {
         let person_workflows = privacy::person_workflows(tx, &self.person, after, BATCH)?;
         let last = person_workflows.get(BATCH - 1).map(|last| last.id.clone());
-        let ids = person_workflows
-            .into_iter()
-            .map(|found| found.root_id.unwrap_or(found.id));
+        let ids = person_workflows.into_iter().map(|found| found.root_id.unwrap_or(found.id));
         let (mut roots, mut ended) = (Roots::default(), Vec::new());
         for id in ids.cold_collect::<BTreeSet<_>>() {
             match deletion::lock(tx, &self.person.owner, &id)? {

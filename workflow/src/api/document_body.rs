@@ -18,10 +18,7 @@ impl<S: Send + Sync> FromRequest<S> for DocumentBody {
 
     async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
         let packed = packed(request.headers());
-        let content_type = request
-            .headers()
-            .get(CONTENT_TYPE)
-            .and_then(|value| value.to_str().ok());
+        let content_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
         let content_type = content_type.unwrap_or_default().to_ascii_lowercase();
         let bytes = Bytes::from_request(request, &()).await.map_err(|rejection| {
             if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE {
@@ -30,9 +27,7 @@ impl<S: Send + Sync> FromRequest<S> for DocumentBody {
             ApiError::new(rejection.status(), rejection.body_text())
         })?;
         if bytes.is_empty() {
-            return Err(ApiError::malformed(
-                "the request body is empty; a JSON object is expected",
-            ));
+            return Err(ApiError::malformed("the request body is empty; a JSON object is expected"));
         }
         let read = if content_type.contains("yaml") { read_yaml } else { read };
         let located = decode(&body_text(packed, &bytes, 0)?).and_then(|text| read(&text));
@@ -60,9 +55,7 @@ impl DocumentBody {
                 .with_cause(Mistakes(vec![error]))
         })?;
         if !located.json.is_object() {
-            return Err(ApiError::invalid(
-                "the request body is not an object; a JSON or YAML object is expected",
-            ));
+            return Err(ApiError::invalid("the request body is not an object; a JSON or YAML object is expected"));
         }
         reject_restrictions(&located.json)?;
         Ok(located)

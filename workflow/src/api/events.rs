@@ -70,13 +70,7 @@ fn read_event(body: NewEvent, headers: &HeaderMap, cause: &Chain, warnings: &War
     let id = body.id.or_else(|| header(WEBHOOK_ID)).or_else(step_key);
     let (id, data) = (id.unwrap_or_else(|| Uuid::now_v7().to_string().into()), body.data);
     let data_subject = optional_key("data_subject", &body.data_subject)?;
-    let event = ExternalEvent {
-        id,
-        name,
-        key,
-        data,
-        data_subject,
-    };
+    let event = ExternalEvent { id, name, key, data, data_subject };
     event.check()?;
     Ok(event)
 }

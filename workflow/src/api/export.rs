@@ -43,13 +43,8 @@ impl ExportCursor {
 
 pub(super) async fn export(app: AppState, Owner(owner): Owner, Json(body): Json<ExportRequest>) -> JsonResult<Export> {
     let data_subject = key("data_subject", &body.data_subject)?;
-    let (person, after) = (
-        Person { owner, data_subject },
-        ExportCursor::read(body.after.unwrap_or_default())?,
-    );
-    app.read(move |engine, tx| page(engine, tx, &person, &after))
-        .await
-        .map(Json)
+    let (person, after) = (Person { owner, data_subject }, ExportCursor::read(body.after.unwrap_or_default())?);
+    app.read(move |engine, tx| page(engine, tx, &person, &after)).await.map(Json)
 }
 
 fn page(engine: &Engine, tx: &mut dyn Transaction, person: &Person, after: &ExportCursor) -> Result<Export> {
@@ -72,9 +67,7 @@ fn page(engine: &Engine, tx: &mut dyn Transaction, person: &Person, after: &Expo
         }
         let workflow = read_details(engine, tx, &person.owner, &found.id)?;
         let attempts = attempts(engine, tx, person, &found.id)?;
-        bytes += serde_json::to_vec(&(&workflow, &attempts))
-            .map_err(Error::internal)?
-            .len();
+        bytes += serde_json::to_vec(&(&workflow, &attempts)).map_err(Error::internal)?.len();
         export.workflows.push(workflow);
         export.attempts.extend(attempts);
     }
@@ -90,11 +83,7 @@ fn page(engine: &Engine, tx: &mut dyn Transaction, person: &Person, after: &Expo
 /// The attempts of those steps of a workflow that have any.
 fn attempts(engine: &Engine, tx: &mut dyn Transaction, person: &Person, id: &WorkflowId) -> Result<Vec<StepAttempts>> {
     let (row, definition) = load(engine, tx, &person.owner, id)?;
-    let calls = Calls {
-        engine,
-        row: &row,
-        definition: &definition,
-    };
+    let calls = Calls { engine, row: &row, definition: &definition };
     let mut all = Vec::new();
     for (number, step) in definition.steps.iter().enumerate() {
         let attempts = calls.attempts(tx, number)?;

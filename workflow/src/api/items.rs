@@ -26,11 +26,7 @@ pub(super) async fn list(
         if !matches!(definition.steps[number].kind, Kind::ForEach(_)) {
             return Err(Error::not_found(format!("the step {step:?} has no for_each")));
         }
-        let siblings = Siblings {
-            parent: &id,
-            step: &step,
-            run: row.state.steps[number].run,
-        };
+        let siblings = Siblings { parent: &id, step: &step, run: row.state.steps[number].run };
         // One more than the limit shows whether there is a next page.
         let limit = filter.limit + 1;
         let mut items = siblings.items(tx, &engine.vault, ItemFilter { limit, ..filter })?;

@@ -37,18 +37,13 @@ pub(super) async fn cancel(
         warnings.check_json(text.as_bytes())?;
         parsed.map_err(|error| Error::invalid("body", error.to_string()))?
     };
-    cancel_one(&app, &principal, &warnings, id, checked_reason(body.reason)?)
-        .await
-        .map(Json)
+    cancel_one(&app, &principal, &warnings, id, checked_reason(body.reason)?).await.map(Json)
 }
 
 pub(super) fn checked_reason(given: Option<String>) -> Result<String> {
     let reason = given.unwrap_or_else(|| WorkflowStatus::Cancelled.to_string());
     if !is_short(&reason, REASON_MAX) {
-        return Err(Error::invalid(
-            "reason",
-            format!("it has more than {REASON_MAX} characters"),
-        ));
+        return Err(Error::invalid("reason", format!("it has more than {REASON_MAX} characters")));
     }
     Ok(reason)
 }
@@ -60,10 +55,7 @@ pub(super) async fn cancel_one(
     id: WorkflowId,
     reason: String,
 ) -> Result<Changed, ApiError> {
-    change(app, principal, warnings, id, None, move |_| {
-        Ok(Event::Cancelled(reason.clone()))
-    })
-    .await
+    change(app, principal, warnings, id, None, move |_| Ok(Event::Cancelled(reason.clone()))).await
 }
 
 pub(super) async fn retry(
@@ -74,9 +66,7 @@ pub(super) async fn retry(
     headers: HeaderMap,
 ) -> JsonResult<Changed> {
     let cause = Some(Chain::from_headers(&headers)?);
-    change(&app, &principal, &warnings, id, cause, |_| Ok(Event::Retried(None)))
-        .await
-        .map(Json)
+    change(&app, &principal, &warnings, id, cause, |_| Ok(Event::Retried(None))).await.map(Json)
 }
 
 pub(super) async fn retry_step(
@@ -128,25 +118,19 @@ pub(super) async fn decide(
     check_size("data", &body.data, INPUT_MAX)?;
     let (option, by, data) = (body.decision, principal.name.clone(), body.data);
     let event = Event::Decided { step, option, by, data };
-    change(&app, &principal, &warnings, id, None, move |_| Ok(event.clone()))
-        .await
-        .map(Json)
+    change(&app, &principal, &warnings, id, None, move |_| Ok(event.clone())).await.map(Json)
 }
 
 pub(super) fn right_to_decide(kind: &Kind) -> Right {
     match kind {
-        Kind::HumanTask {
-            role: Role::Customer, ..
-        } => Right::ChangeOwn,
+        Kind::HumanTask { role: Role::Customer, .. } => Right::ChangeOwn,
         Kind::HumanTask { role: Role::Admin, .. } => Right::Admin,
         _ => Right::Operate,
     }
 }
 
 pub(super) fn step_index(definition: &Definition, id: &StepId) -> Result<usize> {
-    definition
-        .step(id)
-        .ok_or_else(|| Error::not_found(format!("no step {id:?}")))
+    definition.step(id).ok_or_else(|| Error::not_found(format!("no step {id:?}")))
 }
 
 /// Applies an event to a workflow of the sender's tenant. With a `cause`, the workflow first becomes the next link of that chain.

@@ -18,10 +18,7 @@ pub(super) fn page_size(given: Option<i64>, default: usize, max: usize) -> Resul
 /// The error for an `after` that no page has returned.
 pub(super) fn unknown_cursor(after: &str) -> Error {
     let shown: String = after.chars().take(QUOTED_MAX).collect();
-    Error::invalid(
-        "after",
-        format!("{shown:?}; expected the value of `next` from the previous page"),
-    )
+    Error::invalid("after", format!("{shown:?}; expected the value of `next` from the previous page"))
 }
 
 /// A position in a list that is sorted by a time, a workflow and a name. It stays valid when that workflow is deleted.

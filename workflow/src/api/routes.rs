@@ -36,10 +36,7 @@ pub(crate) fn routes() -> Table {
         )
         .group(SERVICE_TAG, [through_lb]);
     Routes::new()
-        .group(
-            SERVICE_TAG,
-            [route::health("/health"), route::document("/openapi.json", OPENAPI)],
-        )
+        .group(SERVICE_TAG, [route::health("/health"), route::document("/openapi.json", OPENAPI)])
         .nest("/api/v1", api)
 }
 
@@ -48,11 +45,7 @@ fn workflow_routes() -> Table {
         let description = "The same key again gets 200 and the same workflow; with another body, 422";
         route.header::<IdempotencyKey>("Idempotency-Key", description)
     };
-    let of_workflow = |route: Route<_>| {
-        route
-            .example("id", "01a1fcdb-cf0a-747f-8ff7-325d53dafb5d")
-            .errors(&[404])
-    };
+    let of_workflow = |route: Route<_>| route.example("id", "01a1fcdb-cf0a-747f-8ff7-325d53dafb5d").errors(&[404]);
     let of_step = |route| of_workflow(route).example("step", "order").errors(&[409]);
     let routes = [
         get("/workflows", View, workflows::list).doc("listWorkflows", "List workflows, newest first"),
@@ -74,10 +67,7 @@ fn workflow_routes() -> Table {
         of_workflow(get("/workflows/{id}", View, workflows::details))
             .doc("getWorkflow", "Get a workflow with its document, input and log"),
         of_workflow(delete("/workflows/{id}", Admin, deletion::delete))
-            .doc(
-                "deleteWorkflow",
-                "Delete a workflow that has ended, with its items and child workflows",
-            )
+            .doc("deleteWorkflow", "Delete a workflow that has ended, with its items and child workflows")
             .errors(&[409]),
         of_workflow(get("/workflows/{id}/status", View, workflows::status))
             .doc("getStatus", "Get a workflow's progress"),
@@ -92,24 +82,12 @@ fn workflow_routes() -> Table {
         of_workflow(get("/workflows/{id}/steps/{step}", View, steps::details))
             .doc("getStep", "Get a step with its request, responses and attempts")
             .example("step", "order"),
-        of_step(post(
-            "/workflows/{id}/steps/{step}/retry",
-            Operate,
-            manual_actions::retry_step,
-        ))
-        .doc("retryStep", "Retry a step that needs a decision"),
-        of_step(post(
-            "/workflows/{id}/steps/{step}/skip",
-            Operate,
-            manual_actions::skip_step,
-        ))
-        .doc("skipStep", "Skip a step that needs a decision"),
-        of_step(post(
-            "/workflows/{id}/steps/{step}/decide",
-            ChangeOwn,
-            manual_actions::decide,
-        ))
-        .doc("decide", "Decide a human task"),
+        of_step(post("/workflows/{id}/steps/{step}/retry", Operate, manual_actions::retry_step))
+            .doc("retryStep", "Retry a step that needs a decision"),
+        of_step(post("/workflows/{id}/steps/{step}/skip", Operate, manual_actions::skip_step))
+            .doc("skipStep", "Skip a step that needs a decision"),
+        of_step(post("/workflows/{id}/steps/{step}/decide", ChangeOwn, manual_actions::decide))
+            .doc("decide", "Decide a human task"),
         get("/workflows/approvals", View, approvals::list)
             .doc("listApprovals", "List the human tasks that wait, oldest first"),
         post("/workflows/export", Admin, export::export)
@@ -121,10 +99,8 @@ fn workflow_routes() -> Table {
         of_workflow(get("/workflows/{id}/steps/{step}/items", View, items::list))
             .example("step", "parcels")
             .doc("listItems", "List the items of a for_each"),
-        get("/workflows/slow", View, statistics::slow).doc(
-            "listSlow",
-            "List workflows that have run for longer than 95 % of recent runs",
-        ),
+        get("/workflows/slow", View, statistics::slow)
+            .doc("listSlow", "List workflows that have run for longer than 95 % of recent runs"),
         with_key(post("/workflows/bulk/start", Operate, bulk::start)).doc("startMany", "Start many workflows"),
         post("/workflows/bulk/status", View, bulk::status)
             .effect(Effect::Read)
@@ -132,9 +108,7 @@ fn workflow_routes() -> Table {
         post("/workflows/bulk/cancel", Operate, bulk::cancel)
             .effect(Effect::Bulk)
             .doc("cancelMany", "Cancel many workflows"),
-        post("/events", Operate, events::receive)
-            .effect(Effect::Send)
-            .doc("sendEvent", "Send an event to workflows"),
+        post("/events", Operate, events::receive).effect(Effect::Send).doc("sendEvent", "Send an event to workflows"),
     ];
     Routes::new().group("workflows", routes)
 }
@@ -151,17 +125,11 @@ fn definition_routes() -> Table {
             .returns(200, "It existed already, it has replaced a draft, or this is a dry run")
             .errors(&[409]),
         get("/workflow-definitions/{id}", View, definitions::versions)
-            .doc(
-                "getDefinition",
-                "List the versions of a workflow with their documents, newest first",
-            )
+            .doc("getDefinition", "List the versions of a workflow with their documents, newest first")
             .example("id", "two-legs")
             .errors(&[404]),
         get("/workflow-definitions/{id}/triggers", View, definitions::triggers)
-            .doc(
-                "listTriggers",
-                "List the latest events and ticks of a definition, with their outcome",
-            )
+            .doc("listTriggers", "List the latest events and ticks of a definition, with their outcome")
             .example("id", "two-legs")
             .errors(&[404]),
         put("/workflow-definitions/{id}/{version}", Admin, definitions::set_status)
@@ -180,9 +148,7 @@ fn definition_routes() -> Table {
 
 fn service_routes() -> Table {
     let named = [
-        get("/services/{name}", View, services::show)
-            .doc("getService", "Get a service")
-            .errors(&[404]),
+        get("/services/{name}", View, services::show).doc("getService", "Get a service").errors(&[404]),
         put("/services/{name}", Admin, services::register).doc("registerService", "Register or change a service"),
         delete("/services/{name}", Admin, services::remove)
             .doc("removeService", "Remove a registered service")
@@ -203,10 +169,8 @@ fn service_routes() -> Table {
 /// lb routes only a few prefixes to this service, so these routes are served below `/workflows` too.
 fn unprefixed_routes(served: &str) -> Table {
     let workflows = [
-        get("/metrics/performance", View, statistics::performance).doc(
-            "getPerformance",
-            "Get figures about the workflows of the last day, by definition",
-        ),
+        get("/metrics/performance", View, statistics::performance)
+            .doc("getPerformance", "Get figures about the workflows of the last day, by definition"),
         post("/admin/workflows/cleanup", Admin, bulk::clean_up)
             .effect(Effect::Bulk)
             .doc("cleanUp", "Delete workflows that ended long ago")
@@ -217,9 +181,7 @@ fn unprefixed_routes(served: &str) -> Table {
         .doc("addWebhook", "Subscribe a URL to notifications about workflows")
         .response::<DestinationWithSecret>(201, "The distributor's response, with the signing secret")
         .errors(&[409]);
-    Routes::new()
-        .group("workflows", workflows)
-        .group("services", [webhook.description(served)])
+    Routes::new().group("workflows", workflows).group("services", [webhook.description(served)])
 }
 
 #[cfg(test)]
@@ -250,9 +212,6 @@ mod tests {
             &about,
             [super::routes().table(), snapshot::table(snapshot::Service::Workflow)],
         );
-        check(
-            &document,
-            &Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/workflow-openapi.json"),
-        );
+        check(&document, &Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/workflow-openapi.json"));
     }
 }

@@ -11,19 +11,15 @@ use crate::store::queue::call_lane;
 use crate::store::services;
 
 pub(super) async fn list(app: AppState, Owner(owner): Owner) -> JsonResult<ServiceList> {
-    let services = app
-        .read(move |engine, tx| Ok(services::list(tx, &engine.configured, &owner)?))
-        .await?;
+    let services = app.read(move |engine, tx| Ok(services::list(tx, &engine.configured, &owner)?)).await?;
     Ok(Json(ServiceList { services }))
 }
 
 pub(super) async fn show(app: AppState, Owner(owner): Owner, Path(name): Path<ServiceName>) -> JsonResult<Service> {
-    app.read(
-        move |engine, tx| match services::find(tx, &engine.configured, &owner, &name)? {
-            Some(endpoint) => Ok(Json(Service::new(name.clone(), endpoint))),
-            None => Err(Error::not_found(format!("no service {name:?}"))),
-        },
-    )
+    app.read(move |engine, tx| match services::find(tx, &engine.configured, &owner, &name)? {
+        Some(endpoint) => Ok(Json(Service::new(name.clone(), endpoint))),
+        None => Err(Error::not_found(format!("no service {name:?}"))),
+    })
     .await
 }
 

@@ -30,10 +30,7 @@ pub(super) async fn slow(
     Owner(owner): Owner,
     Query(query): Query<SlowQuery>,
 ) -> JsonResult<SlowWorkflows> {
-    let (limit, after) = (
-        page_size(query.limit, LIMIT_MAX, LIMIT_MAX)?,
-        Cursor::read(query.after)?,
-    );
+    let (limit, after) = (page_size(query.limit, LIMIT_MAX, LIMIT_MAX)?, Cursor::read(query.after)?);
     let now_ms = app.clock.timestamp().as_millis();
     let page = app.read(move |_, tx| slow_page(tx, &owner, &after, limit, now_ms));
     let (items, next) = page.await?;
@@ -59,11 +56,8 @@ fn slow_page(
             definitions = open_definitions(tx, owner, &first.name, CHUNK + 1)?.into();
         }
         let Some(mut open) = definitions.pop_front() else { break };
-        let start = if *open.name == after.name {
-            after.clone()
-        } else {
-            Cursor::new(Timestamp::EPOCH, "", &open.name)
-        };
+        let start =
+            if *open.name == after.name { after.clone() } else { Cursor::new(Timestamp::EPOCH, "", &open.name) };
         if number == EXAMINED_MAX || queries == SLOW_DEFINITIONS_MAX {
             return Ok((items, Some(start)));
         }

@@ -18,17 +18,11 @@ pub(super) async fn details(
         let (row, definition) = load(engine, tx, &owner, &id)?;
         let no_step = || Error::not_found(format!("no step {step:?}"));
         let number = definition.step(&step).ok_or_else(no_step)?;
-        let calls = Calls {
-            engine,
-            row: &row,
-            definition: &definition,
-        };
+        let calls = Calls { engine, row: &row, definition: &definition };
         let (attempts, retries) = (calls.attempts(tx, number)?, calls.retries(tx)?);
         let request = calls.open_request(tx, number)?;
         Ok(Json(StepDetails {
-            step: steps(&definition, row.state.steps, &retries)
-                .remove(&step)
-                .ok_or_else(no_step)?,
+            step: steps(&definition, row.state.steps, &retries).remove(&step).ok_or_else(no_step)?,
             request: request.or_else(|| attempts.last().map(|last| last.request.clone())),
             attempts,
         }))

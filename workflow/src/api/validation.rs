@@ -33,20 +33,13 @@ pub(super) async fn validate(
         review.check_input(input);
     }
     let references = review.references().to_vec();
-    let referents: BTreeSet<_> = references
-        .iter()
-        .map(|reference| reference.referent.clone())
-        .cold_collect();
+    let referents: BTreeSet<_> = references.iter().map(|reference| reference.referent.clone()).cold_collect();
     let missing = app.read(move |engine, tx| definitions::missing(engine, tx, &owner, referents.iter()));
     for (referent, issue) in missing.await? {
         let first = references.iter().find(|reference| reference.referent == referent);
-        first
-            .into_iter()
-            .for_each(|reference| review.warn(reference.finding(&issue)));
+        first.into_iter().for_each(|reference| review.warn(reference.finding(&issue)));
     }
-    let times = review
-        .definition()
-        .map(|definition| definition.time_warnings(app.clock.timestamp()));
+    let times = review.definition().map(|definition| definition.time_warnings(app.clock.timestamp()));
     for warning in times.into_iter().flatten().collect::<Vec<_>>() {
         review.warn(warning);
     }
@@ -68,19 +61,10 @@ async fn validate_start(app: &App, owner: TenantId, located: Located) -> JsonRes
     let finding = |field: Option<&str>, message: &str| {
         let field = field.unwrap_or("workflow_definition_id");
         let (line, column) = positions.of(field).unzip();
-        Finding {
-            field: field.to_owned(),
-            step: None,
-            message: message.to_owned(),
-            line,
-            column,
-        }
+        Finding { field: field.to_owned(), step: None, message: message.to_owned(), line, column }
     };
     let (errors, warnings) = match outcome.await? {
-        Ok(run) => (
-            Vec::new(),
-            run.warnings.iter().map(|text| finding(None, text)).collect(),
-        ),
+        Ok(run) => (Vec::new(), run.warnings.iter().map(|text| finding(None, text)).collect()),
         Err(error) => match error.cause_as::<Mistakes>() {
             Some(Mistakes(all)) => {
                 let errors = all.iter().map(|one| finding(Some(&one.field), &one.message));

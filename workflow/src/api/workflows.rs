@@ -51,10 +51,7 @@ pub(super) async fn start(
     let (key, cause) = (idempotency_key(&headers)?, Chain::from_headers(&headers)?);
     let request = StartRequest::read(json, Some(&positions), key, cause)?;
     if let Target::Named { .. } = request.target {
-        positions
-            .warnings()
-            .iter()
-            .for_each(|remark| warnings.add(&remark.message));
+        positions.warnings().iter().for_each(|remark| warnings.add(&remark.message));
     }
     if request.is_dry_run || query.dry_run == Some(true) {
         warn_of_unknown_fields(&request, &warnings);
@@ -91,8 +88,7 @@ pub(super) async fn start_one(
     warn_of_unknown_fields(&request, warnings);
     let owner = TenantId::new(&principal.tenant);
     request.actor = actor(principal);
-    app.write(move |engine, tx, now| engine::start::requested(engine, tx, &owner, &request, now))
-        .await
+    app.write(move |engine, tx, now| engine::start::requested(engine, tx, &owner, &request, now)).await
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -117,9 +113,8 @@ pub(super) async fn list(
         && Uuid::try_parse(after).is_err()
     {
         let shown: String = after.chars().take(QUOTED_MAX).collect();
-        warnings.add(format!(
-            "after is {shown:?}, which is not a workflow id; expected the last id of the previous page"
-        ));
+        warnings
+            .add(format!("after is {shown:?}, which is not a workflow id; expected the last id of the previous page"));
     }
     let limit = page_size(query.limit, LIMIT_DEFAULT, LIMIT_MAX)?;
     let status = query.status.as_deref().map(status_filter).transpose()?;
@@ -143,22 +138,14 @@ fn check_filters(query: &ListQuery) -> Result<()> {
         optional_key(field, &value.map_or(expr::Json::Null, expr::Json::from))?;
     }
     if query.step.is_some() && query.parent.is_none() {
-        return Err(Error::invalid(
-            "parent",
-            "missing; expected the id of the workflow that has the step",
-        ));
+        return Err(Error::invalid("parent", "missing; expected the id of the workflow that has the step"));
     }
     Ok(())
 }
 
 fn status_filter(name: &str) -> Result<StatusFilter> {
     let found = StatusFilter::all().find(|filter| filter.name() == name);
-    found.ok_or_else(|| {
-        Error::invalid(
-            "status",
-            format!("{name:?}; expected {}", StatusFilter::names().join(", ")),
-        )
-    })
+    found.ok_or_else(|| Error::invalid("status", format!("{name:?}; expected {}", StatusFilter::names().join(", "))))
 }
 
 pub(super) async fn status(
@@ -169,18 +156,13 @@ pub(super) async fn status(
     app.read(move |engine, tx| {
         let (row, definition) = load(engine, tx, &owner, &id)?;
         let workflow = progress(engine, tx, &row, &definition)?;
-        Ok(Json(StatusResponse {
-            steps: steps(&definition, row.state.steps, &workflow.retries),
-            workflow,
-        }))
+        Ok(Json(StatusResponse { steps: steps(&definition, row.state.steps, &workflow.retries), workflow }))
     })
     .await
 }
 
 pub(super) async fn details(app: AppState, Owner(owner): Owner, Path(id): Path<WorkflowId>) -> JsonResult<Details> {
-    app.read(move |engine, tx| read_details(engine, tx, &owner, &id))
-        .await
-        .map(Json)
+    app.read(move |engine, tx| read_details(engine, tx, &owner, &id)).await.map(Json)
 }
 
 pub(super) fn read_details(
@@ -223,10 +205,7 @@ pub(super) fn progress(
     definition: &Definition,
 ) -> Result<Progress> {
     let state = &row.state;
-    let current = state
-        .steps
-        .iter()
-        .position(|step| step.status == StepStatus::Running || step.is_undoing);
+    let current = state.steps.iter().position(|step| step.status == StepStatus::Running || step.is_undoing);
     let usual_ms = match state.status {
         WorkflowStatus::Running if !state.is_item() => {
             store::statistics::mean_duration_ms(tx, &row.owner, &row.definition_id)?
@@ -245,12 +224,7 @@ pub(super) fn progress(
         completed_at: state.ended_at,
         estimated_completion: usual_ms.map(|ms| Timestamp::from_millis(state.started_at.as_millis() + ms)),
         reason: state.possible_effects.prepend_to(state.reason.as_deref()),
-        retries: Calls {
-            engine,
-            row,
-            definition,
-        }
-        .retries(tx)?,
+        retries: Calls { engine, row, definition }.retries(tx)?,
         parent: state.parent.as_deref().map(Into::into),
         output: state.output.clone(),
     })
@@ -261,33 +235,22 @@ pub(super) fn steps(
     states: Steps,
     retries: &BTreeMap<StepId, RetryProgress>,
 ) -> BTreeMap<StepId, StepProgress> {
-    let progress = states
-        .into_iter()
-        .zip(&definition.steps)
-        .map(|(step, defined)| StepProgress {
-            status: step.status,
-            started_at: step.started_at,
-            completed_at: step.ended_at,
-            result: step.result,
-            error: step.error,
-            question: step.question,
-            options: match &defined.kind {
-                Kind::HumanTask { options, .. } if step.status == StepStatus::Running => options.clone(),
-                _ => Vec::new(),
-            },
-            retry: retries.get(&defined.id).cloned(),
-            needs_decision: step.needs,
-            child: step.children.as_ref().and_then(|tracker| tracker.child.clone()),
-            items: step
-                .children
-                .filter(|_| matches!(defined.kind, Kind::ForEach(_)))
-                .map(|tracker| tracker.counts()),
-            warnings: step.warnings,
-        });
-    definition
-        .steps
-        .iter()
-        .map(|step| step.id.clone())
-        .zip(progress)
-        .cold_collect()
+    let progress = states.into_iter().zip(&definition.steps).map(|(step, defined)| StepProgress {
+        status: step.status,
+        started_at: step.started_at,
+        completed_at: step.ended_at,
+        result: step.result,
+        error: step.error,
+        question: step.question,
+        options: match &defined.kind {
+            Kind::HumanTask { options, .. } if step.status == StepStatus::Running => options.clone(),
+            _ => Vec::new(),
+        },
+        retry: retries.get(&defined.id).cloned(),
+        needs_decision: step.needs,
+        child: step.children.as_ref().and_then(|tracker| tracker.child.clone()),
+        items: step.children.filter(|_| matches!(defined.kind, Kind::ForEach(_))).map(|tracker| tracker.counts()),
+        warnings: step.warnings,
+    });
+    definition.steps.iter().map(|step| step.id.clone()).zip(progress).cold_collect()
 }

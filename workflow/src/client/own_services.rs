@@ -29,19 +29,12 @@ impl InternalClient {
     /// `None` if our services require no credentials. They are then called like any other service.
     pub(super) fn new(access: &Access) -> Option<Self> {
         let client = Client::new(access.credentials(), Options::new(CONNECT_TIMEOUT, CONNECT_TIMEOUT));
-        access.guard().map(|_| Self {
-            client,
-            access: access.clone(),
-        })
+        access.guard().map(|_| Self { client, access: access.clone() })
     }
 
     pub(super) async fn send(&self, service: &str, tenant: &str, mut request: Request<'_>) -> Result<Reply, SendError> {
         // At the gateway an operator can reach every tenant's orders, and ids in a workflow are untrusted. So act as a customer.
-        let name = if service == GATEWAY && tenant != DEFAULT_TENANT {
-            CUSTOMER
-        } else {
-            WORKFLOW_STEP
-        };
+        let name = if service == GATEWAY && tenant != DEFAULT_TENANT { CUSTOMER } else { WORKFLOW_STEP };
         if let Some(key) = self.access.authorization(name, tenant) {
             request.headers.insert(AUTHORIZATION, key);
         }
@@ -51,21 +44,12 @@ impl InternalClient {
             error => SendError::NoAnswer(error.to_string()),
         };
         let (begun, call) = (Instant::now(), self.client.request(request.method, request.url));
-        let response = call
-            .headers(request.headers)
-            .body(request.body)
-            .timeout(request.timeout)
-            .send()
-            .await
-            .map_err(failed)?;
+        let response =
+            call.headers(request.headers).body(request.body).timeout(request.timeout).send().await.map_err(failed)?;
         Ok(Reply {
             status: response.status(),
             headers: response.headers().clone(),
-            body: response
-                .beginning(request.reply_max_bytes)
-                .await
-                .map_err(failed)?
-                .into(),
+            body: response.beginning(request.reply_max_bytes).await.map_err(failed)?.into(),
             took: begun.elapsed(),
         })
     }

@@ -41,13 +41,7 @@ pub(crate) struct ServiceClient {
 
 impl ServiceClient {
     pub(crate) fn new(db: Database, http: Outbound, access: &Access, configured: Arc<ConfiguredServices>) -> Self {
-        Self {
-            db,
-            http,
-            internal: InternalClient::new(access),
-            configured,
-            cache: Arc::default(),
-        }
+        Self { db, http, internal: InternalClient::new(access), configured, cache: Arc::default() }
     }
 
     /// A registered or configured service.
@@ -124,10 +118,7 @@ impl ServiceClient {
         let complete = |reply| (reply, BodyEnd::Complete);
         let reply = match &self.internal {
             _ if !is_internal => self.http.send_for_body(request).await,
-            Some(internal) => internal
-                .send(outgoing.service, outgoing.owner, request)
-                .await
-                .map(complete),
+            Some(internal) => internal.send(outgoing.service, outgoing.owner, request).await.map(complete),
             None => self.http.send(request).await.map(complete),
         };
         reply.map_err(|error| match error {
@@ -160,16 +151,11 @@ fn url(service: &Endpoint, path: &str, parameters: Option<&Json>) -> Result<Url,
     let base = service.url.trim_end_matches('/');
     let mut url = Url::parse(&format!("{base}/{}", path.trim_start_matches('/'))).map_err(rejected)?;
     // Inserted values must not lead out of the service's URL.
-    let is_inside = url
-        .as_str()
-        .strip_prefix(base)
-        .is_some_and(|rest| rest.starts_with('/'));
+    let is_inside = url.as_str().strip_prefix(base).is_some_and(|rest| rest.starts_with('/'));
     let base_url = Url::parse(base).map_err(rejected)?;
     let has_dot_segment = path.split(['/', '?']).any(|part| matches!(part, "." | ".."));
     if has_dot_segment || !(is_inside || url.path().starts_with(base_url.path())) {
-        return Err(AttemptResult::Rejected(format!(
-            "the path {path:?} leads outside the service's URL"
-        )));
+        return Err(AttemptResult::Rejected(format!("the path {path:?} leads outside the service's URL")));
     }
     if let Some(parameters) = parameters.filter(|parameters| parameters.is_object()) {
         url.query_pairs_mut().extend_pairs(query_pairs(parameters));
@@ -221,17 +207,11 @@ mod tests {
 
     #[test]
     fn inserted_values_stay_below_the_services_url() {
-        let service = Endpoint {
-            url: "http://pay:9100/v1/".to_owned(),
-            token_env: None,
-        };
+        let service = Endpoint { url: "http://pay:9100/v1/".to_owned(), token_env: None };
         let shown = |path: &str, query: Option<Json>| url(&service, path, query.as_ref()).map(String::from);
         assert_eq!(shown("charges/7", None).as_deref(), Ok("http://pay:9100/v1/charges/7"));
         let query = json!({ "zone": "A & B", "n": 5, "none": null });
-        assert_eq!(
-            shown("/charges", Some(query.into())).as_deref(),
-            Ok("http://pay:9100/v1/charges?n=5&zone=A+%26+B")
-        );
+        assert_eq!(shown("/charges", Some(query.into())).as_deref(), Ok("http://pay:9100/v1/charges?n=5&zone=A+%26+B"));
         for path in ["charges/../../admin", "..", "charges/%2e%2e/%2e%2e/admin", "."] {
             assert!(shown(path, None).is_err(), "{path}");
         }

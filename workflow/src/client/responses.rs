@@ -44,18 +44,12 @@ pub(crate) fn classify(method: &Method, reply: &Reply, end: &BodyEnd) -> Attempt
     let meaning = Meaning::of(method, reply.status);
     let error = || {
         // PostgreSQL cannot store NUL in a text.
-        let quoted: String = readable(reply)
-            .chars()
-            .filter(|c| *c != '\0')
-            .take(QUOTED_MAX)
-            .collect();
+        let quoted: String = readable(reply).chars().filter(|c| *c != '\0').take(QUOTED_MAX).collect();
         format!("{}: {quoted}", reply.status_text())
     };
     let is_outcome_unknown = || {
         meaning.effect == Effect::Unknown
-            || readable(reply)
-                .parse::<Json>()
-                .is_ok_and(|body| body["outcome"] == "unknown")
+            || readable(reply).parse::<Json>().is_ok_and(|body| body["outcome"] == "unknown")
     };
     match meaning.class {
         Class::Success => match interruption(reply, end) {
@@ -107,18 +101,11 @@ pub(crate) fn readable(reply: &Reply) -> Cow<'_, str> {
 
 /// The first warnings in the headers of a response, as warnings of the step.
 pub(crate) fn warnings(reply: &Reply, service: &str, purpose: Purpose) -> Vec<String> {
-    let prefix = if matches!(purpose, Purpose::Undo(_)) {
-        "compensate: "
-    } else {
-        ""
-    };
+    let prefix = if matches!(purpose, Purpose::Undo(_)) { "compensate: " } else { "" };
     let headers = reply.headers.get_all(WARNING_HEADER).iter().take(WARNINGS_MAX);
     headers
         .map(|header| {
-            let text: String = String::from_utf8_lossy(header.as_bytes())
-                .chars()
-                .take(QUOTED_MAX)
-                .collect();
+            let text: String = String::from_utf8_lossy(header.as_bytes()).chars().take(QUOTED_MAX).collect();
             format!("{prefix}the service {service:?} warns: {text}")
         })
         .collect()
@@ -252,11 +239,7 @@ mod tests {
             }
         }
         let japanese = encoding_rs::SHIFT_JIS.encode("\"東京\"").0;
-        let read = classified(
-            200,
-            &[("content-type", "application/json; charset=Shift_JIS")],
-            &japanese,
-        );
+        let read = classified(200, &[("content-type", "application/json; charset=Shift_JIS")], &japanese);
         assert_eq!(read, AttemptResult::Done("東京".into()));
     }
 
@@ -264,24 +247,12 @@ mod tests {
     fn an_unreadable_body_says_why() {
         let (json, packed) = (("content-type", "application/json"), gzip(ORDER.as_bytes()));
         for (header, body, why) in [
-            (
-                ("content-type", "text/html"),
-                b"{\"name\":\"M\xFCller\"}".to_vec(),
-                "not UTF-8",
-            ),
-            (
-                ("content-type", "application/json; charset=utf-8"),
-                b"\"M\xFCller\"".to_vec(),
-                "not valid UTF-8",
-            ),
+            (("content-type", "text/html"), b"{\"name\":\"M\xFCller\"}".to_vec(), "not UTF-8"),
+            (("content-type", "application/json; charset=utf-8"), b"\"M\xFCller\"".to_vec(), "not valid UTF-8"),
             (json, packed[..packed.len() - 9].to_vec(), "gzip"),
             (json, gzip(&vec![b' '; 4 * BODY_MAX_BYTES]), "more than"),
             (json, vec![b' '; BODY_MAX_BYTES + 1], "more than"),
-            (
-                ("content-encoding", "br"),
-                b"\x8B\x00\x80{}\x03".to_vec(),
-                "Content-Encoding \"br\"",
-            ),
+            (("content-encoding", "br"), b"\x8B\x00\x80{}\x03".to_vec(), "Content-Encoding \"br\""),
         ] {
             match classified(200, &[header], &body) {
                 AttemptResult::Unusable(error) => assert!(error.contains(why), "{error}"),
@@ -293,14 +264,8 @@ mod tests {
     #[test]
     fn other_bodies_are_text_or_null() {
         assert_eq!(classified(200, &[], b"OK"), AttemptResult::Done("OK".into()));
-        assert_eq!(
-            classified(200, &[], b"\xEF\xBB\xBF\r\n"),
-            AttemptResult::Done(Json::Null)
-        );
-        assert_eq!(
-            classified(200, &[], b"%PDF-1.7"),
-            AttemptResult::Done("%PDF-1.7".into())
-        );
+        assert_eq!(classified(200, &[], b"\xEF\xBB\xBF\r\n"), AttemptResult::Done(Json::Null));
+        assert_eq!(classified(200, &[], b"%PDF-1.7"), AttemptResult::Done("%PDF-1.7".into()));
         assert!(json_error(&r#"{"score":NaN}"#.into()).is_some() && json_error(&"OK".into()).is_none());
     }
 
@@ -330,10 +295,7 @@ mod tests {
         for status in 200..600 {
             let effect = match classified(status, &[], b"") {
                 AttemptResult::Done(_) | AttemptResult::Redirected(_) => Effect::Done,
-                AttemptResult::Unclear(_)
-                | AttemptResult::Unavailable {
-                    may_have_acted: true, ..
-                } => Effect::Unknown,
+                AttemptResult::Unclear(_) | AttemptResult::Unavailable { may_have_acted: true, .. } => Effect::Unknown,
                 _ => Effect::NotDone,
             };
             assert_eq!(effect, Meaning::of_write(status.try_into().unwrap()).effect, "{status}");
@@ -343,22 +305,11 @@ mod tests {
     #[test]
     fn errors_are_decoded_too() {
         let body = utf16("no stock", u16::to_le_bytes);
-        assert_eq!(
-            classified(400, &[], &body),
-            AttemptResult::Rejected("400 Bad Request: no stock".to_owned())
-        );
+        assert_eq!(classified(400, &[], &body), AttemptResult::Rejected("400 Bad Request: no stock".to_owned()));
         let unknown = gzip(br#"{"outcome":"unknown"}"#);
         assert!(matches!(classified(500, &[], &unknown), AttemptResult::Unclear(_)));
-        let dates = [
-            ("date", "Tue, 01 Dec 2026 09:30:00 GMT"),
-            ("retry-after", "Tue, 01 Dec 2026 09:32:00 GMT"),
-        ];
-        let AttemptResult::Unavailable {
-            retry_after,
-            may_have_acted,
-            ..
-        } = classified(503, &dates, &unknown)
-        else {
+        let dates = [("date", "Tue, 01 Dec 2026 09:30:00 GMT"), ("retry-after", "Tue, 01 Dec 2026 09:32:00 GMT")];
+        let AttemptResult::Unavailable { retry_after, may_have_acted, .. } = classified(503, &dates, &unknown) else {
             panic!("503 means unavailable");
         };
         assert_eq!((retry_after, may_have_acted), (Some(Duration::from_mins(2)), true));

@@ -41,9 +41,7 @@ impl Calls<'_> {
         let state = &self.row.state.steps[step];
         let records = attempts::latest(tx, &self.engine.vault, &self.row.state.id, step, ATTEMPTS_KEPT)?;
         let records = records.into_iter();
-        Ok(records
-            .map(|(number, record)| record.shown(number, state.run, &state.result))
-            .collect())
+        Ok(records.map(|(number, record)| record.shown(number, state.run, &state.result)).collect())
     }
 
     /// The request that a step is sending, or will send next.

@@ -91,10 +91,7 @@ impl Link<'_> {
         if !is_descendant && !has_loop {
             return Ok(Ok(chain));
         }
-        let added = Counts {
-            descendants: is_descendant.into(),
-            looping: has_loop.into(),
-        };
+        let added = Counts { descendants: is_descendant.into(), looping: has_loop.into() };
         let counts = chains::add(tx, self.owner, chain.origin().unwrap_or_default(), &added, now)?;
         Ok(if has_loop && counts.looping > LOOPING_MAX {
             Err(ChainLimit::Looping)
@@ -129,18 +126,7 @@ pub(super) fn grow_tree(
     now: Timestamp,
 ) -> Result<Result<(), ChainLimit>, DbError> {
     let (origin, count) = (chains::tree_origin(root), i64::try_from(count).unwrap_or(TREE_MAX + 1));
-    let mut add = |descendants| {
-        chains::add(
-            tx,
-            owner,
-            &origin,
-            &Counts {
-                descendants,
-                looping: 0,
-            },
-            now,
-        )
-    };
+    let mut add = |descendants| chains::add(tx, owner, &origin, &Counts { descendants, looping: 0 }, now);
     if add(count)?.descendants <= TREE_MAX {
         return Ok(Ok(()));
     }
@@ -158,12 +144,7 @@ pub(crate) fn relink(tx: &mut dyn Transaction, row: &mut WorkflowRow, cause: &Ch
     if cause.is_empty() {
         chains::reset(tx, &row.owner, &row.state.id)?;
     }
-    let link = Link {
-        owner: &row.owner,
-        cause,
-        workflow: &row.state.id,
-        definition: &row.definition_id,
-    };
+    let link = Link { owner: &row.owner, cause, workflow: &row.state.id, definition: &row.definition_id };
     row.state.chain = link.admit_or_reject(tx, now)?;
     Ok(())
 }
@@ -192,10 +173,7 @@ mod tests {
                     let request = StartRequest::new((&document).into(), format!("{round}.{number}"), cause)?;
                     match start::requested(&engine, tx, &owner, &request, Timestamp::EPOCH + period * round) {
                         Ok((started, _)) => chains.push(
-                            workflows::find(tx, &engine.vault, &owner, &started.workflow_id)?
-                                .unwrap()
-                                .state
-                                .chain,
+                            workflows::find(tx, &engine.vault, &owner, &started.workflow_id)?.unwrap().state.chain,
                         ),
                         Err(error) => assert_eq!(error.field(), Some("chain"), "{error}"),
                     }
@@ -211,13 +189,7 @@ mod tests {
     #[tokio::test]
     async fn a_recurring_job_goes_on_but_cannot_multiply() {
         assert_eq!(rounds(250, RECURRING_MIN, 1).await, [1; 250]);
-        assert_eq!(
-            rounds(30, RECURRING_MIN - Duration::from_millis(1), 1)
-                .await
-                .iter()
-                .sum::<usize>(),
-            20
-        );
+        assert_eq!(rounds(30, RECURRING_MIN - Duration::from_millis(1), 1).await.iter().sum::<usize>(), 20);
         assert_eq!(rounds(11, RECURRING_MIN, 2).await[7..], [128, 201, 201, 201]);
     }
 
@@ -229,26 +201,12 @@ mod tests {
         let child = parent.through_workflow("second", "child").unwrap();
         let admitted = db.write::<_, DbError>(move |tx| {
             let mut count = |owner: &str, cause: &Chain, definition: &str| {
-                let link = Link {
-                    owner: &owner.into(),
-                    cause,
-                    workflow: "next",
-                    definition,
-                };
+                let link = Link { owner: &owner.into(), cause, workflow: "next", definition };
                 let tries = 0..=DESCENDANTS_MAX;
-                tries
-                    .take_while(|_| link.admit(tx, Timestamp::EPOCH).unwrap().is_ok())
-                    .count() as i64
+                tries.take_while(|_| link.admit(tx, Timestamp::EPOCH).unwrap().is_ok()).count() as i64
             };
-            Ok([
-                count("a", &child, "grandchild"),
-                count("a", &parent, "child"),
-                count("b", &child, "parent"),
-            ])
+            Ok([count("a", &child, "grandchild"), count("a", &parent, "child"), count("b", &child, "parent")])
         });
-        assert_eq!(
-            admitted.await.unwrap(),
-            [DESCENDANTS_MAX, DESCENDANTS_MAX + 1, LOOPING_MAX]
-        );
+        assert_eq!(admitted.await.unwrap(), [DESCENDANTS_MAX, DESCENDANTS_MAX + 1, LOOPING_MAX]);
     }
 }

@@ -43,10 +43,7 @@ pub(super) struct Executed {
 
 impl ChildCommandExecutor<'_> {
     pub(super) fn execute(&self, tx: &mut dyn Transaction, command: ChildCommand) -> Result<Executed> {
-        let run = |turn| Order {
-            turn,
-            action: Action::Run,
-        };
+        let run = |turn| Order { turn, action: Action::Run };
         let mut executed = Executed::default();
         match command {
             ChildCommand::StoreScope { step, scope } => {
@@ -107,9 +104,7 @@ impl ChildCommandExecutor<'_> {
 
     fn key_prefix(&self, step: usize) -> KeyPrefix {
         let state = &self.row.state;
-        state
-            .key_prefix()
-            .of_step(&self.definition.steps[step].id, state.steps[step].run)
+        state.key_prefix().of_step(&self.definition.steps[step].id, state.steps[step].run)
     }
 
     /// The event for a step that has reached a limit of its tree. If an earlier release stored the root's document, the event comes from
@@ -122,20 +117,14 @@ impl ChildCommandExecutor<'_> {
         failure: impl FnOnce(String) -> ChildEvent,
     ) -> Result<ChildEvent> {
         trees::log_limit(tx, &self.row.owner, self.root(), &reason)?;
-        Ok(if predates_tree_limits(tx, self.root())? {
-            failure(reason)
-        } else {
-            ChildEvent::Rejected(step, reason)
-        })
+        Ok(if predates_tree_limits(tx, self.root())? { failure(reason) } else { ChildEvent::Rejected(step, reason) })
     }
 
     /// Returns the number of items, or why they may not start.
     fn store_scope(&self, tx: &mut dyn Transaction, step: usize, scope: &Scope) -> Result<ChildEvent> {
         let (state, total) = (&self.row.state, scope.list.len());
         if let Err(limit) = chains::grow_tree(tx, &self.row.owner, self.root(), total, self.now)? {
-            return self.reject_step(tx, step, limit.to_string(), |error| {
-                ChildEvent::ScopeStored(step, Err(error))
-            });
+            return self.reject_step(tx, step, limit.to_string(), |error| ChildEvent::ScopeStored(step, Err(error)));
         }
         children::insert_scope(tx, &self.engine.vault, &state.id, step, state.steps[step].run, scope)?;
         Ok(ChildEvent::ScopeStored(step, Ok(total)))
@@ -156,16 +145,9 @@ impl ChildCommandExecutor<'_> {
     fn create_workflow(&self, tx: &mut dyn Transaction, step: usize, input: Json) -> Result<ChildEvent> {
         let failure = |error| ChildEvent::WorkflowStarted(step, Err(error));
         let Kind::Workflow(child) = &self.definition.steps[step].kind else {
-            return Err(Error::internal(
-                "a step whose type is not workflow has started a child workflow",
-            ));
+            return Err(Error::internal("a step whose type is not workflow has started a child workflow"));
         };
-        let (
-            owner,
-            ChildWorkflow {
-                id, version, timeout, ..
-            },
-        ) = (&self.row.owner, &**child);
+        let (owner, ChildWorkflow { id, version, timeout, .. }) = (&self.row.owner, &**child);
         let stored = match definitions::lookup(tx, owner, id, version.as_deref())? {
             Ok(stored) => stored,
             Err(issue) => return Ok(failure(issue)),
@@ -179,12 +161,7 @@ impl ChildCommandExecutor<'_> {
         let mut state = new_state(&plan, &definition);
         state.derived_prefix = Some(self.key_prefix(step));
         warnings.extend(state.override_keys(&definition));
-        let link = Link {
-            owner,
-            cause: &plan.cause,
-            workflow: &state.id,
-            definition: id,
-        };
+        let link = Link { owner, cause: &plan.cause, workflow: &state.id, definition: id };
         state.chain = match link.admit_child(tx, self.root(), self.now)? {
             Ok(chain) => chain,
             Err(limit) => return self.reject_step(tx, step, limit.reason(&plan.cause), failure),

@@ -52,11 +52,7 @@ pub(crate) fn warnings(
     now: Timestamp,
 ) -> Result<Vec<String>> {
     let mut warnings = definition.warnings.clone();
-    let referents: BTreeSet<_> = definition
-        .references
-        .iter()
-        .map(|reference| &reference.referent)
-        .cold_collect();
+    let referents: BTreeSet<_> = definition.references.iter().map(|reference| &reference.referent).cold_collect();
     let missing = missing(engine, tx, owner, referents)?;
     warnings.extend(missing.into_iter().map(|(_, issue)| issue));
     warnings.extend(stored.and_then(|stored| status_warning(&stored.version, stored.status)));
@@ -102,7 +98,5 @@ fn unregistered(
     let services = store::services::list(tx, &engine.configured, owner)?;
     let names: Vec<&str> = services.iter().map(|service| service.name.as_str()).collect();
     let hint = nearest(name.as_str(), &names).map_or_else(String::new, |meant| format!("; did you mean {meant:?}?"));
-    Ok(Some(format!(
-        "the service {name:?} is not registered; its steps wait until it is{hint}"
-    )))
+    Ok(Some(format!("the service {name:?} is not registered; its steps wait until it is{hint}")))
 }

@@ -45,11 +45,7 @@ pub(super) fn begin_wait(
     if due_at.is_none_or(|at| event.created_at <= at) {
         return Ok(Some(event.data));
     }
-    let row = WaitRow {
-        job_id: wait.job_id.to_owned(),
-        workflow_id: wait.workflow_id.clone(),
-        job: Json(wait.job.0),
-    };
+    let row = WaitRow { job_id: wait.job_id.to_owned(), workflow_id: wait.workflow_id.clone(), job: Json(wait.job.0) };
     enqueue_arrival(tx, vault, row, wait.owner, wait.name, event.id, event.created_at)?;
     Ok(None)
 }
@@ -64,13 +60,8 @@ fn enqueue_arrival(
     event: EventId,
     at: Timestamp,
 ) -> Result<(), DbError> {
-    let arrival = ArrivalTask {
-        workflow: wait.workflow_id,
-        job: wait.job.0,
-        owner: owner.clone(),
-        name: name.to_owned(),
-        event,
-    };
+    let arrival =
+        ArrivalTask { workflow: wait.workflow_id, job: wait.job.0, owner: owner.clone(), name: name.to_owned(), event };
     Task::Arrival(Json(arrival)).enqueue(tx, vault, &wait.job_id, at)?;
     store::timeline::move_to(tx, &wait.job_id, at)
 }
@@ -129,17 +120,9 @@ pub(crate) fn trigger(
             body_hash: String::new(),
             follows: ended.is_some(),
             cause: cause.clone(),
-            keys: Keys {
-                business_key: None,
-                data_subject: event.data_subject.clone(),
-            },
+            keys: Keys { business_key: None, data_subject: event.data_subject.clone() },
         };
-        let start = StartTask {
-            owner: owner.clone(),
-            plan,
-            triggered_at: Some(now),
-            lasting_key,
-        };
+        let start = StartTask { owner: owner.clone(), plan, triggered_at: Some(now), lasting_key };
         Task::Start(Json(start)).enqueue(tx, vault, &job_id, now)?;
     }
     Ok(())
@@ -157,7 +140,5 @@ fn lasting_key(event: &ExternalEvent, cause: &Chain, ended: Option<&State>, defi
     }
     // A client may use the id of an erased or expired event for another one. But workflows and the distributor make the same
     // event anew after a restore, with other times and ids in its data.
-    cause
-        .is_empty()
-        .then(|| format!("event {} {definition}", hash_of(&event.to_input())))
+    cause.is_empty().then(|| format!("event {} {definition}", hash_of(&event.to_input())))
 }

@@ -27,11 +27,7 @@ pub(super) struct Snapshot {
 
 impl Snapshot {
     pub(super) fn new(state: &State) -> Self {
-        Self {
-            status: state.status,
-            ended_at: state.ended_at,
-            steps: Changes::new(),
-        }
+        Self { status: state.status, ended_at: state.ended_at, steps: Changes::new() }
     }
 
     /// Whether the workflow has started since, or was retried after its end.
@@ -115,11 +111,7 @@ pub(super) fn notify(
 /// With the `data_subject`, the distributor can export and erase its copy.
 fn submission(data_type: &str, payload: Json, data_subject: Option<&str>) -> Json {
     let metadata = data_subject.map(|person| ("metadata", Json::object([("data_subject", person.into())])));
-    Json::object(
-        [("data_type", data_type.into()), ("payload", payload)]
-            .into_iter()
-            .chain(metadata),
-    )
+    Json::object([("data_type", data_type.into()), ("payload", payload)].into_iter().chain(metadata))
 }
 
 #[cfg(test)]
@@ -130,9 +122,6 @@ mod tests {
     fn the_distributor_reads_a_notification_as_a_submission_to_all_subscribers() {
         let request = super::submission("workflow_failed", 7.into(), Some("c-7")).to_string();
         let read: Submission = serde_json::from_str(&request).unwrap();
-        assert_eq!(
-            (read.data_type.as_str(), read.payload.get(), read.is_published()),
-            ("workflow_failed", "7", true)
-        );
+        assert_eq!((read.data_type.as_str(), read.payload.get(), read.is_published()), ("workflow_failed", "7", true));
     }
 }

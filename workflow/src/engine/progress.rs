@@ -57,18 +57,9 @@ pub(super) fn record(
             sequence,
             parent: state.parent.as_ref().map(|parent| parent.workflow.clone()),
         };
-        ProgressEvent {
-            kind,
-            at: now,
-            data,
-            data_subject: state.keys.data_subject.clone(),
-            chain: state.chain.clone(),
-        }
+        ProgressEvent { kind, at: now, data, data_subject: state.keys.data_subject.clone(), chain: state.chain.clone() }
     };
-    let numbered = start
-        .into_iter()
-        .chain(of_steps)
-        .zip(workflow.log_length * EVENTS_PER_TRANSITION..);
+    let numbered = start.into_iter().chain(of_steps).zip(workflow.log_length * EVENTS_PER_TRANSITION..);
     let events: Vec<ProgressEvent> = numbered.map(event).collect();
     for events in events.chunks(BATCH_MAX) {
         progress::insert(tx, &engine.vault, &engine.configured, &workflow.owner, events)?;

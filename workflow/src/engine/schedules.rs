@@ -48,10 +48,7 @@ pub(crate) fn follow(
     now: Timestamp,
 ) -> Result<()> {
     let mut locked = LockedSchedule::lock(engine, tx, owner, id, now)?;
-    let schedule = locked
-        .scheduled
-        .as_ref()
-        .and_then(|(_, definition)| definition.schedule.as_deref());
+    let schedule = locked.scheduled.as_ref().and_then(|(_, definition)| definition.schedule.as_deref());
     if let Some(tick) = locked.cursor.reschedule(schedule, now) {
         let entry = NewEntry::of_tick(&locked.row, changed_version, tick, now);
         let entry = entry.reason("the schedule was switched off before this tick could start");
@@ -86,10 +83,7 @@ pub(crate) fn tick(
     let (settled, tick) = locked.advance(engine, tx, job)?;
     match (tick, failure) {
         (Some(tick), None) => locked.start(engine, tx, tick)?,
-        (Some(tick), Some(failure)) => locked
-            .entry(tick)
-            .reason(failure)
-            .record(engine, tx, TriggerOutcome::Error)?,
+        (Some(tick), Some(failure)) => locked.entry(tick).reason(failure).record(engine, tx, TriggerOutcome::Error)?,
         (None, _) => {}
     }
     Ok(settled)
@@ -111,10 +105,7 @@ impl LockedSchedule {
         };
         let scheduled = scheduled.filter(|(definition, _)| definition.schedule.is_some());
         Ok(Self {
-            cursor: Cursor {
-                next_at: row.next_at,
-                last_at: row.last_at,
-            },
+            cursor: Cursor { next_at: row.next_at, last_at: row.last_at },
             row,
             scheduled: scheduled.map(|(definition, version)| (version, definition)),
             now,
@@ -140,9 +131,7 @@ impl LockedSchedule {
         if problems.get(id).is_none_or(|known| known.scheduled_at != Some(tick)) {
             let reason =
                 "the database has reached KEEP_MAX_GB; the schedule waits for room, as if the service were down";
-            self.entry(tick)
-                .reason(reason)
-                .record(engine, tx, TriggerOutcome::Error)?;
+            self.entry(tick).reason(reason).record(engine, tx, TriggerOutcome::Error)?;
         }
         Ok(true)
     }
@@ -154,20 +143,13 @@ impl LockedSchedule {
         tx: &mut dyn Transaction,
         job: &Job,
     ) -> Result<(Settled, Option<Timestamp>), SettleError> {
-        let Some(schedule) = self
-            .scheduled
-            .as_ref()
-            .and_then(|(_, definition)| definition.schedule.as_deref())
-        else {
+        let Some(schedule) = self.scheduled.as_ref().and_then(|(_, definition)| definition.schedule.as_deref()) else {
             return Ok((settle(tx, job, &Outcome::Done, self.now)?, None));
         };
         let previous = self.row.last_workflow.as_ref();
         let is_open = previous.map(|id| schedules::is_open(tx, id)).transpose()? == Some(true);
         let handled = self.cursor.advance(schedule, is_open, self.now);
-        let outcome = self
-            .cursor
-            .next_at
-            .map_or(Outcome::Done, |at| Outcome::Later(at.as_millis()));
+        let outcome = self.cursor.next_at.map_or(Outcome::Done, |at| Outcome::Later(at.as_millis()));
         let settled = settle(tx, job, &outcome, self.now)?;
         self.save(tx)?;
         if let Some((first, last)) = handled.missed.map(std::ops::RangeInclusive::into_inner) {
@@ -176,9 +158,7 @@ impl LockedSchedule {
             } else {
                 format!("the ticks from {first} to {last} were more than a minute late")
             };
-            self.entry(first)
-                .reason(&reason)
-                .record(engine, tx, TriggerOutcome::Missed)?;
+            self.entry(first).reason(&reason).record(engine, tx, TriggerOutcome::Missed)?;
         }
         match (handled.tick, &self.row.last_workflow) {
             (Some(Tick::Start(tick)), _) => return Ok((settled, Some(tick))),

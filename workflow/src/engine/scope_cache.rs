@@ -58,16 +58,9 @@ impl ScopeCache {
         }
         let scope = store::children::scope(tx, vault, link)?;
         // The scope is in memory twice: as JSON, and as values.
-        let (values, bytes) = (
-            scope.values(&link.workflow),
-            2 * scope.memory_bytes() + scope.list.len() * PREFIX_BYTES,
-        );
-        let entry = Arc::new(Entry {
-            scope,
-            values,
-            prefixes: OnceLock::new(),
-            bytes,
-        });
+        let (values, bytes) =
+            (scope.values(&link.workflow), 2 * scope.memory_bytes() + scope.list.len() * PREFIX_BYTES);
+        let entry = Arc::new(Entry { scope, values, prefixes: OnceLock::new(), bytes });
         let mut cache = cache();
         let replaced = cache.entries.put(key, Arc::clone(&entry));
         cache.bytes = cache.bytes + bytes - replaced.map_or(0, |entry| entry.bytes);

@@ -63,14 +63,7 @@ pub(crate) fn requested(
         }
         warnings.extend(existing.warning);
         let (workflow_id, status) = (existing.id, existing.status);
-        return Ok((
-            Started {
-                workflow_id,
-                status,
-                warnings,
-            },
-            false,
-        ));
+        return Ok((Started { workflow_id, status, warnings }, false));
     }
     let plan = request.plan(definition.id.clone(), version, document_hash, prepared?.input);
     let mut state = new_state(&plan, &definition);
@@ -81,18 +74,9 @@ pub(crate) fn requested(
     let row = workflows::insert(tx, &engine.vault, owner, &plan, state, now)?;
     let mut workflow = LockedWorkflow::new(engine, row, definition);
     workflow.actor.clone_from(&request.actor);
-    let events = [Event::Started]
-        .into_iter()
-        .chain(about_keys.into_iter().map(Event::Warned));
+    let events = [Event::Started].into_iter().chain(about_keys.into_iter().map(Event::Warned));
     let status = workflow.apply_events(tx, events, now)?.status;
-    Ok((
-        Started {
-            workflow_id,
-            status,
-            warnings,
-        },
-        true,
-    ))
+    Ok((Started { workflow_id, status, warnings }, true))
 }
 
 /// Starts the workflow that an event has triggered, if the trigger's condition holds.
@@ -100,21 +84,12 @@ pub(crate) fn triggered(engine: &Engine, tx: &mut dyn Transaction, task: &StartT
     let (plan, owner) = (&task.plan, &task.owner);
     let definition = engine.definition(tx, &plan.document_hash)?;
     let mut warnings = Vec::new();
-    if let Some(condition) = definition
-        .trigger
-        .as_ref()
-        .and_then(|trigger| trigger.condition.as_ref())
-    {
+    if let Some(condition) = definition.trigger.as_ref().and_then(|trigger| trigger.condition.as_ref()) {
         let evaluated = condition.evaluate(
             &Values::object([("input", Values::from_json(&plan.input))])
                 .at(task.triggered_at.unwrap_or(now).as_millis()),
         );
-        warnings.extend(
-            evaluated
-                .warnings
-                .iter()
-                .map(|warning| format!("trigger.condition: {warning}")),
-        );
+        warnings.extend(evaluated.warnings.iter().map(|warning| format!("trigger.condition: {warning}")));
         match evaluated.result {
             Ok(true) => {}
             Ok(false) => {
@@ -136,10 +111,7 @@ pub(crate) fn triggered(engine: &Engine, tx: &mut dyn Transaction, task: &StartT
         Err(error) => return fail_triggered(engine, tx, task, error.message(), now),
     };
     warnings.extend(prepared.warnings);
-    let plan = &StartPlan {
-        input: prepared.input,
-        ..plan.clone()
-    };
+    let plan = &StartPlan { input: prepared.input, ..plan.clone() };
     let mut state = new_state(plan, &definition);
     state.chain = match link(owner, plan, &state).admit(tx, now)? {
         Ok(chain) => chain,
@@ -190,9 +162,7 @@ pub(super) fn scheduled(
 
 /// The first events of a workflow whose warnings nobody gets in a response.
 fn started_with(warnings: &[String]) -> impl Iterator<Item = Event> {
-    [Event::Started]
-        .into_iter()
-        .chain(warnings.iter().cloned().map(Event::Warned))
+    [Event::Started].into_iter().chain(warnings.iter().cloned().map(Event::Warned))
 }
 
 /// Stores a triggered workflow as failed before its first step. Its end is no event, because that could continue a chain.
@@ -244,10 +214,5 @@ fn insert_triggered(
 }
 
 fn link<'a>(owner: &'a TenantId, plan: &'a StartPlan, state: &'a State) -> Link<'a> {
-    Link {
-        owner,
-        cause: &plan.cause,
-        workflow: &state.id,
-        definition: &plan.definition_id,
-    }
+    Link { owner, cause: &plan.cause, workflow: &state.id, definition: &plan.definition_id }
 }

@@ -19,10 +19,7 @@ pub(super) struct StateCache {
 
 impl StateCache {
     pub(super) fn new() -> Self {
-        Self {
-            entries: LruCache::unbounded(),
-            memory_bytes: 0,
-        }
+        Self { entries: LruCache::unbounded(), memory_bytes: 0 }
     }
 
     /// Removes the entry, so that a transition can change it without a copy.
@@ -112,12 +109,7 @@ mod tests {
             let shared = Arc::clone(&engines);
             let started = db.write(move |tx| start::requested(&shared[0], tx, &"o".into(), &request, Timestamp::EPOCH));
             let id = started.await.unwrap().0.workflow_id;
-            Self {
-                db,
-                engines,
-                id,
-                _dir: dir,
-            }
+            Self { db, engines, id, _dir: dir }
         }
 
         /// Ends a step on one of the engines. Returns the bytes of its statements, if it commits.
@@ -138,9 +130,7 @@ mod tests {
 
         async fn stored(&self) -> State {
             let (engines, id) = (Arc::clone(&self.engines), self.id.clone());
-            let found = self
-                .db
-                .read(move |tx| workflows::find(tx, &engines[0].vault, &"o".into(), &id));
+            let found = self.db.read(move |tx| workflows::find(tx, &engines[0].vault, &"o".into(), &id));
             found.await.unwrap().unwrap().state
         }
 

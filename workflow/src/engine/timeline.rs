@@ -102,10 +102,7 @@ pub(crate) fn record(
         // One poll must not hold up the calls of a whole tree.
         (StopReason::Waiting, Task::Order(_) | Task::Report(_)) => {
             work.workflow = work.take_workflow(tx, id)?;
-            let behind = work
-                .workflow
-                .as_ref()
-                .map(|workflow| is_behind(tx, workflow, own.fires_at, now));
+            let behind = work.workflow.as_ref().map(|workflow| is_behind(tx, workflow, own.fires_at, now));
             behind.transpose()? != Some(true)
         }
         _ => false,
@@ -113,11 +110,7 @@ pub(crate) fn record(
     if may_apply && work.apply(tx, &own, task)? {
         return Ok((Settled::Done, work.next));
     }
-    let again_at = if stop == StopReason::Limit {
-        now
-    } else {
-        now + CHECK_EVERY
-    };
+    let again_at = if stop == StopReason::Limit { now } else { now + CHECK_EVERY };
     Ok((settle(tx, job, &Outcome::Later(again_at.as_millis()), now)?, work.next))
 }
 
@@ -128,9 +121,7 @@ fn is_behind(tx: &mut dyn Transaction, workflow: &LockedWorkflow<'_>, at: Timest
     let Some(first) = timeline::first_timer(tx, state.root(), Some(&state.id), at)? else {
         return Ok(false);
     };
-    Ok(workflow
-        .overdue_since(tx, now)?
-        .is_none_or(|timeout_at| first.fires_at < timeout_at))
+    Ok(workflow.overdue_since(tx, now)?.is_none_or(|timeout_at| first.fires_at < timeout_at))
 }
 
 impl<'a> CatchUp<'a> {
@@ -145,13 +136,7 @@ impl<'a> CatchUp<'a> {
         let timed = workflow.as_ref().filter(|workflow| workflow.may_have_due_timer(now));
         let root = timed.map(|workflow| workflow.row.state.root().clone());
         let is_tree = timed.is_some_and(|workflow| workflow.row.state.is_in_tree(&workflow.definition));
-        let mut work = Self {
-            engine,
-            now,
-            workflow,
-            next: Next::default(),
-            has_found_any: false,
-        };
+        let mut work = Self { engine, now, workflow, next: Next::default(), has_found_any: false };
         let mut stop = StopReason::UpToDate;
         if let Some(root) = root
             && let Some(first) = timeline::first_timer(tx, &root, None, now)?

@@ -66,14 +66,7 @@ impl Drop for LockedWorkflow<'_> {
 
 impl<'a> LockedWorkflow<'a> {
     pub(super) fn new(engine: &'a Engine, row: WorkflowRow, definition: Arc<Definition>) -> Self {
-        Self {
-            engine,
-            row,
-            definition,
-            actor: None,
-            had_due_jobs: false,
-            next: Next::default(),
-        }
+        Self { engine, row, definition, actor: None, had_due_jobs: false, next: Next::default() }
     }
 
     /// Loads and locks a workflow of any owner. For an event that must not overtake a timer, use [`super::timeline::lock`].
@@ -110,10 +103,7 @@ impl<'a> LockedWorkflow<'a> {
             let excess = trees::count_data(self.engine, tx, &mut self.row, &self.definition, now)?;
             // A child that had already completed must not fail now, because its parent relies on the completion.
             if let Some(reason) = excess.filter(|_| !had_completed) {
-                events = trees::reject_commands(&mut commands, reason)
-                    .into_iter()
-                    .chain(events)
-                    .collect();
+                events = trees::reject_commands(&mut commands, reason).into_iter().chain(events).collect();
             }
             for command in commands {
                 approvals::track(tx, &self.row, &self.definition, &command, now)?;
@@ -181,12 +171,7 @@ impl<'a> LockedWorkflow<'a> {
         let (owner, state, vault) = (&self.row.owner, &self.row.state, &self.engine.vault);
         let id_of = |job: JobKey| job.id(&state.id, &self.definition);
         let deadline_id = || format!("{}.deadline", state.id);
-        let timer = |job| {
-            Json(TimerTask {
-                workflow: state.id.clone(),
-                job,
-            })
-        };
+        let timer = |job| Json(TimerTask { workflow: state.id.clone(), job });
         match command {
             Command::Call(plan) => {
                 let job_id = id_of(plan.job);
@@ -208,12 +193,8 @@ impl<'a> LockedWorkflow<'a> {
                 self.add_due_job(job_id);
             }
             Command::Children(command) => {
-                let executor = ChildCommandExecutor {
-                    engine: self.engine,
-                    row: &self.row,
-                    definition: &self.definition,
-                    now,
-                };
+                let executor =
+                    ChildCommandExecutor { engine: self.engine, row: &self.row, definition: &self.definition, now };
                 let executed = executor.execute(tx, *command)?;
                 if let Some(job_id) = executed.job {
                     self.add_due_job(job_id);
@@ -230,14 +211,7 @@ impl<'a> LockedWorkflow<'a> {
                 self.next.has_others = true;
             }
             Command::SetDeadline(at) => {
-                timeline::add_timer(
-                    tx,
-                    vault,
-                    &Task::Deadline(timer(None)),
-                    &deadline_id(),
-                    state.root(),
-                    at,
-                )?;
+                timeline::add_timer(tx, vault, &Task::Deadline(timer(None)), &deadline_id(), state.root(), at)?;
                 self.next.has_others = true;
             }
             Command::ClearDeadline => discard(tx, &deadline_id())?,
@@ -249,13 +223,7 @@ impl<'a> LockedWorkflow<'a> {
             Command::Warn { step, text } => {
                 self.log(tx, Some(Line::new(LogEvent::Warning, Some(step), Some(&text))), now)?
             }
-            Command::Await {
-                job,
-                name,
-                key,
-                since,
-                until,
-            } => {
+            Command::Await { job, name, key, since, until } => {
                 let wait = NewWait {
                     job_id: &id_of(job),
                     workflow_id: &state.id,

@@ -36,11 +36,7 @@ impl<'a> NewEntry<'a> {
             reason: None,
             is_problem: false,
         };
-        Self {
-            owner,
-            definition,
-            entry,
-        }
+        Self { owner, definition, entry }
     }
 
     pub(super) fn of_event(task: &'a StartTask, now: Timestamp) -> Self {
@@ -79,13 +75,7 @@ impl<'a> NewEntry<'a> {
         self.entry.outcome = outcome;
         self.entry.is_problem |= matches!(outcome, TriggerOutcome::Error | TriggerOutcome::Missed);
         engine.metrics.count_trigger(tx, outcome);
-        Ok(trigger_log::append(
-            tx,
-            &engine.vault,
-            self.owner,
-            self.definition,
-            &self.entry,
-        )?)
+        Ok(trigger_log::append(tx, &engine.vault, self.owner, self.definition, &self.entry)?)
     }
 }
 
@@ -107,13 +97,9 @@ pub(crate) fn annotate(
             version.trigger = None;
             continue;
         }
-        version.schedule = schedules.remove(&version.id).and_then(|row| {
-            Some(ActiveSchedule {
-                cron: row.cron?,
-                timezone: row.timezone?,
-                next_at: row.next_at,
-            })
-        });
+        version.schedule = schedules
+            .remove(&version.id)
+            .and_then(|row| Some(ActiveSchedule { cron: row.cron?, timezone: row.timezone?, next_at: row.next_at }));
         let is_own = |problem: &&TriggerEntry| problem.version == version.version && problem.at >= version.created_at;
         let problem = problems.get(&version.id).filter(is_own).map(warning);
         version.warnings.extend(problem);

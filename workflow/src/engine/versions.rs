@@ -96,10 +96,7 @@ pub(crate) fn fallback_warning(
         (None, Some(_)) => "trigger runs",
         (None, None) => return Ok(None),
     };
-    Ok(Some(format!(
-        "version {:?} is now the default, so its {effect}; archive it to stop that",
-        default.version
-    )))
+    Ok(Some(format!("version {:?} is now the default, so its {effect}; archive it to stop that", default.version)))
 }
 
 /// The status of a draft once `document` has replaced it. `None` if the version has this document already.

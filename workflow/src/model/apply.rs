@@ -112,9 +112,7 @@ impl Machine<'_> {
         // A late child's timers normally count from when it was due. A call cannot be made in the past, so a child that begins with a call
         // counts from now.
         let is_first_call = |step: &Step| step.depends_on.is_empty() && matches!(step.kind, Kind::Call(_));
-        self.state
-            .due_at
-            .take_if(|_| self.definition.steps.iter().any(is_first_call));
+        self.state.due_at.take_if(|_| self.definition.steps.iter().any(is_first_call));
         let begin = self.state.due_at.unwrap_or(self.now);
         self.commands.push(Command::SetDeadline(begin + self.timeout()));
     }

@@ -34,9 +34,5 @@ pub(crate) fn human_task(definition: &Definition, state: &State, step: usize) ->
     let Kind::HumanTask { role, options, .. } = &definition.steps[step].kind else {
         return None;
     };
-    Some(HumanTask {
-        question: state.steps[step].question.clone(),
-        options: options.clone(),
-        role: *role,
-    })
+    Some(HumanTask { question: state.steps[step].question.clone(), options: options.clone(), role: *role })
 }

@@ -77,11 +77,7 @@ impl AttemptResult {
 
     /// No request was sent, because the service cannot be reached.
     pub(crate) fn unavailable(error: impl std::fmt::Display) -> Self {
-        Self::Unavailable {
-            error: error.to_string(),
-            retry_after: None,
-            may_have_acted: false,
-        }
+        Self::Unavailable { error: error.to_string(), retry_after: None, may_have_acted: false }
     }
 }
 
@@ -104,10 +100,7 @@ pub(crate) enum NextAttempt {
     /// Run it again at this time. Nothing has failed.
     At(Timestamp),
     /// Retry it when its service is available.
-    WhenAvailable {
-        error: String,
-        retry_after: Option<Duration>,
-    },
+    WhenAvailable { error: String, retry_after: Option<Duration> },
     /// The attempt has failed. Retry it after a pause.
     After { error: String, pause: Duration },
     /// Keep the job until a person retries it.
@@ -131,11 +124,7 @@ impl Decision {
     }
 
     fn end(plan: &CallPlan, result: CallResult) -> Self {
-        Self {
-            events: vec![Event::CallEnded(plan.job, result)],
-            next: NextAttempt::None,
-            expires_at: None,
-        }
+        Self { events: vec![Event::CallEnded(plan.job, result)], next: NextAttempt::None, expires_at: None }
     }
 }
 
@@ -158,17 +147,9 @@ pub(crate) fn decide(
     let has_undo = kind.compensation().is_some() && purpose == Purpose::Call;
     let may_have_acted = matches!(
         attempt,
-        AttemptResult::Unclear(_)
-            | AttemptResult::Accepted
-            | AttemptResult::Unavailable {
-                may_have_acted: true,
-                ..
-            }
+        AttemptResult::Unclear(_) | AttemptResult::Accepted | AttemptResult::Unavailable { may_have_acted: true, .. }
     );
-    let unclear_since = step
-        .unclear_since
-        .or(history.interrupted_at)
-        .or(may_have_acted.then_some(now));
+    let unclear_since = step.unclear_since.or(history.interrupted_at).or(may_have_acted.then_some(now));
     let error = match attempt {
         AttemptResult::Done(result) => return Decision::end(plan, CallResult::Done(result.clone())),
         AttemptResult::Unusable(error) => return Decision::end(plan, CallResult::Unusable(error.clone())),
@@ -233,11 +214,7 @@ pub(crate) fn decide(
             let error = error.to_owned();
             return Decision {
                 events,
-                next: if is_kept {
-                    NextAttempt::Manual { error }
-                } else {
-                    NextAttempt::None
-                },
+                next: if is_kept { NextAttempt::Manual { error } } else { NextAttempt::None },
                 expires_at: None,
             };
         }
@@ -260,10 +237,9 @@ pub(crate) fn decide(
         AttemptResult::Unavailable { retry_after, .. } if let Some(delay) = own_delay => {
             NextAttempt::At(now + delay.max(retry_after.unwrap_or_default().min(RETRY_AFTER_MAX)))
         }
-        AttemptResult::Unavailable { retry_after, .. } => NextAttempt::WhenAvailable {
-            error: error.to_owned(),
-            retry_after: *retry_after,
-        },
+        AttemptResult::Unavailable { retry_after, .. } => {
+            NextAttempt::WhenAvailable { error: error.to_owned(), retry_after: *retry_after }
+        }
         // This does not count as a failure.
         AttemptResult::Conflict(_) if purpose == Purpose::Call => {
             NextAttempt::At(now + pause(history.runs, false, true))
@@ -273,11 +249,7 @@ pub(crate) fn decide(
             pause: own_delay.unwrap_or_else(|| pause(history.failures, plan.has_fixed_pause, seeks_outcome)),
         },
     };
-    Decision {
-        events,
-        next,
-        expires_at,
-    }
+    Decision { events, next, expires_at }
 }
 
 /// Decides what follows from a poll. Polls have no side effects, so every failure counts as "not yet".
@@ -294,9 +266,8 @@ fn decide_poll(
     let mut warnings = Vec::new();
     let (next, error) = match attempt {
         AttemptResult::Done(result) => {
-            let evaluated = until
-                .condition
-                .evaluate(&state.values(definition).at(now.as_millis()).with("result", result));
+            let evaluated =
+                until.condition.evaluate(&state.values(definition).at(now.as_millis()).with("result", result));
             if evaluated.result != Ok(false) {
                 return Decision::end(plan, CallResult::Done(result.clone()));
             }
@@ -309,10 +280,7 @@ fn decide_poll(
             return Decision::end(plan, CallResult::Failed(until_timeout_error(step.error.as_deref())));
         }
         AttemptResult::Unavailable { error, retry_after, .. } => {
-            let next = NextAttempt::WhenAvailable {
-                error: error.clone(),
-                retry_after: *retry_after,
-            };
+            let next = NextAttempt::WhenAvailable { error: error.clone(), retry_after: *retry_after };
             (next, Some(error.clone()))
         }
         AttemptResult::Accepted => (after_failure, None),
@@ -348,11 +316,7 @@ fn own_delay(kind: &Kind, attempts: i64) -> Option<Duration> {
 
 /// The pause after this number of failures.
 fn pause(failures: i64, is_fixed: bool, seeks_outcome: bool) -> Duration {
-    let most = if seeks_outcome {
-        OUTCOME_PAUSE_MAX
-    } else {
-        MAX_DELAY_DEFAULT
-    };
+    let most = if seeks_outcome { OUTCOME_PAUSE_MAX } else { MAX_DELAY_DEFAULT };
     if is_fixed && !seeks_outcome {
         return DELAY_DEFAULT;
     }

@@ -69,9 +69,7 @@ pub(crate) fn shown_request(request: &Request, idempotency_key: String) -> SentR
         let value = if is_credential(name) { MASK } else { value };
         (name.clone(), cut(value.to_owned(), LINE_MAX))
     });
-    let headers = headers
-        .chain([("Idempotency-Key".to_owned(), idempotency_key)])
-        .collect();
+    let headers = headers.chain([("Idempotency-Key".to_owned(), idempotency_key)]).collect();
     let (mut path, mut body) = (request.path.clone(), Json::Null);
     if let Some(parameters) = &request.parameters {
         if request.method == "GET" {
@@ -81,11 +79,7 @@ pub(crate) fn shown_request(request: &Request, idempotency_key: String) -> SentR
             }
         } else {
             let text = parameters.to_string();
-            body = if text.len() > BODY_MAX {
-                cut(text, BODY_MAX).into()
-            } else {
-                parameters.clone()
-            };
+            body = if text.len() > BODY_MAX { cut(text, BODY_MAX).into() } else { parameters.clone() };
         }
     }
     SentRequest {
@@ -118,9 +112,5 @@ pub(crate) fn shown_response(status: u16, text: &str) -> ReceivedResponse {
         "" => Json::Null,
         text => text.parse().unwrap_or_else(|_| text.into()),
     };
-    ReceivedResponse {
-        status,
-        body,
-        is_truncated,
-    }
+    ReceivedResponse { status, body, is_truncated }
 }

@@ -21,10 +21,7 @@ pub(super) struct StepError {
 
 impl StepError {
     pub(super) fn new(field: &str, issue: impl fmt::Display) -> Self {
-        Self {
-            field: field.to_owned(),
-            issue: issue.to_string(),
-        }
+        Self { field: field.to_owned(), issue: issue.to_string() }
     }
 }
 

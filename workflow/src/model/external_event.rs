@@ -28,10 +28,7 @@ impl ExternalEvent {
         let key = (!self.key.is_empty()).then_some(("key", self.key.as_str()));
         for (field, value) in [("id", self.id.as_str()), ("event", &self.name)].into_iter().chain(key) {
             if !is_line(value, KEY_MAX) {
-                return Err(Error::invalid(
-                    field,
-                    format!("expected 1 to {KEY_MAX} characters in one line"),
-                ));
+                return Err(Error::invalid(field, format!("expected 1 to {KEY_MAX} characters in one line")));
             }
         }
         check_size("data", &self.data, INPUT_MAX)

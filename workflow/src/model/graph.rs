@@ -50,10 +50,7 @@ impl Graph {
                 nodes[parent].dependents.push(number);
             }
         }
-        Self {
-            nodes,
-            ..Self::default()
-        }
+        Self { nodes, ..Self::default() }
     }
 
     pub(super) fn is_needed(&self, number: usize) -> bool {
@@ -62,10 +59,7 @@ impl Graph {
     }
 
     pub(super) fn update(&mut self, definition: &Definition, states: &[StepState], stale: BTreeSet<usize>) {
-        let positions: BTreeSet<usize> = stale
-            .into_iter()
-            .map(|number| self.nodes[number].position)
-            .cold_collect();
+        let positions: BTreeSet<usize> = stale.into_iter().map(|number| self.nodes[number].position).cold_collect();
         self.update_ready(definition, states, positions.clone());
         self.update_needed(definition, states, positions);
     }

@@ -72,10 +72,7 @@ mod tests {
     #[test]
     fn the_derivations_never_change() {
         let step = KeyPrefix::of_start("here", &"acme".into(), "tick").of_step(&"pay".into(), 1);
-        assert_eq!(
-            step.of_items(&[7.into()])[0].as_str(),
-            "08d48ad6-da3f-8dd3-ac82-d098d9a376d3"
-        );
+        assert_eq!(step.of_items(&[7.into()])[0].as_str(), "08d48ad6-da3f-8dd3-ac82-d098d9a376d3");
     }
 
     #[test]
@@ -92,9 +89,7 @@ mod tests {
         let of = |list: [Value; 4]| KeyPrefix("step".to_owned()).of_items(&list.map(Json::from));
         let before = of([json!("a"), json!("a"), json!({ "id": 1, "seen": 5 }), json!("b")]);
         let after = of([json!("new"), json!({ "id": 1, "seen": 6 }), json!("a"), json!("a")]);
-        let earlier = after
-            .iter()
-            .map(|prefix| before.iter().position(|known| known == prefix));
+        let earlier = after.iter().map(|prefix| before.iter().position(|known| known == prefix));
         assert_eq!(earlier.collect::<Vec<_>>(), [None, Some(2), Some(0), Some(1)]);
     }
 }

@@ -26,10 +26,7 @@ impl Keys {
             return Ok(Self::default());
         };
         let mut take = |field| optional_key(field, &fields.remove(field).unwrap_or_default());
-        Ok(Self {
-            business_key: take("business_key")?,
-            data_subject: take("data_subject")?,
-        })
+        Ok(Self { business_key: take("business_key")?, data_subject: take("data_subject")? })
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -63,10 +60,7 @@ impl Keys {
 
 fn render(field: &str, template: &Template, input: &Json) -> Result<String> {
     let value = template.render(&Values::object([("input", Values::from_json(input))]));
-    key(
-        field,
-        &value.result.map_err(|error| Error::invalid(field, error.to_string()))?,
-    )
+    key(field, &value.result.map_err(|error| Error::invalid(field, error.to_string()))?)
 }
 
 /// Reads a key. A number is treated as its digits.

@@ -30,15 +30,7 @@ pub(super) struct Machine<'a> {
 
 impl<'a> Machine<'a> {
     pub(super) fn new(definition: &'a Definition, state: &'a mut State, now: Timestamp) -> Self {
-        Self {
-            definition,
-            state,
-            now,
-            commands: Vec::new(),
-            values: None,
-            requests_bytes: 0,
-            work: 0,
-        }
+        Self { definition, state, now, commands: Vec::new(), values: None, requests_bytes: 0, work: 0 }
     }
 
     /// Whether a job is about the present run of a step that is running.
@@ -58,9 +50,7 @@ impl<'a> Machine<'a> {
 
     pub(super) fn values(&mut self) -> Values {
         let (state, definition) = (&self.state, self.definition);
-        self.values
-            .get_or_insert_with(|| state.values(definition).at(self.now.as_millis()))
-            .clone()
+        self.values.get_or_insert_with(|| state.values(definition).at(self.now.as_millis())).clone()
     }
 
     /// Ends a step with its result. It fails if there is no room for that.
@@ -75,10 +65,7 @@ impl<'a> Machine<'a> {
             self.end_step(step, StepStatus::Completed);
         } else {
             state.has_lost_result = true;
-            self.fail(
-                step,
-                &format!("the results of this workflow have more than {RESULTS_MAX} bytes"),
-            );
+            self.fail(step, &format!("the results of this workflow have more than {RESULTS_MAX} bytes"));
         }
     }
 

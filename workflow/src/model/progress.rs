@@ -18,7 +18,5 @@ pub(crate) fn of_step(before: &StepState, after: &StepState) -> impl Iterator<It
         StepStatus::Compensated => Some(ProgressType::StepCompensated),
     };
     let start = (is_new_run && has_run).then_some(ProgressType::StepStarted);
-    start
-        .into_iter()
-        .chain(end.filter(|_| is_new_run || before.status != after.status))
+    start.into_iter().chain(end.filter(|_| is_new_run || before.status != after.status))
 }

@@ -32,10 +32,8 @@ fn document(tape: &mut Tape<'_>) -> Json {
     let count = 1 + tape.choose(7);
     let steps: Vec<Value> = (0..count)
         .map(|number| {
-            let depends_on: Vec<String> = (0..number)
-                .filter(|_| tape.choose(3) == 0)
-                .map(|before| format!("s{before}"))
-                .collect();
+            let depends_on: Vec<String> =
+                (0..number).filter(|_| tape.choose(3) == 0).map(|before| format!("s{before}")).collect();
             let mut step =
                 json!({ "id": format!("s{number}"), "service": "shop", "action": "charge", "depends_on": depends_on });
             if tape.choose(5) == 4 {

@@ -17,15 +17,11 @@ pub(super) fn is_result_read(definition: &Definition, number: usize) -> bool {
     let step = &definition.steps[number];
     let others = definition.steps.iter().filter(|other| other.id != step.id);
     let is_one_step = definition.item.as_ref().is_some_and(|item| item.is_one_step);
-    let is_in_output = definition
-        .output
-        .iter()
-        .flat_map(Template::paths)
-        .any(|path| match path.segments() {
-            // Here `result` holds the results of all steps, by id.
-            [name, id, ..] if name == "result" && !is_one_step => id == step.id.as_str(),
-            _ => is_own_result(&path, step),
-        });
+    let is_in_output = definition.output.iter().flat_map(Template::paths).any(|path| match path.segments() {
+        // Here `result` holds the results of all steps, by id.
+        [name, id, ..] if name == "result" && !is_one_step => id == step.id.as_str(),
+        _ => is_own_result(&path, step),
+    });
     let mut expected = step.expect.iter().flat_map(Condition::paths);
     is_in_output
         || expected.any(|path| is_own_result(&path, step))
@@ -43,10 +39,7 @@ pub(super) fn empty_undo_value(definition: &Definition, state: &State, number: u
     {
         return Some(path);
     }
-    let values = state
-        .values(definition)
-        .at(now.as_millis())
-        .with("result", &progress.result);
+    let values = state.values(definition).at(now.as_millis()).with("result", &progress.result);
     templates_of(call)
         .flat_map(|template| template.reads(&values).result.unwrap_or_default())
         .filter(|read| read.presence != Presence::Present)

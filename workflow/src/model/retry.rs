@@ -38,16 +38,10 @@ impl Machine<'_> {
         }
         // The parent has acted on this end, and would not learn of another one.
         if let Some(parent) = &self.state.parent {
-            return Err(Error::conflict(format!(
-                "it runs again only with its parent; retry workflow {}",
-                parent.root
-            )));
+            return Err(Error::conflict(format!("it runs again only with its parent; retry workflow {}", parent.root)));
         }
         if let Some(step) = only
-            && matches!(
-                self.state.steps[step].status,
-                StepStatus::Completed | StepStatus::Skipped
-            )
+            && matches!(self.state.steps[step].status, StepStatus::Completed | StepStatus::Skipped)
         {
             return Err(Error::conflict("this step has not failed"));
         }
@@ -62,9 +56,8 @@ impl Machine<'_> {
     /// Resets each step that has not completed, or that built on an effect that was undone.
     pub(super) fn restart(&mut self) {
         let (outdated, has_outdated_values) = self.outdated_steps();
-        let since: Vec<Timestamp> = (0..outdated.len())
-            .map(|step| self.state.events_since(self.definition, step))
-            .collect();
+        let since: Vec<Timestamp> =
+            (0..outdated.len()).map(|step| self.state.events_since(self.definition, step)).collect();
         for (number, state) in self.state.steps.iter_mut().enumerate() {
             if state.status != StepStatus::Completed || outdated[number] {
                 // Children are retried in place, so that they too keep what has completed, unless what they were given is outdated.
@@ -119,11 +112,7 @@ impl Machine<'_> {
         }
         state.unclear_since = Some(self.now);
         state.is_undoing = state.status != StepStatus::Running;
-        let purpose = if state.is_undoing {
-            Purpose::Undo(state.undos)
-        } else {
-            Purpose::Call
-        };
+        let purpose = if state.is_undoing { Purpose::Undo(state.undos) } else { Purpose::Call };
         let run = state.run;
         self.commands.push(Command::Repeat(JobKey { step, run, purpose }));
     }
@@ -144,11 +133,7 @@ impl Machine<'_> {
         let state = &mut self.state.steps[step];
         state.needs = None;
         let run = state.run;
-        let purpose = if state.status == StepStatus::Running {
-            Purpose::Call
-        } else {
-            Purpose::Undo(state.undos)
-        };
+        let purpose = if state.status == StepStatus::Running { Purpose::Call } else { Purpose::Undo(state.undos) };
         self.commands.push(Command::DeleteJob(JobKey { step, run, purpose }));
         if purpose == Purpose::Call {
             let error = state.error.clone().unwrap_or_default();

@@ -70,10 +70,7 @@ impl Run {
     }
 
     fn rejected(&mut self, id: &str) {
-        self.apply(Event::CallEnded(
-            self.plan(id).job,
-            CallResult::Rejected("no".to_owned()),
-        ));
+        self.apply(Event::CallEnded(self.plan(id).job, CallResult::Rejected("no".to_owned())));
     }
 
     fn arrived(&mut self, id: &str, data: Value) {
@@ -86,18 +83,8 @@ impl Run {
 
     /// Ends the attempt number `runs` of a step's call.
     fn attempt(&mut self, id: &str, runs: i64, attempt: &AttemptResult) -> NextAttempt {
-        let history = History {
-            runs,
-            ..History::default()
-        };
-        let decision = decide(
-            &self.definition,
-            &self.state,
-            &self.plan(id),
-            history,
-            attempt,
-            self.now,
-        );
+        let history = History { runs, ..History::default() };
+        let decision = decide(&self.definition, &self.state, &self.plan(id), history, attempt, self.now);
         for event in decision.events {
             self.apply(event);
         }
@@ -186,12 +173,7 @@ fn a_retry_keeps_what_is_completed_and_waits_for_all_ancestors() {
 fn a_retry_repeats_a_join_only_if_its_winner_was_undone() {
     for (winner, loser, join_run) in [("plain", "undone", 1), ("undone", "plain", 2)] {
         let join = any("join", &["plain", "undone"]);
-        let mut run = Run::new(json!([
-            call("plain", &[]),
-            undoable("undone", &[]),
-            join,
-            call("last", &["join"])
-        ]));
+        let mut run = Run::new(json!([call("plain", &[]), undoable("undone", &[]), join, call("last", &["join"])]));
         for id in [winner, loser, "join"] {
             run.done(id, json!({}));
         }
@@ -250,12 +232,7 @@ fn a_join_cancels_the_waits_that_lost_and_the_steps_behind_them() {
 
 #[test]
 fn a_wait_that_another_step_needs_goes_on() {
-    let mut run = Run::new(json!([
-        event("a", &[]),
-        event("b", &[]),
-        any("join", &["a", "b"]),
-        call("other", &["b"])
-    ]));
+    let mut run = Run::new(json!([event("a", &[]), event("b", &[]), any("join", &["a", "b"]), call("other", &["b"])]));
     run.arrived("a", json!({}));
     assert_eq!(run.running(), ["b", "join"]);
     run.timed_out("b");
@@ -272,10 +249,7 @@ fn a_call_that_lost_neither_undoes_the_winner_nor_waits_for_its_service() {
         any("join", &["winner", "behind"]),
     ];
     let mut run = Run::new(json!(steps));
-    assert!(matches!(
-        run.attempt("loser", 5, &unavailable),
-        NextAttempt::WhenAvailable { .. }
-    ));
+    assert!(matches!(run.attempt("loser", 5, &unavailable), NextAttempt::WhenAvailable { .. }));
     run.done("winner", json!({}));
     run.done("join", json!({}));
     run.apply(Event::TimedOut);
@@ -300,12 +274,7 @@ fn a_tolerated_failure_does_not_win_a_join() {
 #[test]
 fn events_count_from_the_beginning_or_from_the_retry_of_an_undone_step() {
     for (first, is_undone) in [(call("a", &[]), false), (undoable("a", &[]), true)] {
-        let mut run = Run::new(json!([
-            first,
-            call("b", &["a"]),
-            call("c", &["b"]),
-            event("paid", &["c"])
-        ]));
+        let mut run = Run::new(json!([first, call("b", &["a"]), call("c", &["b"]), event("paid", &["c"])]));
         let began_at = run.now;
         let complete_calls = |run: &mut Run| {
             for id in ["a", "b", "c"] {
@@ -339,12 +308,7 @@ fn expect_holds_for_events_and_decisions() {
         run.arrived("paid", json!({ "amount": amount }));
         assert_eq!(run.state.status, status);
         let mut run = Run::new(json!([{ "id": "ask", "type": "human_task", "expect": "result.data == 100" }]));
-        run.apply(Event::Decided {
-            step: 0,
-            option: "approve".to_owned(),
-            by: "anna".to_owned(),
-            data: amount.into(),
-        });
+        run.apply(Event::Decided { step: 0, option: "approve".to_owned(), by: "anna".to_owned(), data: amount.into() });
         assert_eq!(run.state.status, status);
     }
 }
@@ -358,21 +322,12 @@ fn every_failed_poll_means_not_yet_and_shows_why() {
         AttemptResult::Failed("500".to_owned()),
         AttemptResult::MaybeRejected("404".to_owned()),
     ] {
-        assert!(
-            matches!(run.attempt("a", 9, &attempt), NextAttempt::At(_)),
-            "{attempt:?}"
-        );
+        assert!(matches!(run.attempt("a", 9, &attempt), NextAttempt::At(_)), "{attempt:?}");
     }
-    assert_eq!(
-        (run.running(), run.step("a").error.as_deref()),
-        (vec!["a"], Some("404"))
-    );
+    assert_eq!((run.running(), run.step("a").error.as_deref()), (vec!["a"], Some("404")));
     run.attempt("a", 9, &AttemptResult::Expired);
     let reason = run.state.reason.unwrap();
-    assert!(
-        reason.contains("was not met in time") && reason.contains("404"),
-        "{reason}"
-    );
+    assert!(reason.contains("was not met in time") && reason.contains("404"), "{reason}");
 }
 
 #[test]
@@ -382,10 +337,7 @@ fn a_warning_of_a_poll_is_logged_once() {
         run.attempt("a", 1, &AttemptResult::Done(json!({ "n": "many" }).into()));
     }
     let warnings = run.warnings();
-    assert!(
-        warnings.len() == 1 && warnings[0].starts_with("until: "),
-        "{warnings:?}"
-    );
+    assert!(warnings.len() == 1 && warnings[0].starts_with("until: "), "{warnings:?}");
 }
 
 #[test]
@@ -398,18 +350,10 @@ fn a_stored_expression_beyond_a_bound_fails_only_its_step() {
     ];
     let steps = steps.map(|step| with(step, "on_failure", "continue"));
     let mut run = Run::of(
-        Definition::stored(
-            &json!({ "id": "x", "steps": steps }).into(),
-            workflow_document::Level::First,
-        )
-        .unwrap(),
+        Definition::stored(&json!({ "id": "x", "steps": steps }).into(), workflow_document::Level::First).unwrap(),
     );
     for (id, field) in [("deep", "its condition: "), ("large", "its parameters: ")] {
-        assert!(
-            run.step(id).error.as_ref().unwrap().starts_with(field),
-            "{:?}",
-            run.step(id)
-        );
+        assert!(run.step(id).error.as_ref().unwrap().starts_with(field), "{:?}", run.step(id));
     }
     run.done("fine", json!({}));
     assert_eq!(run.state.status, WorkflowStatus::Completed);
@@ -417,13 +361,7 @@ fn a_stored_expression_beyond_a_bound_fails_only_its_step() {
 
 #[test]
 fn the_requests_of_steps_that_start_together_are_limited() {
-    let fan_out = |number| {
-        with(
-            call(&format!("s{number}"), &["list"]),
-            "parameters",
-            "${steps.list.result}",
-        )
-    };
+    let fan_out = |number| with(call(&format!("s{number}"), &["list"]), "parameters", "${steps.list.result}");
     let steps: Vec<Value> = [call("list", &[])].into_iter().chain((0..199).map(fan_out)).collect();
     let mut run = Run::new(json!(steps));
     run.done("list", json!(vec![0; 10_000]));
@@ -440,31 +378,19 @@ fn the_expressions_of_steps_that_start_together_are_limited() {
     run.done("text", "a".repeat(100_000).into());
     assert_eq!(run.step("s0").status, StepStatus::Skipped);
     let reason = run.state.reason.unwrap();
-    assert!(
-        reason.contains("expressions of the steps that start together"),
-        "{reason}"
-    );
+    assert!(reason.contains("expressions of the steps that start together"), "{reason}");
 }
 
 #[test]
 fn after_a_dead_job_a_person_decides_before_anything_is_undone() {
     let mut run = Run::new(json!([undoable("charge", &[]), event("paid", &["charge"])]));
     run.done("charge", json!({}));
-    run.apply(Event::JobAbandoned {
-        job: Some(run.job("paid", Purpose::Timer)),
-        reason: "it crashed".to_owned(),
-    });
-    assert_eq!(
-        (run.step("paid").status, run.plan("charge").job.purpose),
-        (StepStatus::Failed, Purpose::Call)
-    );
+    run.apply(Event::JobAbandoned { job: Some(run.job("paid", Purpose::Timer)), reason: "it crashed".to_owned() });
+    assert_eq!((run.step("paid").status, run.plan("charge").job.purpose), (StepStatus::Failed, Purpose::Call));
     assert!(run.state.needs_decision(&run.definition));
     run.apply(Event::Retried(None));
     run.done("charge", Value::Null);
-    assert_eq!(
-        (run.state.status, run.step("charge").status),
-        (WorkflowStatus::Failed, StepStatus::Compensated)
-    );
+    assert_eq!((run.state.status, run.step("charge").status), (WorkflowStatus::Failed, StepStatus::Compensated));
 }
 
 #[test]

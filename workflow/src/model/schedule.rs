@@ -53,20 +53,13 @@ impl Cursor {
         let first = first_to_start(schedule, due, now);
         let missed = (first != Some(due)).then(|| {
             let before_first = first.map_or(now, |first| now.min(first - INSTANT));
-            due..=schedule
-                .times
-                .until(before_first)
-                .next()
-                .map_or(due, |last| last.max(due))
+            due..=schedule.times.until(before_first).next().map_or(due, |last| last.max(due))
         });
         let tick = first.filter(|first| *first <= now);
         self.last_at = tick.or(missed.as_ref().map(|missed| *missed.end()));
         self.next_at = tick.map_or(first, |tick| schedule.times.next(tick));
         let overlaps = is_open && schedule.overlap == Overlap::Skip;
-        HandledTicks {
-            missed,
-            tick: tick.map(if overlaps { Tick::Skip } else { Tick::Start }),
-        }
+        HandledTicks { missed, tick: tick.map(if overlaps { Tick::Skip } else { Tick::Start }) }
     }
 
     /// Follows a change of the default version. A tick that is due starts with the new version; if that has no schedule, the tick

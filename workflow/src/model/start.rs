@@ -37,9 +37,7 @@ impl Machine<'_> {
         // A step is never due before its parents have ended.
         if let Some(due_at) = &mut self.state.due_at {
             let parents = parents.iter().map(|&parent| &self.state.steps[parent]);
-            *due_at = parents
-                .filter_map(|parent| parent.due_at.or(parent.ended_at))
-                .fold(*due_at, Ord::max);
+            *due_at = parents.filter_map(|parent| parent.due_at.or(parent.ended_at)).fold(*due_at, Ord::max);
         }
         // A tolerated failure counts as completed.
         let counts = |&parent: &usize| match self.state.steps[parent].status {
@@ -75,11 +73,7 @@ impl Machine<'_> {
         let state = &mut self.state.steps[number];
         state.status = StepStatus::Running;
         state.started_at = Some(self.now);
-        let job = JobKey {
-            step: number,
-            run: state.run,
-            purpose: Purpose::Timer,
-        };
+        let job = JobKey { step: number, run: state.run, purpose: Purpose::Timer };
         // `until - now()` has to count from the same time as the timer.
         let (values_when_due, mut awaited) = (|| values.at(due_at.as_millis()), None);
         let fires_at = match &step.kind {
@@ -98,13 +92,7 @@ impl Machine<'_> {
                 let key = key.as_ref().map(|key| self.line(number, "key", key, &values));
                 let (key, since) = (key.transpose()?, self.state.events_since(self.definition, number));
                 let until = due_at + *timeout;
-                awaited = Some(Command::Await {
-                    job,
-                    name,
-                    key,
-                    since,
-                    until,
-                });
+                awaited = Some(Command::Await { job, name, key, since, until });
                 until
             }
             Kind::HumanTask { question, timeout, .. } => {
@@ -127,11 +115,7 @@ impl Machine<'_> {
         let request = self.request(number, "", &work.call, values)?;
         self.hold(number, || request.bytes());
         self.commands.push(Command::Call(CallPlan {
-            job: JobKey {
-                step: number,
-                run: self.state.steps[number].run,
-                purpose,
-            },
+            job: JobKey { step: number, run: self.state.steps[number].run, purpose },
             request,
             attempts: work.call.retry.attempts,
             has_fixed_pause: work.call.retry.has_fixed_pause,

@@ -54,15 +54,8 @@ pub(crate) struct StartRequest {
 /// The source of the document.
 #[derive(Debug)]
 pub(crate) enum Target {
-    Named {
-        id: DefinitionId,
-        version: Option<String>,
-        unknown_fields: Vec<String>,
-    },
-    Inline {
-        document: Json,
-        definition: Box<Definition>,
-    },
+    Named { id: DefinitionId, version: Option<String>, unknown_fields: Vec<String> },
+    Inline { document: Json, definition: Box<Definition> },
 }
 
 impl StartRequest {
@@ -89,22 +82,9 @@ impl StartRequest {
                 },
                 unknown_fields: unknown_fields(&body, has_input)?,
             },
-            None => Target::Inline {
-                definition: Box::new(inline(&body, positions, &input)?),
-                document: body,
-            },
+            None => Target::Inline { definition: Box::new(inline(&body, positions, &input)?), document: body },
         };
-        Ok(Self {
-            target,
-            is_dry_run,
-            input,
-            key,
-            cause,
-            keys,
-            actor: None,
-            body_hash,
-            rounded_body_hash,
-        })
+        Ok(Self { target, is_dry_run, input, key, cause, keys, actor: None, body_hash, rounded_body_hash })
     }
 
     /// The fields beside those of [`NamedStart`]. Those of a document are among its warnings.
@@ -153,11 +133,7 @@ pub(crate) fn take_dry_run(body: &mut Json) -> Result<bool> {
 
 /// Reads the document in a request. If it is rejected, the error also has the mistakes in the input.
 fn inline(body: &Json, positions: Option<&Positions>, input: &Json) -> Result<Definition> {
-    let mut texts = body
-        .as_object()
-        .into_iter()
-        .flatten()
-        .filter(|(_, value)| value.is_string());
+    let mut texts = body.as_object().into_iter().flatten().filter(|(_, value)| value.is_string());
     let misspelt = texts.find(|(name, _)| meant_field(name, &["workflow_definition_id"]).is_some());
     if let Some((name, _)) = misspelt.filter(|_| body.get("steps").is_none() && !body["workflow"].is_object()) {
         let issue = "names no document; to start a stored definition, write \"workflow_definition_id\"";
@@ -191,8 +167,5 @@ fn unknown_fields(body: &Json, has_input: bool) -> Result<Vec<String>> {
         Some(known) => Err(Error::invalid(name, format!("unknown field; did you mean {known:?}?"))),
         None => Ok(name.clone()),
     };
-    names
-        .filter(|name| !known_fields.contains(&name.as_str()))
-        .map(check)
-        .collect()
+    names.filter(|name| !known_fields.contains(&name.as_str())).map(check).collect()
 }

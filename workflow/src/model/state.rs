@@ -136,10 +136,7 @@ impl State {
             ends_as: None,
             reason: None,
             possible_effects: PossibleEffects::default(),
-            input: Input {
-                json: input,
-                values: OnceCell::new(),
-            },
+            input: Input { json: input, values: OnceCell::new() },
             parent: None,
             outer: OuterScope::default(),
             output: Json::Null,
@@ -147,14 +144,7 @@ impl State {
             scheduled_at: None,
             started_at: Timestamp::EPOCH,
             ended_at: None,
-            steps: definition
-                .steps
-                .iter()
-                .map(|_| StepState {
-                    run: 1,
-                    ..StepState::default()
-                })
-                .collect(),
+            steps: definition.steps.iter().map(|_| StepState { run: 1, ..StepState::default() }).collect(),
         }
     }
 
@@ -186,10 +176,7 @@ impl State {
 
     /// Exchanges the input and the steps, for the store, which keeps large ones apart.
     pub(crate) fn replace_body(&mut self, body: Body) -> Body {
-        Body {
-            input: replace(&mut self.input, body.input),
-            steps: replace(&mut self.steps, body.steps),
-        }
+        Body { input: replace(&mut self.input, body.input), steps: replace(&mut self.steps, body.steps) }
     }
 
     /// The values that expressions can read.
@@ -226,10 +213,7 @@ impl State {
             kind => reads_events(kind) && !self.steps[number].status.has_ended(),
         };
         let steps = (0..self.steps.len()).filter(will_read);
-        steps
-            .map(|step| self.events_since(definition, step))
-            .min()
-            .filter(|_| !self.status.has_ended())
+        steps.map(|step| self.events_since(definition, step)).min().filter(|_| !self.status.has_ended())
     }
 
     /// Whether a person has to decide something.

@@ -55,10 +55,7 @@ pub(crate) fn performance(mut outcomes: Vec<Outcomes>, mut took_ms: BTreeMap<Def
             p95_sec: percentile::select(&mut took_ms, 95).map(seconds),
         }
     });
-    Performance {
-        hours: WINDOW.as_secs() / 3_600,
-        definitions: definitions.collect(),
-    }
+    Performance { hours: WINDOW.as_secs() / 3_600, definitions: definitions.collect() }
 }
 
 #[cfg(test)]
@@ -68,11 +65,7 @@ mod tests {
     #[test]
     fn only_frequent_definitions_are_sampled() {
         let size = |counts: &[usize]| {
-            let outcomes = counts.iter().map(|&completed| Outcomes {
-                name: "a".into(),
-                completed,
-                others: 0,
-            });
+            let outcomes = counts.iter().map(|&completed| Outcomes { name: "a".into(), completed, others: 0 });
             sample_size(&outcomes.collect::<Vec<_>>())
         };
         assert_eq!(size(&[10, SAMPLES_MAX - 10]), SAMPLES_MAX);

@@ -87,11 +87,7 @@ impl StepState {
     /// The size of its data other than the result. Of a request that has ended, only the record of the attempt remains.
     pub(super) fn other_bytes(&self) -> usize {
         let is_released = self.status.has_ended() && self.children.is_none();
-        let held = if is_released {
-            self.held_bytes.min(BODY_MAX)
-        } else {
-            self.held_bytes
-        };
+        let held = if is_released { self.held_bytes.min(BODY_MAX) } else { self.held_bytes };
         let texts = self.warnings.iter().chain(&self.error).chain(&self.question);
         held + texts.map(String::len).sum::<usize>()
     }
@@ -115,12 +111,7 @@ impl StepState {
     pub(super) fn values(&self) -> Values {
         let result = Values::from_json(&self.result);
         let (status, error) = (Values::new(&self.status), Values::new(&self.error));
-        Values::object([
-            ("status", status),
-            ("error", error),
-            ("output", result.clone()),
-            ("result", result),
-        ])
+        Values::object([("status", status), ("error", error), ("output", result.clone()), ("result", result)])
     }
 }
 

@@ -108,10 +108,7 @@ impl PartialEq for Steps {
 
 impl FromIterator<StepState> for Steps {
     fn from_iter<T: IntoIterator<Item = StepState>>(states: T) -> Self {
-        Self {
-            states: Vec::from_iter(states),
-            ..Self::default()
-        }
+        Self { states: Vec::from_iter(states), ..Self::default() }
     }
 }
 
@@ -142,10 +139,7 @@ struct Derived<T> {
 
 impl<T> Default for Derived<T> {
     fn default() -> Self {
-        Self {
-            value: RefCell::new(None),
-            stale: RefCell::default(),
-        }
+        Self { value: RefCell::new(None), stale: RefCell::default() }
     }
 }
 
@@ -164,8 +158,6 @@ impl<T> Derived<T> {
         if is_new || !stale.is_empty() {
             update(self.value.borrow_mut().get_or_insert_with(empty), stale);
         }
-        Ref::map(self.value.borrow(), |value| {
-            value.as_ref().expect("it was computed above")
-        })
+        Ref::map(self.value.borrow(), |value| value.as_ref().expect("it was computed above"))
     }
 }

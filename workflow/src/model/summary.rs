@@ -44,10 +44,7 @@ impl Summary {
             graph: Graph::new(definition),
             result_bytes: vec![0; definition.steps.len()],
             step_bytes: vec![0; definition.steps.len()],
-            has_children: definition
-                .steps
-                .iter()
-                .any(|step| matches!(step.kind, Kind::ForEach(_) | Kind::Workflow(_))),
+            has_children: definition.steps.iter().any(|step| matches!(step.kind, Kind::ForEach(_) | Kind::Workflow(_))),
             ..Self::default()
         }
     }

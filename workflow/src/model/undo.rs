@@ -77,11 +77,7 @@ impl Machine<'_> {
         self.check_undo_values(number, initiator, call, &values)?;
         let state = &self.state.steps[number];
         Ok(Some(CallPlan {
-            job: JobKey {
-                step: number,
-                run: state.run,
-                purpose: Purpose::Undo(state.undos),
-            },
+            job: JobKey { step: number, run: state.run, purpose: Purpose::Undo(state.undos) },
             request,
             attempts: ATTEMPTS,
             has_fixed_pause: call.retry.has_fixed_pause,
@@ -99,10 +95,7 @@ impl Machine<'_> {
         let is_missing = |path: &Path| match path.segments() {
             [name] => name == "result" && result.is_null(),
             [name, fields @ ..] => {
-                name == "result"
-                    && result
-                        .pointer(&format!("/{}", fields.join("/")))
-                        .is_none_or(Json::is_null)
+                name == "result" && result.pointer(&format!("/{}", fields.join("/"))).is_none_or(Json::is_null)
             }
             [] => false,
         };
@@ -132,10 +125,9 @@ impl Machine<'_> {
         let issue = match (own(Presence::Missing), own(Presence::Empty), own(Presence::Present)) {
             (Some(read), _, None) => Some(format!("{} is missing", read.path)),
             (None, Some(read), None) => Some(format!("{} is empty", read.path)),
-            (Some(read), ..) if initiator == Initiator::Workflow => Some(format!(
-                "{} is missing; a retry sends the request without it",
-                read.path
-            )),
+            (Some(read), ..) if initiator == Initiator::Workflow => {
+                Some(format!("{} is missing; a retry sends the request without it", read.path))
+            }
             _ => None,
         };
         issue.map_or(Ok(()), |issue| Err(StepError::new("compensate", issue)))
@@ -156,10 +148,7 @@ impl Machine<'_> {
             condition.paths()
         } else {
             let reads = self.reads(number, field, || condition.reads(&values))?.into_iter();
-            reads
-                .filter(|read| read.presence == Presence::Missing)
-                .map(|read| read.path)
-                .collect()
+            reads.filter(|read| read.presence == Presence::Missing).map(|read| read.path).collect()
         };
         match missing.iter().find(|path| is_own_result(path, step)) {
             Some(path) => Err(StepError::new(field, format!("{path} is missing"))),
@@ -178,10 +167,7 @@ impl Machine<'_> {
             CallResult::Done(_) | CallResult::WithoutResult(_) | CallResult::Unusable(_) => {
                 (state.status, state.has_effect, state.unclear_since) = (StepStatus::Compensated, false, None);
                 if let CallResult::WithoutResult(why) = result {
-                    self.warn(
-                        job.step,
-                        format!("compensate: counts as done, although it has no result: {why}"),
-                    );
+                    self.warn(job.step, format!("compensate: counts as done, although it has no result: {why}"));
                 }
                 return;
             }

@@ -36,12 +36,7 @@ pub(crate) fn append(
         let sql = "DELETE FROM step_attempts WHERE workflow_id = $1 AND step = $2 AND number <= $3";
         tx.send(sql, params![workflow_id, step, number - ATTEMPTS_KEPT])?;
     }
-    let row = Row {
-        workflow_id,
-        step,
-        number,
-        attempt: vault.seal_json(attempt)?,
-    };
+    let row = Row { workflow_id, step, number, attempt: vault.seal_json(attempt)? };
     tx.upsert("step_attempts", &["workflow_id", "step", "number"], &row)
 }
 
@@ -58,10 +53,7 @@ pub(crate) fn latest(
         number: u32,
         attempt: StoredJson<AttemptRecord>,
     }
-    let sql = select!(
-        Row,
-        "FROM step_attempts WHERE workflow_id = $1 AND step = $2 ORDER BY number DESC LIMIT $3"
-    );
+    let sql = select!(Row, "FROM step_attempts WHERE workflow_id = $1 AND step = $2 ORDER BY number DESC LIMIT $3");
     let rows: Vec<Row> = tx.query_as(sql, params![workflow_id, step, limit])?;
     let open = |row: Row| Ok((row.number, vault.open_json(row.attempt)?));
     rows.into_iter().rev().map(open).collect()

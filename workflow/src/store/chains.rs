@@ -67,10 +67,7 @@ pub(crate) fn predates_tree_limits(tx: &mut dyn Transaction, root: &str) -> Resu
 }
 
 pub(crate) fn reset(tx: &mut dyn Transaction, owner: &TenantId, origin: &str) -> Result<(), DbError> {
-    tx.send(
-        "DELETE FROM chains WHERE owner = $1 AND origin = $2",
-        params![owner, origin],
-    )
+    tx.send("DELETE FROM chains WHERE owner = $1 AND origin = $2", params![owner, origin])
 }
 
 /// Notes that a workflow has a successor. False if it has one already, or has run for less than `min_age`.

@@ -111,12 +111,7 @@ impl Siblings<'_> {
                 workflow_id: row.id,
                 status: row.status,
                 needs_decision: row.needs_decision,
-                reason: row
-                    .reason
-                    .map(|reason| vault.open_json(reason))
-                    .transpose()?
-                    .flatten()
-                    .or(row.warning),
+                reason: row.reason.map(|reason| vault.open_json(reason)).transpose()?.flatten().or(row.warning),
             })
         };
         rows.into_iter().map(summary).collect()

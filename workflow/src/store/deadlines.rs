@@ -35,10 +35,7 @@ pub(crate) fn open_jobs(
 }
 
 pub(crate) fn make_due(tx: &mut dyn Transaction, job_id: &str, now: Timestamp) -> Result<(), DbError> {
-    tx.send(
-        "UPDATE jobs SET due_at = $2 WHERE id = $1 AND due_at > $2",
-        params![job_id, now],
-    )
+    tx.send("UPDATE jobs SET due_at = $2 WHERE id = $1 AND due_at > $2", params![job_id, now])
 }
 
 /// The earliest timeout of a workflow or of an ancestor that has passed, and is still to be applied.
@@ -50,9 +47,7 @@ pub(crate) fn overdue_since(
     let sql = "WITH RECURSIVE line (id) AS (
              SELECT CAST($1 AS TEXT) UNION ALL SELECT (SELECT parent_id FROM workflows WHERE id = line.id) FROM line WHERE id IS NOT NULL)
          SELECT min((SELECT fires_at FROM jobs WHERE id = line.id || '.deadline' AND state <> 'dead')) FROM line";
-    Ok(tx
-        .query_one::<Option<Timestamp>>(sql, params![id])?
-        .filter(|at| *at <= now))
+    Ok(tx.query_one::<Option<Timestamp>>(sql, params![id])?.filter(|at| *at <= now))
 }
 
 /// Whether a workflow has stopped, or may be about to: it is overdue, or an order is on its way to it or to an ancestor.

@@ -30,14 +30,7 @@ pub(crate) struct VersionRow {
 
 impl VersionRow {
     fn with_document(self, document: Json) -> DefinitionVersion {
-        let Self {
-            id,
-            version,
-            status,
-            created_at,
-            trigger_event,
-            ..
-        } = self;
+        let Self { id, version, status, created_at, trigger_event, .. } = self;
         DefinitionVersion {
             id,
             version,
@@ -124,10 +117,7 @@ pub(crate) fn with_document(
     owner: &TenantId,
     hash: &str,
 ) -> Result<Option<VersionRow>, DbError> {
-    let sql = select!(
-        VersionRow,
-        "FROM workflow_definitions WHERE owner = $1 AND document_hash = $2 LIMIT 1"
-    );
+    let sql = select!(VersionRow, "FROM workflow_definitions WHERE owner = $1 AND document_hash = $2 LIMIT 1");
     tx.query_opt(sql, params![owner, hash])
 }
 
@@ -190,9 +180,7 @@ pub(crate) fn versions(
     );
     let rows = tx.query(sql, params![owner, id])?;
     let versions = rows.iter().map(|row| {
-        Ok(row
-            .parse::<VersionRow>()?
-            .with_document(vault.open_json(row.parse::<DocumentRow>()?.document)?))
+        Ok(row.parse::<VersionRow>()?.with_document(vault.open_json(row.parse::<DocumentRow>()?.document)?))
     });
     versions.collect()
 }

@@ -149,10 +149,7 @@ fn delete_document(tx: &mut dyn Transaction, hash: &str) -> Result<(), DbError> 
          AND NOT EXISTS (SELECT 1 FROM workflow_definitions WHERE document_hash = $1)
          AND NOT EXISTS (SELECT 1 FROM workflows WHERE document_hash = $1)";
     // A concurrent start has locked the row. Only a statement that begins after its commit sees its workflow.
-    if tx
-        .lock::<String>(db::sql!("SELECT hash {UNUSED}"), params![hash])?
-        .is_some()
-    {
+    if tx.lock::<String>(db::sql!("SELECT hash {UNUSED}"), params![hash])?.is_some() {
         tx.send(db::sql!("DELETE {UNUSED}"), params![hash])?;
         tx.send("DELETE FROM unlimited_documents WHERE hash = $1", params![hash])?;
     }

@@ -25,19 +25,9 @@ type StoredEvent = EventRow<StoredJson<expr::Json>>;
 
 impl StoredEvent {
     fn open(self, vault: &Vault) -> Result<EventRow, DbError> {
-        let Self {
-            id,
-            key,
-            data,
-            created_at,
-        } = self;
+        let Self { id, key, data, created_at } = self;
         let data = vault.open_json(data)?;
-        Ok(EventRow {
-            id,
-            key,
-            data,
-            created_at,
-        })
+        Ok(EventRow { id, key, data, created_at })
     }
 }
 
@@ -97,15 +87,7 @@ pub(crate) fn insert(
     let stored = tx.execute(
         "INSERT INTO events (id, owner, name, key, data, created_at, data_subject) VALUES ($1, $2, $3, $4, $5, $6, $7)
          ON CONFLICT (owner, name, id) DO NOTHING",
-        params![
-            event.id,
-            owner,
-            event.name,
-            event.key,
-            vault.seal_json(&event.data)?,
-            now,
-            event.data_subject
-        ],
+        params![event.id, owner, event.name, event.key, vault.seal_json(&event.data)?, now, event.data_subject],
     )?;
     Ok(stored > 0)
 }

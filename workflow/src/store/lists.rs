@@ -62,20 +62,13 @@ impl From<SummaryRow> for ListedWorkflow {
             business_key: row.business_key,
             parent: parent(row.parent_id, row.parent_step, row.item),
         };
-        Self {
-            summary,
-            warning: row.warning,
-        }
+        Self { summary, warning: row.warning }
     }
 }
 
 /// The parent that the columns `parent_id`, `parent_step` and `item` describe.
 pub(super) fn parent(id: Option<WorkflowId>, step: Option<StepId>, index: Option<usize>) -> Option<Parent> {
-    Some(Parent {
-        workflow_id: id?,
-        step: step?,
-        index,
-    })
+    Some(Parent { workflow_id: id?, step: step?, index })
 }
 
 /// The newest workflows that match `query`. `status` and `limit` are its checked values.
@@ -140,11 +133,7 @@ fn ranges(query: &ListQuery, status: Option<StatusFilter>, stalled: &str) -> Vec
         let range = |status: &WorkflowStatus| (index, format!("status = '{status}' AND {condition}"));
         statuses.iter().map(range).collect()
     };
-    let open = [
-        WorkflowStatus::Pending,
-        WorkflowStatus::Running,
-        WorkflowStatus::Compensating,
-    ];
+    let open = [WorkflowStatus::Pending, WorkflowStatus::Running, WorkflowStatus::Compensating];
     let deciding = ("workflows_deciding", DECIDING.to_owned());
     match (status, query.parent.is_some()) {
         (None, _) => by_status(WorkflowStatus::ALL, condition),

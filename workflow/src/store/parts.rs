@@ -79,10 +79,7 @@ impl Parts {
         vault: &Vault,
         state: &mut State,
     ) -> Result<StoredPayload, DbError> {
-        let stamp = Stamp {
-            version: self.version + 1,
-            token: Uuid::new_v4().as_u64_pair().1.cast_signed(),
-        };
+        let stamp = Stamp { version: self.version + 1, token: Uuid::new_v4().as_u64_pair().1.cast_signed() };
         let mut rows = Vec::new();
         if self.known.is_empty() {
             let whole = to_json(state)?;
@@ -119,10 +116,8 @@ impl Parts {
 impl Loaded {
     /// Takes the input and steps out of a state that has parts and no unsaved step.
     pub(crate) fn take(state: &mut State, parts: &mut Parts) -> Option<Self> {
-        (parts.sum().is_some() && state.steps.changed().next().is_none()).then(|| Self {
-            body: state.replace_body(Body::default()),
-            parts: std::mem::take(parts),
-        })
+        (parts.sum().is_some() && state.steps.changed().next().is_none())
+            .then(|| Self { body: state.replace_body(Body::default()), parts: std::mem::take(parts) })
     }
 
     /// The parts whose tokens add up to `sum`. With an `earlier` copy, it reads only the parts that another process has written since.
@@ -155,10 +150,7 @@ impl Loaded {
     }
 
     fn catch_up(&mut self, tx: &mut dyn Transaction, vault: &Vault, id: &WorkflowId) -> Result<(), DbError> {
-        let sql = select!(
-            PartRow,
-            "FROM workflow_parts WHERE workflow_id = $1 AND version > $2 ORDER BY number"
-        );
+        let sql = select!(PartRow, "FROM workflow_parts WHERE workflow_id = $1 AND version > $2 ORDER BY number");
         for row in tx.query_as::<PartRow>(sql, params![id, self.parts.version])? {
             let bytes = if row.number == BASE {
                 self.body = open(vault, row.state)?;

@@ -8,11 +8,7 @@ fn is_sqlite(tx: &dyn Transaction) -> bool {
 
 /// The table `workflows` for a `FROM` clause. SQLite has no statistics, so it cannot choose between similar indexes.
 pub(super) fn workflows_by(tx: &dyn Transaction, index: &str) -> String {
-    if is_sqlite(tx) {
-        format!("workflows INDEXED BY {index}")
-    } else {
-        "workflows".to_owned()
-    }
+    if is_sqlite(tx) { format!("workflows INDEXED BY {index}") } else { "workflows".to_owned() }
 }
 
 /// Makes PostgreSQL follow indexes for the rest of the transaction. Its statistics are outdated after a burst or a restore.

@@ -26,22 +26,12 @@ pub(crate) fn insert(
         "INSERT INTO progress_outbox (workflow_id, sequence, owner, size, events)
          SELECT CAST($1 AS TEXT), CAST($2 AS BIGINT), CAST($3 AS TEXT), CAST($4 AS BIGINT), CAST($5 AS TEXT)
          WHERE CAST($6 AS BIGINT) = 1 OR EXISTS (SELECT 1 FROM services WHERE owner = $3 AND name = $7)",
-        params![
-            first.data.id,
-            first.data.sequence,
-            owner,
-            events.len(),
-            sealed,
-            is_configured,
-            DISTRIBUTOR
-        ],
+        params![first.data.id, first.data.sequence, owner, events.len(), sealed, is_configured, DISTRIBUTOR],
     )
 }
 
 pub(crate) fn has_unpacked(tx: &mut dyn Transaction) -> Result<bool, DbError> {
-    Ok(!tx
-        .query("SELECT 1 FROM progress_outbox WHERE batch IS NULL LIMIT 1", &[])?
-        .is_empty())
+    Ok(!tx.query("SELECT 1 FROM progress_outbox WHERE batch IS NULL LIMIT 1", &[])?.is_empty())
 }
 
 /// A row that is in no batch yet.
@@ -55,10 +45,7 @@ pub(crate) struct Unpacked {
 
 /// Each row goes to only one of several concurrent transactions.
 pub(crate) fn lock_unpacked(tx: &mut dyn Transaction) -> Result<Vec<Unpacked>, DbError> {
-    let select = select!(
-        Unpacked,
-        "FROM progress_outbox WHERE batch IS NULL ORDER BY workflow_id, sequence LIMIT $1"
-    );
+    let select = select!(Unpacked, "FROM progress_outbox WHERE batch IS NULL ORDER BY workflow_id, sequence LIMIT $1");
     let sql = format!("{select} {}", tx.skip_locked());
     tx.query_as(&sql, params![PACKED_MAX])
 }

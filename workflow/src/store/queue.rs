@@ -188,10 +188,9 @@ impl Task {
             Self::Tick(_) => queue::enqueue_again(tx, &job("schedule", Priority::High, NEVER)),
             Self::Start(_) => queue::enqueue_new(tx, &job("start", Priority::Normal, NEVER)).map(drop),
             // It has its own lane, so that a backlog of it delays no notification.
-            Self::Publish(owner) => queue::enqueue(
-                tx,
-                &job(&format!("progress/{owner}"), Priority::Low, due_at + NOTIFY_TIMEOUT),
-            ),
+            Self::Publish(owner) => {
+                queue::enqueue(tx, &job(&format!("progress/{owner}"), Priority::Low, due_at + NOTIFY_TIMEOUT))
+            }
             Self::Notify(notify) => {
                 let lane = format!("tell/{}", notify.owner);
                 queue::enqueue_again(tx, &job(&lane, Priority::Low, due_at + NOTIFY_TIMEOUT))
@@ -212,10 +211,7 @@ pub(crate) fn extend_notifications(tx: &mut dyn Transaction, now: Timestamp) -> 
 
 /// The job with this id, if it is an arrival. The body of another job is not read, because it may be large or damaged.
 pub(crate) fn find_arrival(tx: &mut dyn Transaction, id: &str) -> Result<Option<ArrivalTask>, DbError> {
-    let found = tx.query_opt(
-        "SELECT body FROM jobs WHERE id = $1 AND kind = $2",
-        params![id, ARRIVAL_KIND],
-    )?;
+    let found = tx.query_opt("SELECT body FROM jobs WHERE id = $1 AND kind = $2", params![id, ARRIVAL_KIND])?;
     Ok(found.map(|Json(arrival)| arrival))
 }
 
@@ -238,10 +234,7 @@ impl JobProgress {
 }
 
 pub(crate) fn find_progress(tx: &mut dyn Transaction, id: &str) -> Result<Option<JobProgress>, DbError> {
-    let sql = select!(
-        JobProgress,
-        "FROM jobs LEFT JOIN lanes ON lanes.lane = jobs.lane WHERE id = $1"
-    );
+    let sql = select!(JobProgress, "FROM jobs LEFT JOIN lanes ON lanes.lane = jobs.lane WHERE id = $1");
     tx.query_opt(sql, params![id])
 }
 

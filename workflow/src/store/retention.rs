@@ -34,10 +34,7 @@ impl Selection {
 
     pub(crate) fn count(&self, tx: &mut dyn Transaction) -> Result<usize, DbError> {
         let table = workflows_by(tx, "workflows_ended");
-        tx.query_one(
-            &format!("SELECT count(*) FROM {table} WHERE {SELECTED}"),
-            &self.values()?,
-        )
+        tx.query_one(&format!("SELECT count(*) FROM {table} WHERE {SELECTED}"), &self.values()?)
     }
 
     /// Returns the number of deleted workflows.

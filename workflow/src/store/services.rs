@@ -25,24 +25,12 @@ pub(crate) fn register(
         token_env: &'a Option<String>,
     }
     let Endpoint { url, token_env } = endpoint;
-    tx.upsert(
-        "services",
-        &["owner", "name"],
-        &Row {
-            owner,
-            name,
-            url,
-            token_env,
-        },
-    )
+    tx.upsert("services", &["owner", "name"], &Row { owner, name, url, token_env })
 }
 
 /// False if no such service is registered.
 pub(crate) fn remove(tx: &mut dyn Transaction, owner: &TenantId, name: &str) -> Result<bool, DbError> {
-    Ok(tx.execute(
-        "DELETE FROM services WHERE owner = $1 AND name = $2",
-        params![owner, name],
-    )? > 0)
+    Ok(tx.execute("DELETE FROM services WHERE owner = $1 AND name = $2", params![owner, name])? > 0)
 }
 
 /// A registered or configured service.
@@ -65,11 +53,7 @@ pub(crate) fn list(
 ) -> Result<Vec<Service>, DbError> {
     let sql = select!(Service, "FROM services WHERE owner = $1 LIMIT {LIST_MAX}");
     let mut all: Vec<Service> = tx.query_as(sql, params![owner])?;
-    all.extend(
-        configured
-            .iter()
-            .map(|(name, endpoint)| Service::new(name.clone(), endpoint.clone())),
-    );
+    all.extend(configured.iter().map(|(name, endpoint)| Service::new(name.clone(), endpoint.clone())));
     // The sort is stable, so a registered service stays before the configured one of its name.
     all.cold_sort_by(|one, other| one.name.cmp(&other.name));
     all.dedup_by(|later, first| later.name == first.name);

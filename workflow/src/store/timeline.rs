@@ -35,10 +35,7 @@ impl Entry {
     }
 
     pub(crate) fn task(&self, vault: &Vault) -> Result<Task, DbError> {
-        db::from_variant(
-            &self.kind,
-            &vault.open_payload(StoredPayload::from_column(self.body.clone()))?,
-        )
+        db::from_variant(&self.kind, &vault.open_payload(StoredPayload::from_column(self.body.clone()))?)
     }
 }
 
@@ -49,10 +46,7 @@ pub(crate) fn if_late(due_at: Timestamp, now: Timestamp) -> Option<Timestamp> {
 
 /// Puts a stored job on the timeline of `root`.
 pub(crate) fn add(tx: &mut dyn Transaction, id: &str, root: &WorkflowId, at: Timestamp) -> Result<(), DbError> {
-    tx.send(
-        "UPDATE jobs SET root_id = $2, fires_at = $3 WHERE id = $1",
-        params![id, root, at],
-    )
+    tx.send("UPDATE jobs SET root_id = $2, fires_at = $3 WHERE id = $1", params![id, root, at])
 }
 
 /// Stores the job of a timer or timeout that is due at `at`, and puts it on the timeline of `root`.
@@ -79,14 +73,8 @@ pub(crate) fn first_timer(
     only: Option<&WorkflowId>,
     by: Timestamp,
 ) -> Result<Option<Entry>, DbError> {
-    let sql = select!(
-        Entry,
-        "FROM jobs WHERE root_id = $1 AND fires_at <= $2 AND {IS_TIMER} AND id LIKE $3 {FIRST}"
-    );
-    tx.query_opt(
-        sql,
-        params![root, by, format!("{}%", only.map_or("", |id| id.as_str()))],
-    )
+    let sql = select!(Entry, "FROM jobs WHERE root_id = $1 AND fires_at <= $2 AND {IS_TIMER} AND id LIKE $3 {FIRST}");
+    tx.query_opt(sql, params![root, by, format!("{}%", only.map_or("", |id| id.as_str()))])
 }
 
 /// The earliest message of a tree that was caused by a time.
@@ -112,10 +100,7 @@ pub(crate) fn find(tx: &mut dyn Transaction, job: &Job) -> Result<Option<Entry>,
 
 /// Deletes a job in any state. False if it has changed since it was read.
 pub(crate) fn take(tx: &mut dyn Transaction, entry: &Entry) -> Result<bool, DbError> {
-    Ok(tx.execute(
-        "DELETE FROM jobs WHERE id = $1 AND run = $2",
-        params![entry.id, entry.run],
-    )? > 0)
+    Ok(tx.execute("DELETE FROM jobs WHERE id = $1 AND run = $2", params![entry.id, entry.run])? > 0)
 }
 
 /// Locks the root of a workflow if the first due timer [concerns the tree](Entry::concerns_tree). It costs no round trip.

@@ -63,10 +63,8 @@ pub(crate) fn list(
     owner: &TenantId,
     definition: &DefinitionId,
 ) -> Result<Vec<TriggerEntry>, DbError> {
-    let sql = select!(
-        TriggerEntry,
-        "FROM trigger_log WHERE owner = $1 AND definition_id = $2 ORDER BY id DESC LIMIT $3"
-    );
+    let sql =
+        select!(TriggerEntry, "FROM trigger_log WHERE owner = $1 AND definition_id = $2 ORDER BY id DESC LIMIT $3");
     let rows = tx.query(sql, params![owner, definition, 2 * KEPT])?;
     rows.iter().map(|row| open(vault, row)).collect()
 }
@@ -95,8 +93,5 @@ pub(crate) fn latest_problems(
 
 /// Deletes the entries about events before a time. They may quote an event, so they do not outlive it.
 pub(crate) fn delete_events(tx: &mut dyn Transaction, before: Timestamp) -> Result<(), DbError> {
-    tx.send(
-        "DELETE FROM trigger_log WHERE event IS NOT NULL AND at < $1",
-        params![before],
-    )
+    tx.send("DELETE FROM trigger_log WHERE event IS NOT NULL AND at < $1", params![before])
 }

@@ -234,10 +234,7 @@ pub(crate) fn document_hash(
 }
 
 fn key_query() -> &'static str {
-    select!(
-        KeyedWorkflow,
-        "FROM workflows WHERE owner = $1 AND idempotency_key = $2"
-    )
+    select!(KeyedWorkflow, "FROM workflows WHERE owner = $1 AND idempotency_key = $2")
 }
 
 /// Lets [`find_by_key`] share the next round trip.
@@ -275,10 +272,7 @@ pub(crate) fn append_log(tx: &mut dyn Transaction, entry: &NewLogEntry<'_>) -> R
 
 /// The latest entries of a workflow's log, oldest first.
 pub(crate) fn log(tx: &mut dyn Transaction, vault: &Vault, id: &WorkflowId) -> Result<Vec<LogEntry>, DbError> {
-    let sql = select!(
-        LogEntry,
-        "FROM workflow_log WHERE workflow_id = $1 ORDER BY number DESC LIMIT {LOG_MAX}"
-    );
+    let sql = select!(LogEntry, "FROM workflow_log WHERE workflow_id = $1 ORDER BY number DESC LIMIT {LOG_MAX}");
     let open = |mut entry: LogEntry| {
         let stored = entry.details.map(StoredPayload::from_column);
         entry.details = stored.map(|details| vault.open_payload(details)).transpose()?;

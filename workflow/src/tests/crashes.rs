@@ -112,25 +112,19 @@ impl Program<'_> {
             *self.now = *self.now + Duration::from_mins(10);
             let now = *self.now;
             let name = format!("worker/{:p}/{claims}/{}", self, self.transactions.left);
-            let claimed = self
-                .transactions
-                .write(move |tx| claim(tx, &name, now, 2, false, &|_| 2))
-                .await?
-                .unwrap();
+            let claimed = self.transactions.write(move |tx| claim(tx, &name, now, 2, false, &|_| 2)).await?.unwrap();
             if claimed.jobs.is_empty() && claimed.next_at.is_none() {
                 return Ok(());
             }
             for job in claimed.jobs {
                 let task: Task = job.task().unwrap();
                 let result = match &task {
-                    Task::Call(call) => Some(
-                        match self.services.call(&call.idempotency_key(&job.id, job.run), call) {
-                            AttemptResult::Unclear(error) if self.mutant == Mutant::UndoesTooEarly => {
-                                AttemptResult::Rejected(error)
-                            }
-                            result => result,
-                        },
-                    ),
+                    Task::Call(call) => Some(match self.services.call(&call.idempotency_key(&job.id, job.run), call) {
+                        AttemptResult::Unclear(error) if self.mutant == Mutant::UndoesTooEarly => {
+                            AttemptResult::Rejected(error)
+                        }
+                        result => result,
+                    }),
                     _ => None,
                 };
                 let (worker, run) = (Arc::clone(&self.worker), Arc::new((task, result.map(Attempt::from))));
@@ -194,11 +188,7 @@ fn start(engine: &Engine, tx: &mut dyn Transaction, scenario: Scenario) -> Resul
                 tx,
                 json!({ "id": "a", "schedule": schedule, "steps": [{ "id": "pay", "service": "shop", "action": "pay" }] }),
             )?;
-            define(
-                engine,
-                tx,
-                json!({ "id": "b", "trigger": trigger("due"), "steps": [step("b", &[])] }),
-            )?;
+            define(engine, tx, json!({ "id": "b", "trigger": trigger("due"), "steps": [step("b", &[])] }))?;
             define(
                 engine,
                 tx,
@@ -207,11 +197,7 @@ fn start(engine: &Engine, tx: &mut dyn Transaction, scenario: Scenario) -> Resul
             return send_event(engine, tx, Json::Null);
         }
         Scenario::Child => {
-            define(
-                engine,
-                tx,
-                json!({ "id": "child", "steps": [step("a", &[]), step("b", &["a"])] }),
-            )?;
+            define(engine, tx, json!({ "id": "child", "steps": [step("a", &[]), step("b", &["a"])] }))?;
             json!([{ "id": "child", "type": "workflow", "workflow": "child" }, step("ship", &["child"])])
         }
     };
@@ -223,26 +209,12 @@ fn start(engine: &Engine, tx: &mut dyn Transaction, scenario: Scenario) -> Resul
 
 pub(crate) fn define(engine: &Engine, tx: &mut dyn Transaction, document: serde_json::Value) -> Result<()> {
     let document = document.into();
-    versions::add(
-        engine,
-        tx,
-        &"o".into(),
-        &Definition::new(&document)?,
-        &document,
-        Timestamp::EPOCH,
-    )
-    .map(drop)
+    versions::add(engine, tx, &"o".into(), &Definition::new(&document)?, &document, Timestamp::EPOCH).map(drop)
 }
 
 /// Sends the event `due` under one id. True if it is new.
 pub(crate) fn send_event(engine: &Engine, tx: &mut dyn Transaction, data: Json) -> Result<bool> {
-    let event = ExternalEvent {
-        id: "1".into(),
-        name: "due".to_owned(),
-        key: String::new(),
-        data,
-        data_subject: None,
-    };
+    let event = ExternalEvent { id: "1".into(), name: "due".to_owned(), key: String::new(), data, data_subject: None };
     let (owner, now) = ("o".into(), Timestamp::EPOCH);
     let is_new = events::publish(tx, &engine.vault, &owner, &event, now)?;
     if is_new {
@@ -271,11 +243,7 @@ async fn outcome_after(scenario: Scenario, fault: Option<Fault>, at: usize, muta
     let (mut reached_the_end, mut now) = (false, Timestamp::EPOCH);
     for fault in [fault, None] {
         let mut program = Program {
-            transactions: Transactions {
-                db: &db,
-                left: at,
-                fault,
-            },
+            transactions: Transactions { db: &db, left: at, fault },
             worker: Arc::clone(&worker),
             services: &mut services,
             scenario,
@@ -292,9 +260,7 @@ async fn outcome_after(scenario: Scenario, fault: Option<Fault>, at: usize, muta
 
 /// Checks that each of `steps` is done and undone once, and each of the `children` ends cancelled, wherever the program dies.
 async fn survives_each_crash(scenario: Scenario, steps: &[&str], children: usize) {
-    let ledger = steps
-        .iter()
-        .flat_map(|&step| [false, true].map(|is_undo| ((step.to_owned(), is_undo), 1)));
+    let ledger = steps.iter().flat_map(|&step| [false, true].map(|is_undo| ((step.to_owned(), is_undo), 1)));
     let statuses = [vec![WorkflowStatus::Failed], vec![WorkflowStatus::Cancelled; children]];
     let expected: Outcome = (ledger.collect(), statuses.concat());
     for fault in [Fault::DiesBefore, Fault::DiesAfter, Fault::AnswerLost] {
@@ -326,12 +292,9 @@ async fn a_child_has_done_the_same_wherever_the_program_dies() {
 
 /// Takes a snapshot after each job, lets the program finish, and restores the snapshot. The services remember all of that.
 async fn survives_each_restore(is_postgres: bool) {
-    for (scenario, effects) in [
-        (Scenario::Calls, 4),
-        (Scenario::Items, 6),
-        (Scenario::Child, 4),
-        (Scenario::Triggers, 4),
-    ] {
+    for (scenario, effects) in
+        [(Scenario::Calls, 4), (Scenario::Items, 6), (Scenario::Child, 4), (Scenario::Triggers, 4)]
+    {
         let dir = tempfile::tempdir().unwrap();
         let db = testing::database((!is_postgres).then(|| dir.path())).await;
         let (mut services, mut saved_at) = (Shop::default(), Timestamp::EPOCH);

@@ -73,12 +73,7 @@ impl World {
     async fn new(db: Database) -> Self {
         let seed = std::env::var("PROPTEST_RNG_SEED").map_or_else(|_| rand::random(), |seed| seed.parse().unwrap());
         eprintln!("PROPTEST_RNG_SEED={seed}");
-        Self {
-            worker: worker(&db, Engine::for_tests()).await,
-            db,
-            rng: StdRng::seed_from_u64(seed),
-            runs: 0,
-        }
+        Self { worker: worker(&db, Engine::for_tests()).await, db, rng: StdRng::seed_from_u64(seed), runs: 0 }
     }
 
     async fn write<T: Send + 'static>(
@@ -155,9 +150,7 @@ impl World {
                     data: Json::Null,
                     data_subject: None,
                 };
-                events::publish(tx, &engine.vault, &owner, &event, now)
-                    .map(drop)
-                    .map_err(Error::from)
+                events::publish(tx, &engine.vault, &owner, &event, now).map(drop).map_err(Error::from)
             }
             Input::Approval(step) => {
                 let workflow = timeline::lock(engine, tx, &id, now)?.unwrap();
@@ -171,10 +164,7 @@ impl World {
             }
         });
         if let Err(error) = sent.await {
-            assert!(
-                matches!(error.kind(), ErrorKind::Conflict | ErrorKind::Unavailable),
-                "{error}"
-            );
+            assert!(matches!(error.kind(), ErrorKind::Conflict | ErrorKind::Unavailable), "{error}");
             return error.kind() == ErrorKind::Conflict;
         }
         true
@@ -190,9 +180,7 @@ impl World {
             Some(Attempt::from(AttemptResult::Done(is_paid.into())))
         });
         let worker = Arc::clone(&self.worker);
-        let recorded = self
-            .db
-            .write(move |tx| worker.record(tx, &job, &task, output.as_ref(), now));
+        let recorded = self.db.write(move |tx| worker.record(tx, &job, &task, output.as_ref(), now));
         assert!(matches!(recorded.await, Ok(_) | Err(SettleError::Lost)));
     }
 }
@@ -215,16 +203,9 @@ impl Generator<'_> {
         let mut durations = Vec::from_iter((0..Self::TIMERS).map(|power| Self::UNIT << power));
         durations.shuffle(rng);
         let (case, awaited) = Default::default();
-        let mut this = Generator {
-            rng,
-            durations,
-            case,
-            awaited,
-        };
+        let mut this = Generator { rng, durations, case, awaited };
         let (timeout, steps) = (this.timeout(), this.steps(6, true));
-        let Generator {
-            rng, mut case, awaited, ..
-        } = this;
+        let Generator { rng, mut case, awaited, .. } = this;
         case.document = json!({ "id": "root", "timeout": timeout, "steps": steps });
         let time = |rng: &mut StdRng| {
             let most = 2 << rng.random_range(0..Self::TIMERS);
@@ -296,11 +277,7 @@ async fn the_same_timers_win(db: Database, cases: usize) {
         let (case, downtime) = Generator::generate(&mut world.rng);
         let expected = world.run(&case, (0, 0)).await;
         let (document, children, inputs) = (&case.document, json!(case.children), &case.inputs);
-        assert_eq!(
-            world.run(&case, downtime).await,
-            expected,
-            "{document} {children} {inputs:?} {downtime:?}"
-        );
+        assert_eq!(world.run(&case, downtime).await, expected, "{document} {children} {inputs:?} {downtime:?}");
         *statuses.entry(expected.status.to_string()).or_insert(0) += 1;
     }
     assert!(statuses.keys().eq(["completed", "failed"]), "{statuses:?}");
@@ -339,9 +316,7 @@ async fn check_documented_races(world: &mut World) {
         };
         for _ in 0..5 {
             let outcome = world.run(&case, (10, 200)).await;
-            let won = ["first", "wait"]
-                .into_iter()
-                .find(|id| outcome.steps[*id] == StepStatus::Completed);
+            let won = ["first", "wait"].into_iter().find(|id| outcome.steps[*id] == StepStatus::Completed);
             let expected = (status, winner, usize::from(status == Completed));
             assert_eq!((outcome.status, won, outcome.calls.len()), expected, "{case:?}");
         }
@@ -357,21 +332,9 @@ async fn a_call_after_an_overdue_wait_is_made_if_its_limits_allow() {
     ship_later["depends_on"] = json!(["pause"]);
     let pause = json!({ "id": "pause", "type": "wait", "for": 40 });
     for (mut then, status, calls) in [
-        (
-            json!({ "for_each": [1], "timeout": 30, "steps": [ship] }),
-            WorkflowStatus::Completed,
-            1,
-        ),
-        (
-            json!({ "for_each": [1], "timeout": 30, "steps": [pause, ship_later] }),
-            WorkflowStatus::Failed,
-            0,
-        ),
-        (
-            json!({ "for_each": [1], "timeout": 300, "steps": [pause, ship_later] }),
-            WorkflowStatus::Completed,
-            1,
-        ),
+        (json!({ "for_each": [1], "timeout": 30, "steps": [ship] }), WorkflowStatus::Completed, 1),
+        (json!({ "for_each": [1], "timeout": 30, "steps": [pause, ship_later] }), WorkflowStatus::Failed, 0),
+        (json!({ "for_each": [1], "timeout": 300, "steps": [pause, ship_later] }), WorkflowStatus::Completed, 1),
         (
             json!({ "service": "shop", "action": "GET paid", "until": "result", "within": 30 }),
             WorkflowStatus::Completed,
@@ -416,17 +379,10 @@ async fn the_migration_puts_waiting_jobs_on_their_timelines() {
         { "id": "q", "service": "shop", "action": "ship" },
         { "id": "each", "for_each": [1, 2], "steps": [{ "id": "wait", "type": "wait", "for": 90 }] },
     ]);
-    let case = Case {
-        document: json!({ "id": "root", "steps": steps }),
-        ..Case::default()
-    };
+    let case = Case { document: json!({ "id": "root", "steps": steps }), ..Case::default() };
     world.start(&"t".into(), &case).await;
-    let first_order = world
-        .db
-        .write(|tx| claim(tx, "w", at(0), 1, false, &|lane| usize::from(lane == "children")));
-    world
-        .complete(first_order.await.unwrap().jobs.remove(0), &case, at(0), &mut Vec::new())
-        .await;
+    let first_order = world.db.write(|tx| claim(tx, "w", at(0), 1, false, &|lane| usize::from(lane == "children")));
+    world.complete(first_order.await.unwrap().jobs.remove(0), &case, at(0), &mut Vec::new()).await;
     let before = world.db.read(testing::timeline).await.unwrap();
     // The timeout and the poll of the root, the timeout and the wait of one item, and the order for the other.
     assert_eq!(before.len(), 5, "{before:?}");

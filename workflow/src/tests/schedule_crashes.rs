@@ -91,8 +91,7 @@ impl Program<'_> {
         }
         let advanced = self.write(move |engine, tx, now| lock(engine, tx, now)?.advance(engine, tx, &claimed.0));
         if let Some((_, Some(tick))) = advanced.await? {
-            self.write(move |engine, tx, now| Ok(lock(engine, tx, now)?.start(engine, tx, tick)?))
-                .await?;
+            self.write(move |engine, tx, now| Ok(lock(engine, tx, now)?.start(engine, tx, tick)?)).await?;
         }
         Ok(())
     }
@@ -126,11 +125,7 @@ async fn is_exact_after(fault: Option<Fault>, number: usize, mutant: Mutant) -> 
     let mut minute = 0;
     for fault in [fault, None] {
         let mut program = Program {
-            transactions: Transactions {
-                db: &db,
-                left: number,
-                fault,
-            },
+            transactions: Transactions { db: &db, left: number, fault },
             engine: Arc::new(Engine::for_tests()),
             mutant,
             minute: &mut minute,

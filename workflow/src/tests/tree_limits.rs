@@ -30,16 +30,10 @@ async fn run(fields: &Value, is_postgres: bool, is_old: bool) -> (State, i64) {
     engine.tree_max_bytes = MAX_BYTES;
     let (worker, now) = (worker(&db, engine).await, Timestamp::EPOCH);
     let mut step = json!({ "id": "each", "for_each": "${range(15)}", "max_parallel": 15, "on_failure": "continue" });
-    step.as_object_mut()
-        .unwrap()
-        .extend(fields.as_object().unwrap().clone());
+    step.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
     let engine = Arc::clone(&worker.engine);
     let started = db.write::<_, Error>(move |tx| {
-        define(
-            &engine,
-            tx,
-            json!({ "id": "leaf", "steps": [{ "id": "a", "service": "shop", "action": "a" }] }),
-        )?;
+        define(&engine, tx, json!({ "id": "leaf", "steps": [{ "id": "a", "service": "shop", "action": "a" }] }))?;
         define(&engine, tx, json!({ "id": "root", "steps": [step] }))?;
         if is_old {
             testing::age_documents(tx)?;
@@ -65,21 +59,9 @@ async fn run(fields: &Value, is_postgres: bool, is_old: bool) -> (State, i64) {
         Ok(jobs.len())
     };
     while db.write(run_jobs.clone()).await.unwrap() > 0 {}
-    assert!(
-        db.read(testing::statuses)
-            .await
-            .unwrap()
-            .iter()
-            .all(|status| status.has_ended()),
-        "{fields}"
-    );
-    let root = db
-        .read(move |tx| workflows::find(tx, &engine.vault, &"o".into(), &id))
-        .await;
-    (
-        root.unwrap().unwrap().state,
-        db.read(testing::stored_bytes).await.unwrap(),
-    )
+    assert!(db.read(testing::statuses).await.unwrap().iter().all(|status| status.has_ended()), "{fields}");
+    let root = db.read(move |tx| workflows::find(tx, &engine.vault, &"o".into(), &id)).await;
+    (root.unwrap().unwrap().state, db.read(testing::stored_bytes).await.unwrap())
 }
 
 async fn limits_apply_to_the_whole_run(is_postgres: bool) {
@@ -89,22 +71,10 @@ async fn limits_apply_to_the_whole_run(is_postgres: bool) {
     for (fields, why) in [
         (&children, too_large),
         (&requests, too_large),
-        (
-            &json!({ "service": "shop", "action": "a", "output": "${input}" }),
-            too_large,
-        ),
-        (
-            &json!({ "type": "event_wait", "event": "due", "output": "${index}" }),
-            too_large,
-        ),
-        (
-            &json!({ "type": "human_task", "for_each": "${range(10000)}" }),
-            too_large,
-        ),
-        (
-            &json!({ "type": "workflow", "workflow": "root", "max_parallel": 1 }),
-            "the chain is too long",
-        ),
+        (&json!({ "service": "shop", "action": "a", "output": "${input}" }), too_large),
+        (&json!({ "type": "event_wait", "event": "due", "output": "${index}" }), too_large),
+        (&json!({ "type": "human_task", "for_each": "${range(10000)}" }), too_large),
+        (&json!({ "type": "workflow", "workflow": "root", "max_parallel": 1 }), "the chain is too long"),
     ] {
         let (root, bytes) = run(fields, is_postgres, false).await;
         assert_eq!(root.status, WorkflowStatus::Failed, "{fields}");

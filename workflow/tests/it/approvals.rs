@@ -37,13 +37,7 @@ async fn a_task_is_listed_exactly_while_it_waits() {
     let page: Value = workflows.get("/workflows/approvals?limit=1").await;
     let first = &page["items"][0];
     assert_eq!(
-        json!([
-            page["total"],
-            first["business_key"],
-            first["input"],
-            first["options"],
-            first["may_decide"]
-        ]),
+        json!([page["total"], first["business_key"], first["input"], first["options"], first["may_decide"]]),
         json!([3, "A-6", { "weight": 6 }, ["approve", "reject"], true])
     );
 
@@ -53,9 +47,7 @@ async fn a_task_is_listed_exactly_while_it_waits() {
     assert_eq!(workflows.get::<Value>("/workflows/approvals?limit=1").await, page);
 
     let decide = format!("/workflows/{}/steps/ask/decide", ids[0]);
-    workflows
-        .call(Method::POST, &decide, json!({ "decision": "reject" }))
-        .await;
+    workflows.call(Method::POST, &decide, json!({ "decision": "reject" })).await;
     workflows.post(&format!("/workflows/{}/cancel", ids[1])).await;
     assert_eq!(questions(&workflows, 100).await.0, ["Fly 8 kg?"]);
     let question = workflows.details(&ids[0]).await.steps.remove("ask").unwrap().question;
@@ -73,9 +65,7 @@ async fn large_inputs_shorten_questions_and_pages() {
     let workflows = Workflows::start(&Shop::start().await).await;
     let steps = json!([{ "id": "ask", "type": "human_task", "question": "${input.note}" }]);
     for _ in 0..10 {
-        workflows
-            .begin(steps.clone(), json!({ "note": "é".repeat(130_000) }))
-            .await;
+        workflows.begin(steps.clone(), json!({ "note": "é".repeat(130_000) })).await;
     }
     let question = "é".repeat(1_999) + "…";
     assert_eq!(questions(&workflows, 100).await, (vec![question; 10], 2));
@@ -85,9 +75,7 @@ async fn large_inputs_shorten_questions_and_pages() {
 async fn the_notification_has_the_question_and_the_person_but_no_input() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    workflows
-        .call(Method::PUT, "/services/distributor", json!({ "url": shop.url() }))
-        .await;
+    workflows.call(Method::PUT, "/services/distributor", json!({ "url": shop.url() })).await;
     let document = json!({ "id": "heavy", "business_key": "A-1", "data_subject": "c-7", "input": { "street": "Via Roma" },
         "steps": [{ "id": "ask", "type": "human_task", "role": "admin", "question": "Fly?" }] });
     let id = workflows.start_workflow(document).await.workflow_id;

@@ -41,13 +41,7 @@ async fn a_step_shows_its_requests_and_responses() {
     let pay: Value = workflows.get(&format!("/workflows/{id}/steps/pay")).await;
     let attempts = pay["attempts"].as_array().unwrap();
     let outline = |one: &Value| {
-        json!([
-            one["number"],
-            one["purpose"],
-            one["response"]["status"],
-            one["response"]["body"],
-            one["error"]
-        ])
+        json!([one["number"], one["purpose"], one["response"]["status"], one["response"]["body"], one["error"]])
     };
     assert_eq!(
         attempts.iter().map(outline).collect::<Value>(),
@@ -64,9 +58,7 @@ async fn a_step_shows_its_requests_and_responses() {
     assert!(ship["request"]["is_truncated"] == true && ship["request"]["body"].as_str().unwrap().len() <= 8 * 1024);
     let unknown = format!("/workflows/{id}/steps/fly");
     assert_eq!(workflows.call(Method::GET, &unknown, Value::Null).await.0, 404);
-    let deleted = workflows
-        .call(Method::DELETE, &format!("/workflows/{id}"), Value::Null)
-        .await;
+    let deleted = workflows.call(Method::DELETE, &format!("/workflows/{id}"), Value::Null).await;
     assert_eq!(deleted.0, 200);
     assert_eq!(workflows.execute("SELECT attempt FROM step_attempts"), "");
 }
@@ -91,10 +83,7 @@ async fn calls_polls_and_undos_show_why_they_hang() {
     let (_, bulk) = workflows.call(Method::POST, "/workflows/bulk/status", selection).await;
     assert_eq!(bulk["results"][0]["retries"], json!({ "call": call, "poll": poll }));
     let shown: Value = workflows.get(&format!("/workflows/{id}/steps/poll")).await;
-    assert!(
-        shown["retry"] == poll && shown["request"]["path"] == "poll?q=a+b",
-        "{shown}"
-    );
+    assert!(shown["retry"] == poll && shown["request"]["path"] == "poll?q=a+b", "{shown}");
 
     let steps = json!([
         { "id": "done", "service": "shop", "action": "done", "retry": retry, "compensate": { "action": "undo" } },
@@ -117,14 +106,9 @@ async fn a_step_shows_that_it_waits_for_its_service() {
     let second = workflows.begin(steps, Value::Null).await;
     assert_eq!(retry_of(&workflows, &second, "a", why).await["attempts"], 0);
     let shown: Value = workflows.get(&format!("/workflows/{second}/steps/a")).await;
-    assert!(
-        shown["request"]["path"] == "go" && shown["attempts"] == json!([]),
-        "{shown}"
-    );
+    assert!(shown["request"]["path"] == "go" && shown["attempts"] == json!([]), "{shown}");
 
-    workflows
-        .call(Method::PUT, "/services/late", json!({ "url": shop.url() }))
-        .await;
+    workflows.call(Method::PUT, "/services/late", json!({ "url": shop.url() })).await;
     for id in [first, second] {
         assert_eq!(workflows.wait(&id, Completed).await.steps["a"].retry, None);
     }
@@ -140,16 +124,9 @@ async fn only_the_latest_attempts_are_kept_and_a_token_cannot_be_replaced() {
     let id = workflows.begin(steps, Value::Null).await;
     workflows.wait(&id, Completed).await;
     let shown: Value = workflows.get(&format!("/workflows/{id}/steps/a")).await;
-    let numbers = shown["attempts"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|one| one["number"].clone());
+    let numbers = shown["attempts"].as_array().unwrap().iter().map(|one| one["number"].clone());
     assert_eq!(numbers.collect::<Value>(), (6..=25).collect::<Value>());
-    assert_eq!(
-        workflows.execute("SELECT CAST(count(*) AS TEXT) FROM step_attempts"),
-        "20"
-    );
+    assert_eq!(workflows.execute("SELECT CAST(count(*) AS TEXT) FROM step_attempts"), "20");
 
     let service = json!({ "url": shop.url(), "token_env": "BANK_TOKEN" });
     workflows.call(Method::PUT, "/services/bank", service).await;

@@ -25,43 +25,22 @@ async fn documents_of_the_original_manager_run_unchanged() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     let definition: Value = serde_json::from_str(CLASSIFY).unwrap();
-    let (status, response) = workflows
-        .call(Method::POST, "/workflow-definitions", definition.clone())
-        .await;
-    assert_eq!(
-        (status, response["warnings"].as_array().unwrap().len()),
-        (201, 2),
-        "{response}"
-    );
-    assert_eq!(
-        workflows
-            .call(Method::POST, "/workflow-definitions", definition.clone())
-            .await
-            .0,
-        200
-    );
+    let (status, response) = workflows.call(Method::POST, "/workflow-definitions", definition.clone()).await;
+    assert_eq!((status, response["warnings"].as_array().unwrap().len()), (201, 2), "{response}");
+    assert_eq!(workflows.call(Method::POST, "/workflow-definitions", definition.clone()).await.0, 200);
     let mut other = definition;
     other["workflow"]["description"] = json!("another one");
-    assert_eq!(
-        workflows.call(Method::POST, "/workflow-definitions", other).await.0,
-        409
-    );
+    assert_eq!(workflows.call(Method::POST, "/workflow-definitions", other).await.0, 409);
     for name in ["ms01-classifier", "ms02-analyzer", "ms04-validator", "ms05-transformer"] {
         let body = json!({ "url": shop.url() });
-        assert_eq!(
-            workflows.call(Method::PUT, &format!("/services/{name}"), body).await.0,
-            200
-        );
+        assert_eq!(workflows.call(Method::PUT, &format!("/services/{name}"), body).await.0, 200);
     }
     for (confidence, analyze) in [(0.8, StepStatus::Skipped), (0.81, StepStatus::Completed)] {
         shop.reply("classify", [Reply::Done(json!({ "confidence": confidence }))]);
         let body = json!({ "workflow_definition_id": "document-processing-workflow", "input": {} });
         let id = workflows.start_workflow(body).await.workflow_id;
         let status = workflows.wait(&id, Completed).await;
-        assert_eq!(
-            (status.steps["analyze"].status, status.workflow.progress),
-            (analyze, 1.0)
-        );
+        assert_eq!((status.steps["analyze"].status, status.workflow.progress), (analyze, 1.0));
     }
 
     let mut document: Value = serde_json::from_str(TRANSFORM).unwrap();
@@ -71,18 +50,11 @@ async fn documents_of_the_original_manager_run_unchanged() {
     assert_eq!(started.warnings, [""; 0]);
     let id = started.workflow_id;
     workflows.wait(&id, Completed).await;
-    assert_eq!(
-        shop.requests("validate_document")[0].body,
-        json!({ "document_id": 5 }),
-        "a number stays one"
-    );
+    assert_eq!(shop.requests("validate_document")[0].body, json!({ "document_id": 5 }), "a number stays one");
     let body = &shop.requests("transform_document")[0].body;
     assert_eq!(body, &json!({ "input_format": "docx", "target_format": "pdf" }));
     let details = workflows.details(&id).await;
-    assert_eq!(
-        (details.input["document_id"].as_i64(), details.log[0].event),
-        (Some(5), LogEvent::Begun)
-    );
+    assert_eq!((details.input["document_id"].as_i64(), details.log[0].event), (Some(5), LogEvent::Begun));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -94,18 +66,11 @@ async fn an_invalid_document_is_rejected_and_not_stored() {
         let document = json!({ "name": "x", "steps": steps });
         for path in ["/workflow-definitions", "/workflows"] {
             let (status, rejected) = workflows.call(Method::POST, path, document.clone()).await;
-            assert_eq!(
-                (status, &rejected["details"]["field"]),
-                (400, &json!("steps[0].depends_on")),
-                "{rejected}"
-            );
+            assert_eq!((status, &rejected["details"]["field"]), (400, &json!("steps[0].depends_on")), "{rejected}");
         }
     }
     assert_eq!(workflows.list("").await.count, 0);
-    assert_eq!(
-        workflows.get::<Value>("/workflow-definitions").await["definitions"],
-        json!([])
-    );
+    assert_eq!(workflows.get::<Value>("/workflow-definitions").await["definitions"], json!([]));
     let body = json!({ "workflow_definition_id": "x" });
     assert_eq!(workflows.call(Method::POST, "/workflows", body).await.0, 404);
 }
@@ -119,12 +84,8 @@ async fn steps_without_dependencies_run_at_the_same_time() {
     }
     let step =
         |name: &str, before: Value| json!({ "id": name, "service": "shop", "action": name, "depends_on": before });
-    let steps = json!([
-        step("a", json!([])),
-        step("b", json!([])),
-        step("c", json!([])),
-        step("d", json!(["a", "b", "c"]))
-    ]);
+    let steps =
+        json!([step("a", json!([])), step("b", json!([])), step("c", json!([])), step("d", json!(["a", "b", "c"]))]);
     let id = workflows.begin(steps, json!({})).await;
     eventually("all three were called", async || {
         let is_called = |name: &&str| !shop.requests(name).is_empty();
@@ -142,18 +103,12 @@ async fn a_call_is_repeated_under_one_key() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     let step = |name: &str| json!([{ "id": name, "service": "shop", "action": name }]);
-    shop.reply(
-        "again",
-        [Reply::Status(500), Reply::Status(500), Reply::Done(json!({ "n": 1 }))],
-    );
+    shop.reply("again", [Reply::Status(500), Reply::Status(500), Reply::Done(json!({ "n": 1 }))]);
     let id = workflows.begin(step("again"), json!({})).await;
     let status = workflows.wait(&id, Completed).await;
     assert_eq!(status.steps["again"].result["n"].as_i64(), Some(1));
     let requests = shop.requests("again");
-    assert!(
-        requests.len() == 3 && requests.iter().all(|request| *request == requests[0]),
-        "{requests:?}"
-    );
+    assert!(requests.len() == 3 && requests.iter().all(|request| *request == requests[0]), "{requests:?}");
 
     shop.reply("never", [Reply::Status(422)]);
     let id = workflows.begin(step("never"), json!({})).await;
@@ -176,10 +131,7 @@ async fn a_call_waits_for_an_unavailable_service() {
     for _ in 0..100 {
         ids.push(workflows.begin(steps.clone(), json!({})).await);
     }
-    eventually("it was called several times", async || {
-        (shop.requests("a").len() > 3).then_some(())
-    })
-    .await;
+    eventually("it was called several times", async || (shop.requests("a").len() > 3).then_some(())).await;
     shop.open(true);
     for id in &ids {
         workflows.wait(id, Completed).await;
@@ -195,13 +147,8 @@ async fn an_unavailable_distributor_is_notified_later() {
     let service = json!({ "url": distributor.url() });
     let (status, response) = workflows.call(Method::PUT, "/services/distributor", service).await;
     assert!(status < 300, "{response}");
-    workflows
-        .begin(json!([{ "id": "a", "service": "shop", "action": "a" }]), json!({}))
-        .await;
-    eventually("it was called", async || {
-        distributor.requests("distribution/submit").pop()
-    })
-    .await;
+    workflows.begin(json!([{ "id": "a", "service": "shop", "action": "a" }]), json!({})).await;
+    eventually("it was called", async || distributor.requests("distribution/submit").pop()).await;
     distributor.open(true);
     eventually("it has taken the message", async || distributor.done().pop()).await;
 }
@@ -214,11 +161,7 @@ async fn many_clients_with_one_key_start_one_workflow() {
     let start = |body: Value| workflows.call_with_key(Method::POST, "/workflows", body, Some("once"));
     let responses = futures_util::future::join_all((0..20).map(|_| start(body.clone()))).await;
     assert_eq!(responses.iter().filter(|(status, _)| *status == 201).count(), 1);
-    assert!(
-        responses
-            .iter()
-            .all(|(_, response)| response["workflow_id"] == responses[0].1["workflow_id"])
-    );
+    assert!(responses.iter().all(|(_, response)| response["workflow_id"] == responses[0].1["workflow_id"]));
     assert_eq!(workflows.list("").await.count, 1);
     let mut other = body;
     other["input"] = json!(1);

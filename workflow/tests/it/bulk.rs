@@ -56,44 +56,25 @@ async fn workflows_are_started_shown_cancelled_and_deleted_in_bulk() {
         let (status, response) = started.await;
         assert_eq!(status, 200, "{response}");
         assert_eq!(response["results"][1]["details"]["field"], "steps", "{response}");
-        ids.push(
-            [
-                &response["results"][0]["workflow_id"],
-                &response["results"][2]["workflow_id"],
-            ]
-            .map(Value::clone),
-        );
+        ids.push([&response["results"][0]["workflow_id"], &response["results"][2]["workflow_id"]].map(Value::clone));
     }
     assert_eq!(ids[0], ids[1], "the same key again starts nothing new");
     let [quick, long] = ids[0].each_ref().map(|id| id.as_str().unwrap());
     workflows.wait(quick, Completed).await;
     let both = json!({ "workflow_ids": [quick, long, "other"] });
-    let (_, cancelled) = workflows
-        .call(Method::POST, "/workflows/bulk/cancel", both.clone())
-        .await;
-    let errors = ["error", "status", "error"].map(|field| {
-        cancelled["results"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .filter(|one| one[field].is_string())
-            .count()
-    });
+    let (_, cancelled) = workflows.call(Method::POST, "/workflows/bulk/cancel", both.clone()).await;
+    let errors = ["error", "status", "error"]
+        .map(|field| cancelled["results"].as_array().unwrap().iter().filter(|one| one[field].is_string()).count());
     assert_eq!(errors, [2, 1, 2], "{cancelled}");
     let (_, shown) = workflows.call(Method::POST, "/workflows/bulk/status", both).await;
-    assert_eq!(
-        [&shown["results"][0]["status"], &shown["results"][1]["status"]],
-        ["completed", "cancelled"]
-    );
+    assert_eq!([&shown["results"][0]["status"], &shown["results"][1]["status"]], ["completed", "cancelled"]);
 
     let performance: Value = workflows.get("/workflows/metrics/performance").await;
     assert_eq!(performance["definitions"][1]["success_rate"], 1.0, "{performance}");
     assert_eq!(workflows.get::<Value>("/workflows/slow").await["count"], 0);
     let mut clean = json!({ "older_than_days": 0, "status_filter": ["completed"], "dry_run": true });
     for deleted in [0, 1] {
-        let (_, response) = workflows
-            .call(Method::POST, "/workflows/admin/workflows/cleanup", clean.clone())
-            .await;
+        let (_, response) = workflows.call(Method::POST, "/workflows/admin/workflows/cleanup", clean.clone()).await;
         assert_eq!(response, json!({ "matched": 1, "deleted": deleted }));
         clean["dry_run"] = json!(false);
     }
@@ -106,10 +87,7 @@ async fn several_services_share_one_postgresql_database() {
     let server = Server::shared().expect("PostgreSQL must be installed");
     let shop = Shop::start().await;
     let url = Some(server.new_database());
-    let both = [
-        Workflows::start_on(url.clone(), &shop, &[]).await,
-        Workflows::start_on(url, &shop, &[]).await,
-    ];
+    let both = [Workflows::start_on(url.clone(), &shop, &[]).await, Workflows::start_on(url, &shop, &[]).await];
     let steps = json!([
         { "id": "a", "service": "shop", "action": "a", "compensate": { "action": "undo" } },
         { "id": "paid", "type": "event_wait", "event": "paid", "key": "${input}", "depends_on": ["a"] },
@@ -117,11 +95,7 @@ async fn several_services_share_one_postgresql_database() {
     ]);
     let mut ids = Vec::new();
     for number in 0..40 {
-        ids.push(
-            both[number % 2]
-                .begin(steps.clone(), json!(format!("order-{number}")))
-                .await,
-        );
+        ids.push(both[number % 2].begin(steps.clone(), json!(format!("order-{number}"))).await);
     }
     // Some of the events come before their steps wait for them.
     let events = (0..40).map(|number| {

@@ -11,9 +11,7 @@ use super::program::Workflows;
 use super::shop::{Reply, Shop};
 
 async fn items(workflows: &Workflows, id: &str, step: &str, query: &str) -> ItemList {
-    workflows
-        .get(&format!("/workflows/{id}/steps/{step}/items?{query}"))
-        .await
+    workflows.get(&format!("/workflows/{id}/steps/{step}/items?{query}")).await
 }
 
 /// Waits until the step `step` of a workflow runs. Only for steps that cannot end by themselves.
@@ -27,9 +25,7 @@ async fn wait_for_step(workflows: &Workflows, id: &str, step: &str) {
 async fn decide(workflows: &Workflows, id: &str, step: &str, decision: &str) {
     wait_for_step(workflows, id, step).await;
     let path = format!("/workflows/{id}/steps/{step}/decide");
-    let (status, response) = workflows
-        .call(Method::POST, &path, json!({ "decision": decision }))
-        .await;
+    let (status, response) = workflows.call(Method::POST, &path, json!({ "decision": decision })).await;
     assert_eq!(status, 200, "{response}");
 }
 
@@ -42,15 +38,10 @@ async fn a_rejected_parcel_of_the_example_leaves_the_others_flying() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     let example = include_str!("../../examples/five-parcels.yaml").replace("service: gateway", "service: shop");
-    workflows
-        .call_with_text(Method::POST, "/workflow-definitions", &example)
-        .await;
+    workflows.call_with_text(Method::POST, "/workflow-definitions", &example).await;
     shop.reply("deliveries", [Reply::Done(json!({ "id": "book" }))]);
     // The gateway rejects the cancellation of a parcel that was picked up.
-    shop.reply(
-        "deliveries/book",
-        [Reply::Held(json!({ "status": "delivered" })), Reply::Status(409)],
-    );
+    shop.reply("deliveries/book", [Reply::Held(json!({ "status": "delivered" })), Reply::Status(409)]);
     let parcels = [9, 1].map(|weight| json!({ "name": "book", "weight": weight, "to": {} }));
     let input = json!({ "order": "A", "from": {}, "parcels": parcels });
     let start = json!({ "workflow_definition_id": "five-parcels", "input": input });
@@ -59,19 +50,13 @@ async fn a_rejected_parcel_of_the_example_leaves_the_others_flying() {
     let heavy = items(&workflows, &id, "parcels", "").await.items.remove(0);
     decide(&workflows, &heavy.workflow_id, "approve", "reject").await;
     eventually("the loop knows of the rejection", async || {
-        workflows.details(&id).await.steps["parcels"]
-            .items
-            .filter(|counts| counts.failed == 1)
+        workflows.details(&id).await.steps["parcels"].items.filter(|counts| counts.failed == 1)
     })
     .await;
     shop.release();
     let counts = workflows.wait(&id, Completed).await.steps["parcels"].items.unwrap();
     assert_eq!((counts.completed, counts.failed), (1, 1));
-    assert!(
-        shop.requests("deliveries/book")
-            .iter()
-            .all(|request| request.method == "GET")
-    );
+    assert!(shop.requests("deliveries/book").iter().all(|request| request.method == "GET"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -100,15 +85,9 @@ async fn items_read_their_scope_keep_their_order_and_are_stored_encrypted() {
     workflows.kill().await;
     workflows.start_again().await;
 
-    let heavy = items(&workflows, &id, "parcels", "status=running")
-        .await
-        .items
-        .remove(0);
+    let heavy = items(&workflows, &id, "parcels", "status=running").await.items.remove(0);
     let details = workflows.details(&heavy.workflow_id).await;
-    assert_eq!(
-        (details.input.to_value(), details.item.unwrap().to_value()),
-        (input, parcels[0].clone())
-    );
+    assert_eq!((details.input.to_value(), details.item.unwrap().to_value()), (input, parcels[0].clone()));
     let parent = details.workflow.parent.unwrap();
     assert_eq!((&parent.workflow_id, parent.index), (&id, Some(0)));
     assert_eq!(details.document.to_value()["steps"][1]["id"], "fly");
@@ -118,10 +97,7 @@ async fn items_read_their_scope_keep_their_order_and_are_stored_encrypted() {
     let results = json!(["MARKER9 completed", "MARKER1 skipped", null, "MARKER2 skipped"]);
     assert_eq!(status.steps["parcels"].result.to_value(), results);
     assert_eq!(status.steps["none"].result.to_value(), json!([]));
-    assert_eq!(
-        (bodies(&shop, "fly/3"), bodies(&shop, "fly/2")),
-        (vec![json!([2, 7, id])], vec![])
-    );
+    assert_eq!((bodies(&shop, "fly/3"), bodies(&shop, "fly/2")), (vec![json!([2, 7, id])], vec![]));
     assert_eq!(shop.done().len(), 4, "each call has a key of its own");
     assert!(!workflows.stores("MARKER"));
 
@@ -147,44 +123,24 @@ async fn a_failed_item_undoes_the_others_and_a_retry_repeats_only_what_was_undon
     let id = workflows.begin(steps, json!({})).await;
 
     workflows.wait_until_decision_needed(&id).await;
-    let needs = workflows.details(&id).await.steps["all"]
-        .needs_decision
-        .clone()
-        .unwrap();
-    assert!(
-        needs.starts_with("item 1 (workflow ") && needs.contains("403"),
-        "{needs}"
-    );
-    assert_eq!(
-        items(&workflows, &id, "all", "status=needs_decision").await.items[0].index,
-        1
-    );
+    let needs = workflows.details(&id).await.steps["all"].needs_decision.clone().unwrap();
+    assert!(needs.starts_with("item 1 (workflow ") && needs.contains("403"), "{needs}");
+    assert_eq!(items(&workflows, &id, "all", "status=needs_decision").await.items[0].index, 1);
     assert_eq!(workflows.post(&format!("/workflows/{id}/steps/all/retry")).await.0, 200);
     workflows.wait_for_failure(&id, "item 2 (workflow ").await;
     assert_eq!(bodies(&shop, "release"), ["b", "b", "a"]);
 
     let ended = items(&workflows, &id, "all", "").await.items;
-    assert_eq!(
-        ended.iter().map(|item| item.status).collect::<Vec<_>>(),
-        [Cancelled, Cancelled, Failed]
-    );
-    let ItemSummary {
-        workflow_id, reason, ..
-    } = &ended[2];
+    assert_eq!(ended.iter().map(|item| item.status).collect::<Vec<_>>(), [Cancelled, Cancelled, Failed]);
+    let ItemSummary { workflow_id, reason, .. } = &ended[2];
     assert!(reason.as_ref().unwrap().contains("422"), "{reason:?}");
     let (status, response) = workflows.post(&format!("/workflows/{workflow_id}/retry")).await;
-    assert!(
-        status == 409 && response.to_string().contains(id.as_str()),
-        "{response}"
-    );
+    assert!(status == 409 && response.to_string().contains(id.as_str()), "{response}");
 
     assert_eq!(workflows.post(&format!("/workflows/{id}/retry")).await.0, 200);
     workflows.wait(&id, Completed).await;
     assert_eq!(bodies(&shop, "mail"), ["a", "b", "c", "d"]);
-    assert_eq!(
-        ["a", "c", "d"].map(|item| shop.requests(&format!("book/{item}")).len()),
-        [2, 2, 1]
-    );
+    assert_eq!(["a", "c", "d"].map(|item| shop.requests(&format!("book/{item}")).len()), [2, 2, 1]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -197,10 +153,7 @@ async fn with_continue_the_other_items_go_on() {
         { "id": "book", "for_each": "${[1, 2]}", "max_parallel": 1, "on_failure": "continue", "service": "shop", "action": "book/${item}" },
         { "id": "tell", "depends_on": ["book"], "service": "shop", "action": "tell", "parameters": "${steps.book.result}" }]);
     let id = workflows.begin(steps, json!({})).await;
-    let error = workflows.wait(&id, Completed).await.steps["book"]
-        .error
-        .clone()
-        .unwrap();
+    let error = workflows.wait(&id, Completed).await.steps["book"].error.clone().unwrap();
     assert!(error.starts_with("1 of 2 items failed; first item 0 "), "{error}");
     assert_eq!(bodies(&shop, "tell"), [json!([null, "two"])]);
 }
@@ -219,10 +172,7 @@ async fn with_continue_all_items_run_although_their_results_are_too_large() {
     let counts = || ["book", "release"].map(|path| shop.requests(path).len());
     assert_eq!(counts(), [9, 0]);
     let error = workflows.details(&id).await.steps["book"].error.clone().unwrap();
-    assert!(
-        error.starts_with("1 of 9 items failed") && error.ends_with("keep less with output"),
-        "{error}"
-    );
+    assert!(error.starts_with("1 of 9 items failed") && error.ends_with("keep less with output"), "{error}");
     decide(&workflows, &id, "sign", "reject").await;
     workflows.wait(&id, Failed).await;
     assert_eq!(counts(), [9, 8]);
@@ -235,19 +185,13 @@ async fn a_callback_finds_an_item_that_was_started_again() {
     workflows.register_itself().await;
     shop.reply("pay", [Reply::Status(202), Reply::Status(202)]);
     let pay = json!({ "id": "pay", "for_each": [1], "service": "shop", "action": "pay", "callback": true });
-    workflows
-        .define(json!({ "id": "pay", "trigger": { "event": "due" }, "steps": [pay] }))
-        .await;
+    workflows.define(json!({ "id": "pay", "trigger": { "event": "due" }, "steps": [pay] })).await;
     let send_event =
         json!({ "id": "tell", "service": "workflow", "action": "events", "parameters": { "event": "due" } });
     let sender = workflows.begin(json!([send_event]), json!({})).await;
     let first = eventually("the item calls", async || shop.requests("pay").pop()).await;
     let event = workflows.wait(&sender, Completed).await.steps["tell"].result.to_value()["id"].take();
-    assert_eq!(
-        event,
-        format!("{sender}.tell.1"),
-        "a step's event has the same id whenever it is sent"
-    );
+    assert_eq!(event, format!("{sender}.tell.1"), "a step's event has the same id whenever it is sent");
 
     // As in a backup from before the event.
     for table in ["workflows", "jobs", "events"] {
@@ -259,18 +203,13 @@ async fn a_callback_finds_an_item_that_was_started_again() {
     let second = eventually("it calls again", async || shop.requests("pay").into_iter().nth(1)).await;
     assert_eq!((&first.key, &first.callback), (&second.key, &second.callback));
     let path = first.callback.unwrap().replace(&workflows.url(), "");
-    workflows
-        .call_with_text(Method::POST, &path, r#"{"status":"completed"}"#)
-        .await;
+    workflows.call_with_text(Method::POST, &path, r#"{"status":"completed"}"#).await;
     let root = workflows.list("definition=pay").await.items.remove(0);
     workflows.wait(&root.workflow_id, Completed).await;
 }
 
 async fn child_of(workflows: &Workflows, id: &str, step: &str) -> WorkflowId {
-    eventually("the child exists", async || {
-        workflows.details(id).await.steps[step].child.clone()
-    })
-    .await
+    eventually("the child exists", async || workflows.details(id).await.steps[step].child.clone()).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -304,21 +243,14 @@ async fn a_step_that_cannot_have_its_children_says_why() {
     let workflows = Workflows::start(&shop).await;
     let child = |name: &str| json!({ "id": "a", "type": "workflow", "workflow": name, "timeout": "200ms" });
     let each = |list: &str| json!({ "id": "a", "for_each": list, "type": "wait", "for": "1d" });
-    workflows
-        .define(json!({ "id": "slow", "steps": [{ "id": "a", "type": "wait", "for": "1d" }] }))
-        .await;
-    workflows
-        .define(json!({ "id": "again", "steps": [{ "id": "a", "type": "workflow", "workflow": "again" }] }))
-        .await;
+    workflows.define(json!({ "id": "slow", "steps": [{ "id": "a", "type": "wait", "for": "1d" }] })).await;
+    workflows.define(json!({ "id": "again", "steps": [{ "id": "a", "type": "workflow", "workflow": "again" }] })).await;
     for (step, why) in [
         (each("${input.missing}"), "its for_each: null; expected a list"),
         (each("${range(10001)}"), "10001 items; expected at most 10000"),
         (child("absent"), "no active version of a workflow \"absent\""),
         (child("slow"), "longer than its timeout"),
-        (
-            json!({ "id": "a", "type": "workflow", "workflow": "again" }),
-            "the chain is too long",
-        ),
+        (json!({ "id": "a", "type": "workflow", "workflow": "again" }), "the chain is too long"),
     ] {
         let started = workflows.start_workflow(json!({ "id": "test", "steps": [step] })).await;
         assert_eq!(started.warnings.concat().contains(why), why.contains("absent"));
@@ -327,9 +259,7 @@ async fn a_step_that_cannot_have_its_children_says_why() {
     let many =
         (0..6).map(|number| json!({ "id": format!("s{number}"), "for_each": "${range(10000)}", "type": "human_task" }));
     let id = workflows.begin(many.collect(), json!({})).await;
-    workflows
-        .wait_for_failure(&id, "more than 50000 items and child workflows")
-        .await;
+    workflows.wait_for_failure(&id, "more than 50000 items and child workflows").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -340,10 +270,9 @@ async fn a_loop_shows_a_warning_of_its_items_once_and_before_they_end() {
         { "id": "charge", "service": "shop", "action": "charge", "parameters": { "sum": "${item.amout}" } },
         { "id": "sign", "type": "human_task" }] }]);
     let id = workflows.begin(steps, json!({})).await;
-    let warning = eventually("the loop warns", async || {
-        workflows.details(&id).await.steps["each"].warnings.first().cloned()
-    })
-    .await;
+    let warning =
+        eventually("the loop warns", async || workflows.details(&id).await.steps["each"].warnings.first().cloned())
+            .await;
     assert!(warning.starts_with("item ") && warning.contains("amout"), "{warning}");
     for item in items(&workflows, &id, "each", "").await.items {
         decide(&workflows, &item.workflow_id, "sign", "approve").await;

@@ -19,11 +19,7 @@ struct Tenant {
 impl Tenant {
     async fn send(&self, method: Method, path: &str, body: Value) -> reqwest::Response {
         let request = self.client.request(method, format!("{}{path}", self.api)).json(&body);
-        request
-            .bearer_auth(self.secret.key(ADMIN, self.name))
-            .send()
-            .await
-            .unwrap()
+        request.bearer_auth(self.secret.key(ADMIN, self.name)).send().await.unwrap()
     }
 
     async fn call(&self, method: Method, path: &str, body: Value) -> Value {
@@ -44,20 +40,11 @@ impl Tenant {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_scheduled_loop_of_children_is_cancelled_retried_and_erased_within_its_tenant() {
-    let (shop, kv, secret, keys) = (
-        Shop::start().await,
-        FakeKv::start().await,
-        new_secret(),
-        tempfile::tempdir().unwrap(),
-    );
+    let (shop, kv, secret, keys) =
+        (Shop::start().await, FakeKv::start().await, new_secret(), tempfile::tempdir().unwrap());
     let key_file = format!("--secrets-key-file={}", keys.path().join("key").display());
-    let flags = [
-        "--secure",
-        &format!("--secret={secret}"),
-        &format!("--kv-url={}", kv.url),
-        "--encrypt-payloads",
-        &key_file,
-    ];
+    let flags =
+        ["--secure", &format!("--secret={secret}"), &format!("--kv-url={}", kv.url), "--encrypt-payloads", &key_file];
     let workflows = Workflows::start_with(&shop, &flags).await;
     let [ours, theirs] = ["default", "other"].map(|name| Tenant {
         name,
@@ -72,25 +59,16 @@ async fn a_scheduled_loop_of_children_is_cancelled_retried_and_erased_within_its
         { "id": "each", "for_each": [7, 8], "type": "workflow", "workflow": "bill", "input": { "person": "${item}", "note": "${input.note}" } }] });
     for document in [bill, all] {
         for tenant in [&ours, &theirs] {
-            tenant
-                .call(Method::POST, "/workflow-definitions", document.clone())
-                .await;
+            tenant.call(Method::POST, "/workflow-definitions", document.clone()).await;
         }
     }
     let child = ours.wait_for(2, "/workflows/approvals").await;
     theirs.wait_for(2, "/workflows/approvals").await;
     assert_eq!(shop.done().len(), 4, "tenants share no key");
-    ours.call(
-        Method::PUT,
-        "/workflow-definitions/all/1",
-        json!({ "status": "archived" }),
-    )
-    .await;
+    ours.call(Method::PUT, "/workflow-definitions/all/1", json!({ "status": "archived" })).await;
     let root = ours.wait_for(1, "/workflows?definition=all").await;
     for id in [&root, &child] {
-        let response = theirs
-            .send(Method::POST, &format!("/workflows/{id}/cancel"), json!({}))
-            .await;
+        let response = theirs.send(Method::POST, &format!("/workflows/{id}/cancel"), json!({})).await;
         assert_eq!(response.status(), 404);
     }
 
@@ -100,10 +78,7 @@ async fn a_scheduled_loop_of_children_is_cancelled_retried_and_erased_within_its
     post(&format!("{root}/retry"), json!({})).await;
     ours.wait_for(2, "/workflows/approvals").await;
     assert_eq!(shop.done().len(), 8, "two refunds, and two charges under new keys");
-    assert_eq!(
-        post("erase", json!({ "data_subject": 7 })).await["running_ids"],
-        json!([root])
-    );
+    assert_eq!(post("erase", json!({ "data_subject": 7 })).await["running_ids"], json!([root]));
     post(&format!("{child}/cancel"), json!({ "reason": "MARKER" })).await;
     ours.wait_for(1, "/workflows?definition=all&status=failed").await;
     assert_eq!((shop.done().len(), shop.requests("refund").len()), (10, 4));

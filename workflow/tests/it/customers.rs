@@ -19,11 +19,7 @@ async fn a_customer_decides_its_own_tasks_and_learns_nothing_else() {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let call = async |(name, tenant): (&str, &str), method: Method, path: &str, body: Value| {
         let request = client.request(method, format!("{api}{path}")).json(&body);
-        let response = request
-            .bearer_auth(Secret::new(&secret).key(name, tenant))
-            .send()
-            .await
-            .unwrap();
+        let response = request.bearer_auth(Secret::new(&secret).key(name, tenant)).send().await.unwrap();
         (response.status().as_u16(), response.json::<Value>().await.unwrap())
     };
     let (admin, customer) = ((ADMIN, "default"), (CUSTOMER, "default"));

@@ -24,9 +24,7 @@ async fn a_deleted_workflow_leaves_no_row_and_frees_its_key() {
     // The shop is closed, so the notifications stay in the queue.
     shop.open(false);
     let workflows = Workflows::start(&shop).await;
-    workflows
-        .call(Method::PUT, "/services/distributor", json!({ "url": shop.url() }))
-        .await;
+    workflows.call(Method::PUT, "/services/distributor", json!({ "url": shop.url() })).await;
     let document = json!({ "id": "ask", "steps": [{ "id": "a", "type": "human_task" }] });
     let start = || workflows.call_with_key(Method::POST, "/workflows", document.clone(), Some("once"));
     let id = start().await.1["workflow_id"].as_str().unwrap().to_owned();
@@ -59,11 +57,7 @@ async fn a_deleted_workflow_leaves_no_row_and_frees_its_key() {
         "events",
         "deleted_roots",
     ] {
-        assert_eq!(
-            workflows.execute(&format!("SELECT 'a row' FROM {table} LIMIT 1")),
-            "",
-            "{table}"
-        );
+        assert_eq!(workflows.execute(&format!("SELECT 'a row' FROM {table} LIMIT 1")), "", "{table}");
     }
     assert_eq!(start().await.0, 201);
 }
@@ -76,17 +70,11 @@ async fn a_person_is_exported_and_erased() {
     let triggered =
         json!({ "id": "moved", "trigger": { "event": "moved" }, "data_subject": "${input.key}", "steps": ask });
     workflows.define(triggered).await;
-    send(
-        &workflows,
-        "/events",
-        json!({ "event": "moved", "key": 7, "data": { "address": MARKER } }),
-    )
-    .await;
-    let waiting = eventually("the event has started a workflow", async || {
-        workflows.list("definition=moved").await.items.pop()
-    })
-    .await
-    .workflow_id;
+    send(&workflows, "/events", json!({ "event": "moved", "key": 7, "data": { "address": MARKER } })).await;
+    let waiting =
+        eventually("the event has started a workflow", async || workflows.list("definition=moved").await.items.pop())
+            .await
+            .workflow_id;
     for number in 0..70 {
         let event = json!({ "event": "seen", "id": format!("e{number}"), "data_subject": 7, "data": MARKER });
         send(&workflows, "/events", event).await;
@@ -98,24 +86,14 @@ async fn a_person_is_exported_and_erased() {
     ]);
     let document = json!({ "id": "order", "data_subject": "7", "steps": steps, "input": [MARKER.repeat(500)] });
     let ended = workflows.start_workflow(document).await.workflow_id;
-    send(
-        &workflows,
-        "/events",
-        json!({ "event": "paid", "key": "A-1", "data": MARKER }),
-    )
-    .await;
+    send(&workflows, "/events", json!({ "event": "paid", "key": "A-1", "data": MARKER })).await;
     workflows.wait(&ended, Completed).await;
     let other = json!({ "id": "other", "data_subject": "8", "steps": [{ "id": "a", "type": "human_task" }] });
     let other = workflows.start_workflow(other).await.workflow_id;
 
     let (mut ids, mut events, mut next) = (Vec::new(), 0, Some(String::new()));
     while let Some(after) = next {
-        let page = send(
-            &workflows,
-            "/workflows/export",
-            json!({ "data_subject": 7, "after": after }),
-        )
-        .await;
+        let page = send(&workflows, "/workflows/export", json!({ "data_subject": 7, "after": after })).await;
         let page: Export = serde_json::from_value(page).unwrap();
         ids.extend(page.workflows.into_iter().map(|details| details.workflow.workflow_id));
         (events, next) = (events + page.events.len(), page.next);
@@ -126,23 +104,13 @@ async fn a_person_is_exported_and_erased() {
     let misspelt = json!({ "data_subject": 7, "dryrun": true });
     assert_eq!(workflows.call(Method::POST, "/workflows/erase", misspelt).await.0, 400);
     let erase = async |dry_run| {
-        let response = send(
-            &workflows,
-            "/workflows/erase",
-            json!({ "data_subject": 7, "dry_run": dry_run }),
-        )
-        .await;
+        let response = send(&workflows, "/workflows/erase", json!({ "data_subject": 7, "dry_run": dry_run })).await;
         json!(["matched", "erased", "running_ids"].map(|field| &response[field]))
     };
     assert_eq!(erase(true).await, json!([2, 0, [waiting]]));
     assert_eq!(erase(false).await, json!([2, 1, [waiting]]));
     assert!(workflows.stores(MARKER));
-    send(
-        &workflows,
-        &format!("/workflows/{waiting}/cancel"),
-        json!({ "reason": MARKER }),
-    )
-    .await;
+    send(&workflows, &format!("/workflows/{waiting}/cancel"), json!({ "reason": MARKER })).await;
     assert_eq!(erase(false).await, json!([1, 1, []]));
     assert!(!workflows.stores(MARKER));
     assert_eq!(workflows.details(&other).await.data_subject.unwrap(), "8");
@@ -167,13 +135,7 @@ async fn items_and_child_workflows_are_approved_exported_and_erased_with_their_r
     })
     .await;
     assert_eq!(
-        json!([
-            task.task.question,
-            task.business_key,
-            task.item,
-            task.input["to"],
-            task.parent
-        ]),
+        json!([task.task.question, task.business_key, task.item, task.input["to"], task.parent]),
         json!(["Fly 9 kg?", "A-1", 9, MARKER, { "workflow_id": root, "step": "parcels", "index": 0 }])
     );
     let decide = format!("/workflows/{}/steps/ask/decide", task.workflow_id);

@@ -42,19 +42,13 @@ async fn a_step_sees_the_end_of_another_workflow_whenever_it_comes() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     let child = || json!([{ "id": "ask", "type": "human_task" }]);
-    let children = [
-        workflows.begin(child(), Value::Null).await,
-        workflows.begin(child(), Value::Null).await,
-    ];
+    let children = [workflows.begin(child(), Value::Null).await, workflows.begin(child(), Value::Null).await];
     let steps = json!([
         { "id": "first", "type": "event_wait", "event": "workflow_completed", "key": "${input[0]}" },
         { "id": "second", "type": "event_wait", "event": "workflow_cancelled", "key": "${input[1]}", "depends_on": ["first"] },
     ]);
     let parent = workflows.begin(steps, json!(children)).await;
-    assert_eq!(
-        workflows.post(&format!("/workflows/{}/cancel", children[1])).await.0,
-        200
-    );
+    assert_eq!(workflows.post(&format!("/workflows/{}/cancel", children[1])).await.0, 200);
     let decide = format!("/workflows/{}/steps/ask/decide", children[0]);
     let approval = json!({ "decision": "approve" });
     assert_eq!(workflows.call(Method::POST, &decide, approval).await.0, 200);
@@ -102,11 +96,7 @@ async fn a_retry_ships_with_the_id_of_the_new_charge() {
 async fn a_poll_outlasts_404_and_its_warnings_reach_the_log() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    let replies = [
-        Reply::Status(404),
-        Reply::Done(json!({ "n": "many" })),
-        Reply::Done(json!({ "n": "5.00" })),
-    ];
+    let replies = [Reply::Status(404), Reply::Done(json!({ "n": "many" })), Reply::Done(json!({ "n": "5.00" }))];
     shop.reply("stock", replies);
     let steps = json!([{ "id": "a", "service": "shop", "action": "get stock", "every": "100ms",
         "until": "result.n < 100", "expect": "result.missing is none" }]);
@@ -116,10 +106,7 @@ async fn a_poll_outlasts_404_and_its_warnings_reach_the_log() {
     assert!(shop.requests("stock").iter().all(|request| request.method == "GET"));
     let log = workflows.details(&id).await.log;
     let warning = log.into_iter().find(|entry| entry.event == LogEvent::Warning).unwrap();
-    assert_eq!(
-        (warning.step, warning.details.as_ref()),
-        (Some("a".into()), step.warnings.first())
-    );
+    assert_eq!((warning.step, warning.details.as_ref()), (Some("a".into()), step.warnings.first()));
     assert!(step.warnings[0].contains("many"), "{step:?}");
 }
 
@@ -131,15 +118,10 @@ async fn an_expression_beyond_a_bound_fails_its_workflow_and_no_other() {
         json!([{ "id": "pause", "type": "wait", "for": "10ms" },
             { "id": "a", "service": "shop", "action": "a", "depends_on": ["pause"], "parameters": parameters }])
     };
-    let large = workflows
-        .begin(after_a_wait("${['a'*input]*100000}"), json!(60_000))
-        .await;
+    let large = workflows.begin(after_a_wait("${['a'*input]*100000}"), json!(60_000)).await;
     let small = workflows.begin(after_a_wait("${['a'*input]*2}"), json!(2)).await;
     let status = workflows.wait(&large, Failed).await;
-    assert!(
-        status.steps["a"].error.as_ref().unwrap().starts_with("its parameters"),
-        "{status:?}"
-    );
+    assert!(status.steps["a"].error.as_ref().unwrap().starts_with("its parameters"), "{status:?}");
     workflows.wait(&small, Completed).await;
     assert_eq!(shop.requests("a")[0].body, json!(["aa", "aa"]));
 }
@@ -151,43 +133,22 @@ async fn numbers_keep_their_digits_in_documents_and_events() {
     let workflows = Workflows::start(&shop).await;
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let post = async |path: &str, body: String| {
-        let request = client
-            .post(workflows.url() + path)
-            .header("content-type", "application/json");
+        let request = client.post(workflows.url() + path).header("content-type", "application/json");
         assert!(request.body(body).send().await.unwrap().status().is_success(), "{path}");
     };
-    let get = async |path: &str| {
-        client
-            .get(workflows.url() + path)
-            .send()
-            .await
-            .unwrap()
-            .text()
-            .await
-            .unwrap()
-    };
+    let get = async |path: &str| client.get(workflows.url() + path).send().await.unwrap().text().await.unwrap();
     let document = r#"{"id":"exact","version":1.10,"steps":[{"id":"paid","type":"event_wait","event":"paid","key":LONG},
         {"id":"a","service":"shop","action":"GET a","depends_on":["paid"],"parameters":{"fixed":LONG,"price":"${steps.paid.result.price}"}}]}"#;
     post("/workflow-definitions", document.replace("LONG", LONG)).await;
     let stored = get("/workflow-definitions/exact").await;
-    assert!(
-        stored.contains(LONG) && stored.contains(r#""version":"1.10""#),
-        "{stored}"
-    );
+    assert!(stored.contains(LONG) && stored.contains(r#""version":"1.10""#), "{stored}");
     let start = json!({ "workflow_definition_id": "exact" });
     let started = workflows.start_workflow(start).await;
-    post(
-        "/events",
-        format!(r#"{{"event":"paid","key":"{LONG}","data":{{"price":1.10}}}}"#),
-    )
-    .await;
+    post("/events", format!(r#"{{"event":"paid","key":"{LONG}","data":{{"price":1.10}}}}"#)).await;
     let request = eventually("it was called", async || shop.requests("a").pop()).await;
     assert_eq!(request.target, format!("/api/a?fixed={LONG}&price=1.10"));
     let details = get(&format!("/workflows/{}", started.workflow_id)).await;
-    assert!(
-        details.contains(r#""result":{"price":1.10}"#) && details.contains(LONG),
-        "{details}"
-    );
+    assert!(details.contains(r#""result":{"price":1.10}"#) && details.contains(LONG), "{details}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -199,23 +160,14 @@ async fn mistakes_are_named_wherever_a_document_is_used() {
     let warning = json!(["steps[0].timout is unknown and ignored; did you mean \"timeout\"? (step \"a\")"]);
     for path in ["/workflow-definitions", "/workflows"] {
         let (status, rejected) = workflows.call(Method::POST, path, document("conditon")).await;
-        assert_eq!(
-            (status, &rejected["details"]["field"]),
-            (400, &json!("steps[0].conditon"))
-        );
+        assert_eq!((status, &rejected["details"]["field"]), (400, &json!("steps[0].conditon")));
         let (status, accepted) = workflows.call(Method::POST, path, document("timout")).await;
         assert_eq!((status, &accepted["warnings"]), (201, &warning));
     }
     let stored: Value = workflows.get("/workflow-definitions/x").await;
     assert_eq!(stored["versions"][0]["warnings"], warning);
     let archived = json!({ "status": "archived" });
-    assert_eq!(
-        workflows
-            .call(Method::PUT, "/workflow-definitions/x/1", archived)
-            .await
-            .0,
-        200
-    );
+    assert_eq!(workflows.call(Method::PUT, "/workflow-definitions/x/1", archived).await.0, 200);
     let start = json!({ "workflow_definition_id": "x", "version": "1" });
     let started = workflows.start_workflow(start).await;
     assert!(started.warnings[1].contains("archived"), "{started:?}");

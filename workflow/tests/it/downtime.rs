@@ -42,19 +42,13 @@ async fn a_get_poll_gets_a_last_attempt_and_nothing_else_does() {
         cases.push((workflows.start_workflow(body).await.workflow_id, failure));
     }
     let attempts = |workflows: &Workflows| {
-        workflows
-            .execute("SELECT CAST(count(*) AS TEXT) FROM step_attempts")
-            .parse::<usize>()
-            .unwrap()
+        workflows.execute("SELECT CAST(count(*) AS TEXT) FROM step_attempts").parse::<usize>().unwrap()
     };
     until("each has polled", async || attempts(&workflows) == cases.len()).await;
     workflows.kill().await;
     shop.open(false);
     workflows.start_on_day(9).await;
-    until("the shop is found to be down too", async || {
-        attempts(&workflows) > cases.len()
-    })
-    .await;
+    until("the shop is found to be down too", async || attempts(&workflows) > cases.len()).await;
     shop.open(true);
     for (id, failure) in cases {
         match failure {
@@ -72,16 +66,8 @@ async fn a_request_for_approval_is_sent_late_under_its_id() {
     let mut workflows = Workflows::start(&shop).await;
     shop.open(false);
     let distributor = json!({ "url": shop.url() });
-    assert_eq!(
-        workflows
-            .call(Method::PUT, "/services/distributor", distributor)
-            .await
-            .0,
-        200
-    );
-    workflows
-        .begin(json!([{ "id": "ask", "type": "human_task" }]), json!({}))
-        .await;
+    assert_eq!(workflows.call(Method::PUT, "/services/distributor", distributor).await.0, 200);
+    workflows.begin(json!([{ "id": "ask", "type": "human_task" }]), json!({})).await;
     let sent = || shop.requests("distribution/submit");
     until("it is tried", async || !sent().is_empty()).await;
     workflows.kill().await;
@@ -100,18 +86,10 @@ async fn an_event_is_kept_while_a_step_may_need_it() {
         { "id": "then", "type": "event_wait", "event": "paid", "depends_on": ["first"] },
     ]);
     let send = async |workflows: &Workflows, name| {
-        assert_eq!(
-            workflows
-                .call(Method::POST, "/events", json!({ "event": name }))
-                .await
-                .0,
-            202
-        );
+        assert_eq!(workflows.call(Method::POST, "/events", json!({ "event": name })).await.0, 202);
     };
     let is_gone = |workflows: &Workflows, name| {
-        workflows
-            .execute(&format!("SELECT id FROM events WHERE name = '{name}'"))
-            .is_empty()
+        workflows.execute(&format!("SELECT id FROM events WHERE name = '{name}'")).is_empty()
     };
     send(&workflows, "earlier").await;
     workflows.execute("UPDATE events SET created_at = created_at - 60000");
@@ -137,13 +115,7 @@ async fn no_call_approval_or_event_overtakes_a_timeout() {
     let paid = json!({ "id": "paid", "type": "event_wait", "event": "paid", "timeout": "20d" });
     shop.reply("pay", [Reply::Status(500), Reply::Status(500)]);
     for path in ["a", "b"] {
-        shop.reply(
-            path,
-            [
-                Reply::Done(json!({ "done": false })),
-                Reply::Held(json!({ "done": true })),
-            ],
-        );
+        shop.reply(path, [Reply::Done(json!({ "done": false })), Reply::Held(json!({ "done": true }))]);
     }
     let mut ids = Vec::new();
     for steps in [
@@ -155,19 +127,13 @@ async fn no_call_approval_or_event_overtakes_a_timeout() {
         let body = json!({ "name": "late", "steps": steps, "timeout": "2d", "input": { "list": [1] } });
         ids.push(workflows.start_workflow(body).await.workflow_id);
     }
-    until("each has called", async || {
-        workflows.execute("SELECT CAST(count(*) AS TEXT) FROM step_attempts") == "4"
-    })
-    .await;
+    until("each has called", async || workflows.execute("SELECT CAST(count(*) AS TEXT) FROM step_attempts") == "4")
+        .await;
     workflows.kill().await;
     workflows.start_on_day(9).await;
     let decide = format!("/workflows/{}/steps/ask/decide", ids[0]);
-    let decided = workflows
-        .call(Method::POST, &decide, json!({ "decision": "approve" }))
-        .await;
-    let sent = workflows
-        .call(Method::POST, "/events", json!({ "event": "paid" }))
-        .await;
+    let decided = workflows.call(Method::POST, &decide, json!({ "decision": "approve" })).await;
+    let sent = workflows.call(Method::POST, "/events", json!({ "event": "paid" })).await;
     assert_eq!((decided.0, sent.0), (409, 202));
     shop.release();
     for id in ids {
@@ -213,10 +179,8 @@ async fn a_step_named_like_a_kind_of_job_is_retried() {
     });
     let body = json!({ "name": "names", "steps": steps, "timeout": "2d" });
     let id = workflows.start_workflow(body).await.workflow_id;
-    until("each has called", async || {
-        workflows.execute("SELECT CAST(count(*) AS TEXT) FROM step_attempts") == "4"
-    })
-    .await;
+    until("each has called", async || workflows.execute("SELECT CAST(count(*) AS TEXT) FROM step_attempts") == "4")
+        .await;
     workflows.kill().await;
     workflows.start_on_day(1).await;
     workflows.wait(&id, Completed).await;

@@ -15,9 +15,7 @@ async fn begin(workflows: &Workflows, marker: &str) -> WorkflowId {
         { "id": "ask", "service": "shop", "action": "ask", "parameters": { "who": "${input.who}", "fixed": marker } },
         { "id": "wait", "type": "event_wait", "event": "paid", "key": "${input.order}", "depends_on": ["ask"] },
     ]);
-    workflows
-        .begin(steps, json!({ "who": marker, "order": marker.len() }))
-        .await
+    workflows.begin(steps, json!({ "who": marker, "order": marker.len() })).await
 }
 
 /// Sends the event that the workflow of [`begin`] waits for, and checks that it ends with its data.
@@ -51,10 +49,7 @@ async fn no_copy_of_an_input_result_or_event_is_stored_in_plain_text() {
     assert!(!workflows.stores(MARKER) && !workflows.stores("no backend is registered"));
     shop.open(true);
     finish(&workflows, &id, MARKER).await;
-    let thanks = eventually("the event has started a workflow", async || {
-        shop.requests("thank").pop()
-    })
-    .await;
+    let thanks = eventually("the event has started a workflow", async || shop.requests("thank").pop()).await;
     assert_eq!(thanks.body["card"], MARKER);
     assert_eq!(shop.requests("ask").pop().unwrap().body["who"], MARKER);
 
@@ -65,10 +60,7 @@ async fn no_copy_of_an_input_result_or_event_is_stored_in_plain_text() {
     let (status, response) = workflows.call(Method::POST, &cancel, json!({ "reason": MARKER })).await;
     assert_eq!(status, 200, "{response}");
     let log = workflows.details(&id).await.log;
-    assert!(
-        log.iter()
-            .any(|line| line.details.as_deref().is_some_and(|text| text.contains(MARKER)))
-    );
+    assert!(log.iter().any(|line| line.details.as_deref().is_some_and(|text| text.contains(MARKER))));
     assert!(workflows.stores("thank") && !workflows.stores(MARKER));
 }
 
@@ -88,11 +80,8 @@ async fn workflows_outlive_both_changes_of_the_setting_but_need_their_key() {
     let sealed = begin(&workflows, "MARKER-encrypted").await;
     workflows.kill().await;
     std::fs::write(keys.path().join("other"), "A".repeat(43) + "=").unwrap();
-    for (flags, why) in [
-        (&[][..], "is not set"),
-        (&[&*key("lost")], "is missing"),
-        (&[&*key("other")], "another key"),
-    ] {
+    for (flags, why) in [(&[][..], "is not set"), (&[&*key("lost")], "is missing"), (&[&*key("other")], "another key")]
+    {
         let error = workflows.startup_error(flags).await;
         assert!(error.contains("SECRETS_KEY_FILE") && error.contains(why), "{error}");
     }

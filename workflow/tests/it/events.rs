@@ -22,35 +22,22 @@ async fn an_event_is_consumed_once_whenever_it_arrives() {
     // Events from before the workflow are not meant, but clocks may differ by a second.
     assert_eq!(event("old", 0).await.0, 202);
     let stored = SystemTime::now();
-    eventually("times differ", async || {
-        (stored.elapsed().unwrap() > Duration::from_millis(1_010)).then_some(())
-    })
-    .await;
-    let id = workflows
-        .begin(
-            json!([wait("first", &[]), wait("second", &["first"])]),
-            json!({ "order": "A-1" }),
-        )
-        .await;
+    eventually("times differ", async || (stored.elapsed().unwrap() > Duration::from_millis(1_010)).then_some(())).await;
+    let id = workflows.begin(json!([wait("first", &[]), wait("second", &["first"])]), json!({ "order": "A-1" })).await;
     for (event_id, n) in [("one", 1), ("one", 1), ("two", 2)] {
         assert_eq!(event(event_id, n).await.0, 202);
     }
     let status = workflows.wait(&id, Completed).await;
-    assert_eq!(
-        ["first", "second"].map(|step| status.steps[step].result["n"].as_i64()),
-        [Some(1), Some(2)]
-    );
+    assert_eq!(["first", "second"].map(|step| status.steps[step].result["n"].as_i64()), [Some(1), Some(2)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_event_starts_each_workflow_that_it_triggers_once() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
-    for (name, condition) in [
-        ("refund", "true"),
-        ("call", "input.data.weight > 5"),
-        ("never", "input.data.weight > 50"),
-    ] {
+    for (name, condition) in
+        [("refund", "true"), ("call", "input.data.weight > 5"), ("never", "input.data.weight > 50")]
+    {
         let document = json!({ "id": name, "trigger": { "event": "delivery_failed", "condition": condition },
             "steps": [{ "id": "a", "service": "shop", "action": name, "parameters": { "order": "${input.key}" } }] });
         workflows.define(document).await;
@@ -89,9 +76,7 @@ async fn an_end_can_start_another_workflow_but_no_endless_chain() {
     .await;
     assert_eq!(shop.requests("after")[0].body, "test");
     // If the follower's end triggered a workflow, that would exist before the follower of this later workflow completes.
-    let last = workflows
-        .begin(json!([{ "id": "a", "type": "wait", "for": "1s" }]), Value::Null)
-        .await;
+    let last = workflows.begin(json!([{ "id": "a", "type": "wait", "for": "1s" }]), Value::Null).await;
     workflows.wait(&last, Completed).await;
     eventually("the third one has ended", async || {
         let list = workflows.list("definition=after&status=completed").await;

@@ -24,10 +24,7 @@ async fn keys_come_from_the_request_or_the_document() {
     let (_, response) = workflows.call(Method::POST, "/workflows/bulk/start", starts).await;
     let results = &response["results"];
     let warning = results[3]["warnings"][0].as_str().unwrap();
-    assert!(
-        warning.contains("business_key") && warning.contains("[1042]"),
-        "{warning}"
-    );
+    assert!(warning.contains("business_key") && warning.contains("[1042]"), "{warning}");
     let rejected = [4, 5].map(|number| &results[number]["details"]["field"]);
     assert_eq!(rejected, ["business_key", "data_subjct"]);
     assert_eq!(workflows.list("business_key=1042").await.count, 3);
@@ -42,9 +39,7 @@ async fn keys_come_from_the_request_or_the_document() {
 async fn slow(workflows: &Workflows, limit: usize) -> Vec<String> {
     let (mut found, mut next) = (Vec::new(), Some(String::new()));
     while let Some(after) = next {
-        let page: SlowWorkflows = workflows
-            .get(&format!("/workflows/slow?limit={limit}&after={after}"))
-            .await;
+        let page: SlowWorkflows = workflows.get(&format!("/workflows/slow?limit={limit}&after={after}")).await;
         found.extend(page.items.iter().map(|item| item.workflow_id.to_string()));
         next = page.next;
     }
@@ -79,20 +74,13 @@ async fn every_combination_of_filters_finds_what_a_scan_finds() {
         ("business_key=k2&", |n| n / 24 % 5 == 2),
         ("parent=p&step=s0&", |n| n % 14 == 0),
     ];
-    for ((status, kinds), chosen) in statuses
-        .into_iter()
-        .flat_map(|status| (0..8).map(move |bits| (status, bits)))
-    {
+    for ((status, kinds), chosen) in statuses.into_iter().flat_map(|status| (0..8).map(move |bits| (status, bits))) {
         let filters = || (0..3).filter(|bit| chosen >> bit & 1 == 1).map(|bit| filters[bit]);
         let query: String = filters().map(|(text, _)| text).chain([status]).collect();
         let is_shown =
             |n: u32| !n.is_multiple_of(7) || query.contains("parent") || (status.contains("stuck") && n % 6 == 5);
         let matches = |n: &u32| kinds.contains(&(n % 6)) && is_shown(*n) && filters().all(|(_, test)| test(*n));
-        let expected: Vec<String> = (0..240)
-            .rev()
-            .filter(matches)
-            .map(|n| format!("w{}", 1000 + n))
-            .collect();
+        let expected: Vec<String> = (0..240).rev().filter(matches).map(|n| format!("w{}", 1000 + n)).collect();
         let (mut found, mut next) = (Vec::new(), Some(String::new()));
         while let Some(after) = next {
             let page = workflows.list(&format!("{query}limit=25&after={after}")).await;
@@ -126,8 +114,5 @@ async fn slow_workflows_are_found_among_many_definitions() {
              CASE n % 2 WHEN 1 THEN 9000000001000 END, 0, '' FROM numbers",
     );
     let expected = (0..2600).step_by(2).filter(|n| *n < 300 || n % 50 == 0);
-    assert_eq!(
-        slow(&workflows, 1000).await,
-        expected.map(|n| format!("w{n}")).collect::<Vec<_>>()
-    );
+    assert_eq!(slow(&workflows, 1000).await, expected.map(|n| format!("w{n}")).collect::<Vec<_>>());
 }

@@ -87,9 +87,7 @@ impl Workflows {
     /// Whether a text is in any of its files or, on PostgreSQL, in any row.
     pub(crate) fn stores(&self, text: &str) -> bool {
         if self.postgres.is_some() {
-            return self
-                .execute("SELECT schema_to_xml('workflow', true, false, '')")
-                .contains(text);
+            return self.execute("SELECT schema_to_xml('workflow', true, false, '')").contains(text);
         }
         let mut files = std::fs::read_dir(self.dir.path()).unwrap();
         files.any(|file| String::from_utf8_lossy(&std::fs::read(file.unwrap().path()).unwrap()).contains(text))
@@ -122,9 +120,7 @@ impl Workflows {
 
     /// Whether any job waits or runs.
     pub(crate) fn has_open_jobs(&self) -> bool {
-        !self
-            .execute("SELECT id FROM jobs WHERE state <> 'dead' LIMIT 1")
-            .is_empty()
+        !self.execute("SELECT id FROM jobs WHERE state <> 'dead' LIMIT 1").is_empty()
     }
 
     /// Runs a statement in its database. Returns the text that it selects, if any.
@@ -159,9 +155,7 @@ impl Workflows {
         if !body.is_null() {
             request = request.json(&body);
         }
-        let request = key
-            .into_iter()
-            .fold(request, |request, key| request.header("idempotency-key", key));
+        let request = key.into_iter().fold(request, |request, key| request.header("idempotency-key", key));
         let response = request.send().await.unwrap();
         let status = response.status().as_u16();
         (status, response.json().await.unwrap())

@@ -33,10 +33,7 @@ async fn a_run_warns_only_if_a_5xx_may_hide_an_effect_that_has_an_undo() {
     ] {
         shop.reply("charge", responses.map(Reply::Status));
         let id = workflows.begin(json!([step]), Value::Null).await;
-        let (run, list) = (
-            workflows.wait(&id, end).await,
-            workflows.get::<Value>("/workflows").await,
-        );
+        let (run, list) = (workflows.wait(&id, end).await, workflows.get::<Value>("/workflows").await);
         let shown = [
             run.workflow.reason.is_some_and(|reason| reason.starts_with(WARNING)),
             run.steps["charge"].warnings.concat().contains("may remain"),
@@ -52,25 +49,16 @@ async fn the_warning_outlasts_a_crash_a_cancellation_and_a_retry() {
     let shop = Shop::start().await;
     let mut workflows = Workflows::start(&shop).await;
     let alert = json!({ "id": "a", "service": "shop", "action": "alert", "parameters": "${input}" });
-    workflows
-        .define(json!({ "id": "alert", "trigger": { "event": "workflow_cancelled" }, "steps": [alert] }))
-        .await;
+    workflows.define(json!({ "id": "alert", "trigger": { "event": "workflow_cancelled" }, "steps": [alert] })).await;
     shop.reply("charge", [Reply::Status(500)]);
     let mut step = charge();
     step["retry"] = json!({ "delays": ["1h"] });
     let id = workflows.begin(json!([step]), Value::Null).await;
-    eventually("it waits", async || {
-        workflows.details(&id).await.workflow.retries.pop_first()
-    })
-    .await;
+    eventually("it waits", async || workflows.details(&id).await.workflow.retries.pop_first()).await;
     workflows.kill().await;
     workflows.start_again().await;
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
-    let response = client
-        .post(format!("{}/workflows/{id}/cancel", workflows.url()))
-        .send()
-        .await
-        .unwrap();
+    let response = client.post(format!("{}/workflows/{id}/cancel", workflows.url())).send().await.unwrap();
     assert!(response.headers()["x-warning"].to_str().unwrap().ends_with(WARNING));
     workflows.wait(&id, Cancelled).await;
     let event = eventually("its end is an event", async || shop.requests("alert").pop()).await;
@@ -100,15 +88,7 @@ async fn the_platforms_own_services_cause_no_warning() {
     let mut step = charge();
     step["service"] = json!("gateway");
     let id = workflows.begin(json!([step]), Value::Null).await;
-    assert!(
-        !workflows
-            .wait(&id, Failed)
-            .await
-            .workflow
-            .reason
-            .unwrap()
-            .contains(WARNING)
-    );
+    assert!(!workflows.wait(&id, Failed).await.workflow.reason.unwrap().contains(WARNING));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -121,9 +101,7 @@ async fn a_rejection_after_a_lost_response_warns() {
         axum::serve(listener, rejecting).await
     });
     let workflows = Workflows::start(&Shop::start().await).await;
-    workflows
-        .call(reqwest::Method::PUT, "/services/bank", json!({ "url": url }))
-        .await;
+    workflows.call(reqwest::Method::PUT, "/services/bank", json!({ "url": url })).await;
     let mut step = charge();
     step["service"] = json!("bank");
     for warns in [true, false] {

@@ -61,15 +61,9 @@ async fn a_clean_stop_leaves_a_whole_file_which_wins_over_db_host() {
     run_once(&file, &[]).await;
     std::fs::copy(&file, &copy).unwrap();
     let db = rusqlite::Connection::open(&copy).unwrap();
-    assert_eq!(
-        db.query_row("SELECT name FROM services", [], |row| row.get(0)),
-        Ok("pay".to_owned())
-    );
+    assert_eq!(db.query_row("SELECT name FROM services", [], |row| row.get(0)), Ok("pay".to_owned()));
 
     let no_server = dir.path().to_str().unwrap();
     let log = run_once(&file, &[("DB_HOST", no_server), ("REDIS_POOL_SIZE", "20")]).await;
-    assert!(
-        log.contains("DB_HOST: ignored") && log.contains("REDIS_POOL_SIZE has no effect"),
-        "{log}"
-    );
+    assert!(log.contains("DB_HOST: ignored") && log.contains("REDIS_POOL_SIZE has no effect"), "{log}");
 }

@@ -95,22 +95,14 @@ impl Shop {
     pub(crate) fn requests(&self, path: &str) -> Vec<Request> {
         let target = format!("/api/{path}");
         let state = self.state.lock().unwrap();
-        let matching = state
-            .requests
-            .iter()
-            .filter(|request| request.target.split('?').next() == Some(&target));
+        let matching = state.requests.iter().filter(|request| request.target.split('?').next() == Some(&target));
         matching.cloned().collect()
     }
 
     /// The keys under which something was done.
     pub(crate) fn done(&self) -> Vec<String> {
         let state = self.state.lock().unwrap();
-        state
-            .done
-            .iter()
-            .filter(|(_, reply)| reply.is_some())
-            .map(|(key, _)| key.clone())
-            .collect()
+        state.done.iter().filter(|(_, reply)| reply.is_some()).map(|(key, _)| key.clone()).collect()
     }
 }
 
@@ -126,9 +118,7 @@ async fn serve(State(shop): State<Shop>, method: Method, uri: Uri, headers: Head
             headers: headers.clone(),
             body: serde_json::from_str(&text).unwrap_or_default(),
             text,
-            callback: headers
-                .get("workflow-callback")
-                .map(|url| url.to_str().unwrap().to_owned()),
+            callback: headers.get("workflow-callback").map(|url| url.to_str().unwrap().to_owned()),
         });
         if !*shop.is_open.borrow() {
             return (StatusCode::SERVICE_UNAVAILABLE, "no backend is registered").into_response();

@@ -29,10 +29,7 @@ async fn entries(workflows: &Workflows, id: &str) -> Vec<TriggerEntry> {
 
 async fn entry(workflows: &Workflows, id: &str, outcome: TriggerOutcome) -> TriggerEntry {
     eventually(&format!("{id} has the outcome {outcome}"), async || {
-        entries(workflows, id)
-            .await
-            .into_iter()
-            .rfind(|entry| entry.outcome == outcome)
+        entries(workflows, id).await.into_iter().rfind(|entry| entry.outcome == outcome)
     })
     .await
 }
@@ -40,10 +37,7 @@ async fn entry(workflows: &Workflows, id: &str, outcome: TriggerOutcome) -> Trig
 /// Each version, newest first, with its pattern if it is scheduled.
 async fn patterns(workflows: &Workflows) -> Vec<Option<String>> {
     let list: DefinitionList = workflows.get("/workflow-definitions").await;
-    list.definitions
-        .into_iter()
-        .map(|row| Some(row.schedule?.cron))
-        .collect()
+    list.definitions.into_iter().map(|row| Some(row.schedule?.cron)).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -67,32 +61,19 @@ async fn several_services_start_each_tick_once_across_versions() {
     }
     for version in 1..=3 {
         let path = format!("/workflow-definitions/patrol/{version}");
-        assert_eq!(
-            services[0]
-                .call(Method::PUT, &path, json!({ "status": "archived" }))
-                .await
-                .0,
-            200
-        );
+        assert_eq!(services[0].call(Method::PUT, &path, json!({ "status": "archived" })).await.0, 200);
     }
     // Archiving may record one due tick as missed.
     let mut started = entries(&services[1], "patrol").await;
     started.retain(|entry| entry.outcome == TriggerOutcome::Started);
     started.sort_by_key(|entry| entry.scheduled_at);
     let ticks: Vec<Timestamp> = started.iter().map(|entry| entry.scheduled_at.unwrap()).collect();
-    assert!(
-        ticks.windows(2).all(|pair| pair[1].since(pair[0]).as_millis() == 1_000),
-        "{ticks:?}"
-    );
+    assert!(ticks.windows(2).all(|pair| pair[1].since(pair[0]).as_millis() == 1_000), "{ticks:?}");
     for entry in &started {
         let status = services[2].wait(entry.workflow_id.as_ref().unwrap(), Completed).await;
         assert_eq!(status.workflow.scheduled_at, entry.scheduled_at);
     }
-    let flown: BTreeSet<_> = shop
-        .requests("fly")
-        .into_iter()
-        .map(|request| request.body["tick"].to_string())
-        .collect();
+    let flown: BTreeSet<_> = shop.requests("fly").into_iter().map(|request| request.body["tick"].to_string()).collect();
     assert_eq!(flown, ticks.iter().map(|tick| json!(tick).to_string()).collect());
     assert_eq!(shop.done().len(), ticks.len());
     assert_eq!(shop.requests("fly")[0].body["zone"], "north");
@@ -106,24 +87,12 @@ async fn the_schedule_follows_the_default_version_and_mistakes_are_rejected() {
         (json!({ "cron": "0 6 * *" }), "schedule.cron"),
         (json!({ "cron": "0 0 30 2 *" }), "schedule.cron"),
         (json!({ "cron": "@daily", "timezone": "Rome" }), "schedule.timezone"),
-        (
-            json!({ "cron": "@daily", "time_zone": "Europe/Rome" }),
-            "schedule.time_zone",
-        ),
+        (json!({ "cron": "@daily", "time_zone": "Europe/Rome" }), "schedule.time_zone"),
         (json!({ "cron": "@daily", "overlap": "never" }), "schedule.overlap"),
-        (
-            json!({ "cron": "@daily", "input": { "zone": 5 } }),
-            "schedule.input.zone",
-        ),
+        (json!({ "cron": "@daily", "input": { "zone": 5 } }), "schedule.input.zone"),
     ] {
-        let (status, error) = workflows
-            .call(Method::POST, "/workflow-definitions", scheduled(1, &schedule))
-            .await;
-        assert_eq!(
-            (status, error["details"]["field"].as_str()),
-            (400, Some(field)),
-            "{error}"
-        );
+        let (status, error) = workflows.call(Method::POST, "/workflow-definitions", scheduled(1, &schedule)).await;
+        assert_eq!((status, error["details"]["field"].as_str()), (400, Some(field)), "{error}");
     }
     let [first, second] = ["0 0 0 1 1 * 2998", "0 0 0 1 1 * 2999"];
     workflows.define(scheduled(1, &json!({ "cron": first }))).await;
@@ -147,10 +116,7 @@ async fn the_schedule_follows_the_default_version_and_mistakes_are_rejected() {
         assert_eq!(workflows.has_open_jobs(), expected.iter().any(Option::is_some));
     }
     let gone = workflows.call(Method::GET, "/workflow-definitions/patrol/triggers", Value::Null);
-    assert_eq!(
-        (gone.await.0, &*workflows.execute("SELECT owner FROM schedules")),
-        (404, "")
-    );
+    assert_eq!((gone.await.0, &*workflows.execute("SELECT owner FROM schedules")), (404, ""));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -171,11 +137,7 @@ async fn a_new_version_switches_the_schedule_off_and_on() {
         (Method::DELETE, Value::Null, true),
     ] {
         let (_, response) = workflows.call(method, path, body).await;
-        assert_eq!(
-            response["warnings"].to_string().contains("its schedule runs"),
-            resumes,
-            "{response}"
-        );
+        assert_eq!(response["warnings"].to_string().contains("its schedule runs"), resumes, "{response}");
     }
 }
 
@@ -211,10 +173,7 @@ async fn ticks_that_start_nothing_leave_a_trace() {
     let schedule = json!({ "cron": EACH_SECOND, "overlap": "skip" });
     let document = json!({ "id": "ask", "schedule": schedule, "steps": [{ "id": "a", "type": "human_task" }] });
     workflows.define(document).await;
-    let open = entry(&workflows, "ask", TriggerOutcome::Started)
-        .await
-        .workflow_id
-        .unwrap();
+    let open = entry(&workflows, "ask", TriggerOutcome::Started).await.workflow_id.unwrap();
     let skipped = entry(&workflows, "ask", TriggerOutcome::Skipped).await;
     assert!(skipped.reason.unwrap().contains(open.as_str()) && !skipped.is_problem);
 
@@ -238,48 +197,25 @@ async fn an_author_finds_why_an_event_started_nothing() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     let cases = [
-        (
-            "broken",
-            "input.data.weight / 'x' > 5",
-            Error,
-            Some("trigger.condition"),
-        ),
+        ("broken", "input.data.weight / 'x' > 5", Error, Some("trigger.condition")),
         ("fine", "input.data.weight > 5", Started, None),
         ("light", "input.data.weight < 5", ConditionFalse, None),
         ("misspelt", "input.data.wieght > 5", ConditionFalse, Some("wieght")),
     ];
     for (id, condition, ..) in cases {
-        let (trigger, step) = (
-            json!({ "event": "weighed", "condition": condition }),
-            json!({ "id": "a", "type": "human_task" }),
-        );
-        workflows
-            .define(json!({ "id": id, "trigger": trigger, "steps": [step] }))
-            .await;
+        let (trigger, step) =
+            (json!({ "event": "weighed", "condition": condition }), json!({ "id": "a", "type": "human_task" }));
+        workflows.define(json!({ "id": id, "trigger": trigger, "steps": [step] })).await;
     }
     let send = async |event: Value| assert_eq!(workflows.call(Method::POST, "/events", event).await.0, 202);
     send(json!({ "id": "e1", "event": "weighed", "data": { "weight": 9 } })).await;
     for (index, (id, _, outcome, problem)) in cases.into_iter().enumerate() {
         let entry = entry(&workflows, id, outcome).await;
-        assert_eq!(
-            (entry.event_id.as_deref(), entry.is_problem),
-            (Some("e1"), problem.is_some())
-        );
+        assert_eq!((entry.event_id.as_deref(), entry.is_problem), (Some("e1"), problem.is_some()));
         assert_eq!(entry.workflow_id.is_some(), outcome != ConditionFalse);
-        let row = workflows
-            .get::<DefinitionList>("/workflow-definitions")
-            .await
-            .definitions
-            .remove(index);
-        assert_eq!(
-            (&*row.trigger.unwrap().event, row.warnings.len()),
-            ("weighed", problem.iter().len())
-        );
-        assert!(
-            row.warnings.concat().contains(problem.unwrap_or_default()),
-            "{:?}",
-            row.warnings
-        );
+        let row = workflows.get::<DefinitionList>("/workflow-definitions").await.definitions.remove(index);
+        assert_eq!((&*row.trigger.unwrap().event, row.warnings.len()), ("weighed", problem.iter().len()));
+        assert!(row.warnings.concat().contains(problem.unwrap_or_default()), "{:?}", row.warnings);
     }
 
     for id in ["broken", "fine", "light"] {
@@ -292,10 +228,7 @@ async fn an_author_finds_why_an_event_started_nothing() {
             send(json!({ "event": "weighed", "data": { "wieght": 1 } })).await;
         }
         eventually("all are handled", async || {
-            workflows
-                .execute("SELECT id FROM jobs WHERE kind = 'start' LIMIT 1")
-                .is_empty()
-                .then_some(())
+            workflows.execute("SELECT id FROM jobs WHERE kind = 'start' LIMIT 1").is_empty().then_some(())
         })
         .await;
     }
@@ -332,10 +265,7 @@ async fn starts_and_steps_reach_the_distributor_after_an_outage_and_a_crash() {
     events.sort_by_key(|event| event["data"]["sequence"].as_i64());
     events.dedup();
     let name = |event: &Value| {
-        assert!(
-            event["data"]["id"] == id.as_str() && event["chain"].is_string(),
-            "{event}"
-        );
+        assert!(event["data"]["id"] == id.as_str() && event["chain"].is_string(), "{event}");
         let (kind, step) = (event["type"].as_str().unwrap(), event["data"]["step"].as_str());
         format!("{} {}", kind.rsplit('_').next().unwrap(), step.unwrap_or("workflow"))
     };
@@ -368,9 +298,7 @@ async fn the_retry_of_a_trigger_that_failed_respects_the_declared_inputs() {
         .await;
         let (status, response) = workflows.post(&format!("/workflows/{newest}/retry")).await;
         assert_eq!(status, expected, "{response}");
-        workflows
-            .wait(&newest, if status == 200 { Completed } else { Failed })
-            .await;
+        workflows.wait(&newest, if status == 200 { Completed } else { Failed }).await;
     }
     assert_eq!(shop.requests("fly")[0].body, json!([5]));
 }
@@ -381,9 +309,7 @@ async fn an_item_does_not_get_the_event_that_triggered_its_parent() {
     let workflows = Workflows::start(&shop).await;
     let trigger = json!({ "event": "scanned", "condition": "input.data == 1" });
     let steps = json!([{ "id": "next", "for_each": ["a"], "type": "event_wait", "event": "scanned" }]);
-    workflows
-        .define(json!({ "id": "scan", "trigger": trigger, "steps": steps }))
-        .await;
+    workflows.define(json!({ "id": "scan", "trigger": trigger, "steps": steps })).await;
     scan(&workflows, json!(1)).await;
     let started = entry(&workflows, "scan", TriggerOutcome::Started).await;
     scan(&workflows, json!(2)).await;

@@ -23,27 +23,13 @@ async fn checks_and_dry_runs_change_nothing() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     let validate = async |text: &str| -> Report {
-        serde_json::from_str(
-            &workflows
-                .call_with_text(Method::POST, "/workflows/validate", text)
-                .await,
-        )
-        .unwrap()
+        serde_json::from_str(&workflows.call_with_text(Method::POST, "/workflows/validate", text).await).unwrap()
     };
     let yaml = "id: x\ninputs: {weight: number}\nsteps:\n- id: a\n  service: shpo\n  action: a/${input.wieght}\ninput: {weight: a}\n";
     let report = validate(yaml).await;
     let findings = report.errors.iter().chain(&report.warnings);
-    let places: Vec<_> = findings
-        .map(|it| (it.field.as_str(), it.line.unwrap(), it.column.unwrap()))
-        .collect();
-    assert_eq!(
-        places,
-        [
-            ("steps[0].action", 6, 21),
-            ("input.weight", 7, 17),
-            ("steps[0].service", 5, 12)
-        ]
-    );
+    let places: Vec<_> = findings.map(|it| (it.field.as_str(), it.line.unwrap(), it.column.unwrap())).collect();
+    assert_eq!(places, [("steps[0].action", 6, 21), ("input.weight", 7, 17), ("steps[0].service", 5, 12)]);
     let joined = validate(&yaml.replace('\n', "")).await;
     assert!(joined.errors[0].message.contains("--data-binary"), "{joined:?}");
 
@@ -108,10 +94,7 @@ async fn a_draft_stays_one_and_inputs_are_checked_at_each_start() {
     let wrong = json!({ "workflow_definition_id": "ship", "version": 2, "input": { "limt": 1, "data": {} } });
     let (status, response) = workflows.call(Method::POST, "/workflows", wrong.clone()).await;
     let expected = vec!["input.limt", "input.data.weight"];
-    assert_eq!(
-        (status, fields(&response["details"]["errors"])),
-        (400, expected.clone())
-    );
+    assert_eq!((status, fields(&response["details"]["errors"])), (400, expected.clone()));
     let (_, report) = workflows.call(Method::POST, "/workflows/validate", wrong).await;
     assert_eq!(fields(&report["errors"]), expected);
 
@@ -146,23 +129,17 @@ async fn a_document_of_an_earlier_release_keeps_its_meaning() {
     for (id, inputs) in [("valid", json!({ "n": "number" })), ("invalid", json!(["n"]))] {
         let document = json!({ "id": id, "inputs": inputs, "steps": steps });
         let hash = hash_of(&expr::Json::from(&document));
-        workflows.execute(&format!(
-            "INSERT INTO workflow_documents VALUES ('{hash}', '{document}', 0)"
-        ));
+        workflows.execute(&format!("INSERT INTO workflow_documents VALUES ('{hash}', '{document}', 0)"));
         workflows.execute(&format!(
             "INSERT INTO workflow_definitions (owner, id, version, status, document_hash, created_at)
              VALUES ('default', '{id}', '1', 'active', '{hash}', 0)"
         ));
         // The same text is new in a request to start, and old as a definition.
-        assert_eq!(
-            workflows.call(Method::POST, "/workflows", document.clone()).await.0,
-            400
-        );
+        assert_eq!(workflows.call(Method::POST, "/workflows", document.clone()).await.0, 400);
         let (status, again) = workflows.call(Method::POST, DEFINITIONS, document).await;
         assert_eq!(status, 200, "{again}");
-        let Started {
-            workflow_id, warnings, ..
-        } = workflows.start_workflow(json!({ "workflow_definition_id": id })).await;
+        let Started { workflow_id, warnings, .. } =
+            workflows.start_workflow(json!({ "workflow_definition_id": id })).await;
         assert!(warnings[0].starts_with("inputs is unknown and ignored"), "{warnings:?}");
         assert_eq!(again["warnings"], json!(warnings));
         workflows.wait(&workflow_id, Completed).await;
@@ -174,15 +151,10 @@ async fn a_misspelt_service_and_a_child_that_is_a_draft_get_hints() {
     let shop = Shop::start().await;
     let workflows = Workflows::start(&shop).await;
     let call = json!({ "id": "a", "service": "shopp", "action": "a" });
-    workflows
-        .define(json!({ "id": "kid", "status": "draft", "steps": [call] }))
-        .await;
+    workflows.define(json!({ "id": "kid", "status": "draft", "steps": [call] })).await;
     let document = json!({ "id": "x", "steps": [call, { "id": "b", "type": "workflow", "workflow": "kid" }] });
     let (_, report) = workflows.call(Method::POST, "/workflows/validate", document).await;
     for (number, words) in ["did you mean \"shop\"?", "only drafts"].into_iter().enumerate() {
-        assert!(
-            report["warnings"][number]["message"].as_str().unwrap().contains(words),
-            "{report}"
-        );
+        assert!(report["warnings"][number]["message"].as_str().unwrap().contains(words), "{report}");
     }
 }

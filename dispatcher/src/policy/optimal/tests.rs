@@ -15,10 +15,7 @@ use crate::testing::{drone, order, rules, zones};
 const ORIGIN: Point = Point::new(41.90, 12.50);
 
 fn pooling() -> Rules {
-    Rules {
-        pools_classes: true,
-        ..rules()
-    }
+    Rules { pools_classes: true, ..rules() }
 }
 
 #[test]
@@ -47,13 +44,7 @@ struct Case {
 
 impl Case {
     fn new(fleet: Vec<Drone>, orders: Vec<Delivery>) -> Self {
-        Self {
-            orders,
-            fleet,
-            flown: Vec::new(),
-            now: 0.0,
-            swaps_max: 0,
-        }
+        Self { orders, fleet, flown: Vec::new(), now: 0.0, swaps_max: 0 }
     }
 
     /// With swaps.
@@ -62,11 +53,7 @@ impl Case {
     }
 
     fn rules(&self) -> Rules {
-        Rules {
-            swaps_max: self.swaps_max,
-            swap_gain_min: 0.5,
-            ..pooling()
-        }
+        Rules { swaps_max: self.swaps_max, swap_gain_min: 0.5, ..pooling() }
     }
 
     /// Drone `number` is on its way to the pick-up of `order`.
@@ -90,11 +77,7 @@ impl Case {
 
     /// The orders under way that may be given to another drone.
     fn swappable(&self) -> Vec<&Delivery> {
-        let holder = |order: &&Delivery| {
-            self.fleet
-                .iter()
-                .find(|drone| order.drone_id.as_ref() == Some(&drone.id))
-        };
+        let holder = |order: &&Delivery| self.fleet.iter().find(|drone| order.drone_id.as_ref() == Some(&drone.id));
         let rules = self.rules();
         let may =
             |order: &&Delivery| holder(order).is_some_and(|drone| may_be_taken_back(order, drone, self.now, &rules));
@@ -103,10 +86,7 @@ impl Case {
 
     fn ask<T>(&self, think: impl FnOnce(&Snapshot<'_>) -> T) -> T {
         let zones = zones();
-        let flights = self
-            .flown
-            .iter()
-            .map(|order| (order.drone_id.as_deref().unwrap(), order));
+        let flights = self.flown.iter().map(|order| (order.drone_id.as_deref().unwrap(), order));
         let snapshot = Snapshot {
             now: self.now,
             zones: &zones,
@@ -140,9 +120,7 @@ impl Case {
         self.ask(|snapshot| {
             let plan = Policy::Optimal.plan(snapshot, &self.rules());
             let promises = plan.promised.into_iter();
-            promises
-                .map(|promise| (promise.pair.delivery_id, promise.pair.drone_id))
-                .collect()
+            promises.map(|promise| (promise.pair.delivery_id, promise.pair.drone_id)).collect()
         })
     }
 }
@@ -161,10 +139,7 @@ fn total_cost_counts_before_age() {
     // drone-1 is nearest to both orders; greedy gives it to the older one, and the other flies 9 km.
     let fleet = vec![drone(1, north(1.0), 90.0), drone(4, north(-4.0), 90.0)];
     let orders = vec![order("a", north(0.0), 1.0), order("b", north(5.0), 1.0)];
-    assert_eq!(
-        Case::new(fleet, orders).pairs(),
-        [pair("a", "drone-4"), pair("b", "drone-1")]
-    );
+    assert_eq!(Case::new(fleet, orders).pairs(), [pair("a", "drone-4"), pair("b", "drone-1")]);
 }
 
 #[test]
@@ -210,16 +185,9 @@ fn heavier_classes_carry_light_parcels_at_a_penalty() {
     let light_near = drone(1, north(1.5), 90.0);
     let heavy = drone(3, ORIGIN, 90.0);
     let small = || vec![order("a", ORIGIN, 1.0)];
-    assert_eq!(
-        Case::new(vec![light_near.clone(), heavy.clone()], small()).pairs(),
-        [pair("a", "drone-1")]
-    );
+    assert_eq!(Case::new(vec![light_near.clone(), heavy.clone()], small()).pairs(), [pair("a", "drone-1")]);
     assert_eq!(Case::new(vec![heavy], small()).pairs(), [pair("a", "drone-3")]);
-    assert_eq!(
-        Case::new(vec![light_near], vec![order("a", ORIGIN, 9.0)]).pairs(),
-        [],
-        "never the other way round"
-    );
+    assert_eq!(Case::new(vec![light_near], vec![order("a", ORIGIN, 9.0)]).pairs(), [], "never the other way round");
 }
 
 #[test]
@@ -229,10 +197,7 @@ fn greedy_decides_beyond_the_work_limit() {
     Case::new(fleet, orders).ask(|snapshot| {
         let stopped = plan_within(snapshot, &pooling(), 3);
         assert!(stopped.fell_back.is_some());
-        assert_eq!(
-            stopped.assignments,
-            Policy::Greedy.plan(snapshot, &pooling()).assignments
-        );
+        assert_eq!(stopped.assignments, Policy::Greedy.plan(snapshot, &pooling()).assignments);
         assert!(plan_within(snapshot, &pooling(), 1_000).fell_back.is_none());
     });
 }
@@ -242,26 +207,13 @@ fn a_large_city_is_decided_within_the_deadline() {
     // Evenly spread places without randomness: multiples of an irrational number.
     let spread = |number: u32, step: f64| (f64::from(number) * step).fract();
     let place = |number: u32| {
-        Point::new(
-            41.80 + 0.18 * spread(number, 0.754_877_666),
-            12.37 + 0.23 * spread(number, 0.569_840_291),
-        )
+        Point::new(41.80 + 0.18 * spread(number, 0.754_877_666), 12.37 + 0.23 * spread(number, 0.569_840_291))
     };
     let fleet: Vec<Drone> = (1..=3_000).map(|number| drone(number, place(number), 90.0)).collect();
     let orders: Vec<Delivery> = (0..1_500)
-        .map(|number| {
-            order(
-                &format!("{number:04}"),
-                place(number + 10_000),
-                f64::from(number % 10) + 0.5,
-            )
-        })
+        .map(|number| order(&format!("{number:04}"), place(number + 10_000), f64::from(number % 10) + 0.5))
         .collect();
-    let rules = Rules {
-        max_assign_per_round: 2_000,
-        pending_scan_limit: 1_000,
-        ..pooling()
-    };
+    let rules = Rules { max_assign_per_round: 2_000, pending_scan_limit: 1_000, ..pooling() };
     Case::new(fleet, orders).ask(|snapshot| {
         let plan = Policy::Optimal.plan(snapshot, &rules);
         assert_eq!((plan.fell_back, plan.assignments.len()), (None, 1_500));
@@ -280,9 +232,7 @@ fn drone_spec() -> impl Strategy<Value = DroneSpec> {
 }
 
 fn case(fleet: &[DroneSpec], orders: &[(Point, Point, f64, f64)]) -> Case {
-    let drones = (1..)
-        .zip(fleet)
-        .map(|(number, (pos, battery, ..))| drone(number, *pos, *battery));
+    let drones = (1..).zip(fleet).map(|(number, (pos, battery, ..))| drone(number, *pos, *battery));
     let records = (0..).zip(orders).map(|(number, (origin, destination, kg, age))| {
         let mut record = order(&format!("{number:03}"), *origin, *kg);
         record.destination = *destination;
@@ -305,10 +255,7 @@ fn case(fleet: &[DroneSpec], orders: &[(Point, Point, f64, f64)]) -> Case {
 
 #[test]
 fn the_urgent_one_is_served_first_and_nearest() {
-    let at = |id: &str, lat: f64, priority| Delivery {
-        priority,
-        ..order(id, Point::new(lat, 12.50), 1.0)
-    };
+    let at = |id: &str, lat: f64, priority| Delivery { priority, ..order(id, Point::new(lat, 12.50), 1.0) };
     let near = drone(1, Point::new(41.90, 12.50), 90.0);
     let pair = |id: &str, drone: &str| vec![(id.to_owned(), drone.to_owned())];
     // One drone, and the urgent order is the younger and farther one.
@@ -323,22 +270,12 @@ fn the_urgent_one_is_served_first_and_nearest() {
         assert_eq!(case.pairs(), pair("b", "drone-1"), "{second}");
     }
     // As long as they are equally urgent it is the near one.
-    let case = Case::new(
-        vec![near.clone()],
-        vec![at("a", 41.90, None), at("b", 41.93, Some(Priority::Normal))],
-    );
+    let case = Case::new(vec![near.clone()], vec![at("a", 41.90, None), at("b", 41.93, Some(Priority::Normal))]);
     assert_eq!(case.pairs(), pair("a", "drone-1"));
     // With two drones the total distance is the same either way, so the nearer one goes to the urgent order.
     let two = vec![near.clone(), drone(4, Point::new(41.94, 12.50), 90.0)];
-    let case = Case::new(
-        two,
-        vec![at("a", 41.89, None), at("b", 41.88, Some(Priority::Critical))],
-    );
-    assert!(
-        case.pairs().contains(&("b".to_owned(), "drone-1".to_owned())),
-        "{:?}",
-        case.pairs()
-    );
+    let case = Case::new(two, vec![at("a", 41.89, None), at("b", 41.88, Some(Priority::Critical))]);
+    assert!(case.pairs().contains(&("b".to_owned(), "drone-1".to_owned())), "{:?}", case.pairs());
     // No order starves: a low-priority one goes first once it is old enough.
     let mut old = at("a", 41.90, Some(Priority::Low));
     old.timestamp = -3_600.0;
@@ -352,10 +289,7 @@ fn an_approaching_deadline_raises_urgency() {
     let with = |deadline| {
         let orders = vec![
             order("a", Point::new(41.90, 12.50), 1.0),
-            Delivery {
-                deadline,
-                ..order("b", Point::new(41.93, 12.50), 1.0)
-            },
+            Delivery { deadline, ..order("b", Point::new(41.93, 12.50), 1.0) },
         ];
         Case::new(vec![near.clone()], orders).pairs()[0].0.clone()
     };
@@ -368,10 +302,7 @@ fn an_approaching_deadline_raises_urgency() {
 fn the_scan_limit_keeps_the_most_urgent_orders() {
     let mut orders: Vec<Delivery> = (0..9).map(|number| order(&number.to_string(), ORIGIN, 1.0)).collect();
     orders[8].priority = Some(Priority::High);
-    let rules = Rules {
-        pending_scan_limit: 3,
-        ..pooling()
-    };
+    let rules = Rules { pending_scan_limit: 3, ..pooling() };
     Case::new(vec![drone(1, ORIGIN, 90.0)], orders).ask(|snapshot| {
         let plan = Policy::Optimal.plan(snapshot, &rules);
         assert_eq!(plan.assignments[0].delivery_id, "8");
@@ -386,11 +317,7 @@ fn documented_cost(case: &Case, order: &Delivery, drone: &Drone, onward_km: f64)
     let km_per_min = 2.0 * drone.kind.cruise_scale();
     let (mut at, mut minutes, mut battery) = (drone.pos, 0.0, drone.battery);
     let mut charged_at = None;
-    if let Some(flown) = case
-        .flown
-        .iter()
-        .find(|flown| flown.drone_id.as_ref() == Some(&drone.id))
-    {
+    if let Some(flown) = case.flown.iter().find(|flown| flown.drone_id.as_ref() == Some(&drone.id)) {
         let km = at.distance_km(flown.origin) + flown.origin.distance_km(flown.destination);
         (at, minutes, battery) = (flown.destination, km / km_per_min, (battery - 2.0 * km).max(0.0));
         charged_at = (battery <= 30.0).then(|| zones.nearest_charge(at).unwrap().0);
@@ -398,11 +325,7 @@ fn documented_cost(case: &Case, order: &Delivery, drone: &Drone, onward_km: f64)
         charged_at = Some(zones.nearest_charge(at).unwrap().0);
     }
     if let Some(charge) = charged_at {
-        let km = if at.is_at_charge(charge) {
-            0.0
-        } else {
-            at.distance_km(charge)
-        };
+        let km = if at.is_at_charge(charge) { 0.0 } else { at.distance_km(charge) };
         battery = (battery - 2.0 * km).max(0.0);
         let clock_sec = (95.0 - battery).max(0.0) / (5.0 / 0.375);
         minutes += km / km_per_min + clock_sec * 28.0 / 60.0;
@@ -417,9 +340,7 @@ fn documented_cost(case: &Case, order: &Delivery, drone: &Drone, onward_km: f64)
     let waited_sec = -order.timestamp;
     let fits = drone.kind >= order.drone_type()
         && battery > 30.0
-        && rules
-            .energy
-            .feasible(battery, mission_km(at, order.origin, order.destination, &zones))
+        && rules.energy.feasible(battery, mission_km(at, order.origin, order.destination, &zones))
         && (pickup_km <= 20.0 || waited_sec >= 30.0)
         && minutes <= 60.0;
     if !fits {
@@ -430,13 +351,9 @@ fn documented_cost(case: &Case, order: &Delivery, drone: &Drone, onward_km: f64)
     if battery - 2.0 * (pickup_km + direct_km) <= 30.0 {
         cost += 0.5 * home_km / km_per_min;
     }
-    let is_late = order
-        .deadline
-        .is_some_and(|deadline| minutes + (pickup_km + direct_km) / km_per_min > deadline * 28.0 / 60.0);
-    let weight = documented_weight(&Delivery {
-        deadline: order.deadline.filter(|_| !is_late),
-        ..order.clone()
-    });
+    let is_late =
+        order.deadline.is_some_and(|deadline| minutes + (pickup_km + direct_km) / km_per_min > deadline * 28.0 / 60.0);
+    let weight = documented_weight(&Delivery { deadline: order.deadline.filter(|_| !is_late), ..order.clone() });
     if minutes > 0.0 {
         cost += weight * 0.25 * waited_sec * 28.0 / 60.0;
     }

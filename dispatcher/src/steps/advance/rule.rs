@@ -40,11 +40,7 @@ pub fn step(
     now: f64,
 ) -> Option<(Delivery, Vec<DeliveryEvent>)> {
     let there = |place: Point| pos.distance_km(place) <= arrive_eps_km;
-    let progress = Progress {
-        started: moved,
-        loaded: there(delivery.origin),
-        unloaded: there(delivery.destination),
-    };
+    let progress = Progress { started: moved, loaded: there(delivery.origin), unloaded: there(delivery.destination) };
     apply(delivery, progress, now)
 }
 
@@ -97,25 +93,15 @@ mod tests {
         let assigned = order("a", ORIGIN, 1.0).assign("drone-1", 1.0).unwrap();
         assert_eq!(step(&assigned, HERE, false, 0.02, 2.0), None);
         let (flying, events) = step(&assigned, HERE, true, 0.02, 2.0).unwrap();
-        assert_eq!(
-            (flying.status, events),
-            (DeliveryStatus::InFlight, vec![DeliveryInFlight])
-        );
+        assert_eq!((flying.status, events), (DeliveryStatus::InFlight, vec![DeliveryInFlight]));
         assert_eq!(step(&flying, HERE, true, 0.02, 3.0), None);
         // Passing the destination on the way to the origin is not an arrival.
         assert_eq!(step(&flying, flying.destination, true, 0.02, 3.0), None);
         let (loaded, events) = step(&flying, ORIGIN, true, 0.02, 3.0).unwrap();
         assert_eq!((loaded.picked_up_at, events), (Some(3.0), vec![DeliveryPickedUp]));
-        assert_eq!(
-            step(&loaded, ORIGIN, true, 0.02, 4.0),
-            None,
-            "a repeated event changes nothing"
-        );
+        assert_eq!(step(&loaded, ORIGIN, true, 0.02, 4.0), None, "a repeated event changes nothing");
         let (done, events) = step(&loaded, loaded.destination, true, 0.02, 4.0).unwrap();
-        assert_eq!(
-            (done.status, events),
-            (DeliveryStatus::Delivered, vec![DeliveryCompleted])
-        );
+        assert_eq!((done.status, events), (DeliveryStatus::Delivered, vec![DeliveryCompleted]));
         assert_eq!(step(&done, done.destination, true, 0.02, 5.0), None);
     }
 

@@ -38,10 +38,7 @@ pub(super) struct Attempt {
 impl Attempt {
     /// The KV did not answer.
     pub(super) fn failed(error: KvError) -> Self {
-        Self {
-            outcome: Outcome::Failed(error),
-            ..Self::default()
-        }
+        Self { outcome: Outcome::Failed(error), ..Self::default() }
     }
 
     /// The error, if the KV itself has failed.
@@ -145,25 +142,16 @@ impl Context<'_> {
             })
             .collect();
         let attempt = if tokens.len() == locks.len() {
-            self.under_locks(pair, step, results.split_off(locks.len().min(results.len())), span)
-                .await
+            self.under_locks(pair, step, results.split_off(locks.len().min(results.len())), span).await
         } else {
             let failed = results.into_iter().find_map(|result| match result {
                 OpResult::Failed(error) => Some(error),
                 _ => None,
             });
-            Attempt {
-                outcome: failed.map_or(Outcome::LockHeld, Outcome::Failed),
-                ..Attempt::default()
-            }
+            Attempt { outcome: failed.map_or(Outcome::LockHeld, Outcome::Failed), ..Attempt::default() }
         };
-        let unlock: Vec<BatchOp> = tokens
-            .into_iter()
-            .map(|(name, token)| BatchOp::Unlock {
-                key: name.clone(),
-                token: Some(token),
-            })
-            .collect();
+        let unlock: Vec<BatchOp> =
+            tokens.into_iter().map(|(name, token)| BatchOp::Unlock { key: name.clone(), token: Some(token) }).collect();
         if !unlock.is_empty()
             && let Err(error) = self.store.batch(unlock, false).await
         {
@@ -173,11 +161,7 @@ impl Context<'_> {
     }
 
     fn lock(&self, name: &str) -> BatchOp {
-        BatchOp::Lock {
-            key: name.to_owned(),
-            ttl_sec: Some(LOCK_TTL_SEC),
-            owner: Some(self.owner.to_owned()),
-        }
+        BatchOp::Lock { key: name.to_owned(), ttl_sec: Some(LOCK_TTL_SEC), owner: Some(self.owner.to_owned()) }
     }
 
     /// The part under both locks: `reads` are those of the delivery, the drone and its stop.
@@ -225,41 +209,20 @@ impl Context<'_> {
             drone.record.take(&pair.delivery_id),
             delivery.record.assign(&pair.drone_id, self.now),
         ) else {
-            return Attempt {
-                delivery: Some(delivery),
-                drone: Some(drone),
-                outcome: Outcome::Overtaken,
-            };
+            return Attempt { delivery: Some(delivery), drone: Some(drone), outcome: Outcome::Overtaken };
         };
         if step == Step::GiveBack {
             assigned.swaps = assigned.swaps.saturating_sub(1);
         }
         let outlook = outlook::flying(&assigned, &drone.record, self.now, self.zones, self.rules);
         let assigned = traces::at(assigned.expecting(outlook), span);
-        self.swap_both(
-            pair,
-            PairUpdate {
-                delivery,
-                drone,
-                assigned,
-                busy,
-            },
-        )
-        .await
+        self.swap_both(pair, PairUpdate { delivery, drone, assigned, busy }).await
     }
 
     async fn swap_both(&self, pair: &Assignment, both: PairUpdate) -> Attempt {
-        let PairUpdate {
-            delivery,
-            drone,
-            assigned,
-            busy,
-        } = both;
+        let PairUpdate { delivery, drone, assigned, busy } = both;
         let ops = op::cas(keys::drone(&pair.drone_id), Some(&drone.version), &busy).and_then(|first| {
-            Ok(vec![
-                first,
-                op::cas(keys::delivery(&pair.delivery_id), Some(&delivery.version), &assigned)?,
-            ])
+            Ok(vec![first, op::cas(keys::delivery(&pair.delivery_id), Some(&delivery.version), &assigned)?])
         });
         let ops = match ops {
             Ok(ops) => ops,
@@ -286,41 +249,26 @@ impl Context<'_> {
         };
         match second {
             Some(Ok(Swap::Done(version))) => Attempt {
-                delivery: Some(Stored {
-                    record: assigned,
-                    version,
-                }),
+                delivery: Some(Stored { record: assigned, version }),
                 drone: Some(busy),
                 outcome: Outcome::Done,
             },
             // The write may still take effect. Freeing the drone now could leave the delivery assigned to a drone that flies another one.
-            Some(Err(error)) if error.is_outcome_unknown() => Attempt {
-                drone: Some(busy),
-                outcome: Outcome::Failed(error),
-                ..Attempt::default()
-            },
+            Some(Err(error)) if error.is_outcome_unknown() => {
+                Attempt { drone: Some(busy), outcome: Outcome::Failed(error), ..Attempt::default() }
+            }
             Some(Err(error)) => {
                 let drone = self.undo(pair, busy).await;
-                Attempt {
-                    drone,
-                    outcome: Outcome::Failed(error),
-                    ..Attempt::default()
-                }
+                Attempt { drone, outcome: Outcome::Failed(error), ..Attempt::default() }
             }
             Some(Ok(swap)) => self.second_refused(pair, busy, &swap).await,
-            None => Attempt {
-                drone: Some(busy),
-                ..Attempt::default()
-            },
+            None => Attempt { drone: Some(busy), ..Attempt::default() },
         }
     }
 
     /// Another writer changed the delivery: cancelled it, gave it to another drone, or finished this assignment while reconciling.
     async fn second_refused(&self, pair: &Assignment, busy: Stored<Drone>, swap: &Swap) -> Attempt {
-        let found = swap
-            .found::<Delivery>(&keys::delivery(&pair.delivery_id))
-            .ok()
-            .flatten();
+        let found = swap.found::<Delivery>(&keys::delivery(&pair.delivery_id)).ok().flatten();
         let delivery = found.map(Stored::from);
         let finished = delivery.as_ref().is_some_and(|stored| {
             stored.record.status != DeliveryStatus::Pending
@@ -328,17 +276,9 @@ impl Context<'_> {
                 && stored.record.status.is_open()
         });
         if finished {
-            return Attempt {
-                delivery,
-                drone: Some(busy),
-                outcome: Outcome::Overtaken,
-            };
+            return Attempt { delivery, drone: Some(busy), outcome: Outcome::Overtaken };
         }
-        Attempt {
-            delivery,
-            drone: self.undo(pair, busy).await,
-            outcome: Outcome::Overtaken,
-        }
+        Attempt { delivery, drone: self.undo(pair, busy).await, outcome: Outcome::Overtaken }
     }
 
     /// Frees the drone again. If that fails too, reconciling finds a drone that is busy with a delivery not assigned to it.

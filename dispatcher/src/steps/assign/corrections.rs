@@ -29,13 +29,7 @@ impl Corrections {
         for (index, &drone) in snapshot.drones.iter().enumerate() {
             if let Some(sec) = delay_sec(state, drone, &snapshot) {
                 let freeze_until = Some(snapshot.now + sec);
-                self.drones.push((
-                    index,
-                    Drone {
-                        freeze_until,
-                        ..drone.clone()
-                    },
-                ));
+                self.drones.push((index, Drone { freeze_until, ..drone.clone() }));
             }
         }
         for (index, drone) in &self.drones {
@@ -64,21 +58,10 @@ fn delay_sec(state: &State, drone: &Drone, snapshot: &Snapshot<'_>) -> Option<f6
     if rate >= ON_TIME_RATE {
         return None;
     }
-    let waits_for_crew = flight
-        .and_then(Delivery::target)
-        .is_some_and(|stop| drone.pos.distance_km(stop) <= rules.arrive_eps_km);
-    let planned = Forecast::new(
-        drone,
-        flight,
-        snapshot,
-        &Chargers::new(&[], snapshot.zones, rules),
-        rules,
-    )?;
-    Some(if waits_for_crew {
-        f64::INFINITY
-    } else {
-        rules.pace.clock_sec(planned.free_in_min) * (1.0 / rate - 1.0)
-    })
+    let waits_for_crew =
+        flight.and_then(Delivery::target).is_some_and(|stop| drone.pos.distance_km(stop) <= rules.arrive_eps_km);
+    let planned = Forecast::new(drone, flight, snapshot, &Chargers::new(&[], snapshot.zones, rules), rules)?;
+    Some(if waits_for_crew { f64::INFINITY } else { rules.pace.clock_sec(planned.free_in_min) * (1.0 / rate - 1.0) })
 }
 
 fn without_lost_deadlines(snapshot: &Snapshot<'_>, rules: &Rules) -> Vec<(usize, Delivery)> {
@@ -110,14 +93,6 @@ fn without_lost_deadlines(snapshot: &Snapshot<'_>, rules: &Rules) -> Vec<(usize,
         .filter(|(_, order)| urgency::deadline_weight(order, now, zones, rules) > 0.0)
         .take(rules.pending_scan_limit)
         .filter(|(_, order)| is_lost(order))
-        .map(|(index, order)| {
-            (
-                index,
-                Delivery {
-                    deadline: None,
-                    ..order.clone()
-                },
-            )
-        })
+        .map(|(index, order)| (index, Delivery { deadline: None, ..order.clone() }))
         .collect()
 }

@@ -40,8 +40,7 @@ impl Assign {
     pub(crate) fn prepare<'a>(&mut self, state: &'a State) -> Snapshot<'a> {
         let now = state.now();
         let held_off = self.hold_off.len();
-        self.hold_off
-            .retain(|_, until| (0.0..=HOLD_OFF_SEC).contains(&(*until - now)));
+        self.hold_off.retain(|_, until| (0.0..=HOLD_OFF_SEC).contains(&(*until - now)));
         if self.hold_off.len() < held_off {
             // Orders and drones that were held off may be part of a swap again.
             self.swaps_seen = None;
@@ -100,9 +99,8 @@ impl Assign {
             }
         }
         assignments.retain(|pair| !failed.contains(&pair.delivery_id) && !failed.contains(&pair.drone_id));
-        let provided: HashSet<&String> = (assignments.iter())
-            .flat_map(|pair| [&pair.delivery_id, &pair.drone_id])
-            .collect();
+        let provided: HashSet<&String> =
+            (assignments.iter()).flat_map(|pair| [&pair.delivery_id, &pair.drone_id]).collect();
         apart.retain(|pair| !provided.contains(&pair.delivery_id) && !provided.contains(&pair.drone_id));
         let overtaken = self.assign(state, assignments, Step::Assign).await;
         self.assign(state, apart, Step::GiveBack).await || overtaken

@@ -24,28 +24,23 @@ impl Assign {
         let is_usable = |id: &str| !self.hold_off.contains_key(id) && !excluded_drones.contains(id);
         let claimed = mirror.claimed();
         let all = mirror.drones.values().map(|stored| &stored.record);
-        let fleet = all
-            .clone()
-            .filter(|drone| !state.withholds(drone) && !state.is_under_mission_rule(drone, now));
+        let fleet = all.clone().filter(|drone| !state.withholds(drone) && !state.is_under_mission_rule(drone, now));
         let busy = all.filter(|drone| drone.status == DroneStatus::Busy);
         let held: HashSet<&str> = busy.filter_map(|drone| drone.current_delivery.as_deref()).collect();
-        let mut pending: Vec<_> = (mirror.pending())
-            .filter(|order| is_usable(&order.id) && !held.contains(order.id.as_str()))
-            .collect();
+        let mut pending: Vec<_> =
+            (mirror.pending()).filter(|order| is_usable(&order.id) && !held.contains(order.id.as_str())).collect();
         // An order that was placed ahead of its time queues from that time.
         if pending.iter().any(|order| order.not_before.is_some()) {
             pending.sort_by(|a, b| a.due_at().total_cmp(&b.due_at()));
         }
         let flights = mirror.flights().map(|(stored, drone)| (&stored.record, drone));
         let to_fetch = mirror.flights_of(|order| wants_swaps && order.leg != Some(Leg::ToDestination));
-        let swappable = to_fetch
-            .map(|(stored, drone)| (&stored.record, drone))
-            .filter(|(order, drone)| {
-                is_usable(&order.id)
-                    && is_usable(&drone.id)
-                    && !state.withholds(drone)
-                    && may_be_taken_back(order, drone, now, rules)
-            });
+        let swappable = to_fetch.map(|(stored, drone)| (&stored.record, drone)).filter(|(order, drone)| {
+            is_usable(&order.id)
+                && is_usable(&drone.id)
+                && !state.withholds(drone)
+                && may_be_taken_back(order, drone, now, rules)
+        });
         Snapshot {
             now,
             zones: &state.zones,
@@ -62,9 +57,7 @@ impl Assign {
 
 /// The [`SWAPPABLE_MAX`] orders whose drones are farthest from the pick-up, oldest first.
 fn farthest<'a>(flights: impl Iterator<Item = (&'a Delivery, &'a Drone)>) -> Vec<&'a Delivery> {
-    let mut orders: Vec<_> = flights
-        .map(|(order, drone)| (drone.pos.distance_km(order.origin), order))
-        .collect();
+    let mut orders: Vec<_> = flights.map(|(order, drone)| (drone.pos.distance_km(order.origin), order)).collect();
     orders.sort_by(|a, b| b.0.total_cmp(&a.0));
     orders.truncate(SWAPPABLE_MAX);
     orders.sort_by(|a, b| a.1.id.cmp(&b.1.id));

@@ -32,10 +32,7 @@ struct Staged {
 /// when the returned store is dropped.
 pub(super) fn staged(store: Arc<dyn Store>) -> (Arc<dyn Store>, impl Future<Output = ()>) {
     let (calls, mut waiting) = mpsc::unbounded_channel();
-    let staged = Staged {
-        store: Arc::clone(&store),
-        calls,
-    };
+    let staged = Staged { store: Arc::clone(&store), calls };
     let sending = async move {
         let mut stage = Vec::new();
         while waiting.recv_many(&mut stage, ASSIGN_CONCURRENCY).await > 0 {

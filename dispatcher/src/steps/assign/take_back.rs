@@ -33,16 +33,10 @@ impl Context<'_> {
         let is_its_own = holds(&drone.record, &pair.delivery_id)
             && delivery.record.drone_id.as_ref() == Some(&pair.drone_id)
             && may_be_taken_back(&delivery.record, &drone.record, self.now, self.rules);
-        let (true, Ok(waiting), Ok(idle)) = (
-            is_its_own,
-            delivery.record.take_back(self.now),
-            drone.record.release(&pair.delivery_id),
-        ) else {
-            return Attempt {
-                delivery: Some(delivery),
-                drone: Some(drone),
-                outcome: Outcome::Overtaken,
-            };
+        let (true, Ok(waiting), Ok(idle)) =
+            (is_its_own, delivery.record.take_back(self.now), drone.record.release(&pair.delivery_id))
+        else {
+            return Attempt { delivery: Some(delivery), drone: Some(drone), outcome: Outcome::Overtaken };
         };
         let waiting = traces::at(waiting, span);
         let ops = op::cas(keys::delivery(&pair.delivery_id), Some(&delivery.version), &waiting).and_then(|first| {
@@ -60,10 +54,7 @@ impl Context<'_> {
         };
         let second = results.pop().map(OpResult::into_swap);
         let waiting = match results.pop().map(OpResult::into_swap) {
-            Some(Ok(Swap::Done(version))) => Stored {
-                record: waiting,
-                version,
-            },
+            Some(Ok(Swap::Done(version))) => Stored { record: waiting, version },
             Some(Err(error)) => return Attempt::failed(error),
             // It was picked up, cancelled or given away at this moment.
             _ => return Attempt::default(),
@@ -80,9 +71,7 @@ impl Context<'_> {
             },
             _ => self.undo(pair, drone).await,
         };
-        let is_free = drone
-            .as_ref()
-            .is_some_and(|drone| !holds(&drone.record, &pair.delivery_id));
+        let is_free = drone.as_ref().is_some_and(|drone| !holds(&drone.record, &pair.delivery_id));
         Attempt {
             delivery: Some(waiting),
             drone,
@@ -103,10 +92,7 @@ impl Context<'_> {
         let Ok(assigned) = waiting.record.assign(&pair.drone_id, self.now) else {
             return Attempt::default();
         };
-        let record = Delivery {
-            swaps: before.swaps,
-            ..assigned.expecting(before.outlook())
-        };
+        let record = Delivery { swaps: before.swaps, ..assigned.expecting(before.outlook()) };
         let key = keys::delivery(&pair.delivery_id);
         let swap = match op::cas(key.clone(), Some(&waiting.version), &record) {
             Ok(op) => self.store.batch(vec![op], false).await,
@@ -126,11 +112,7 @@ impl Context<'_> {
             let delivery = found.map(Stored::from);
             (delivery, self.undo(pair, drone).await)
         };
-        Attempt {
-            delivery,
-            drone,
-            outcome: Outcome::Overtaken,
-        }
+        Attempt { delivery, drone, outcome: Outcome::Overtaken }
     }
 }
 

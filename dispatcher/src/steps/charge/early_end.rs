@@ -36,23 +36,12 @@ pub(super) fn plan<'a>(
 ) -> Vec<Assignment> {
     let (now, zones) = (snapshot.now, snapshot.zones);
     let is_stuck = |drone: &Drone| drone.is_frozen(now) && !drone.is_at_its_charger();
-    let mut drones: Vec<&'a Drone> = snapshot
-        .drones
-        .iter()
-        .copied()
-        .filter(|drone| may_end(drone, rules) && !is_stuck(drone))
-        .collect();
+    let mut drones: Vec<&'a Drone> =
+        snapshot.drones.iter().copied().filter(|drone| may_end(drone, rules) && !is_stuck(drone)).collect();
     let weight = |order: &Delivery| urgency::weight(order, now, zones, rules);
-    let flown = snapshot
-        .swappable
-        .iter()
-        .filter(|order| plan.taken_back.iter().all(|pair| pair.delivery_id != order.id));
-    let orders = snapshot
-        .pending
-        .iter()
-        .chain(flown)
-        .copied()
-        .filter(|order| !was_given_back(order));
+    let flown =
+        snapshot.swappable.iter().filter(|order| plan.taken_back.iter().all(|pair| pair.delivery_id != order.id));
+    let orders = snapshot.pending.iter().chain(flown).copied().filter(|order| !was_given_back(order));
     let Some(top_weight) = orders.clone().map(weight).reduce(f64::max) else {
         return Vec::new();
     };
@@ -69,15 +58,8 @@ pub(super) fn plan<'a>(
         if let Some(order) = planned.get(drone.id.as_str()) {
             rivals.entry(&order.id).or_insert_with(|| Forecast::now(drone));
         }
-        if let Some(order) = snapshot
-            .flights
-            .get(drone.id.as_str())
-            .filter(|order| !order.is_on_board())
-        {
-            rivals
-                .entry(&order.id)
-                .or_insert_with(|| Forecast::now(drone))
-                .free_in_min -= rules.swap_gain_min;
+        if let Some(order) = snapshot.flights.get(drone.id.as_str()).filter(|order| !order.is_on_board()) {
+            rivals.entry(&order.id).or_insert_with(|| Forecast::now(drone)).free_in_min -= rules.swap_gain_min;
         }
     }
     let unhelped: Vec<_> = (plan.unserved.iter().copied().take(HELPED_MAX))
@@ -85,9 +67,8 @@ pub(super) fn plan<'a>(
         .collect();
     let is_needed = |drone: &Drone, own: &Delivery| {
         let (id, as_it_is) = (drone.id.as_str(), Forecast::now(drone));
-        let mut others = (planned.get(id).into_iter())
-            .chain(reserved.get(id).map(|helper| &helper.order))
-            .chain(&unhelped);
+        let mut others =
+            (planned.get(id).into_iter()).chain(reserved.get(id).map(|helper| &helper.order)).chain(&unhelped);
         others.any(|other| {
             let margin = if (other.due_at(), &other.id) < (own.due_at(), &own.id) {
                 PREEMPTION_MARGIN
@@ -111,12 +92,7 @@ pub(super) fn plan<'a>(
         Some(Assignment::of((order, drone)))
     };
     let room = rules.max_assign_per_round.saturating_sub(plan.assignments.len());
-    urgency::ranked(orders, now, zones, rules)
-        .into_iter()
-        .take(HELPED_MAX)
-        .filter_map(pair)
-        .take(room)
-        .collect()
+    urgency::ranked(orders, now, zones, rules).into_iter().take(HELPED_MAX).filter_map(pair).take(room).collect()
 }
 
 /// Replaces what `plan` has for the orders of `pairs`.
@@ -124,10 +100,7 @@ pub(super) fn amend(plan: &mut Plan<'_>, pairs: Vec<Assignment>, snapshot: &Snap
     let is_moved = |id: &String| pairs.iter().any(|pair| pair.delivery_id == *id);
     for order in snapshot.swappable.iter().filter(|order| is_moved(&order.id)) {
         plan.taken_back
-            .extend(order.drone_id.clone().map(|drone_id| Assignment {
-                delivery_id: order.id.clone(),
-                drone_id,
-            }));
+            .extend(order.drone_id.clone().map(|drone_id| Assignment { delivery_id: order.id.clone(), drone_id }));
     }
     plan.assignments.retain(|pair| !is_moved(&pair.delivery_id));
     plan.remove_waiting(&pairs);

@@ -88,10 +88,7 @@ impl Charge {
         let changed: HashSet<&String> = changes.iter().map(|change| &change.drone_id).collect();
         let switches = self.switches(state, |drone, at| {
             let id = drone.id.as_str();
-            let mut orders = planned
-                .get(id)
-                .into_iter()
-                .chain(reserved.get(id).map(|helper| &helper.order));
+            let mut orders = planned.get(id).into_iter().chain(reserved.get(id).map(|helper| &helper.order));
             !changed.contains(&drone.id)
                 && carriers.iter().all(|(carrier, _)| carrier.id != id)
                 && orders.all(|order| rule::suits(at, order, drone, zones, rules))
@@ -100,12 +97,7 @@ impl Charge {
         plan.assignments.retain(|pair| !changed.contains(&pair.drone_id));
         let has_preempted = plan.assignments.len() < assigned;
         early_end::amend(plan, early, snapshot);
-        Decisions {
-            changes,
-            switches,
-            released,
-            has_preempted,
-        }
+        Decisions { changes, switches, released, has_preempted }
     }
 
     /// Includes stopped drones, which no snapshot has. One whose report is late may have flown far from its last position.
@@ -131,10 +123,7 @@ pub(crate) async fn release(state: &mut State, decisions: &Decisions) -> Result<
     let edits = decisions.released.iter().map(|id| (id.clone(), ())).collect();
     state
         .edit_drones("top_up", edits, |state, drone, ()| {
-            early_end::may_end(drone, &state.parts.rules).then(|| Drone {
-                top_up: true,
-                ..drone.clone()
-            })
+            early_end::may_end(drone, &state.parts.rules).then(|| Drone { top_up: true, ..drone.clone() })
         })
         .await
 }
@@ -149,8 +138,5 @@ pub(crate) async fn apply(state: &mut State, decisions: Decisions) -> Result<boo
     };
     state.edit_drones("divert", decisions.switches, switch).await?;
     // A released drone may have been promised to another order.
-    Ok(!decisions.released.is_empty()
-        || applied
-            .iter()
-            .any(|change| decisions.has_preempted || change.change.frees()))
+    Ok(!decisions.released.is_empty() || applied.iter().any(|change| decisions.has_preempted || change.change.frees()))
 }

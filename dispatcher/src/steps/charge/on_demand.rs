@@ -89,14 +89,8 @@ impl<'a> Helpers<'a> {
         let limit = remaining.len().min(HELPED_MAX);
         let mut remaining = SpareDrones::new(remaining.into_iter());
         let done: BTreeSet<_> = first.iter().map(|order| &order.id).collect();
-        let others = plan
-            .unplanned(snapshot, rules)
-            .into_iter()
-            .filter(|order| !done.contains(&order.id));
-        for order in others
-            .filter(|order| remaining.take(order, None, snapshot, rules).is_some())
-            .take(limit)
-        {
+        let others = plan.unplanned(snapshot, rules).into_iter().filter(|order| !done.contains(&order.id));
+        for order in others.filter(|order| remaining.take(order, None, snapshot, rules).is_some()).take(limit) {
             self.find(order, &rivals);
         }
     }
@@ -114,11 +108,7 @@ impl<'a> Helpers<'a> {
     /// `rivals` has the id of each drone's planned order.
     fn find(&mut self, order: &'a Delivery, rivals: &HashMap<&String, &String>) {
         let (snapshot, zones, rules) = (self.snapshot, self.snapshot.zones, self.rules);
-        let can_from = |charge: Point| {
-            rules
-                .energy
-                .can_fly_from(charge, order.origin, order.destination, zones)
-        };
+        let can_from = |charge: Point| rules.energy.can_fly_from(charge, order.origin, order.destination, zones);
         let starts: Starts<_> = LazyCell::new(|| starts(order, zones, can_from));
         let (kind, weight) = (order.drone_type(), self.weight(order));
         let rival = |drone: &Drone| {
@@ -156,8 +146,7 @@ impl<'a> Helpers<'a> {
         if let Some((index, at)) = divertible(snapshot, order, rules, &self.charging, may_leave, &starts) {
             let drone = self.charging[index].0;
             self.charging[index].1 = at;
-            self.changes
-                .push(DroneChange::new(drone, Change::Divert { at }, FOR_AN_ORDER));
+            self.changes.push(DroneChange::new(drone, Change::Divert { at }, FOR_AN_ORDER));
             return self.reserve(drone, order, FULL_PCT);
         }
         let best = |drones: &[&'a Drone]| {
@@ -165,9 +154,7 @@ impl<'a> Helpers<'a> {
                 .map(|(index, charge)| (drones[index], charge))
         };
         if let Some((drone, charge)) = best(&self.free).or_else(|| best(&preemptible)) {
-            let is_nearest = zones
-                .nearest_charge(drone.pos)
-                .is_some_and(|(nearest, _)| nearest == charge);
+            let is_nearest = zones.nearest_charge(drone.pos).is_some_and(|(nearest, _)| nearest == charge);
             self.send(drone, (!is_nearest).then_some(charge), FOR_AN_ORDER);
             self.chargers.add(drone, charge);
             return self.reserve(drone, order, FULL_PCT);
@@ -178,11 +165,7 @@ impl<'a> Helpers<'a> {
         // A stopover is worth an assignment only if it leads on to a start.
         preemptible.retain(|drone| {
             let stop = drone.charge_target(zones);
-            starts.iter().any(|start| {
-                rules
-                    .energy
-                    .feasible(rules.full_after_pct, zones.way_km(stop, start.charge))
-            })
+            starts.iter().any(|start| rules.energy.feasible(rules.full_after_pct, zones.way_km(stop, start.charge)))
         });
         let stopping = |drones: &[&'a Drone]| stopover(snapshot, order, rules, drones).map(|index| drones[index]);
         if let Some(drone) = stopping(&self.free).or_else(|| stopping(&preemptible)) {
@@ -199,8 +182,7 @@ impl<'a> Helpers<'a> {
         self.free.retain(|other| other.id != drone.id);
         self.preemptible.retain(|other| other.id != drone.id);
         self.changes.push(DroneChange::new(drone, Change::Charge { at }, why));
-        self.charging
-            .push((drone, at.unwrap_or_else(|| drone.charge_target(self.snapshot.zones))));
+        self.charging.push((drone, at.unwrap_or_else(|| drone.charge_target(self.snapshot.zones))));
     }
 }
 
@@ -220,15 +202,8 @@ fn starts(order: &Delivery, zones: &ZonesConfig, can_from: impl Fn(Point) -> boo
         charges.sort_by(|a, b| a.distance_km(order.origin).total_cmp(&b.distance_km(order.origin)));
         charges.truncate(STARTS_MAX);
     }
-    let start = |charge: Point| Start {
-        charge,
-        km: mission_km(charge, order.origin, order.destination, zones),
-    };
-    charges
-        .into_iter()
-        .filter(|charge| can_from(*charge))
-        .map(start)
-        .collect()
+    let start = |charge: Point| Start { charge, km: mission_km(charge, order.origin, order.destination, zones) };
+    charges.into_iter().filter(|charge| can_from(*charge)).map(start).collect()
 }
 
 /// Picks the free drone that needs the least charging to fly `order`, and its charge point. Returns `None` if battery is not the obstacle,
@@ -314,7 +289,5 @@ fn stopover(snapshot: &Snapshot<'_>, order: &Delivery, rules: &Rules, free: &[&D
     };
     let km = |drone: &Drone| snapshot.zones.nearest_charge(drone.pos).map_or(0.0, |(_, km)| km);
     let candidates = free.iter().enumerate().filter(|(_, drone)| could(drone));
-    candidates
-        .min_by(|(_, a), (_, b)| a.kind.cmp(&b.kind).then(km(a).total_cmp(&km(b))))
-        .map(|(index, _)| index)
+    candidates.min_by(|(_, a), (_, b)| a.kind.cmp(&b.kind).then(km(a).total_cmp(&km(b)))).map(|(index, _)| index)
 }

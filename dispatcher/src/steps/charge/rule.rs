@@ -38,16 +38,8 @@ pub fn plan(snapshot: &Snapshot<'_>, plan: &Plan<'_>, rules: &Rules) -> Vec<Dron
 
 /// By drone, the waiting order that `plan` assigns or promises to it.
 pub(super) fn planned_orders<'a>(snapshot: &Snapshot<'a>, plan: &'a Plan<'_>) -> HashMap<&'a str, &'a Delivery> {
-    let drones: HashMap<_, _> = plan
-        .pairs()
-        .map(|pair| (&pair.delivery_id, pair.drone_id.as_str()))
-        .collect();
-    snapshot
-        .pending
-        .iter()
-        .filter_map(|&order| Some((*drones.get(&order.id)?, order)))
-        .take(drones.len())
-        .collect()
+    let drones: HashMap<_, _> = plan.pairs().map(|pair| (&pair.delivery_id, pair.drone_id.as_str())).collect();
+    snapshot.pending.iter().filter_map(|&order| Some((*drones.get(&order.id)?, order))).take(drones.len()).collect()
 }
 
 /// As [`plan`], but the `preemptible` drones may be sent to charge instead of to their orders. Also returns the order of each helper.
@@ -74,48 +66,29 @@ pub(super) fn decide<'a>(
             },
             DroneStatus::Charging => charging.push((drone, drone.charge_target(snapshot.zones))),
             DroneStatus::Retiring if drone.is_charged(rules.full_after_pct) => {
-                let retired = Change::Retired {
-                    full_after_pct: rules.full_after_pct,
-                };
+                let retired = Change::Retired { full_after_pct: rules.full_after_pct };
                 changes.push(DroneChange::new(drone, retired, "charged after retiring"));
             }
             _ => {}
         }
     }
-    let free: Vec<&Drone> = idle
-        .iter()
-        .copied()
-        .chain(low_battery.iter().map(|(drone, _)| *drone))
-        .collect();
+    let free: Vec<&Drone> = idle.iter().copied().chain(low_battery.iter().map(|(drone, _)| *drone)).collect();
     let chargers = Chargers::new(&snapshot.drones, snapshot.zones, rules);
-    let mut helpers = Helpers {
-        snapshot,
-        rules,
-        chargers,
-        planned,
-        free,
-        preemptible,
-        charging,
-        reserved: HashMap::new(),
-        changes,
-    };
+    let mut helpers =
+        Helpers { snapshot, rules, chargers, planned, free, preemptible, charging, reserved: HashMap::new(), changes };
     helpers.find_all(plan);
     let (mut chargers, mut changes) = (helpers.chargers, helpers.changes);
     let (charging, reserved) = (helpers.charging, helpers.reserved);
     // Drones that must charge and are no helpers go where they are charged soonest: to the nearest charge point, unless they would wait there.
     let helps: HashSet<String> = changes.iter().map(|change| change.drone_id.clone()).collect();
-    let unreserved: Vec<_> = low_battery
-        .into_iter()
-        .filter(|(drone, _)| !helps.contains(drone.id.as_str()))
-        .collect();
+    let unreserved: Vec<_> = low_battery.into_iter().filter(|(drone, _)| !helps.contains(drone.id.as_str())).collect();
     idle.retain(|drone| !helps.contains(drone.id.as_str()));
     for (drone, why) in unreserved {
         let at = chargers.send(drone);
         changes.push(DroneChange::new(drone, Change::Charge { at }, why));
     }
-    for (drone, _) in charging
-        .iter()
-        .filter(|(drone, _)| drone.status == DroneStatus::Charging && !helps.contains(drone.id.as_str()))
+    for (drone, _) in
+        charging.iter().filter(|(drone, _)| drone.status == DroneStatus::Charging && !helps.contains(drone.id.as_str()))
     {
         let wanted = reserved.get(drone.id.as_str()).map_or(0.0, |helper| helper.battery_pct);
         let full_after_pct = rules.full_after_pct.max(wanted).min(FULL_PCT);
@@ -141,11 +114,8 @@ pub(super) fn decide<'a>(
         }
         if let Some(missed) = plan.misses.get(drone.id.as_str()) {
             // Known ids cause no write, because `Change::apply` would report no change.
-            let fresh: Vec<String> = missed
-                .iter()
-                .map(|id| (*id).to_owned())
-                .filter(|id| !drone.feas_miss_set.contains(id))
-                .collect();
+            let fresh: Vec<String> =
+                missed.iter().map(|id| (*id).to_owned()).filter(|id| !drone.feas_miss_set.contains(id)).collect();
             if !fresh.is_empty() && drone.feas_miss < rules.early_charge_threshold {
                 changes.push(DroneChange::new(
                     drone,
@@ -180,9 +150,7 @@ pub(super) fn suits(at: Point, order: &Delivery, drone: &Drone, zones: &ZonesCon
 /// the nearest charge point until the battery is enough, and takes part in no other plan until then.
 #[must_use]
 pub fn with_parcels(carriers: &[(&Drone, &Delivery)], zones: &ZonesConfig, rules: &Rules) -> Vec<DroneChange> {
-    let low = carriers
-        .iter()
-        .filter(|(drone, order)| !can_carry_on(drone, order.destination, zones, rules));
+    let low = carriers.iter().filter(|(drone, order)| !can_carry_on(drone, order.destination, zones, rules));
     low.filter_map(|(drone, _)| {
         let why = "parcel on board, but too little battery to deliver it";
         match drone.status {
@@ -244,10 +212,7 @@ mod tests {
     #[test]
     fn drones_that_no_order_needs_top_up() {
         let zones = zones();
-        let rules = crate::rules::Rules {
-            top_up_below_pct: 80.0,
-            ..rules()
-        };
+        let rules = crate::rules::Rules { top_up_below_pct: 80.0, ..rules() };
         let changes = |drones: &[Drone], orders: &[Delivery]| {
             let snapshot = snapshot(&zones, orders, drones);
             let policy_plan = Policy::Optimal.plan(&snapshot, &rules);
@@ -259,17 +224,12 @@ mod tests {
         assert_eq!(changes(&fleet, &[]), [("drone-1".to_owned(), Change::TopUp)]);
         // One drone flies the order, and the other is free to top up.
         let short = [order("a", CENTER, 1.0)];
-        assert_eq!(
-            changes(&[drone(1, CENTER, 79.0), drone(4, NORTH_WEST, 50.0)], &short).len(),
-            1
-        );
+        assert_eq!(changes(&[drone(1, CENTER, 79.0), drone(4, NORTH_WEST, 50.0)], &short).len(), 1);
         // A drone does not top up while an order waits that it may carry.
         let (charge, long) = (zones.zones[0].charge, across("a", NORTH_WEST, SOUTH_EAST));
         let both = [drone(1, charge, 60.0), drone(4, charge, 50.0)];
-        let names: Vec<_> = changes(&both, std::slice::from_ref(&long))
-            .into_iter()
-            .map(|(_, change)| change.name())
-            .collect();
+        let names: Vec<_> =
+            changes(&both, std::slice::from_ref(&long)).into_iter().map(|(_, change)| change.name()).collect();
         assert!(names.contains(&"charge") && !names.contains(&"top_up"), "{names:?}");
         // A drone that tops up can become a helper like an idle one. It is done when it is full.
         let topping = drone(1, charge, 60.0).top_up().unwrap();
@@ -297,37 +257,18 @@ mod tests {
     fn an_order_beyond_all_batteries_sends_one_drone_to_charge() {
         let order = across("a", NORTH_WEST, SOUTH_EAST);
         let zones = zones();
-        let fleet = [
-            drone(1, CENTER, 50.0),
-            drone(4, zones.zones[0].charge, 55.0),
-            drone(7, CENTER, 40.0),
-        ];
+        let fleet = [drone(1, CENTER, 50.0), drone(4, zones.zones[0].charge, 55.0), drone(7, CENTER, 40.0)];
         let changes = planned(&fleet, std::slice::from_ref(&order));
-        let charges: Vec<_> = changes
-            .iter()
-            .filter(|change| matches!(change.change, Change::Charge { .. }))
-            .collect();
+        let charges: Vec<_> = changes.iter().filter(|change| matches!(change.change, Change::Charge { .. })).collect();
         assert_eq!(charges.len(), 1, "{changes:?}");
         // drone-4 stands at the charge point nearest to the origin.
-        assert_eq!(
-            (charges[0].drone_id.as_str(), &charges[0].change),
-            ("drone-4", &Change::Charge { at: None })
-        );
+        assert_eq!((charges[0].drone_id.as_str(), &charges[0].change), ("drone-4", &Change::Charge { at: None }));
         // The others remember the miss.
-        assert_eq!(
-            changes
-                .iter()
-                .filter(|change| matches!(change.change, Change::Missed { .. }))
-                .count(),
-            2
-        );
+        assert_eq!(changes.iter().filter(|change| matches!(change.change, Change::Missed { .. })).count(), 2);
         // While it charges, nobody else is sent for the same order, but somebody is for a second one.
         let fleet = [fleet[0].clone(), fleet[1].charge(None).unwrap(), fleet[2].clone()];
         let sent = |orders: &[Delivery]| {
-            planned(&fleet, orders)
-                .iter()
-                .filter(|change| matches!(change.change, Change::Charge { .. }))
-                .count()
+            planned(&fleet, orders).iter().filter(|change| matches!(change.change, Change::Charge { .. })).count()
         };
         assert_eq!(sent(std::slice::from_ref(&order)), 0);
         assert_eq!(sent(&[order, across("b", NORTH_WEST, SOUTH_EAST)]), 1);
@@ -338,14 +279,8 @@ mod tests {
         let order = across("a", NORTH_WEST, SOUTH_EAST);
         let zones = zones();
         let changes = planned(&[drone(1, zones.zones[3].charge, 100.0)], std::slice::from_ref(&order));
-        let Change::Charge { at: Some(charge) } = changes[0].change else {
-            panic!("{changes:?}")
-        };
-        assert!(
-            rules()
-                .energy
-                .can_fly_from(charge, order.origin, order.destination, &zones)
-        );
+        let Change::Charge { at: Some(charge) } = changes[0].change else { panic!("{changes:?}") };
+        assert!(rules().energy.can_fly_from(charge, order.origin, order.destination, &zones));
         assert_ne!(charge, zones.zones[3].charge);
     }
 
@@ -368,32 +303,14 @@ mod tests {
         assert_eq!(zones().nearest_charge(low.pos).unwrap().0, there);
         let charging = |battery| low.moved(there, battery, true).charge(None).unwrap();
         let diverted = planned(&[charging(60.0)], std::slice::from_ref(&order));
-        let [
-            DroneChange {
-                change: Change::Divert { at },
-                ..
-            },
-        ] = &diverted[..]
-        else {
-            panic!("{diverted:?}")
-        };
-        assert!(
-            rules()
-                .energy
-                .can_fly_from(*at, order.origin, order.destination, &zones())
-        );
+        let [DroneChange { change: Change::Divert { at }, .. }] = &diverted[..] else { panic!("{diverted:?}") };
+        assert!(rules().energy.can_fly_from(*at, order.origin, order.destination, &zones()));
         assert_eq!(planned(&[charging(20.0)], std::slice::from_ref(&order)), []);
         let full = planned(&[charging(100.0)], std::slice::from_ref(&order));
-        assert!(
-            full.len() == 1 && full[0].change.name() == "divert",
-            "only one change of a drone: {full:?}"
-        );
+        assert!(full.len() == 1 && full[0].change.name() == "divert", "only one change of a drone: {full:?}");
         // With battery for the way it goes straight there.
         let changes = planned(&[drone(1, Point::new(41.83, 12.55), 50.0)], &[order]);
-        assert!(
-            matches!(changes[0].change, Change::Charge { at: Some(_) }),
-            "{changes:?}"
-        );
+        assert!(matches!(changes[0].change, Change::Charge { at: Some(_) }), "{changes:?}");
     }
 
     #[test]
@@ -404,15 +321,9 @@ mod tests {
         let charging = [drone(1, there, 60.0).charge(None).unwrap()];
         let snapshot = snapshot(&zones, std::slice::from_ref(&waits), &charging);
         let change = |promised_to: &str| {
-            let pair = Assignment {
-                delivery_id: promised_to.to_owned(),
-                drone_id: charging[0].id.clone(),
-            };
-            let policy_plan = Plan {
-                promised: vec![Promise { pair, free_in_sec: 2.0 }],
-                unserved: vec![&waits],
-                ..Plan::default()
-            };
+            let pair = Assignment { delivery_id: promised_to.to_owned(), drone_id: charging[0].id.clone() };
+            let policy_plan =
+                Plan { promised: vec![Promise { pair, free_in_sec: 2.0 }], unserved: vec![&waits], ..Plan::default() };
             let changes = plan(&snapshot, &policy_plan, &rules);
             changes.first().map(|change| change.change.name())
         };
@@ -442,12 +353,7 @@ mod tests {
         let mut order = across("a", NORTH_WEST, SOUTH_EAST);
         let charge = zones.zones[0].charge;
         let needed = |order: &Delivery| {
-            rules().energy.needed_pct(domain::energy::mission_km(
-                charge,
-                order.origin,
-                order.destination,
-                &zones,
-            ))
+            rules().energy.needed_pct(domain::energy::mission_km(charge, order.origin, order.destination, &zones))
         };
         // Stretch the order until 95% is not enough, but 100% is.
         while needed(&order) < 97.0 {
@@ -457,10 +363,7 @@ mod tests {
         assert_eq!(planned(&[at(96.0)], std::slice::from_ref(&order)), []);
         let done = planned(&[at(100.0)], std::slice::from_ref(&order));
         assert!(matches!(done[0].change, Change::Charged { .. }), "{done:?}");
-        assert!(
-            matches!(planned(&[at(96.0)], &[])[0].change, Change::Charged { .. }),
-            "without the order"
-        );
+        assert!(matches!(planned(&[at(96.0)], &[])[0].change, Change::Charged { .. }), "without the order");
     }
 
     #[test]
@@ -472,11 +375,6 @@ mod tests {
         let order = across("a", CENTER, SOUTH_EAST);
         let snapshot = snapshot(&zones, std::slice::from_ref(&order), &near_empty_and_far);
         let changes = plan(&snapshot, &Policy::Greedy.plan(&snapshot, &rules), &rules);
-        assert!(
-            !changes
-                .iter()
-                .any(|change| matches!(change.change, Change::Charge { .. })),
-            "{changes:?}"
-        );
+        assert!(!changes.iter().any(|change| matches!(change.change, Change::Charge { .. })), "{changes:?}");
     }
 }

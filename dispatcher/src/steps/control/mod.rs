@@ -65,11 +65,7 @@ async fn read_own_stops(state: &State) -> Result<Option<HashMap<String, Stop>>, 
     }
     let (mut stops, mut after) = (HashMap::new(), None);
     loop {
-        let page = state
-            .parts
-            .store
-            .scan(STOP_PREFIX, after.as_deref(), FLEET_PAGE)
-            .await?;
+        let page = state.parts.store.scan(STOP_PREFIX, after.as_deref(), FLEET_PAGE).await?;
         stops.extend(page.items.into_iter().filter_map(|item| match item {
             Ok(found) => Stop::of_key(&found.key, &found.value, found.version.0),
             Err(bad) => Stop::of_key(&bad.key, &Value::Null, bad.version?.0),
@@ -119,7 +115,5 @@ async fn withdraw_orders(state: &mut State) -> Result<(), KvError> {
 
 fn withdrawable(state: &State) -> impl Iterator<Item = (&Delivery, &Drone)> {
     let flights = state.mirror.flights_of(|order| !order.is_on_board());
-    flights
-        .map(|(stored, drone)| (&stored.record, drone))
-        .filter(|(_, drone)| state.withholds(drone))
+    flights.map(|(stored, drone)| (&stored.record, drone)).filter(|(_, drone)| state.withholds(drone))
 }

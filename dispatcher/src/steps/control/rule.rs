@@ -21,11 +21,7 @@ pub fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> Option<DroneCh
     let full_after_pct = rules.full_after_pct;
     let recall = drone.recall;
     let may_go = |at: &Point| drone.pos.is_at_charge(*at) || !drone.is_grounded(zones);
-    let send_home = || {
-        home_of(drone, zones, rules)
-            .filter(may_go)
-            .map(|at| Change::SendHome { at, recall })
-    };
+    let send_home = || home_of(drone, zones, rules).filter(may_go).map(|at| Change::SendHome { at, recall });
     let (change, why) = match drone.status {
         DroneStatus::Busy | DroneStatus::Lost => return None,
         _ if drone.keeps_parcel() => return None,
@@ -44,10 +40,7 @@ pub fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> Option<DroneCh
 
 /// The outlook of one order while the whole fleet is out of service.
 pub(crate) fn stopped() -> Outlook {
-    Outlook {
-        waits_for: Some("the fleet is out of service".to_owned()),
-        ..Outlook::default()
-    }
+    Outlook { waits_for: Some("the fleet is out of service".to_owned()), ..Outlook::default() }
 }
 
 /// The outlook of the first waiting orders while the whole fleet is out of service, by id. Customers read it, so it omits the operator's reason.

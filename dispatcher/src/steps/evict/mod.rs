@@ -56,17 +56,9 @@ fn by_precedence<'a>(state: &'a State, promised: &[Promise], now: f64) -> Vec<&'
         Policy::Greedy => orders.collect(),
     };
     let mut counts = BTreeMap::new();
-    let mut turn = |order: &Delivery| {
-        *counts
-            .entry(order.drone_type())
-            .and_modify(|count| *count += 1)
-            .or_insert(0_usize)
-    };
+    let mut turn =
+        |order: &Delivery| *counts.entry(order.drone_type()).and_modify(|count| *count += 1).or_insert(0_usize);
     let mut turns: Vec<_> = orders.into_iter().map(|order| (turn(order), order)).collect();
     turns.cold_sort_by_key(|(turn, _)| *turn);
-    turns
-        .into_iter()
-        .map(|(_, order)| order)
-        .chain(state.mirror.waiting(Screening::Blocked))
-        .collect()
+    turns.into_iter().map(|(_, order)| order).chain(state.mirror.waiting(Screening::Blocked)).collect()
 }

@@ -46,9 +46,7 @@ pub(crate) async fn watch_fleet(state: &mut State, now: f64) -> Result<(), KvErr
         })
         .await?;
     state
-        .edit_drones("free_slot", switched_off, |_, drone, last| {
-            (drone.sign() == *last).then(|| drone.placed(None))
-        })
+        .edit_drones("free_slot", switched_off, |_, drone, last| (drone.sign() == *last).then(|| drone.placed(None)))
         .await
 }
 
@@ -67,9 +65,7 @@ pub(crate) async fn lose_silent(state: &mut State) -> Result<(), KvError> {
     lose_invalid(state).await?;
     note_old_parcels(state).await?;
     let orphaned = state.mirror.orphaned(state.parts.rules.drone_lost_sec);
-    let taken = orphaned
-        .filter_map(|record| Transition::drone_lost(record, now))
-        .collect();
+    let taken = orphaned.filter_map(|record| Transition::drone_lost(record, now)).collect();
     state.change_deliveries(taken).await.map(drop)
 }
 
@@ -83,9 +79,7 @@ async fn lose_invalid(state: &mut State) -> Result<(), KvError> {
         let claimed = state.mirror.claimed();
         let (mut ops, mut sent) = (Vec::new(), Vec::new());
         for (id, drone) in &state.mirror.invalid {
-            if state
-                .mirror
-                .is_invalid_too_long(id, claimed.contains(id.as_str()), lost_sec)
+            if state.mirror.is_invalid_too_long(id, claimed.contains(id.as_str()), lost_sec)
                 && let Some((lost, version)) = drone.lost()
             {
                 ops.push(op::cas(keys::drone(id), Some(version), &lost)?);

@@ -50,10 +50,7 @@ impl Missions {
     /// Checks every mission, marks and unmarks stranded drones, and clears zones that are about to apply.
     pub(crate) async fn run(&mut self, state: &mut State) -> Result<(), KvError> {
         let now = state.now();
-        let is_same_city = self
-            .checked
-            .as_ref()
-            .is_some_and(|zones| Arc::ptr_eq(zones, &state.zones));
+        let is_same_city = self.checked.as_ref().is_some_and(|zones| Arc::ptr_eq(zones, &state.zones));
         if is_same_city && !self.due.is_due(now, REACH_EVERY_SEC) {
             return Ok(());
         }
@@ -83,20 +80,13 @@ async fn check_missions(state: &mut State, now: f64) -> Result<(), KvError> {
         }
         // The mirror may not know yet that a parcel was picked up, or that its order has ended.
         let orders = todo.iter().filter_map(|correction| correction.order_id.clone());
-        let orders: BTreeSet<String> = orders
-            .filter(|id| kv_api::check_key(&keys::delivery(id)).is_ok())
-            .cold_collect();
+        let orders: BTreeSet<String> =
+            orders.filter(|id| kv_api::check_key(&keys::delivery(id)).is_ok()).cold_collect();
         state.read_orders(&orders, now).await?;
-        let drones = todo
-            .iter()
-            .filter_map(|correction| state.mirror.drones.get(&correction.next.id));
+        let drones = todo.iter().filter_map(|correction| state.mirror.drones.get(&correction.next.id));
         let confirmed = corrections(state, drones, now);
         let overtaken = correct(state, confirmed, now).await?;
-        todo = corrections(
-            state,
-            overtaken.iter().filter_map(|id| state.mirror.drones.get(id)),
-            now,
-        );
+        todo = corrections(state, overtaken.iter().filter_map(|id| state.mirror.drones.get(id)), now);
     }
     Ok(())
 }
@@ -110,9 +100,7 @@ fn corrections<'a>(state: &State, drones: impl Iterator<Item = &'a Stored<Drone>
         .filter(|(drone, _)| drone.condition().is_interrupted() || drone.is_grounded(&state.zones));
     let parcels: HashMap<&str, &Delivery> = diverted.map(|(drone, order)| (drone.id.as_str(), order)).collect();
     let correction = |drone: &Drone| {
-        let order_id = drone
-            .order_id()
-            .or_else(|| Some(parcels.get(drone.id.as_str())?.id.as_str()));
+        let order_id = drone.order_id().or_else(|| Some(parcels.get(drone.id.as_str())?.id.as_str()));
         let order = order_id.and_then(|id| state.mirror.orders.get(id));
         let decision = rule.decide(drone, order.map(|order| &order.stored.record), &state.zones, now);
         Some(Correction {
@@ -138,24 +126,12 @@ async fn correct(state: &mut State, corrections: Vec<Correction>, now: f64) -> R
     let ops = corrections.iter().map(write).collect::<Result<_, _>>()?;
     let results = state.batch(ops).await?;
     let (mut overtaken, mut failed) = (Vec::new(), Vec::new());
-    for (
-        Correction {
-            next,
-            order_id,
-            has_returned_parcel,
-        },
-        result,
-    ) in corrections.into_iter().zip(results)
-    {
+    for (Correction { next, order_id, has_returned_parcel }, result) in corrections.into_iter().zip(results) {
         match result.into_swap() {
             Ok(Swap::Done(version)) => {
                 note_correction(state, &next);
                 state.mirror.put_drone(Stored { record: next, version });
-                failed.extend(
-                    order_id
-                        .filter(|_| has_returned_parcel)
-                        .and_then(|id| out_of_range(state, &id, now)),
-                );
+                failed.extend(order_id.filter(|_| has_returned_parcel).and_then(|id| out_of_range(state, &id, now)));
             }
             Ok(swap) => {
                 state.parts.metrics.lost_race("drone");
@@ -173,18 +149,8 @@ async fn correct(state: &mut State, corrections: Vec<Correction>, now: f64) -> R
 }
 
 fn out_of_range(state: &State, id: &str, now: f64) -> Option<Transition> {
-    let next = state
-        .mirror
-        .orders
-        .get(id)?
-        .stored
-        .record
-        .fail(REASON_OUT_OF_RANGE, now)
-        .ok()?;
-    Some(Transition {
-        next,
-        events: vec![DeliveryEvent::DeliveryFailed],
-    })
+    let next = state.mirror.orders.get(id)?.stored.record.fail(REASON_OUT_OF_RANGE, now).ok()?;
+    Some(Transition { next, events: vec![DeliveryEvent::DeliveryFailed] })
 }
 
 fn note_correction(state: &State, next: &Drone) {

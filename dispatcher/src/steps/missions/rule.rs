@@ -14,10 +14,7 @@ use crate::rules::Rules;
 pub(super) fn next_record(drone: &Drone, decision: &Decision, now: f64) -> Option<Drone> {
     if drone.status == DroneStatus::Lost {
         // Its position and battery are outdated.
-        return drone
-            .condition()
-            .is_interrupted()
-            .then(|| replace_trouble(drone, None, now));
+        return drone.condition().is_interrupted().then(|| replace_trouble(drone, None, now));
     }
     let next = decision.apply(drone);
     if !decision.has_returned_parcel() {
@@ -25,9 +22,7 @@ pub(super) fn next_record(drone: &Drone, decision: &Decision, now: f64) -> Optio
     }
     // It must not start another order with this parcel on board. An operator's own reason is kept.
     let next = next.as_ref().unwrap_or(drone);
-    let reason = format!("has the parcel of order {} on board", next.order_id()?)
-        .parse::<Note>()
-        .ok();
+    let reason = format!("has the parcel of order {} on board", next.order_id()?).parse::<Note>().ok();
     Some(next.taken_out(reason.as_ref().filter(|_| !drone.is_out_by_itself()), now))
 }
 
@@ -46,11 +41,7 @@ pub(super) fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules, now: f64) 
             (Change::Aim { at }, "its record names no open charger")
         }
     };
-    Some(DroneChange {
-        drone_id: drone.id.clone(),
-        change,
-        why,
-    })
+    Some(DroneChange { drone_id: drone.id.clone(), change, why })
 }
 
 /// Whether an idle drone stands in a zone that does not apply yet. Once it does, the drone stays on the ground.

@@ -49,26 +49,18 @@ impl Outlooks {
             (state.mirror.carriers()).filter_map(|(drone, order)| Some((order, rule::interrupted(drone)?)));
         // Below the limits, an order lacks a forecast only for a moment. These writes have their own budget, and happen once per order.
         let is_cut_short = state.mirror.pending().count() > OUTLOOK_ORDERS_MAX.min(rules.pending_scan_limit);
-        let reasons: Vec<_> = (state
-            .mirror
-            .pending()
-            .filter(|order| is_cut_short && !waiting.contains_key(&order.id)))
-        .chain(state.mirror.waiting(Screening::Blocked))
-        .filter_map(|order| without_forecast(state, order))
-        .take(OUTLOOK_WRITES_MAX)
-        .collect();
+        let reasons: Vec<_> = (state.mirror.pending().filter(|order| is_cut_short && !waiting.contains_key(&order.id)))
+            .chain(state.mirror.waiting(Screening::Blocked))
+            .filter_map(|order| without_forecast(state, order))
+            .take(OUTLOOK_WRITES_MAX)
+            .collect();
         let waiting = waiting.into_iter().filter_map(|(id, outlook)| {
             let record = &state.mirror.orders.get(&id)?.stored.record;
             let is_due = record.status == DeliveryStatus::Pending && now - record.due_at() >= OUTLOOK_AFTER_SEC;
             is_due.then_some((record, outlook))
         });
-        let outlook_written_at = |record: &Delivery| {
-            state
-                .mirror
-                .orders
-                .get(&record.id)
-                .map_or(0.0, |order| order.outlook_written_at)
-        };
+        let outlook_written_at =
+            |record: &Delivery| state.mirror.orders.get(&record.id).map_or(0.0, |order| order.outlook_written_at);
         let mut news: Vec<(f64, Delivery)> = flying
             .chain(interrupted)
             .chain(waiting)
@@ -80,10 +72,7 @@ impl Outlooks {
             .collect();
         news.sort_by(|a, b| a.0.total_cmp(&b.0).then_with(|| a.1.id.cmp(&b.1.id)));
         news.truncate(OUTLOOK_WRITES_MAX);
-        let changes = news.into_iter().map(|(_, next)| Transition {
-            next,
-            events: Vec::new(),
-        });
+        let changes = news.into_iter().map(|(_, next)| Transition { next, events: Vec::new() });
         let written = state.change_deliveries(changes.chain(reasons).collect()).await?;
         for id in written {
             if let Some(order) = state.mirror.orders.get_mut(&id) {
@@ -104,11 +93,7 @@ pub(crate) fn of_automatic_orders<'a>(
     if state.stops.fleet.is_some() {
         return control::rule::outlooks_while_stopped(&snapshot.pending);
     }
-    with_absent_drones(
-        state,
-        snapshot,
-        rule::waiting_with(snapshot, plan, free_later, &state.parts.rules),
-    )
+    with_absent_drones(state, snapshot, rule::waiting_with(snapshot, plan, free_later, &state.parts.rules))
 }
 
 /// Corrects the reasons of orders that wait because of drones that no forecast has: parked ones, and those that are held up.
@@ -118,29 +103,18 @@ fn with_absent_drones(
     mut outlooks: HashMap<String, Outlook>,
 ) -> HashMap<String, Outlook> {
     let (rules, zones) = (&state.parts.rules, snapshot.zones);
-    let limit = rules
-        .autoscale
-        .map(|scale| scale.pool_max)
-        .filter(|limit| scale::active(state) >= *limit);
+    let limit = rules.autoscale.map(|scale| scale.pool_max).filter(|limit| scale::active(state) >= *limit);
     let parked: Vec<&Drone> = scale::wakeable(state).collect();
     let fleet = state.mirror.drones.values().map(|stored| &stored.record);
     let held_up: Vec<&Drone> = fleet
         .filter(|drone| !state.withholds(drone) && (drone.keeps_parcel() || drone.faults().not_moving))
-        .chain(
-            snapshot
-                .drones
-                .iter()
-                .copied()
-                .filter(|drone| drone.is_frozen(snapshot.now)),
-        )
+        .chain(snapshot.drones.iter().copied().filter(|drone| drone.is_frozen(snapshot.now)))
         .collect();
     for order in &snapshot.pending {
         let Some(outlook) = outlooks.get_mut(&order.id) else {
             continue;
         };
-        let left_min = rules
-            .pace
-            .minutes(outlook.pickup_at.unwrap_or(f64::INFINITY) - snapshot.now);
+        let left_min = rules.pace.minutes(outlook.pickup_at.unwrap_or(f64::INFINITY) - snapshot.now);
         let is_sooner = |drone: &&Drone| {
             let is_near =
                 |km: f64| km < left_min * rules.pace.km_per_min(drone.kind) && rules.energy.feasible(FULL_PCT, km);
@@ -151,10 +125,7 @@ fn with_absent_drones(
         if let Some(limit) = limit.filter(|_| parked.iter().any(is_sooner)) {
             outlook.waits_for = Some(format!("the limit of active drones ({limit}) is reached"));
         } else if outlook.pickup_at.is_none() && held_up.iter().any(is_sooner) {
-            outlook.waits_for = Some(format!(
-                "no {} drone free; the next one is delayed",
-                order.drone_type().name()
-            ));
+            outlook.waits_for = Some(format!("no {} drone free; the next one is delayed", order.drone_type().name()));
         }
     }
     outlooks
@@ -183,8 +154,6 @@ pub(crate) fn without_forecast(state: &State, order: &Delivery) -> Option<Transi
         _ if state.mirror.requested_drone(order).is_some() => return None,
         _ => without_drone(state, order),
     };
-    (order.waits_for != outlook.waits_for).then(|| Transition {
-        next: order.clone().expecting(outlook),
-        events: Vec::new(),
-    })
+    (order.waits_for != outlook.waits_for)
+        .then(|| Transition { next: order.clone().expecting(outlook), events: Vec::new() })
 }

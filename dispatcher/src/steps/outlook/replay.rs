@@ -23,13 +23,8 @@ pub(super) fn replay<'a>(
     rules: &Rules,
 ) -> Vec<(&'a Delivery, usize, Forecast<'a>)> {
     let zones = snapshot.zones;
-    let mut ahead = Snapshot {
-        pending,
-        drones: Vec::new(),
-        flights: HashMap::new(),
-        swappable: Vec::new(),
-        ..*snapshot
-    };
+    let mut ahead =
+        Snapshot { pending, drones: Vec::new(), flights: HashMap::new(), swappable: Vec::new(), ..*snapshot };
     ahead.pending.sort_by(|a, b| a.id.cmp(&b.id));
     let (mut starts, mut minute, mut pairs) = (Vec::new(), 0.0_f64, 0);
     while minute.is_finite() && !ahead.pending.is_empty() {
@@ -39,19 +34,12 @@ pub(super) fn replay<'a>(
         for drone in &mut then {
             drone.free_in_min = (drone.free_in_min - minute).max(0.0);
         }
-        let Some(plan) = (pairs <= PAIRS_MAX)
-            .then(|| optimal::plan_ahead(&ahead, then, rules))
-            .flatten()
-        else {
+        let Some(plan) = (pairs <= PAIRS_MAX).then(|| optimal::plan_ahead(&ahead, then, rules)).flatten() else {
             break;
         };
         let weight = |order: &Delivery| weight(order, ahead.now, zones, rules);
         let mut unserved = ranked(plan.unserved, ahead.now, zones, rules);
-        for (index, drone) in fleet
-            .iter_mut()
-            .enumerate()
-            .filter(|(_, drone)| drone.free_in_min <= minute)
-        {
+        for (index, drone) in fleet.iter_mut().enumerate().filter(|(_, drone)| drone.free_in_min <= minute) {
             drone.wait_until(minute);
             let pair = plan.assignments.iter().find(|pair| pair.drone_id == drone.record.id);
             let own = pair.and_then(|pair| ahead.pending.iter().position(|order| order.id == pair.delivery_id));
@@ -73,11 +61,8 @@ pub(super) fn replay<'a>(
                 *drone = flying.recharged_if_critical(zones, rules);
             }
         }
-        minute = fleet
-            .iter()
-            .map(|drone| drone.free_in_min)
-            .filter(|free| *free > minute)
-            .fold(f64::INFINITY, f64::min);
+        minute =
+            fleet.iter().map(|drone| drone.free_in_min).filter(|free| *free > minute).fold(f64::INFINITY, f64::min);
     }
     starts
 }

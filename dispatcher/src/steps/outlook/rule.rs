@@ -39,11 +39,7 @@ pub fn flying(order: &Delivery, drone: &Drone, now: f64, zones: &ZonesConfig, ru
     if holds || delivery_km.is_infinite() {
         return without_way();
     }
-    Outlook {
-        pickup_at: pickup_km.map(after),
-        delivery_at: Some(after(delivery_km)),
-        waits_for: None,
-    }
+    Outlook { pickup_at: pickup_km.map(after), delivery_at: Some(after(delivery_km)), waits_for: None }
 }
 
 /// The outlook of the order of a drone that does not go on; `None` if it does.
@@ -63,10 +59,7 @@ pub(crate) fn interrupted(drone: &Drone) -> Option<Outlook> {
 }
 
 pub(crate) fn without_times(waits_for: impl Into<String>) -> Outlook {
-    Outlook {
-        waits_for: Some(waits_for.into()),
-        ..Outlook::default()
-    }
+    Outlook { waits_for: Some(waits_for.into()), ..Outlook::default() }
 }
 
 /// The outlook of an order that no-fly zones cut off from its drone, or from all drones.
@@ -81,10 +74,7 @@ pub(crate) fn blocked() -> Outlook {
 
 /// The outlook of an order that is too far back in the queue to be forecast.
 pub(super) fn queued(order: &Delivery) -> Outlook {
-    without_times(format!(
-        "no {} drone free; many orders are ahead",
-        order.drone_type().name()
-    ))
+    without_times(format!("no {} drone free; many orders are ahead", order.drone_type().name()))
 }
 
 /// The outlook of an order that is not due yet: a drone of its class starts at that time from the nearest charge point.
@@ -115,9 +105,7 @@ pub(super) fn waiting_with<'a>(
     // One of these may be sooner than a drone that the plan has promised.
     let is_plan_complete = plan.unserved.is_empty() && free_later.is_empty();
     let mut schedule = Schedule::new(snapshot, free_later, rules);
-    let orders: HashMap<&str, &Delivery> = (snapshot.pending.iter())
-        .map(|order| (order.id.as_str(), *order))
-        .collect();
+    let orders: HashMap<&str, &Delivery> = (snapshot.pending.iter()).map(|order| (order.id.as_str(), *order)).collect();
     // Swaps and early ends of a charge make a drone start from where it is.
     for pair in &plan.assignments {
         let mut swapped = snapshot.swappable.iter().filter(|order| order.id == pair.delivery_id);
@@ -128,25 +116,12 @@ pub(super) fn waiting_with<'a>(
         }
     }
     let promised: Vec<(&Delivery, usize)> = (plan.promised.iter().map(|promise| &promise.pair))
-        .filter_map(|pair| {
-            Some((
-                *orders.get(pair.delivery_id.as_str())?,
-                schedule.place_of(&pair.drone_id)?,
-            ))
-        })
+        .filter_map(|pair| Some((*orders.get(pair.delivery_id.as_str())?, schedule.place_of(&pair.drone_id)?)))
         .collect();
-    let unserved = plan
-        .unserved
-        .iter()
-        .copied()
-        .take(OUTLOOK_ORDERS_MAX.saturating_sub(promised.len()));
+    let unserved = plan.unserved.iter().copied().take(OUTLOOK_ORDERS_MAX.saturating_sub(promised.len()));
     let mut found = HashMap::new();
     if rules.pools_classes && !is_plan_complete {
-        let open = promised
-            .iter()
-            .map(|(order, _)| *order)
-            .chain(unserved.clone())
-            .collect();
+        let open = promised.iter().map(|(order, _)| *order).chain(unserved.clone()).collect();
         for (order, drone, ready) in replay(snapshot, open, schedule.fleet.clone(), rules) {
             let why = schedule.why_not_now(order, drone);
             schedule.fleet[drone] = ready;
@@ -159,29 +134,21 @@ pub(super) fn waiting_with<'a>(
             .or_insert_with(|| schedule.outlook(order, drone, schedule.why_not_now(order, drone)));
     }
     for order in unserved {
-        found
-            .entry(order.id.clone())
-            .or_insert_with(|| schedule.unserved(order));
+        found.entry(order.id.clone()).or_insert_with(|| schedule.unserved(order));
     }
     found
 }
 
 /// Why an order waits for a drone that others have requested.
 pub(crate) fn behind_requests(order: &Delivery) -> String {
-    format!(
-        "no {} drone free; requested orders are ahead",
-        order.drone_type().name()
-    )
+    format!("no {} drone free; requested orders are ahead", order.drone_type().name())
 }
 
 fn next_in(order: &Delivery, free_in_sec: f64) -> String {
     let class = order.drone_type().name();
     // Round up, because the estimate is not more precise than this.
     let step = if free_in_sec > 20.0 { 5.0 } else { 1.0 };
-    format!(
-        "no {class} drone free; next in {} s",
-        (free_in_sec / step).ceil() * step
-    )
+    format!("no {class} drone free; next in {} s", (free_in_sec / step).ceil() * step)
 }
 
 /// The fleet, played forward order by order.
@@ -203,18 +170,8 @@ impl<'a> Schedule<'a> {
         let mut fleet = Forecast::of_fleet(snapshot, &chargers, rules);
         let first_requested = fleet.len();
         fleet.extend(free_later);
-        let places = fleet
-            .iter()
-            .zip(0..)
-            .map(|(forecast, place)| (forecast.record.id.as_str(), place));
-        Self {
-            places: places.collect(),
-            first_requested,
-            bases: OnceCell::new(),
-            snapshot,
-            rules,
-            fleet,
-        }
+        let places = fleet.iter().zip(0..).map(|(forecast, place)| (forecast.record.id.as_str(), place));
+        Self { places: places.collect(), first_requested, bases: OnceCell::new(), snapshot, rules, fleet }
     }
 
     fn place_of(&self, drone_id: &str) -> Option<usize> {
@@ -237,11 +194,7 @@ impl<'a> Schedule<'a> {
             return without_way();
         }
         let at = |minutes: f64| self.snapshot.now + self.rules.pace.clock_sec(minutes);
-        Outlook {
-            pickup_at: Some(at(pickup_min)),
-            delivery_at: Some(at(delivery_min)),
-            waits_for: Some(waits_for),
-        }
+        Outlook { pickup_at: Some(at(pickup_min)), delivery_at: Some(at(delivery_min)), waits_for: Some(waits_for) }
     }
 
     fn unserved(&mut self, order: &Delivery) -> Outlook {
@@ -252,10 +205,7 @@ impl<'a> Schedule<'a> {
         let class = order.drone_type().name();
         if self.bases(order).next().is_none() {
             without_times(format!("no {class} drone in service"))
-        } else if self
-            .bases(order)
-            .all(|drone| self.snapshot.zones.way_km(drone.at, order.origin).is_infinite())
-        {
+        } else if self.bases(order).all(|drone| self.snapshot.zones.way_km(drone.at, order.origin).is_infinite()) {
             without_way()
         } else {
             without_times(format!("no {class} drone can reach the pickup"))
@@ -264,12 +214,7 @@ impl<'a> Schedule<'a> {
 
     /// Whether some drone could fly `order`, if necessary after moving to another charger.
     fn is_in_range(&self, order: &Delivery) -> bool {
-        self.bases(order).any(|drone| {
-            drone
-                .at_origin(order, self.snapshot, self.rules)
-                .free_in_min
-                .is_finite()
-        })
+        self.bases(order).any(|drone| drone.at_origin(order, self.snapshot, self.rules).free_in_min.is_finite())
     }
 
     /// Drones that stand for all that may carry `order`, as far as range goes.
@@ -282,15 +227,9 @@ impl<'a> Schedule<'a> {
                     .nearest_charge(at)
                     .map(|(at, km)| (at.lat.to_bits(), at.lon.to_bits(), km.is_finite()))
             };
-            self.fleet
-                .iter()
-                .filter(|drone| seen.insert((drone.record.kind, base(drone.at))))
-                .cloned()
-                .collect()
+            self.fleet.iter().filter(|drone| seen.insert((drone.record.kind, base(drone.at)))).cloned().collect()
         });
-        bases
-            .iter()
-            .filter(|drone| self.rules.carries(drone.record.kind, order.drone_type()))
+        bases.iter().filter(|drone| self.rules.carries(drone.record.kind, order.drone_type()))
     }
 
     /// The drone that could be first at the pick-up of `order`, and in how many minutes of flight.
@@ -308,14 +247,7 @@ impl<'a> Schedule<'a> {
         let (_, likeliest) = (0..self.fleet.len()).fold(None, |least: Option<(f64, usize)>, drone| {
             bound_below(drone, least.unwrap_or((f64::INFINITY, usize::MAX))).or(least)
         })?;
-        let arrival = |drone: usize| {
-            (
-                self.fleet[drone]
-                    .at_origin(order, self.snapshot, self.rules)
-                    .free_in_min,
-                drone,
-            )
-        };
+        let arrival = |drone: usize| (self.fleet[drone].at_origin(order, self.snapshot, self.rules).free_in_min, drone);
         let mut first = arrival(likeliest);
         if first.0.is_infinite() && !self.is_in_range(order) {
             return None;
@@ -339,12 +271,7 @@ impl<'a> Schedule<'a> {
             let flight_min =
                 self.snapshot.zones.way_km(forecast.at, order.origin) / rules.pace.km_per_min(forecast.record.kind);
             let start_min = forecast.at_origin(order, self.snapshot, rules).free_in_min - flight_min;
-            return next_in(
-                order,
-                rules
-                    .pace
-                    .clock_sec(start_min.min(forecast.free_in_min).max(f64::MIN_POSITIVE)),
-            );
+            return next_in(order, rules.pace.clock_sec(start_min.min(forecast.free_in_min).max(f64::MIN_POSITIVE)));
         }
         let pickup_km = self.snapshot.zones.way_km(forecast.at, order.origin);
         let home_km = loaded_and_home_km(order.origin, order.destination, self.snapshot.zones);
@@ -394,9 +321,7 @@ mod tests {
     /// Seconds of clock that a light drone flies for so many km.
     fn flight_sec(km: f64) -> f64 {
         let rules = rules();
-        rules
-            .pace
-            .clock_sec(km / rules.pace.km_per_min(domain::drone::DroneType::Light))
+        rules.pace.clock_sec(km / rules.pace.km_per_min(domain::drone::DroneType::Light))
     }
 
     fn outlooks(
@@ -435,10 +360,7 @@ mod tests {
         near(outlook.delivery_at, 100.0 + flight_sec(empty_km + loaded_km));
         assert_eq!(outlook.waits_for, None);
         let loaded = flown.first_movement(1.0).unwrap().at_origin(2.0).unwrap();
-        let frozen = Drone {
-            freeze_until: Some(107.0),
-            ..drone(1, THERE, 90.0)
-        };
+        let frozen = Drone { freeze_until: Some(107.0), ..drone(1, THERE, 90.0) };
         let outlook = flying(&loaded, &frozen, 100.0, &zones(), &rules());
         near(outlook.delivery_at, 107.0 + flight_sec(loaded_km));
         assert_eq!(outlook.pickup_at, None);
@@ -462,10 +384,7 @@ mod tests {
             for id in ["a", "b"] {
                 near(outlooks[id].delivery_at, outlooks[id].pickup_at.unwrap() + leg_sec);
                 let why = outlooks[id].waits_for.clone().unwrap();
-                assert!(
-                    why.starts_with("no light drone free; next in ") && why.ends_with(" s"),
-                    "{why}"
-                );
+                assert!(why.starts_with("no light drone free; next in ") && why.ends_with(" s"), "{why}");
             }
             assert_eq!(outlooks["c"].waits_for.as_deref(), Some("no heavy drone in service"));
             assert_eq!(outlooks["c"].delivery_at, None);
@@ -474,20 +393,14 @@ mod tests {
 
     #[test]
     fn a_low_battery_is_the_reason_and_charging_time_counts() {
-        let low = Drone {
-            status: DroneStatus::Idle,
-            ..drone(1, HERE, 20.0)
-        };
+        let low = Drone { status: DroneStatus::Idle, ..drone(1, HERE, 20.0) };
         // The policy ignores an idle drone at critical battery, because it will be sent to charge.
         let fleet = [low, drone(4, HERE, 31.0)];
         let mut far = order("a", THERE, 1.0);
         far.destination = Point::new(41.98, 12.37);
         let outlooks = outlooks(Policy::Greedy, &fleet, &[far], &[]);
         let outlook = &outlooks["a"];
-        assert_eq!(
-            outlook.waits_for.as_deref(),
-            Some("no light drone with enough battery; one has to charge first")
-        );
+        assert_eq!(outlook.waits_for.as_deref(), Some("no light drone with enough battery; one has to charge first"));
         let charging_sec = rules().pace.clock_sec(rules().pace.charging_min(64.0));
         assert!(outlook.pickup_at.unwrap() > charging_sec);
     }
@@ -498,10 +411,7 @@ mod tests {
         let chargers: Vec<Point> = zones.open_charge_points().collect();
         let (near, far) = (chargers[0], chargers[chargers.len() - 1]);
         let fleet = [drone(1, near, 100.0)];
-        let orders = ["a", "b"].map(|id| Delivery {
-            destination: far,
-            ..order(id, far, 1.0)
-        });
+        let orders = ["a", "b"].map(|id| Delivery { destination: far, ..order(id, far, 1.0) });
         let snapshot = Snapshot {
             now: 0.0,
             zones: &zones,
@@ -516,10 +426,7 @@ mod tests {
             let outlooks = waiting(&snapshot, &Policy::Optimal.plan(&snapshot, &rules), &rules);
             for outlook in [&outlooks["a"], &outlooks["b"]] {
                 assert_eq!(outlook.pickup_at.is_some(), is_reachable);
-                assert_eq!(
-                    outlook.waits_for.as_deref() != Some("no light drone can reach the pickup"),
-                    is_reachable
-                );
+                assert_eq!(outlook.waits_for.as_deref() != Some("no light drone can reach the pickup"), is_reachable);
             }
         }
     }
@@ -534,15 +441,9 @@ mod tests {
         let told = order("a", HERE, 1.0).expecting(outlook(140.0, "no light drone free; next in 40 s"));
         let news = |new: &Outlook, written_ago_sec| is_news(&told, new, 100.0, written_ago_sec);
         assert!(!news(&told.outlook(), 1e9));
-        assert!(
-            !news(&outlook(144.0, "no light drone free; next in 40 s"), 1e9),
-            "too little"
-        );
+        assert!(!news(&outlook(144.0, "no light drone free; next in 40 s"), 1e9), "too little");
         assert!(news(&outlook(160.0, "no light drone free; next in 40 s"), 0.0));
-        assert!(
-            !news(&outlook(140.0, "no light drone free; next in 35 s"), 5.0),
-            "it counts down"
-        );
+        assert!(!news(&outlook(140.0, "no light drone free; next in 35 s"), 5.0), "it counts down");
         assert!(news(&outlook(140.0, "no light drone free; next in 30 s"), 10.0));
         assert!(news(&outlook(140.0, "no light drone in service"), 0.0));
         assert!(news(&Outlook::default(), 0.0));

@@ -48,12 +48,7 @@ impl Reconcile {
         self.due.done(now);
         let mut suspects = HashMap::new();
         for suspect in suspicious(state) {
-            let since = self
-                .suspects
-                .get(&suspect)
-                .copied()
-                .filter(|since| *since <= now)
-                .unwrap_or(now);
+            let since = self.suspects.get(&suspect).copied().filter(|since| *since <= now).unwrap_or(now);
             suspects.insert(suspect, since);
         }
         let mut overdue: Vec<Suspect> = suspects
@@ -63,11 +58,7 @@ impl Reconcile {
             .collect();
         overdue.cold_sort();
         self.suspects = suspects;
-        if overdue.is_empty() {
-            Ok(())
-        } else {
-            repair_all(state, overdue, now).await
-        }
+        if overdue.is_empty() { Ok(()) } else { repair_all(state, overdue, now).await }
     }
 }
 
@@ -136,9 +127,8 @@ async fn repair_all(state: &mut State, overdue: Vec<Suspect>, now: f64) -> Resul
             continue;
         }
         let drone = state.mirror.drones.get(&suspect.drone_id);
-        let delivery = delivery
-            .filter(|_| suspect.delivery_key().is_some())
-            .and_then(|found| parse::<Delivery>(found).ok());
+        let delivery =
+            delivery.filter(|_| suspect.delivery_key().is_some()).and_then(|found| parse::<Delivery>(found).ok());
         // A half-made assignment must not outlast a later stop, request or withdrawal.
         let may_assign = drone.zip(delivery.as_ref()).is_some_and(|(drone, order)| {
             !state.withholds(&drone.record)
@@ -153,12 +143,7 @@ async fn repair_all(state: &mut State, overdue: Vec<Suspect>, now: f64) -> Resul
             &state.parts.rules,
         );
         let open = delivery.as_ref().is_some_and(|stored| stored.record.status.is_open());
-        if open
-            && let Some(id) = suspect
-                .delivery_id
-                .as_ref()
-                .filter(|id| !state.mirror.orders.contains_key(*id))
-        {
+        if open && let Some(id) = suspect.delivery_id.as_ref().filter(|id| !state.mirror.orders.contains_key(*id)) {
             // The order is open but missing from the mirror, so restore its open entry.
             state.ensure_open_entry(id, now).await?;
         }
@@ -177,33 +162,18 @@ async fn repair_all(state: &mut State, overdue: Vec<Suspect>, now: f64) -> Resul
                     "repaired"
                 );
                 state.parts.metrics.repair(change.name());
-                changes.push(DroneChange {
-                    drone_id: suspect.drone_id,
-                    change,
-                    why,
-                });
+                changes.push(DroneChange { drone_id: suspect.drone_id, change, why });
             }
             (Repair::Relieve, Some(record)) => {
-                tracing::warn!(
-                    drone = suspect.drone_id,
-                    delivery = record.id,
-                    "freed the drone of an ended order"
-                );
+                tracing::warn!(drone = suspect.drone_id, delivery = record.id, "freed the drone of an ended order");
                 state.parts.metrics.repair("release");
                 relieved.push((suspect.drone_id, record.id));
             }
             (Repair::Assign, Some(record)) => {
                 if let Ok(next) = record.assign(&suspect.drone_id, now) {
-                    tracing::warn!(
-                        drone = suspect.drone_id,
-                        delivery = next.id,
-                        "completed a partial assignment"
-                    );
+                    tracing::warn!(drone = suspect.drone_id, delivery = next.id, "completed a partial assignment");
                     state.parts.metrics.repair("assign");
-                    transitions.push(Transition {
-                        next,
-                        events: vec![DeliveryEvent::DeliveryAssigned],
-                    });
+                    transitions.push(Transition { next, events: vec![DeliveryEvent::DeliveryAssigned] });
                 }
             }
             (Repair::DroneLost, Some(record)) => {

@@ -22,10 +22,7 @@ pub(super) struct Suspect {
 impl Suspect {
     /// `None` also for an id that no key can have. A drone may write anything, and one bad key would fail the whole batch.
     pub(super) fn delivery_key(&self) -> Option<String> {
-        self.delivery_id
-            .as_deref()
-            .map(keys::delivery)
-            .filter(|key| kv_api::check_key(key).is_ok())
+        self.delivery_id.as_deref().map(keys::delivery).filter(|key| kv_api::check_key(key).is_ok())
     }
 }
 
@@ -71,12 +68,9 @@ pub(super) fn repair(
         (true, false, Some(delivery)) if delivery.cancelled_at.is_some() || delivery.operator_note.is_some() => {
             Repair::Relieve
         }
-        (true, false, _) => Repair::Drone(
-            Change::Release {
-                delivery_id: delivery_id.clone(),
-            },
-            "its delivery is not assigned to it",
-        ),
+        (true, false, _) => {
+            Repair::Drone(Change::Release { delivery_id: delivery_id.clone() }, "its delivery is not assigned to it")
+        }
         (false, true, Some(delivery)) if delivery.leg == Some(Leg::ToDestination) => match drone {
             Some(drone) if keeps_parcel_of(drone, delivery) => Repair::None,
             // It has the parcel on board, unless it flies another one by now or is lost.
@@ -99,10 +93,7 @@ pub(super) fn keeps_parcel_of(drone: &Drone, delivery: &Delivery) -> bool {
 /// even a full battery at its charge point is not enough, the delivery fails.
 fn resume_or_fail(drone: &Drone, delivery: &Delivery, zones: &ZonesConfig, rules: &Rules) -> Repair {
     if can_carry_on(drone, delivery.destination, zones, rules) {
-        let resume = Change::Resume {
-            delivery_id: delivery.id.clone(),
-            destination: delivery.destination,
-        };
+        let resume = Change::Resume { delivery_id: delivery.id.clone(), destination: delivery.destination };
         return Repair::Drone(resume, "its parcel is on board");
     }
     // Wait while charging could still help. That includes a broken charger, which may be repaired.

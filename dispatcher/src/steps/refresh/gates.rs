@@ -19,10 +19,7 @@ pub(crate) struct Gates {
 
 impl Gates {
     pub(crate) fn watching(kv: &Kv) -> Self {
-        Self {
-            fleet: kv.read_gate(keys::DRONE_PREFIX),
-            open_orders: kv.read_gate(keys::OPEN_PREFIX),
-        }
+        Self { fleet: kv.read_gate(keys::DRONE_PREFIX), open_orders: kv.read_gate(keys::OPEN_PREFIX) }
     }
 
     /// Prepares the gates for the next round.

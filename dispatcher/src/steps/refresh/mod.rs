@@ -56,19 +56,12 @@ impl Refresh {
     pub(crate) async fn fleet(&mut self, state: &mut State, mut notified: BTreeSet<String>) -> Result<(), KvError> {
         notified.append(&mut state.outdated.drones);
         let now = state.now();
-        let is_due = state
-            .outdated
-            .fleet
-            .is_due(now, interval_sec(state.mirror.drones.len()));
+        let is_due = state.outdated.fleet.is_due(now, interval_sec(state.mirror.drones.len()));
         if is_due && (self.gates.fleet.is_due() || state.outdated.fleet.is_forced()) {
             let mut after: Option<String> = None;
             let mut present = BTreeSet::new();
             loop {
-                let page = state
-                    .parts
-                    .store
-                    .scan(keys::DRONE_PREFIX, after.as_deref(), FLEET_PAGE)
-                    .await?;
+                let page = state.parts.store.scan(keys::DRONE_PREFIX, after.as_deref(), FLEET_PAGE).await?;
                 for item in page.items {
                     let Some(id) = keys::drone_id(key_of(&item)).map(str::to_owned) else {
                         continue;
@@ -91,13 +84,8 @@ impl Refresh {
             state.mirror.silence.looked(now, lost_sec, |id| present.contains(id));
             self.gates.fleet.done();
         } else if !notified.is_empty() {
-            let ids: Vec<String> = notified
-                .into_iter()
-                .filter(|id| state.mirror.drones.contains_key(id))
-                .collect();
-            let results = state
-                .batch(ids.iter().map(|id| op::get(keys::drone(id))).collect())
-                .await?;
+            let ids: Vec<String> = notified.into_iter().filter(|id| state.mirror.drones.contains_key(id)).collect();
+            let results = state.batch(ids.iter().map(|id| op::get(keys::drone(id))).collect()).await?;
             for (id, result) in ids.iter().zip(results) {
                 match result {
                     OpResult::Got(Some(found)) => state.take_drone(id, found),
@@ -148,11 +136,7 @@ impl Refresh {
                     self.newest_listed.clone_from(&entry.id);
                 }
                 // A page beyond the mirror's size stays for this round's plan: see `steps::evict`.
-                let limit = if is_new || reads_evicted {
-                    MIRROR_ADMITTED_MAX + self.swept
-                } else {
-                    MIRROR_ORDERS_MAX
-                };
+                let limit = if is_new || reads_evicted { MIRROR_ADMITTED_MAX + self.swept } else { MIRROR_ORDERS_MAX };
                 if !state.mirror.orders.contains_key(&entry.id)
                     && !scheduled.contains(&entry.id)
                     && state.mirror.orders.len() + wanted.len() < limit
@@ -185,11 +169,7 @@ impl Refresh {
     async fn sweep(&mut self, state: &mut State, scheduled: &mut Scheduled) -> Result<Vec<SweptEntry>, KvError> {
         let limit = state.parts.rules.pending_scan_limit;
         let after = self.sweep_after.clone();
-        let page = state
-            .parts
-            .store
-            .scan(keys::OPEN_PREFIX, after.as_deref(), limit)
-            .await?;
+        let page = state.parts.store.scan(keys::OPEN_PREFIX, after.as_deref(), limit).await?;
         self.swept = page.items.len();
         let mut listed = Vec::new();
         for item in page.items {
@@ -265,9 +245,7 @@ impl Refresh {
         tracing::info!(orders = ?removed, "removed `open:` entries whose order was never written");
         state.parts.metrics.repair("orphan_entry");
         // A record may have been written just before the delete. Its entry must be restored.
-        let late = state
-            .batch(removed.iter().map(|id| op::get(keys::delivery(id))).collect())
-            .await?;
+        let late = state.batch(removed.iter().map(|id| op::get(keys::delivery(id))).collect()).await?;
         for (id, result) in removed.iter().zip(late) {
             if let Ok(Some(found)) = result.into_got::<Delivery>()
                 && found.value.status.is_open()
@@ -281,12 +259,11 @@ impl Refresh {
 
 /// Whether the mirror has the order of `entry`, but not its latest request.
 fn is_behind(state: &State, entry: &SweptEntry) -> bool {
-    state.mirror.orders.get(&entry.id).is_some_and(|order| {
-        order
-            .request
-            .as_ref()
-            .is_none_or(|request| request.revision < entry.revision)
-    })
+    state
+        .mirror
+        .orders
+        .get(&entry.id)
+        .is_some_and(|order| order.request.as_ref().is_none_or(|request| request.revision < entry.revision))
 }
 
 /// Known orders that were not read for a while, the longest unread first.

@@ -60,8 +60,7 @@ impl Repositioning {
         if state.mirror.flights().next().is_some() {
             self.trips = Trips::default();
         } else {
-            self.trips
-                .note(state.mirror.drones.values().map(|stored| &stored.record));
+            self.trips.note(state.mirror.drones.values().map(|stored| &stored.record));
         }
     }
 
@@ -69,40 +68,24 @@ impl Repositioning {
     #[expect(clippy::cast_precision_loss, reason = "counts are far below 2^52")]
     fn plan_moves(&mut self, state: &State, assign: &Assign, promised: &[Promise]) -> Option<Vec<Move>> {
         let (now, changes) = (state.now(), Some(state.mirror.changes()));
-        if self
-            .zones
-            .as_ref()
-            .is_none_or(|zones| !Arc::ptr_eq(zones, &state.zones))
-        {
+        if self.zones.as_ref().is_none_or(|zones| !Arc::ptr_eq(zones, &state.zones)) {
             self.demand = rule::demand(&state.zones, &state.parts.rules);
             (self.zones, self.seen) = (Some(Arc::clone(&state.zones)), None);
             self.trips = Trips::default();
         }
-        if self.seen == changes
-            || !self
-                .due
-                .is_due(now, state.mirror.drones.len() as f64 * PLAN_PER_DRONE_SEC)
-        {
+        if self.seen == changes || !self.due.is_due(now, state.mirror.drones.len() as f64 * PLAN_PER_DRONE_SEC) {
             return None;
         }
         self.seen = changes;
         self.due.done(now);
-        let mut moves = rule::plan(
-            &assign.snapshot(state, now, false),
-            promised,
-            &self.demand,
-            &state.parts.rules,
-        );
+        let mut moves = rule::plan(&assign.snapshot(state, now, false), promised, &self.demand, &state.parts.rules);
         moves.retain(|planned| self.trips.allows(&planned.drone_id));
         Some(moves)
     }
 }
 
 async fn write_moves(state: &mut State, moves: Vec<Move>) -> Result<(), KvError> {
-    let edits = moves
-        .into_iter()
-        .map(|planned| (planned.drone_id.clone(), planned))
-        .collect();
+    let edits = moves.into_iter().map(|planned| (planned.drone_id.clone(), planned)).collect();
     state
         .edit_drones("reposition", edits, |state, drone, planned: &Move| {
             (planned.apply(drone, &state.zones, &state.parts.rules)).filter(|_| !state.lacks_stop(drone))

@@ -41,10 +41,7 @@ pub(crate) struct Move {
 
 impl Move {
     pub(crate) fn new(drone: &Drone, to: Option<Point>) -> Self {
-        Self {
-            drone_id: drone.id.clone(),
-            to,
-        }
+        Self { drone_id: drone.id.clone(), to }
     }
 
     /// The record after the move; `None` if it changes nothing, or is no longer allowed.

@@ -52,9 +52,8 @@ async fn reject(state: &mut State) -> Result<(), KvError> {
         return Ok(());
     }
     // One invalid key would fail the whole batch.
-    let readable: Vec<String> = (ids.iter().filter(|id| kv_api::check_key(&keys::drone(id)).is_ok()))
-        .cloned()
-        .collect();
+    let readable: Vec<String> =
+        (ids.iter().filter(|id| kv_api::check_key(&keys::drone(id)).is_ok())).cloned().collect();
     let reads = readable.iter().map(|id| op::get(keys::drone(id)));
     for (id, result) in readable.iter().zip(state.batch(reads.collect()).await?) {
         match result {
@@ -66,10 +65,7 @@ async fn reject(state: &mut State) -> Result<(), KvError> {
     let confirmed = rejections(state).filter(|(_, request, _)| ids.contains(&request.drone_id));
     let transitions = confirmed.map(|(order, request, (reason, detail))| {
         tracing::info!(delivery = order.id, why = detail, "rejecting a request");
-        Transition {
-            next: request.clone().reject(order, reason, detail),
-            events: Vec::new(),
-        }
+        Transition { next: request.clone().reject(order, reason, detail), events: Vec::new() }
     });
     state.change_deliveries(transitions.collect()).await.map(drop)
 }
@@ -98,14 +94,8 @@ async fn release(state: &mut State) -> Result<(), KvError> {
 
 /// A drone that an operator withholds is left to [`control`](crate::steps::control), which also lands it.
 fn releasable(state: &State) -> impl Iterator<Item = (&Delivery, &Drone)> {
-    let is_released = |order: &Delivery| {
-        state
-            .mirror
-            .request_of(order)
-            .is_some_and(|request| request.releasing.is_some())
-    };
+    let is_released =
+        |order: &Delivery| state.mirror.request_of(order).is_some_and(|request| request.releasing.is_some());
     let flights = state.mirror.flights_of(is_released);
-    flights
-        .map(|(stored, drone)| (&stored.record, drone))
-        .filter(|(_, drone)| !state.withholds(drone))
+    flights.map(|(stored, drone)| (&stored.record, drone)).filter(|(_, drone)| !state.withholds(drone))
 }

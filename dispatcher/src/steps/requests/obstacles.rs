@@ -30,10 +30,7 @@ pub(super) fn obstacle(
     let (reason, what) = if !state.parts.rules.carries(class, needed) {
         let note = if class > needed { " under POLICY=greedy" } else { "" };
         let (class, needed) = (class.name(), needed.name());
-        (
-            WrongClass,
-            format!("is {class}, and the parcel needs a {needed} drone{note}"),
-        )
+        (WrongClass, format!("is {class}, and the parcel needs a {needed} drone{note}"))
     } else if let Some(what) = unavailability(state, drone, now) {
         (DroneUnavailable, what.to_owned())
     } else if order.screening != Screening::Blocked && is_out_of_range(state, drone, record, now) {

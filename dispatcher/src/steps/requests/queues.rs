@@ -35,11 +35,7 @@ impl<'a> Queues<'a> {
     pub(crate) fn split_off(state: &State, snapshot: &mut Snapshot<'a>) -> Self {
         let mut queues = Self::default();
         for order in std::mem::take(&mut snapshot.pending) {
-            match state
-                .mirror
-                .request_of(order)
-                .filter(|request| request.drone().is_some())
-            {
+            match state.mirror.request_of(order).filter(|request| request.drone().is_some()) {
                 Some(request) => {
                     let queue = queues.by_drone.entry(request.drone_id.clone()).or_default();
                     queue.orders.push((request.requested_at, order));
@@ -106,9 +102,7 @@ impl<'a> Queues<'a> {
         let mut outlooks = outlook::of_automatic_orders(state, rest, plan, free_later);
         let requested = || self.by_drone.values().filter_map(|queue| queue.drone);
         for order in &rest.pending {
-            if let Some(outlook) = outlooks
-                .get_mut(&order.id)
-                .filter(|outlook| outlook.pickup_at.is_none())
+            if let Some(outlook) = outlooks.get_mut(&order.id).filter(|outlook| outlook.pickup_at.is_none())
                 && requested().any(|drone| state.could_fly(drone, order))
             {
                 outlook.waits_for = Some(outlook::rule::behind_requests(order));

@@ -47,16 +47,10 @@ impl Scale {
 /// Wakes drones if the active fleet is too small for the waiting orders, and all of them without autoscaling.
 pub(crate) async fn wake(state: &mut State) -> Result<(), KvError> {
     // Another drone does not help a requested order, and would use up `DRONE_POOL_MAX`.
-    let pending = || {
-        state
-            .mirror
-            .pending_by_type(|order| state.mirror.requested_drone(order).is_none())
-    };
+    let pending = || state.mirror.pending_by_type(|order| state.mirror.requested_drone(order).is_none());
     let changes = match state.parts.rules.autoscale {
         Some(autoscale) => rule::plan_wake(&scalable(state), &pending(), autoscale),
-        None => wakeable(state)
-            .map(|drone| DroneChange::new(drone, Change::Wake, "autoscaling is off"))
-            .collect(),
+        None => wakeable(state).map(|drone| DroneChange::new(drone, Change::Wake, "autoscaling is off")).collect(),
     };
     state.change_drones(changes).await.map(drop)
 }
@@ -77,21 +71,12 @@ pub(crate) fn plan<'a>(state: &State, snapshot: &Snapshot<'a>, plan: &mut Plan<'
     if parked.is_empty() {
         return Vec::new();
     }
-    rule::wake_for_orders(
-        snapshot,
-        plan,
-        &parked,
-        autoscale.pool_max.saturating_sub(active(state)),
-        rules,
-    )
+    rule::wake_for_orders(snapshot, plan, &parked, autoscale.pool_max.saturating_sub(active(state)), rules)
 }
 
 /// The number of drones that count against `DRONE_POOL_MAX`.
 pub(crate) fn active(state: &State) -> usize {
-    scalable(state)
-        .iter()
-        .filter(|drone| drone.status.is_active() && !drone.stranded)
-        .count()
+    scalable(state).iter().filter(|drone| drone.status.is_active() && !drone.stranded).count()
 }
 
 /// The parked drones that could fly.

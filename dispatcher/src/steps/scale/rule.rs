@@ -38,9 +38,7 @@ pub struct ClassCount {
 #[must_use]
 pub fn targets(classes: &BTreeMap<DroneType, ClassCount>, scale: Autoscale) -> BTreeMap<DroneType, usize> {
     let pending: usize = classes.values().map(|class| class.pending).sum();
-    let total = wanted(pending, scale.scale_ratio)
-        .max(scale.base_active)
-        .min(scale.pool_max);
+    let total = wanted(pending, scale.scale_ratio).max(scale.base_active).min(scale.pool_max);
     let mut targets: BTreeMap<DroneType, usize> = classes.keys().map(|kind| (*kind, 0)).cold_collect();
     let mut left = total;
     // First one for each class that exists, those with waiting orders first and even beyond the total.
@@ -74,10 +72,7 @@ pub fn targets(classes: &BTreeMap<DroneType, ClassCount>, scale: Autoscale) -> B
     for (kind, class) in classes.iter().filter(|(_, class)| class.pending > 0 && class.busy > 0) {
         let target = targets.entry(*kind).or_default();
         let ready = wanted(class.pending, scale.scale_ratio).max(1);
-        let more = (class.busy + ready)
-            .min(class.fleet)
-            .saturating_sub((*target).max(class.busy))
-            .min(pool_left);
+        let more = (class.busy + ready).min(class.fleet).saturating_sub((*target).max(class.busy)).min(pool_left);
         if more > 0 {
             *target = (*target).max(class.busy) + more;
             pool_left -= more;
@@ -96,17 +91,10 @@ fn wanted(pending: usize, ratio: f64) -> usize {
 }
 
 fn share(of: usize, all: usize, classes: usize) -> f64 {
-    if all == 0 {
-        1.0 / to_f64(classes.max(1))
-    } else {
-        to_f64(of) / to_f64(all)
-    }
+    if all == 0 { 1.0 / to_f64(classes.max(1)) } else { to_f64(of) / to_f64(all) }
 }
 
-#[expect(
-    clippy::cast_precision_loss,
-    reason = "counts of drones and orders are far below 2^52"
-)]
+#[expect(clippy::cast_precision_loss, reason = "counts of drones and orders are far below 2^52")]
 fn to_f64(count: usize) -> f64 {
     count as f64
 }
@@ -144,17 +132,10 @@ pub fn plan_wake(drones: &[&Drone], pending: &BTreeMap<DroneType, usize>, scale:
         // Parked ones first, fuller ones first: a retiring drone may still be short of battery.
         sleeping.cold_sort_by(|a, b| {
             let retiring = |drone: &Drone| drone.status == DroneStatus::Retiring;
-            retiring(a)
-                .cmp(&retiring(b))
-                .then(b.battery.total_cmp(&a.battery))
-                .then_with(|| a.id.cmp(&b.id))
+            retiring(a).cmp(&retiring(b)).then(b.battery.total_cmp(&a.battery)).then_with(|| a.id.cmp(&b.id))
         });
         for drone in sleeping.into_iter().take(missing) {
-            changes.push(DroneChange {
-                drone_id: drone.id.clone(),
-                change: Change::Wake,
-                why: "too few active",
-            });
+            changes.push(DroneChange { drone_id: drone.id.clone(), change: Change::Wake, why: "too few active" });
         }
     }
     changes
@@ -214,17 +195,10 @@ pub fn plan_retire(drones: &[&Drone], pending: &BTreeMap<DroneType, usize>, scal
         // Charging ones first, emptier ones first: they are the least use now.
         free.cold_sort_by(|a, b| {
             let idle = |drone: &Drone| drone.status == DroneStatus::Idle;
-            idle(a)
-                .cmp(&idle(b))
-                .then(a.battery.total_cmp(&b.battery))
-                .then_with(|| a.id.cmp(&b.id))
+            idle(a).cmp(&idle(b)).then(a.battery.total_cmp(&b.battery)).then_with(|| a.id.cmp(&b.id))
         });
         for drone in free.into_iter().take(surplus) {
-            changes.push(DroneChange {
-                drone_id: drone.id.clone(),
-                change: Change::Retire,
-                why: "too many active",
-            });
+            changes.push(DroneChange { drone_id: drone.id.clone(), change: Change::Retire, why: "too many active" });
         }
     }
     changes
@@ -243,27 +217,13 @@ mod tests {
     use crate::rules::Autoscale;
     use crate::testing::drone;
 
-    const SCALE: Autoscale = Autoscale {
-        base_active: 6,
-        pool_max: 18,
-        scale_ratio: 1.0,
-    };
+    const SCALE: Autoscale = Autoscale { base_active: 6, pool_max: 18, scale_ratio: 1.0 };
 
     fn split(fleet: [usize; 3], pending: [usize; 3], scale: Autoscale) -> [usize; 3] {
         let classes: BTreeMap<_, _> = DroneType::ALL
             .into_iter()
             .zip(fleet.into_iter().zip(pending))
-            .map(|(kind, (fleet, pending))| {
-                (
-                    kind,
-                    ClassCount {
-                        fleet,
-                        active: 0,
-                        busy: 0,
-                        pending,
-                    },
-                )
-            })
+            .map(|(kind, (fleet, pending))| (kind, ClassCount { fleet, active: 0, busy: 0, pending }))
             .collect();
         let targets = targets(&classes, scale);
         DroneType::ALL.map(|kind| targets[&kind])
@@ -272,29 +232,11 @@ mod tests {
     #[test]
     fn targets_are_even_when_idle_and_proportional_under_load() {
         assert_eq!(split([6, 6, 6], [0, 0, 0], SCALE), [2, 2, 2]);
-        assert_eq!(
-            split(
-                [6, 6, 6],
-                [0, 0, 0],
-                Autoscale {
-                    base_active: 4,
-                    ..SCALE
-                }
-            ),
-            [2, 1, 1]
-        );
+        assert_eq!(split([6, 6, 6], [0, 0, 0], Autoscale { base_active: 4, ..SCALE }), [2, 1, 1]);
         assert_eq!(split([6, 6, 6], [6, 3, 3], SCALE), [6, 3, 3]);
         assert_eq!(split([6, 6, 6], [100, 100, 100], SCALE), [6, 6, 6]);
         assert_eq!(
-            split(
-                [7, 7, 6],
-                [5, 0, 0],
-                Autoscale {
-                    base_active: 4,
-                    pool_max: 20,
-                    scale_ratio: 0.8
-                }
-            ),
+            split([7, 7, 6], [5, 0, 0], Autoscale { base_active: 4, pool_max: 20, scale_ratio: 0.8 }),
             [2, 1, 1]
         );
     }
@@ -305,11 +247,7 @@ mod tests {
         assert!(split([6, 6, 6], [99, 0, 1], SCALE)[2] >= 1);
         assert_eq!(split([20, 6, 6], [99, 0, 1], SCALE), [16, 1, 1]);
         // Even with a total target of zero, a class with a waiting order gets a drone.
-        let none = Autoscale {
-            base_active: 0,
-            pool_max: 18,
-            scale_ratio: 0.0,
-        };
+        let none = Autoscale { base_active: 0, pool_max: 18, scale_ratio: 0.0 };
         assert_eq!(split([6, 6, 6], [1, 0, 1], none), [1, 0, 1]);
         // What a small class cannot use goes to the others.
         assert_eq!(split([1, 6, 6], [9, 0, 0], SCALE).iter().sum::<usize>(), 9);
@@ -319,41 +257,22 @@ mod tests {
 
     #[test]
     fn busy_drones_do_not_make_an_order_wait_beside_a_parked_one() {
-        let class = |fleet, active, busy, pending| ClassCount {
-            fleet,
-            active,
-            busy,
-            pending,
-        };
+        let class = |fleet, active, busy, pending| ClassCount { fleet, active, busy, pending };
         let split = |light: ClassCount, pool_max| {
             let classes = [(DroneType::Light, light), (DroneType::Medium, class(6, 2, 0, 0))];
-            targets(
-                &classes.into(),
-                Autoscale {
-                    base_active: 4,
-                    pool_max,
-                    scale_ratio: 1.0,
-                },
-            )[&DroneType::Light]
+            targets(&classes.into(), Autoscale { base_active: 4, pool_max, scale_ratio: 1.0 })[&DroneType::Light]
         };
         assert_eq!(split(class(6, 3, 3, 1), 18), 4);
         assert_eq!(split(class(6, 4, 4, 1), 18), 5);
         assert_eq!(split(class(6, 6, 6, 9), 18), 6, "there are no more");
-        assert_eq!(
-            split(class(6, 4, 4, 1), 5),
-            3,
-            "the pool is full: four busy, and one of the other class"
-        );
+        assert_eq!(split(class(6, 4, 4, 1), 5), 3, "the pool is full: four busy, and one of the other class");
         assert_eq!(split(class(6, 4, 4, 0), 18), 2, "nothing waits");
     }
 
     fn fleet(statuses: &[DroneStatus]) -> Vec<Drone> {
         (1..)
             .zip(statuses)
-            .map(|(number, status)| Drone {
-                status: *status,
-                ..drone(number, Point::new(41.9, 12.5), 80.0)
-            })
+            .map(|(number, status)| Drone { status: *status, ..drone(number, Point::new(41.9, 12.5), 80.0) })
             .collect()
     }
 
@@ -364,21 +283,11 @@ mod tests {
         let fleet = fleet(&[Retiring, Idle, Idle, Inactive, Idle, Idle, Retiring, Idle, Idle]);
         let pending = BTreeMap::from([(DroneType::Light, 2)]);
         let drones: Vec<_> = fleet.iter().collect();
-        let scale = Autoscale {
-            base_active: 0,
-            ..SCALE
-        };
-        let woken: Vec<_> = plan_wake(&drones, &pending, scale)
-            .into_iter()
-            .map(|change| change.drone_id)
-            .collect();
+        let scale = Autoscale { base_active: 0, ..SCALE };
+        let woken: Vec<_> = plan_wake(&drones, &pending, scale).into_iter().map(|change| change.drone_id).collect();
         assert_eq!(woken[0], "drone-4");
         let none_parked = [&fleet[0], &fleet[6]];
-        assert_eq!(
-            plan_wake(&none_parked, &pending, scale).len(),
-            2,
-            "retiring ones turn round"
-        );
+        assert_eq!(plan_wake(&none_parked, &pending, scale).len(), 2, "retiring ones turn round");
     }
 
     #[test]
@@ -387,24 +296,13 @@ mod tests {
         let mut fleet = fleet(&[Idle, Idle, Idle, Charging, Idle, Idle, Idle, Idle, Idle]);
         fleet[0] = fleet[0].take("d").unwrap();
         let drones: Vec<_> = fleet.iter().collect();
-        let scale = Autoscale {
-            base_active: 3,
-            ..SCALE
-        };
+        let scale = Autoscale { base_active: 3, ..SCALE };
         let retired: Vec<_> = plan_retire(&drones, &BTreeMap::new(), scale);
         assert_eq!(retired.len(), 6, "two of each class");
         assert_eq!(retired[0].drone_id, "drone-4", "the charging one first");
-        assert!(
-            retired
-                .iter()
-                .all(|change| change.change == Change::Retire && change.drone_id != "drone-1")
-        );
+        assert!(retired.iter().all(|change| change.change == Change::Retire && change.drone_id != "drone-1"));
         let waiting = BTreeMap::from([(DroneType::Light, 1)]);
-        assert!(
-            !plan_retire(&drones, &waiting, scale)
-                .iter()
-                .any(|change| change.drone_id == "drone-4")
-        );
+        assert!(!plan_retire(&drones, &waiting, scale).iter().any(|change| change.drone_id == "drone-4"));
     }
 
     proptest! {

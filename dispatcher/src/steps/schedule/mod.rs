@@ -32,13 +32,8 @@ pub(crate) async fn set_aside(state: &mut State, scheduled: &mut Scheduled) -> R
     let early: Vec<&Delivery> = records.filter(|record| record.is_scheduled(now)).collect();
     if !early.is_empty() {
         // Other no-fly zones may be in force at their time. They are checked against those when they are due.
-        let open_sky = ZonesConfig {
-            no_fly: NoFly::default(),
-            ..ZonesConfig::clone(&state.zones)
-        };
-        let changes = early
-            .into_iter()
-            .filter_map(|record| preview(state, record, &open_sky, now));
+        let open_sky = ZonesConfig { no_fly: NoFly::default(), ..ZonesConfig::clone(&state.zones) };
+        let changes = early.into_iter().filter_map(|record| preview(state, record, &open_sky, now));
         let changes: Vec<Transition> = changes.collect();
         // A failure is final, and the order may have been placed for a city that was stored a moment ago.
         if changes.iter().any(|change| !change.next.status.is_open()) && !state.read_zones().await? {
@@ -70,13 +65,8 @@ fn preview(state: &State, record: &Delivery, zones: &ZonesConfig, now: f64) -> O
         } else {
             outlook::scheduled(record, zones, rules)
         };
-        return outlook::is_news(record, &expected, now, 0.0).then(|| Transition {
-            next: record.clone().expecting(expected),
-            events: Vec::new(),
-        });
+        return outlook::is_news(record, &expected, now, 0.0)
+            .then(|| Transition { next: record.clone().expecting(expected), events: Vec::new() });
     };
-    Some(Transition {
-        next: record.fail(reason, now).ok()?,
-        events: vec![DeliveryEvent::DeliveryFailed],
-    })
+    Some(Transition { next: record.fail(reason, now).ok()?, events: vec![DeliveryEvent::DeliveryFailed] })
 }

@@ -35,25 +35,16 @@ impl Scheduled {
 
     /// Removes the earliest order, if it is due at `now`.
     pub(crate) fn pop_due(&mut self, now: f64) -> Option<String> {
-        let (_, id) = self
-            .by_time
-            .first()
-            .filter(|(at, _)| f64::from_bits(*at) <= now)?
-            .clone();
+        let (_, id) = self.by_time.first().filter(|(at, _)| f64::from_bits(*at) <= now)?.clone();
         self.remove(&id);
         Some(id)
     }
 
     /// Forgets the orders after the id `after` and up to `last` that are not `listed`: they were cancelled.
     pub(crate) fn keep_listed(&mut self, after: &str, last: Option<&str>, listed: &BTreeSet<&str>) {
-        let in_range = self
-            .by_id
-            .range::<str, _>((Excluded(after), last.map_or(Unbounded, Included)));
-        let gone: Vec<String> = in_range
-            .map(|(id, _)| id)
-            .filter(|id| !listed.contains(id.as_str()))
-            .cloned()
-            .collect();
+        let in_range = self.by_id.range::<str, _>((Excluded(after), last.map_or(Unbounded, Included)));
+        let gone: Vec<String> =
+            in_range.map(|(id, _)| id).filter(|id| !listed.contains(id.as_str())).cloned().collect();
         for id in gone {
             self.remove(&id);
         }

@@ -76,8 +76,5 @@ pub(crate) async fn release_cut_off(state: &mut State) -> Result<(), KvError> {
 }
 
 fn failure(order: &Delivery, reason: &str, now: f64) -> Option<Transition> {
-    Some(Transition {
-        next: order.fail(reason, now).ok()?,
-        events: vec![DeliveryEvent::DeliveryFailed],
-    })
+    Some(Transition { next: order.fail(reason, now).ok()?, events: vec![DeliveryEvent::DeliveryFailed] })
 }

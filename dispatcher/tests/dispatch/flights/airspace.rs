@@ -12,11 +12,7 @@ const GAP_DEG: f64 = 5e-5;
 /// Whether the route begins in, or passes through, a zone that applies.
 pub(super) fn meets_closed(zones: &[NoFlyZone], from: Point, waypoints: &[Point], now: f64) -> bool {
     let mut pieces = std::iter::once(&from).chain(waypoints).zip(waypoints);
-    pieces.any(|(from, to)| {
-        zones
-            .iter()
-            .any(|zone| applies(zone, now, 0.0) && clip(zone, *from, *to).is_some())
-    })
+    pieces.any(|(from, to)| zones.iter().any(|zone| applies(zone, now, 0.0) && clip(zone, *from, *to).is_some()))
 }
 
 /// Whether the route enters a zone that applies within `lead_sec`, or ends in one. It may begin with the way out of zones.

@@ -37,9 +37,6 @@ impl Breach {
         if is_fine {
             return Ok(());
         }
-        Err(Violation {
-            breach: self,
-            evidence: format!("{evidence:?}"),
-        })
+        Err(Violation { breach: self, evidence: format!("{evidence:?}") })
     }
 }

@@ -36,14 +36,9 @@ pub(super) fn notice_suffices(craft: &Craft, world: &World) -> bool {
     let (zones, now, rules) = (world.zones.no_fly.zones(), world.now(), &world.rules);
     let notices = zones.iter().filter_map(|zone| Some(zone.valid.first()?.from? - now));
     notices.filter(|sec| *sec > 0.0 && *sec <= LEAD_SEC).any(|notice_sec| {
-        let sooner = zones
-            .iter()
-            .filter(|zone| airspace::applies(zone, now, notice_sec - 1e-3));
-        let km = with_zones(world, sooner.cloned().collect())
-            .nearest_charge(craft.pos)
-            .unwrap()
-            .1
-            + CLEARANCE_DETOUR_MAX_KM;
+        let sooner = zones.iter().filter(|zone| airspace::applies(zone, now, notice_sec - 1e-3));
+        let km =
+            with_zones(world, sooner.cloned().collect()).nearest_charge(craft.pos).unwrap().1 + CLEARANCE_DETOUR_MAX_KM;
         flight_sec(craft, km, world) + rules.pace.clock_sec(GAP_MAX_MIN) < notice_sec
             && km * rules.energy.battery_per_km * (1.0 + craft.extra_drain) < craft.battery
     })
@@ -51,10 +46,7 @@ pub(super) fn notice_suffices(craft: &Craft, world: &World) -> bool {
 
 /// Whether `order` has failed before its pickup only because of zones.
 pub(super) fn has_failed_for_zones(order: &Delivery, world: &World) -> bool {
-    let attempts = order
-        .history
-        .iter()
-        .filter(|entry| entry.status == DeliveryStatus::Assigned);
+    let attempts = order.history.iter().filter(|entry| entry.status == DeliveryStatus::Assigned);
     matches!(order.reason.as_deref(), Some(REASON_NO_FLY_ZONE | REASON_OUT_OF_RANGE))
         && order.picked_up_at.is_none()
         && attempts.count() < PICKUP_ATTEMPTS_MAX

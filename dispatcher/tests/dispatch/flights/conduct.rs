@@ -66,10 +66,7 @@ impl Conduct {
 
         let is_stuck = craft.stuck_until > now
             && response.action != GoalAction::Stay
-            && response
-                .waypoints
-                .last()
-                .is_some_and(|to| craft.pos.distance_km(*to) > NEAR_KM);
+            && response.waypoints.last().is_some_and(|to| craft.pos.distance_km(*to) > NEAR_KM);
         let is_flat = response.action == GoalAction::Charge
             && response.may_charge
             && !craft.is_under_way()
@@ -83,11 +80,7 @@ impl Conduct {
         if (known.0, &known.1) != (task.0, &task.1) {
             *known = task;
         }
-        let breach = if is_stuck {
-            Breach::StuckUnnoticed
-        } else {
-            Breach::ChargesForEver
-        };
+        let breach = if is_stuck { Breach::StuckUnnoticed } else { Breach::ChargesForEver };
         breach.unless(now - known.2 <= UNNOTICED_MAX_SEC, craft)
     }
 }

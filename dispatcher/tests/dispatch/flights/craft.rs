@@ -128,11 +128,7 @@ impl Craft {
     /// Flies, hovers or charges for `minutes` of flight.
     pub(super) fn fly(&mut self, minutes: f64, rules: &Rules, zones: &ZonesConfig, now: f64) {
         let km_per_min = rules.pace.km_per_min(self.kind);
-        let km = if self.stuck_until > now {
-            0.0
-        } else {
-            self.follow_waypoints(minutes * km_per_min)
-        };
+        let km = if self.stuck_until > now { 0.0 } else { self.follow_waypoints(minutes * km_per_min) };
         if self.response.waypoints.is_empty() {
             self.is_landed |= self.lands_here(zones);
         }
@@ -142,9 +138,7 @@ impl Craft {
         }
         self.battery -= planned_pct * (1.0 + self.extra_drain);
         if self.response.may_charge && self.is_landed && self.is_at_charger(zones) {
-            self.battery = (self.battery + rules.pace.charged_pct(minutes))
-                .min(self.capacity_pct)
-                .max(self.battery);
+            self.battery = (self.battery + rules.pace.charged_pct(minutes)).min(self.capacity_pct).max(self.battery);
         }
     }
 

@@ -114,10 +114,7 @@ impl Judge {
         let may_be_silent =
             craft.pilot == Pilot::Simulated || (drone.current_delivery.is_some() && drone.trouble().is_none());
         Breach::NoticeUnused.unless(!(log.depends_on_notice && is_left) || may_be_silent, evidence)?;
-        Breach::Stranded.unless(
-            !(log.reach == Reach::Wasted && craft.is_landed && drone.stranded),
-            evidence,
-        )?;
+        Breach::Stranded.unless(!(log.reach == Reach::Wasted && craft.is_landed && drone.stranded), evidence)?;
         let is_unexplained = craft.response.action == GoalAction::Hold && drone.trouble().is_none();
         let since = log.holds_unexplained_since.unwrap_or(now);
         log.holds_unexplained_since = is_unexplained.then_some(since);
@@ -148,10 +145,7 @@ impl Judge {
             self.permanent_zone_at = world.now();
         }
         for order in world.kv.open_deliveries() {
-            let new = OrderLog {
-                carrier: None,
-                explained_at: world.now(),
-            };
+            let new = OrderLog { carrier: None, explained_at: world.now() };
             self.orders.entry(order.id.clone()).or_insert(new);
         }
         let (mut ended, mut loads) = (Vec::new(), BTreeMap::new());
@@ -173,10 +167,7 @@ impl Judge {
             Breach::OrderEndedByClosure.unless(!(all_end && closures::has_failed_for_zones(&order, world)), &order)?;
             if order.history.iter().any(|entry| entry.drone_id.is_some()) {
                 self.tally.count(MISSIONS);
-                self.tally.count(format!(
-                    "missions: {}",
-                    order.reason.as_deref().unwrap_or(order.status.name())
-                ));
+                self.tally.count(format!("missions: {}", order.reason.as_deref().unwrap_or(order.status.name())));
             }
         }
         Ok(())

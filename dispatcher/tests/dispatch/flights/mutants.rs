@@ -80,10 +80,9 @@ impl Mutant {
         zones: &ZonesConfig,
     ) -> Option<Point> {
         match (self, craft.pilot, craft.response.action) {
-            (Self::TakesOffInZone, ..) if drone.at_charge && zones.no_fly.closes(craft.pos) => zones
-                .nearest_charge(craft.pos)
-                .filter(|(_, km)| km.is_finite())
-                .map(|(at, _)| at),
+            (Self::TakesOffInZone, ..) if drone.at_charge && zones.no_fly.closes(craft.pos) => {
+                zones.nearest_charge(craft.pos).filter(|(_, km)| km.is_finite()).map(|(at, _)| at)
+            }
             (Self::SimulatorIgnoresHold, Pilot::Simulated, GoalAction::Hold) if !craft.is_landed => order?.target(),
             _ => None,
         }

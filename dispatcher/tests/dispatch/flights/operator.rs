@@ -23,14 +23,8 @@ enum Act {
     StopFleet,
 }
 
-const ACTS: [Act; 6] = [
-    Act::EndOrder,
-    Act::TakeOut,
-    Act::Recall,
-    Act::RecallWithParcel,
-    Act::CancelRecall,
-    Act::StopFleet,
-];
+const ACTS: [Act; 6] =
+    [Act::EndOrder, Act::TakeOut, Act::Recall, Act::RecallWithParcel, Act::CancelRecall, Act::StopFleet];
 
 pub(super) fn act(sim: &Simulation, random: &mut StdRng) {
     let (world, now) = (&sim.world, sim.world.now());
@@ -46,18 +40,13 @@ pub(super) fn act(sim: &Simulation, random: &mut StdRng) {
             recall(sim, &world.kv.drone(id), random);
         }
         Act::CancelRecall => world.kv.set_drone(drone.recall_cancelled()),
-        Act::StopFleet => world.kv.set(
-            keys::FLEET_OUT_OF_SERVICE,
-            &OutOfService::renewed(None, None, true, now),
-        ),
+        Act::StopFleet => world.kv.set(keys::FLEET_OUT_OF_SERVICE, &OutOfService::renewed(None, None, true, now)),
     }
 }
 
 pub(super) fn stop(world: &World, drone: &Drone) {
     let mark = OutOfService::renewed(drone.out_of_service.as_ref(), None, false, world.now());
-    world
-        .kv
-        .set_drone(drone.marked(Some(mark.after(drone.recall, world.now()))));
+    world.kv.set_drone(drone.marked(Some(mark.after(drone.recall, world.now()))));
 }
 
 /// Puts the fleet and each drone back into service.
@@ -70,9 +59,7 @@ pub(super) fn resume(world: &World) {
 
 fn recall(sim: &Simulation, drone: &Drone, random: &mut StdRng) {
     let (world, zones) = (&sim.world, &sim.in_force);
-    let charger = zones
-        .charge_point(random.random_range(0..zones.charge_points().len()))
-        .unwrap();
+    let charger = zones.charge_point(random.random_range(0..zones.charge_points().len())).unwrap();
     if drone.status != DroneStatus::Lost && world.rules.energy.may_send(drone, charger, zones) {
         let recalled = under_fleet_stop(drone.clone(), world).recalled(Some(charger), world.now());
         world.kv.set_drone(recalled.sent_home(charger).unwrap_or(recalled));
@@ -84,9 +71,7 @@ fn end_order(world: &World, drone: &Drone) {
         return;
     };
     let (now, note) = (world.now(), "no longer needed".parse().unwrap());
-    let ended = order
-        .cancel(now)
-        .or_else(|_| order.end(Ending::Failed, REASON_ENDED_BY_OPERATOR, &note, now));
+    let ended = order.cancel(now).or_else(|_| order.end(Ending::Failed, REASON_ENDED_BY_OPERATOR, &note, now));
     let Ok(ended) = ended else { return };
     world.kv.set(&keys::delivery(&order.id), &ended);
     world.kv.delete(&keys::open(&order.id));

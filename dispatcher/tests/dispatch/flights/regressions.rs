@@ -102,8 +102,7 @@ async fn drain_during_lost_reports_counts_towards_the_bound() {
     sim.crafts[0].link = Link::ReportLost;
     sim.until(|sim| sim.craft().pos == at(km, 0.0)).await;
     sim.crafts[0].link = Link::Up;
-    sim.until(|sim| sim.judge.tally.of("empty: reach LostToDrainBeyondBound") == 1)
-        .await;
+    sim.until(|sim| sim.judge.tally.of("empty: reach LostToDrainBeyondBound") == 1).await;
 }
 
 #[tokio::test]
@@ -116,8 +115,7 @@ async fn a_recovered_simulated_drone_stays_parked_in_a_zone() {
     sim.crafts[0].silent_until = f64::INFINITY;
     // The judge accepts an empty battery only after a change of the city.
     set_zones(&mut sim, vec![rectangle(at(0.0, 5.0), 0.5, 0.5)]);
-    sim.until(|sim| sim.judge.tally.of("empty: reach LostToCityChange") == 1)
-        .await;
+    sim.until(|sim| sim.judge.tally.of("empty: reach LostToCityChange") == 1).await;
     // Without that charger, only `parked_at` shows that it has landed.
     sim.world.zones = city::with_chargers(sim.world.zones.bounds, None, &[second]);
     sim.store_city();
@@ -167,10 +165,7 @@ async fn a_drone_that_became_inactive_after_take_off_does_not_hover_until_empty(
     sim.dispatcher_down_until = f64::INFINITY;
     sim.world.edit_drone(1, |drone| drone.status = DroneStatus::Inactive);
     sim.put_in_the_air(at(1.0, 0.0), 30.0);
-    sim.always(2.0, |sim| {
-        sim.record().status == DroneStatus::Inactive && !sim.craft().is_landed
-    })
-    .await;
+    sim.always(2.0, |sim| sim.record().status == DroneStatus::Inactive && !sim.craft().is_landed).await;
     sim.until_home().await;
 }
 
@@ -192,8 +187,7 @@ async fn a_simulated_drone_stays_parked_in_a_zone_that_the_dispatcher_has_not_re
     let first = sim.take_off_for(place).await;
     sim.until_delivered(&first).await;
     let parked = sim.craft().pos;
-    sim.always(1.0, |sim| sim.craft().is_landed && !sim.record().at_charge)
-        .await;
+    sim.always(1.0, |sim| sim.craft().is_landed && !sim.record().at_charge).await;
     // The zone is not stored, so only drone-sim knows of it.
     let zone = NoFly::new(vec![rectangle(place, 0.5, 0.5)]).unwrap();
     sim.world.zones = sim.world.zones.clone().with_airspace(zone);

@@ -13,11 +13,7 @@ pub(super) struct Reporting {
 
 impl Reporting {
     pub(super) fn new(schedule: Schedule) -> Self {
-        Self {
-            schedule,
-            course: None,
-            has_moved: false,
-        }
+        Self { schedule, course: None, has_moved: false }
     }
 
     pub(super) fn steer(&mut self, course: Option<Course>, now: f64) {

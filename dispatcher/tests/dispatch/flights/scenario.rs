@@ -86,10 +86,7 @@ fn draw_world(random: &mut StdRng) -> World {
     world.restart();
     for number in 1..=random.random_range(3..=7) {
         let battery = random.random_range(20.0..100.0);
-        world.kv.set_drone(Drone {
-            battery,
-            ..Drone::new(number, &world.zones)
-        });
+        world.kv.set_drone(Drone { battery, ..Drone::new(number, &world.zones) });
     }
     world
 }
@@ -124,10 +121,7 @@ impl Scenario {
             radio_outages: pick(&mut random, &[0.0, 0.01]),
         };
         let loss = LOSS_MAX * pick(&mut random, &[0.0, 0.3, 1.0]);
-        sim.trace(format_args!(
-            "{:?} {:?} {rates:?}, loss {loss}",
-            sim.world.policy, sim.world.rules
-        ));
+        sim.trace(format_args!("{:?} {:?} {rates:?}, loss {loss}", sim.world.policy, sim.world.rules));
         Self {
             open_city: sim.world.zones.clone(),
             ground: (!options.calm_ground).then(|| Ground::draw(seed, &mut sim)),
@@ -166,8 +160,7 @@ impl Scenario {
             let [origin, destination] = [(); 2].map(|()| city::place(&self.open_city.bounds, &mut self.random));
             let weight = pick(&mut self.random, &[1.0, 1.0, 1.0, 5.0, 5.0, 9.0]);
             let id = self.sim.world.order(origin, destination, weight);
-            self.sim
-                .trace(format_args!("order {id}, {weight} kg: {origin:?} > {destination:?}"));
+            self.sim.trace(format_args!("order {id}, {weight} kg: {origin:?} > {destination:?}"));
         }
     }
 
@@ -206,11 +199,7 @@ impl Scenario {
         for craft in &mut self.sim.crafts {
             let may_lose = craft.pilot != Pilot::Simulated && pace.minutes(next_at - craft.answered_at) <= GAP_MAX_MIN;
             let lost = pick(&mut self.random, &[Link::ReportLost, Link::ResponseLost]);
-            craft.link = if self.random.random_bool(self.loss) && may_lose {
-                lost
-            } else {
-                Link::Up
-            };
+            craft.link = if self.random.random_bool(self.loss) && may_lose { lost } else { Link::Up };
         }
     }
 

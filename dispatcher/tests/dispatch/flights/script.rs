@@ -37,12 +37,7 @@ impl Simulation {
     /// A square city with a full medium drone for each pilot. All stand at the first charger.
     pub(super) fn scripted(chargers: &[Point], pilots: &[Pilot]) -> Self {
         let (low, high) = (at(-EDGE_KM, -EDGE_KM), at(EDGE_KM, EDGE_KM));
-        let bounds = Bounds {
-            lat_min: low.lat,
-            lat_max: high.lat,
-            lon_min: low.lon,
-            lon_max: high.lon,
-        };
+        let bounds = Bounds { lat_min: low.lat, lat_max: high.lat, lon_min: low.lon, lon_max: high.lon };
         let mut rules = rules();
         rules.energy.battery_per_km = PCT_PER_KM;
         let mut world = World::under(Policy::Optimal, 0, rules);
@@ -99,8 +94,7 @@ impl Simulation {
     pub(super) async fn take_off_for(&mut self, destination: Point) -> String {
         let origin = self.craft().pos;
         let id = self.world.order(origin, destination, 1.0);
-        self.until(|sim| sim.order(&id).is_on_board() && !sim.craft().pos.is_at_charge(origin))
-            .await;
+        self.until(|sim| sim.order(&id).is_on_board() && !sim.craft().pos.is_at_charge(origin)).await;
         id
     }
 
@@ -114,8 +108,7 @@ impl Simulation {
 
     /// Runs until the drone has landed at a charger, and checks that no crew had to take it there.
     pub(super) async fn until_home(&mut self) {
-        self.until(|sim| sim.craft().is_landed && sim.craft().is_at_charger(&sim.world.zones))
-            .await;
+        self.until(|sim| sim.craft().is_landed && sim.craft().is_at_charger(&sim.world.zones)).await;
         assert!(self.craft().silent_until < self.world.now(), "it has run empty");
     }
 }

@@ -48,10 +48,7 @@ struct Basis {
 impl Basis {
     fn new(drone: Drone, order: Option<&Delivery>) -> Self {
         let own = order.filter(|order| order.drone_id.as_ref() == Some(&drone.id));
-        Self {
-            drone,
-            leg: own.and_then(|order| order.leg),
-        }
+        Self { drone, leg: own.and_then(|order| order.leg) }
     }
 }
 
@@ -127,10 +124,7 @@ impl Simulation {
         }
         let is_up = self.world.now() >= self.dispatcher_down_until;
         if is_up && let Err(error) = self.world.engine.round(Notifications::default()).await {
-            assert!(
-                self.world.kv.recover(),
-                "the round failed though the KV answered: {error}"
-            );
+            assert!(self.world.kv.recover(), "the round failed though the KV answered: {error}");
             self.trace(format_args!("the dispatcher has crashed"));
             self.world.restart();
             self.judge.conduct.note_restart();
@@ -146,19 +140,14 @@ impl Simulation {
             self.in_force = city.in_force(now);
             self.judge.note_city_change();
             self.bases.fill_with(|| None);
-            self.trace(format_args!(
-                "chargers {:?}, zones {:?}",
-                city.chargers, self.in_force.no_fly
-            ));
+            self.trace(format_args!("chargers {:?}, zones {:?}", city.chargers, self.in_force.no_fly));
         }
     }
 
     pub(super) fn store_city(&self) {
         self.world.zones.check().unwrap();
         let mutated = self.mutant.and_then(|mutant| mutant.city(&self.world.zones));
-        self.world
-            .kv
-            .set(keys::ZONES_CONFIG, mutated.as_ref().unwrap_or(&self.world.zones));
+        self.world.kv.set(keys::ZONES_CONFIG, mutated.as_ref().unwrap_or(&self.world.zones));
     }
 
     fn report_all(&mut self) -> Result<(), Violation> {
@@ -184,10 +173,7 @@ impl Simulation {
         let stored = self.world.kv.drone(&craft.id);
         let order = stored.order_id().and_then(|id| self.world.kv.delivery(id));
         let far = Point::new(craft.pos.lat - GLITCH_DEG.copysign(craft.pos.lat), craft.pos.lon);
-        let (filter, mut misled) = (
-            JumpFilter::new(self.world.rules.energy, self.km_per_sec()),
-            stored.clone(),
-        );
+        let (filter, mut misled) = (JumpFilter::new(self.world.rules.energy, self.km_per_sec()), stored.clone());
         let jump = filter.screen(&mut misled, far, &self.in_force, self.world.now());
         if jump.is_none() || self.mutant == Some(Mutant::BelievesGlitch) {
             misled.pos = far;
@@ -229,9 +215,7 @@ impl Simulation {
             self.world.kv.set_drone(drone.clone());
         }
         if let Some(trouble) = drone.trouble().filter(|new| stored.trouble().as_ref() != Some(new)) {
-            self.judge
-                .tally
-                .count(format!("{}: {}", trouble.action.name(), trouble.reason.name()));
+            self.judge.tally.count(format!("{}: {}", trouble.action.name(), trouble.reason.name()));
         }
         self.bases[index] = (craft.link == Link::Up).then_some(basis);
         if craft.link == Link::ResponseLost {
@@ -242,15 +226,11 @@ impl Simulation {
             reporting.steer(response.course, now);
         }
         craft.response = response;
-        if let Some(to) = self
-            .mutant
-            .and_then(|mutant| mutant.target(craft, &drone, order, zones))
-        {
+        if let Some(to) = self.mutant.and_then(|mutant| mutant.target(craft, &drone, order, zones)) {
             craft.response.waypoints = zones.way(drone.pos, to).waypoints();
         }
         self.trace_report(&self.crafts[index], &drone);
-        self.judge
-            .check_response(&self.crafts[index], &drone, &self.world, zones)
+        self.judge.check_response(&self.crafts[index], &drone, &self.world, zones)
     }
 
     fn slots(&self) -> u32 {
@@ -260,11 +240,7 @@ impl Simulation {
     /// `drone` with its place in the queue of its charger.
     fn placed(&self, drone: Drone) -> Drone {
         if !drone.at_charge || !drone.is_sent_to_charge() {
-            return Drone {
-                charge_since: None,
-                charge_queue: None,
-                ..drone
-            };
+            return Drone { charge_since: None, charge_queue: None, ..drone };
         }
         let fleet = self.world.fleet();
         let rivals = fleet.iter().filter(|other| other.id != drone.id && other.at_charge);
@@ -298,9 +274,7 @@ impl Simulation {
     fn ask_drone_sim(&self, reported: &Drone, order: Option<&Delivery>) -> (Drone, Response) {
         let pace = self.world.rules.pace;
         let flight = Flight {
-            model: Model::Cruise {
-                base_km_per_sec: self.km_per_sec(),
-            },
+            model: Model::Cruise { base_km_per_sec: self.km_per_sec() },
             tick_sec: self.report_sec,
             battery_per_km: self.world.rules.energy.battery_per_km,
             charge_per_tick_pct: pace.charge_pct_per_sec * self.report_sec,
@@ -323,9 +297,7 @@ impl Simulation {
         };
         let response = Response {
             action,
-            waypoints: target
-                .map(|to| airspace.way(drone.pos, to).waypoints())
-                .unwrap_or_default(),
+            waypoints: target.map(|to| airspace.way(drone.pos, to).waypoints()).unwrap_or_default(),
             delivery_id: order.map(|order| order.id.clone()),
             confirm: None,
             course: flight.course(&drone, target, airspace),
@@ -346,15 +318,8 @@ impl Simulation {
         let (_, km) = self.in_force.nearest_charge(craft.pos).unwrap();
         let route = std::iter::once(&craft.pos).chain(&craft.response.waypoints);
         let route: Vec<_> = route.map(|at| format!("{:.5},{:.5}", at.lat, at.lon)).collect();
-        let marks = [
-            (drone.stranded, " stranded"),
-            (drone.is_withheld(), " withheld"),
-            (drone.top_up, " top-up"),
-        ];
-        let marks: String = marks
-            .iter()
-            .filter_map(|(is_set, mark)| is_set.then_some(*mark))
-            .collect();
+        let marks = [(drone.stranded, " stranded"), (drone.is_withheld(), " withheld"), (drone.top_up, " top-up")];
+        let marks: String = marks.iter().filter_map(|(is_set, mark)| is_set.then_some(*mark)).collect();
         self.trace(format_args!(
             "{} {}{marks} {:.1}%, charger {km:.2} km: {:?} {} {} {}",
             craft.id,
@@ -371,10 +336,8 @@ impl Simulation {
         self.world.clock.advance(self.report_sec);
         let minutes = self.world.rules.pace.minutes(self.report_sec);
         for craft in &mut self.crafts {
-            let Some(steps) = craft
-                .reporting
-                .as_mut()
-                .map_or(Some(1.0), |reporting| reporting.advance(self.world.now()))
+            let Some(steps) =
+                craft.reporting.as_mut().map_or(Some(1.0), |reporting| reporting.advance(self.world.now()))
             else {
                 self.judge.tally.count(STEPS_UNREPORTED);
                 continue;

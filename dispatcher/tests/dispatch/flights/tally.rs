@@ -33,8 +33,6 @@ impl Tally {
 
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0
-            .iter()
-            .try_for_each(|(what, count)| writeln!(f, "{count:>9}  {what}"))
+        self.0.iter().try_for_each(|(what, count)| writeln!(f, "{count:>9}  {what}"))
     }
 }

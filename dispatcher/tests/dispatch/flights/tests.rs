@@ -27,14 +27,8 @@ const FAILED_SEEDS: &str = "seeds that failed";
 
 /// Runs a seed, and panics with the command that replays it unless it is clean.
 fn clean(seed: u64, options: Options) -> Tally {
-    run(seed, options).unwrap_or_else(|violation| {
-        panic!(
-            "{:?}: {}\n{}",
-            violation.breach,
-            replay(seed, options),
-            violation.evidence
-        )
-    })
+    run(seed, options)
+        .unwrap_or_else(|violation| panic!("{:?}: {}\n{}", violation.breach, replay(seed, options), violation.evidence))
 }
 
 fn replay(seed: u64, options: Options) -> String {
@@ -79,10 +73,7 @@ fn a_short_run_is_clean_and_meets_the_hard_cases() {
 
 #[test]
 fn a_short_run_is_clean_with_the_report_interval_of_large_fleets() {
-    let options = Options {
-        drone_report_sec: Some(5.0),
-        ..Options::default()
-    };
+    let options = Options { drone_report_sec: Some(5.0), ..Options::default() };
     let unreported: u64 = (4..8).map(|seed| clean(seed, options).of(STEPS_UNREPORTED)).sum();
     assert!(unreported > 100, "{unreported}");
 }
@@ -110,14 +101,9 @@ fn planted_faults_are_found() {
         (Mutant::ForgetsReports, Breach::ChargesForEver, 11),
         (Mutant::IgnoresFaults, Breach::TwoParcelsOnDrone, 182),
     ] {
-        let options = Options {
-            mutant: Some(mutant),
-            ..Options::default()
-        };
+        let options = Options { mutant: Some(mutant), ..Options::default() };
         let finds = |seed: &u64| run(*seed, options).is_err_and(|violation| violation.breach == breach);
-        let seed = (first..first + MUTANT_SEEDS)
-            .find(finds)
-            .unwrap_or_else(|| panic!("{mutant:?} is not found"));
+        let seed = (first..first + MUTANT_SEEDS).find(finds).unwrap_or_else(|| panic!("{mutant:?} is not found"));
         if checked.insert(seed) {
             clean(seed, Options::default());
         }
@@ -127,10 +113,7 @@ fn planted_faults_are_found() {
 
 fn setting<T: FromStr>(name: &str, expected: &str) -> Option<T> {
     let text = env::var(name).ok()?;
-    Some(
-        text.parse()
-            .unwrap_or_else(|_| panic!("{name}: got {text:?}; expected {expected}")),
-    )
+    Some(text.parse().unwrap_or_else(|_| panic!("{name}: got {text:?}; expected {expected}")))
 }
 
 #[test]
@@ -146,10 +129,7 @@ fn from_fresh_seeds() {
     };
     let max_sec = rules().pace.clock_sec(GAP_MAX_MIN);
     if let Some(sec) = options.report_sec {
-        assert!(
-            (0.01..=max_sec).contains(&sec),
-            "FLIGHTS_REPORT_SEC: got {sec}; expected 0.01 to {max_sec:.1}"
-        );
+        assert!((0.01..=max_sec).contains(&sec), "FLIGHTS_REPORT_SEC: got {sec}; expected 0.01 to {max_sec:.1}");
     }
     if let Some(sec) = options.drone_report_sec {
         assert!(

@@ -41,13 +41,7 @@ pub(super) struct Craft {
 
 impl Craft {
     pub(super) const fn new(pilot: Pilot, pos: Point, is_landed: bool) -> Self {
-        Self {
-            pilot,
-            pos,
-            battery: 90.0,
-            is_landed,
-            heading: None,
-        }
+        Self { pilot, pos, battery: 90.0, is_landed, heading: None }
     }
 
     pub(super) fn is_at_charger(&self) -> bool {

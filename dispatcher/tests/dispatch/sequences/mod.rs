@@ -37,9 +37,8 @@ async fn explore<S: Clone + Debug, A: Copy + Debug>(
     mut step: impl AsyncFnMut(&mut S, A) -> Verdict,
 ) -> usize {
     let mut seen = HashSet::new();
-    let mut level: Vec<(usize, Vec<A>, S)> = (starts.iter().cloned().enumerate())
-        .map(|(start, state)| (start, Vec::new(), state))
-        .collect();
+    let mut level: Vec<(usize, Vec<A>, S)> =
+        (starts.iter().cloned().enumerate()).map(|(start, state)| (start, Vec::new(), state)).collect();
     for depth in 1..=DEPTH {
         for (start, path, state) in std::mem::take(&mut level) {
             for &action in actions {
@@ -80,12 +79,7 @@ fn forget_past(order: &mut Delivery) {
     *order = order.clone().expecting(Outlook::default());
     order.history.clear();
     order.swaps = 0;
-    for time in [
-        &mut order.assigned_at,
-        &mut order.picked_up_at,
-        &mut order.delivered_at,
-        &mut order.failed_at,
-    ] {
+    for time in [&mut order.assigned_at, &mut order.picked_up_at, &mut order.delivered_at, &mut order.failed_at] {
         *time = time.map(|_| order.timestamp);
     }
 }

@@ -58,10 +58,8 @@ impl Reference {
     fn withdraw(&mut self) {
         let is_in_force = self.named().is_some();
         self.request = self.request.map(|(drone, _)| (drone, AssignmentState::Withdrawn));
-        if let Some((_, grounds)) = self
-            .holder
-            .as_mut()
-            .filter(|(_, grounds)| is_in_force || *grounds == Grounds::Requested)
+        if let Some((_, grounds)) =
+            self.holder.as_mut().filter(|(_, grounds)| is_in_force || *grounds == Grounds::Requested)
         {
             *grounds = Grounds::Withdrawn;
         }
@@ -72,11 +70,7 @@ impl Reference {
         let can_fly = |drone: &str| drone != TOO_SMALL && system.drone(drone).out_of_service.is_none();
         let holder = system.order.drone_id.as_deref();
         if let Some(drone) = self.named() {
-            let state = if can_fly(drone) {
-                AssignmentState::Assigned
-            } else {
-                AssignmentState::Rejected
-            };
+            let state = if can_fly(drone) { AssignmentState::Assigned } else { AssignmentState::Rejected };
             self.request = Some((drone, state));
         }
         let kept = (self.holder.take()).filter(|(drone, grounds)| can_fly(drone) && *grounds != Grounds::Withdrawn);
@@ -84,23 +78,14 @@ impl Reference {
             require(holder == Some(drone), "the requested drone gets the order")?;
             Some((drone.to_owned(), Grounds::Requested))
         } else if let Some((drone, grounds)) = kept {
-            require(
-                holder == Some(&drone),
-                "after a rejection, the order keeps any drone that it has",
-            )?;
+            require(holder == Some(&drone), "after a rejection, the order keeps any drone that it has")?;
             Some((drone, grounds))
         } else {
-            require(
-                holder.is_some() == assigns_automatically,
-                "without a request, AUTO_ASSIGN decides",
-            )?;
+            require(holder.is_some() == assigns_automatically, "without a request, AUTO_ASSIGN decides")?;
             holder.map(|drone| (drone.to_owned(), Grounds::Automatic))
         };
         let state = AssignmentRequest::of(&system.order).map(|request| request.state);
-        require(
-            state == self.request.map(|(_, state)| state),
-            "the outcome follows in `state`",
-        )
+        require(state == self.request.map(|(_, state)| state), "the outcome follows in `state`")
     }
 }
 
@@ -129,24 +114,14 @@ impl Records {
         self.drones = world.fleet();
         let holder = self.order.drone_id.as_ref().filter(|_| self.order.status.has_drone());
         let carriers = self.drones.iter().filter(|drone| drone.order_id().is_some());
-        require(
-            carriers.map(|drone| &drone.id).eq(holder),
-            "only the order's drone flies it",
-        )?;
+        require(carriers.map(|drone| &drone.id).eq(holder), "only the order's drone flies it")?;
         require(self.order.status != DeliveryStatus::Failed, "no request fails an order")?;
-        require(
-            could_change || self.order.drone_id == before.drone_id,
-            "the drone stays after the pickup",
-        )
+        require(could_change || self.order.drone_id == before.drone_id, "the drone stays after the pickup")
     }
 }
 
 async fn step(world: &mut World, (records, reference): &mut (Records, Reference), action: Action) -> Verdict {
-    let (now, order, request) = (
-        world.now(),
-        records.order.clone(),
-        AssignmentRequest::of(&records.order),
-    );
+    let (now, order, request) = (world.now(), records.order.clone(), AssignmentRequest::of(&records.order));
     let changed = match action {
         Action::Request(drone) => AssignmentRequest::make(&order, drone, now).ok(),
         Action::Withdraw => request.clone().and_then(|request| request.withdraw(&order).ok()),
@@ -154,11 +129,7 @@ async fn step(world: &mut World, (records, reference): &mut (Records, Reference)
         Action::Cancel => order.cancel(now).ok(),
         Action::ToggleB => {
             let drone = records.drones.last_mut().unwrap();
-            *drone = if drone.is_withheld() {
-                drone.marked(None)
-            } else {
-                drone.taken_out(None, now)
-            };
+            *drone = if drone.is_withheld() { drone.marked(None) } else { drone.taken_out(None, now) };
             None
         }
         Action::Round => {
@@ -174,10 +145,7 @@ async fn step(world: &mut World, (records, reference): &mut (Records, Reference)
         require(!is_change || records.can_change(), "a change after the pickup gets 409")?;
         let revision = |order| AssignmentRequest::of(order).map_or(0, |request| request.revision);
         let expected = revision(&order) + u32::from(is_change);
-        require(
-            changed.as_ref().is_none_or(|changed| revision(changed) == expected),
-            "each change is a revision",
-        )?;
+        require(changed.as_ref().is_none_or(|changed| revision(changed) == expected), "each change is a revision")?;
         match action {
             Action::Request(drone) if is_change => reference.request(drone),
             _ if is_change => reference.withdraw(),
@@ -195,16 +163,7 @@ async fn step(world: &mut World, (records, reference): &mut (Records, Reference)
 #[tokio::test]
 async fn the_order_gets_the_drone_that_the_latest_request_calls_for() {
     use Action::{Cancel, PickUp, Request, Round, ToggleB, Withdraw};
-    let actions = [
-        Request(A),
-        Request(B),
-        Request(TOO_SMALL),
-        Withdraw,
-        Round,
-        ToggleB,
-        PickUp,
-        Cancel,
-    ];
+    let actions = [Request(A), Request(B), Request(TOO_SMALL), Withdraw, Round, ToggleB, PickUp, Cancel];
     for assigns_automatically in [false, true] {
         let mut rules = rules();
         // A swap would be the policy's own choice, which the reference does not know.
@@ -212,15 +171,9 @@ async fn the_order_gets_the_drone_that_the_latest_request_calls_for() {
         let mut world = World::under(Policy::Optimal, 3, rules);
         world.auto_assigns = assigns_automatically;
         world.order(NEAR_A, NEAR_B, 5.0);
-        let records = Records {
-            order: world.delivery(ORDER),
-            drones: world.fleet(),
-        };
+        let records = Records { order: world.delivery(ORDER), drones: world.fleet() };
         let starts = vec![(records, Reference::default())];
-        let states = explore(starts, &actions, async |system, action| {
-            step(&mut world, system, action).await
-        })
-        .await;
+        let states = explore(starts, &actions, async |system, action| step(&mut world, system, action).await).await;
         assert!(states > 100, "{states} states");
     }
 }

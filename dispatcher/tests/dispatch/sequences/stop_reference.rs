@@ -62,10 +62,7 @@ impl Reference {
         let is_low = craft.battery <= LOW_BATTERY;
         if craft.is_landed {
             let may_start = self.is_dispatched && !now.is_in_zone && !is_low;
-            require(
-                !(may_start && self.recall == Recall::Latest),
-                "a later recall starts it",
-            )?;
+            require(!(may_start && self.recall == Recall::Latest), "a later recall starts it")?;
             return require(!(may_start && now.has_parcel), "a drone in service delivers its parcel");
         }
         require(!now.has_parcel, "a drone in the air delivers its parcel")?;

@@ -92,19 +92,14 @@ impl System {
     }
 
     fn own_mark(&self) -> Option<OutOfService> {
-        self.stops()
-            .own_mark(&self.record.as_ref().map(fields).unwrap_or_default())
+        self.stops().own_mark(&self.record.as_ref().map(fields).unwrap_or_default())
     }
 
     /// The record with the stops that are in force.
     fn marked(&self) -> Option<Drone> {
         let drone = self.record.as_ref()?;
         if self.is_old {
-            return Some(
-                drone
-                    .clone()
-                    .under_fleet_stop(self.fleet_key.as_ref().map(|key| &key.mark)),
-            );
+            return Some(drone.clone().under_fleet_stop(self.fleet_key.as_ref().map(|key| &key.mark)));
         }
         Some(self.stops().applied_to(drone).unwrap_or_else(|| drone.clone()))
     }
@@ -192,11 +187,8 @@ impl System {
         self.craft.switch_off();
         self.reference.must_reach_charger = false;
         let Some(drone) = &mut self.record else { return };
-        let (mut silence, mut other, lost_sec) = (
-            Silence::default(),
-            Drone::new(2, &world.zones),
-            world.rules.drone_lost_sec,
-        );
+        let (mut silence, mut other, lost_sec) =
+            (Silence::default(), Drone::new(2, &world.zones), world.rules.drone_lost_sec);
         for second in (0..60).step_by(3).map(f64::from) {
             other.seen_at = Some(second);
             silence.note(drone);
@@ -212,10 +204,7 @@ impl System {
 
     fn end_order(&mut self, zones: &ZonesConfig, now: f64) {
         let (order, note) = (&self.order, "ended".parse().unwrap());
-        let Ok(ended) = order
-            .cancel(now)
-            .or_else(|_| order.end(Ending::Failed, "ended", &note, now))
-        else {
+        let Ok(ended) = order.cancel(now).or_else(|_| order.end(Ending::Failed, "ended", &note, now)) else {
             return;
         };
         if let Some(free) = self.marked().and_then(|drone| drone.relieved(ORDER, zones, now).ok()) {
@@ -248,9 +237,7 @@ impl System {
         } else if is_new {
             // drone-sim registers a drone with its own stop, and leaves the fleet's to the dispatcher.
             let drone = self.record.take().unwrap();
-            self.record = Stops::new(self.own_key.as_ref(), None)
-                .applied_to(&drone)
-                .or(Some(drone));
+            self.record = Stops::new(self.own_key.as_ref(), None).applied_to(&drone).or(Some(drone));
             self.reference.has_unmarked_stop |= self.reference.is_fleet_stopped;
         }
         let drone = self.record.take().unwrap();
@@ -287,32 +274,20 @@ impl System {
         let is_fetching = self.order.status == DeliveryStatus::InFlight
             && !self.order.is_on_board()
             && self.is_known_to_fly()
-            && self
-                .record
-                .as_ref()
-                .is_some_and(|drone| drone.current_delivery.is_some());
+            && self.record.as_ref().is_some_and(|drone| drone.current_delivery.is_some());
         (self.record, self.own_key, self.order) = runner.round(self).await;
         let reference = &mut self.reference;
         reference.must_reach_charger |= is_fetching && reference.is_out_of_service();
         (reference.has_unmarked_stop, reference.has_lost_order) = (false, false);
         let has_new_order = !had_order && self.order.status.has_drone();
-        require(
-            !has_new_order || reference.may_get_order(),
-            "a stopped or recalled drone gets no order",
-        )?;
+        require(!has_new_order || reference.may_get_order(), "a stopped or recalled drone gets no order")?;
         let keeps_order = self.order.status.has_drone() && !self.order.is_on_board();
-        require(
-            !keeps_order || reference.may_get_order(),
-            "an order that it has not picked up is pending again",
-        )
+        require(!keeps_order || reference.may_get_order(), "an order that it has not picked up is pending again")
     }
 
     /// Renames the versions, of which only equality matters.
     fn reset_versions(&mut self) {
-        for (key, field) in [
-            (&mut self.own_key, "seen_stop"),
-            (&mut self.fleet_key, "seen_fleet_stop"),
-        ] {
+        for (key, field) in [(&mut self.own_key, "seen_stop"), (&mut self.fleet_key, "seen_fleet_stop")] {
             if let Some(seen) = self.record.as_mut().and_then(|drone| drone.extra.get_mut(field)) {
                 let is_current = key.as_ref().is_some_and(|key| *seen == key.version);
                 *seen = if is_current { CURRENT } else { EARLIER }.to_string().into();
@@ -351,26 +326,12 @@ impl Runner {
         let open = world.zones.clone();
         world.draw(ZONE);
         let cities = [open, world.zones.clone()];
-        Self {
-            world,
-            cities,
-            rounds: HashMap::new(),
-        }
+        Self { world, cities, rounds: HashMap::new() }
     }
 
     async fn round(&mut self, system: &System) -> AfterRound {
-        let System {
-            record,
-            own_key,
-            fleet_key,
-            order,
-            has_zone,
-            ..
-        } = system;
-        let entry = match self
-            .rounds
-            .entry(format!("{:?}", (record, own_key, fleet_key, order, has_zone)))
-        {
+        let System { record, own_key, fleet_key, order, has_zone, .. } = system;
+        let entry = match self.rounds.entry(format!("{:?}", (record, own_key, fleet_key, order, has_zone))) {
             Entry::Occupied(known) => return known.get().clone(),
             Entry::Vacant(entry) => entry,
         };
@@ -390,9 +351,7 @@ impl Runner {
         let mut order = order.clone();
         dispatch(&mut self.world, &mut order).await;
         let own_key = own_key.clone().filter(|_| kv.value(&names[0]).is_some());
-        entry
-            .insert((record.as_ref().map(|_| kv.drone(ID)), own_key, order))
-            .clone()
+        entry.insert((record.as_ref().map(|_| kv.drone(ID)), own_key, order)).clone()
     }
 
     /// On the ground and in the air, with and without `landed`; beside a waiting order, fetching it, and with its parcel.
@@ -404,10 +363,7 @@ impl Runner {
         let places = [(CHARGER, true), (FIELD, true), (FIELD, false)];
         let mut starts = Vec::new();
         for (pilot, (pos, is_landed)) in pilots.into_iter().flat_map(|pilot| places.map(|place| (pilot, place))) {
-            for (order, &skew_sec) in orders
-                .iter()
-                .flat_map(|order| skews_sec.iter().map(move |skew| (order, skew)))
-            {
+            for (order, &skew_sec) in orders.iter().flat_map(|order| skews_sec.iter().map(move |skew| (order, skew))) {
                 let idle = Drone::new(1, zones).moved(pos, 90.0, pos == CHARGER);
                 let mut system = System {
                     skew_sec,
@@ -423,11 +379,7 @@ impl Runner {
                 };
                 // A simulated drone knows that it is on the ground from the time before its order.
                 let idle = if is_landed { system.reported(&idle, zones) } else { idle };
-                let drone = if system.has_order() {
-                    idle.take(ORDER).unwrap()
-                } else {
-                    idle
-                };
+                let drone = if system.has_order() { idle.take(ORDER).unwrap() } else { idle };
                 system.record = Some(system.reported(&drone, zones));
                 let is_possible = match pilot {
                     Pilot::Landing => true,
@@ -492,10 +444,7 @@ impl Runner {
             require(has_ended, "its record has the recall until it arrives or must land")?;
             reference.recall = Recall::None;
         }
-        require(
-            system.own_mark().is_some() == system.reference.is_stopped,
-            "a stop holds until an operator lifts it",
-        )?;
+        require(system.own_mark().is_some() == system.reference.is_stopped, "a stop holds until an operator lifts it")?;
         system.reset_versions();
         forget_past(&mut system.order);
         Ok(())
@@ -504,10 +453,7 @@ impl Runner {
 
 async fn explore_stops(actions: &[Action], skews_sec: &[f64]) -> usize {
     let mut runner = Runner::new();
-    explore(runner.starts(skews_sec), actions, async |system, action| {
-        runner.step(system, action).await
-    })
-    .await
+    explore(runner.starts(skews_sec), actions, async |system, action| runner.step(system, action).await).await
 }
 
 const ALL: [Action; 14] = [
@@ -543,53 +489,28 @@ async fn the_later_request_decides_whatever_the_clocks_say() {
 #[tokio::test]
 async fn a_stop_holds_before_its_record_is_marked() {
     use Action::{EndOrder, Recall, Remove, Report, Resume, Round, StopWithoutMark};
-    let states = explore_stops(
-        &[StopWithoutMark, Resume, Recall, Remove, EndOrder, Report, Round],
-        &[100.0],
-    )
-    .await;
+    let states = explore_stops(&[StopWithoutMark, Resume, Recall, Remove, EndOrder, Report, Round], &[100.0]).await;
     assert!(states > 1_000, "{states} states");
 }
 
 #[tokio::test]
 async fn stops_and_resumes_work_through_different_releases() {
     use Action::{Recall, Remove, Report, Resume, ResumeByOldGateway, Round, Stop, StopByOldGateway};
-    let actions = [
-        Stop,
-        StopByOldGateway,
-        Resume,
-        ResumeByOldGateway,
-        Recall,
-        Remove,
-        Report,
-        Round,
-    ];
+    let actions = [Stop, StopByOldGateway, Resume, ResumeByOldGateway, Recall, Remove, Report, Round];
     let states = explore_stops(&actions, &[100.0]).await;
     assert!(states > 1_000, "{states} states");
 }
 
 async fn explore_old_rules(actions: &[Action]) {
     let mut runner = Runner::new();
-    let starts = runner
-        .starts(&[0.0])
-        .into_iter()
-        .map(|system| System { is_old: true, ..system });
-    explore(starts.collect(), actions, async |system, action| {
-        runner.step(system, action).await
-    })
-    .await;
+    let starts = runner.starts(&[0.0]).into_iter().map(|system| System { is_old: true, ..system });
+    explore(starts.collect(), actions, async |system, action| runner.step(system, action).await).await;
 }
 
 #[tokio::test]
 #[should_panic(expected = "only a recall after the stop makes it take off")]
 async fn the_old_rules_let_an_earlier_recall_lift_the_fleets_stop() {
-    explore_old_rules(&[
-        Action::StopByOldGateway,
-        Action::Recall,
-        Action::StopFleet,
-        Action::Report,
-    ])
-    .await;
+    explore_old_rules(&[Action::StopByOldGateway, Action::Recall, Action::StopFleet, Action::Report]).await;
 }
 
 #[tokio::test]

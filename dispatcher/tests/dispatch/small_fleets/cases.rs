@@ -62,8 +62,7 @@ async fn no_order_waits_for_a_drone_that_stalls_or_is_silent() {
 async fn an_order_waits_for_a_slow_charge_only_until_that_is_measured() {
     let mut town = Town::new(&[at(0.0, 0.0), at(0.0, 11.0)]);
     town.defects.insert(1, Defect::ChargesSlowly);
-    town.world
-        .edit_drone(1, |drone| *drone = drone.moved(at(3.0, 0.0), 25.0, false));
+    town.world.edit_drone(1, |drone| *drone = drone.moved(at(3.0, 0.0), 25.0, false));
     town.step().await;
     let id = town.order(at(0.0, 1.0), at(0.0, 2.0), Priority::Normal);
     // The first drone needs over 3 s to its charger. At the planned rate it would still be the first at the pickup.
@@ -128,10 +127,7 @@ async fn an_unreadable_hold_keeps_a_drone_on_the_ground_until_it_is_resumed() {
             });
             let id = town.order(at(2.0, 0.0), at(3.0, 0.0), Priority::Critical);
             town.run(5.0).await;
-            assert_eq!(
-                (town.world.status(&id), town.world.drone(1).pos),
-                (DeliveryStatus::Pending, at(1.0, 0.0))
-            );
+            assert_eq!((town.world.status(&id), town.world.drone(1).pos), (DeliveryStatus::Pending, at(1.0, 0.0)));
             town.world.edit_drone(1, |drone| clear_on_resume(&mut drone.extra));
             town.pickup_sec(&id).await;
         }

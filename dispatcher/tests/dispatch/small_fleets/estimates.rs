@@ -17,17 +17,11 @@ async fn reason(town: &mut Town, id: &str) -> String {
 #[tokio::test]
 async fn the_limit_of_active_drones_is_named() {
     let mut town = Town::new(&[at(0.0, 0.0), at(1.0, 0.0)]);
-    town.world.rules.autoscale = Some(Autoscale {
-        pool_max: 1,
-        ..autoscale(1)
-    });
+    town.world.rules.autoscale = Some(Autoscale { pool_max: 1, ..autoscale(1) });
     town.world.restart();
     town.world.edit_drone(2, |drone| drone.status = DroneStatus::Inactive);
     let [_, id] = [Priority::High, Priority::Low].map(|priority| town.order(at(0.0, 0.0), at(0.0, 9.0), priority));
-    assert_eq!(
-        reason(&mut town, &id).await,
-        "the limit of active drones (1) is reached"
-    );
+    assert_eq!(reason(&mut town, &id).await, "the limit of active drones (1) is reached");
     assert!(town.world.delivery(&id).pickup_eta.is_some());
 }
 
@@ -45,10 +39,7 @@ async fn a_drone_that_is_held_up_gives_no_estimate() {
     let mut town = Town::new(&[at(0.0, 0.0)]);
     town.defects.insert(1, Defect::NeverUnloads);
     let [_, id] = [Priority::High, Priority::Low].map(|priority| town.order(at(0.0, 0.0), at(0.0, 0.5), priority));
-    assert_eq!(
-        reason(&mut town, &id).await,
-        "no light drone free; the next one is delayed"
-    );
+    assert_eq!(reason(&mut town, &id).await, "no light drone free; the next one is delayed");
     assert_eq!(town.world.delivery(&id).pickup_eta, None);
 }
 

@@ -32,10 +32,7 @@ impl Case {
                 town.defects.insert(number, Defect::ChargesSlowly);
             } else if status == Inactive {
                 // The number of orders wakes no drone.
-                town.world.rules.autoscale = Some(Autoscale {
-                    scale_ratio: 0.1,
-                    ..autoscale(1)
-                });
+                town.world.rules.autoscale = Some(Autoscale { scale_ratio: 0.1, ..autoscale(1) });
             }
         }
         town.world.rules.pace.charge_pct_per_sec = 10.0;
@@ -52,10 +49,7 @@ impl Case {
     async fn check(&self, lost_max_sec: f64) {
         let [lower, higher] = self.priorities;
         for has_rivals in [true, false] {
-            let sec = [
-                self.pickup_sec(lower, has_rivals).await,
-                self.pickup_sec(higher, has_rivals).await,
-            ];
+            let sec = [self.pickup_sec(lower, has_rivals).await, self.pickup_sec(higher, has_rivals).await];
             assert_eq!(is_delayed(&sec), has_rivals, "{sec:.1?} s, rivals: {has_rivals}");
             assert!(sec[1] - sec[0] <= lost_max_sec, "{sec:.1?} s");
         }
@@ -109,10 +103,7 @@ async fn a_plan_has_only_one_order_for_each_drone() {
 #[tokio::test]
 async fn a_charge_that_has_not_begun_is_planned_at_the_usual_rate() {
     let case = Case {
-        drones: &[
-            ((-5.7, 0.5), Medium, Charging, 18.0),
-            ((0.2, -4.9), Medium, Charging, 47.0),
-        ],
+        drones: &[((-5.7, 0.5), Medium, Charging, 18.0), ((0.2, -4.9), Medium, Charging, 47.0)],
         rivals: &[
             ((-3.4, -2.0), (4.3, -4.1), Low),
             ((0.6, -5.1), (-5.4, -5.7), Critical),

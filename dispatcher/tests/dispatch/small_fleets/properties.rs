@@ -31,8 +31,7 @@ async fn troubled_town(rng: &mut StdRng) -> Town {
     let mut town = Town::new(&places);
     let mut resting = Vec::new();
     for (number, &home) in (1..).zip(&places) {
-        town.world
-            .edit_drone(number, |drone| drone.kind = DroneType::ALL[rng.random_range(0..3)]);
+        town.world.edit_drone(number, |drone| drone.kind = DroneType::ALL[rng.random_range(0..3)]);
         let fate = rng.random_range(0..if number == 1 { 4 } else { 8 });
         if fate < 3 {
             resting.push((number, fate));
@@ -48,11 +47,7 @@ async fn troubled_town(rng: &mut StdRng) -> Town {
         match fate {
             3 => {}
             4 => town.close(destination, 0.01, 0.01),
-            _ => {
-                _ = town
-                    .defects
-                    .insert(number, [Defect::Stalls, Defect::Silent, Defect::NeverUnloads][fate - 5])
-            }
+            _ => _ = town.defects.insert(number, [Defect::Stalls, Defect::Silent, Defect::NeverUnloads][fate - 5]),
         }
     }
     town.step().await;
@@ -62,8 +57,7 @@ async fn troubled_town(rng: &mut StdRng) -> Town {
             1 => drone.status = DroneStatus::Inactive,
             _ => (drone.status, drone.battery) = (DroneStatus::Charging, rng.random_range(10.0..70.0)),
         });
-        town.defects
-            .extend((fate == 2).then_some((number, Defect::ChargesSlowly)));
+        town.defects.extend((fate == 2).then_some((number, Defect::ChargesSlowly)));
     }
     let rules = &mut town.world.rules;
     rules.autoscale = rng.random_bool(0.5).then_some(autoscale(1));
@@ -75,9 +69,7 @@ async fn troubled_town(rng: &mut StdRng) -> Town {
 }
 
 fn place_orders(town: &mut Town, count: u64, rng: &mut StdRng) -> Vec<String> {
-    (0..count)
-        .map(|_| town.order(place(rng), place(rng), Priority::ALL[rng.random_range(0..4)]))
-        .collect()
+    (0..count).map(|_| town.order(place(rng), place(rng), Priority::ALL[rng.random_range(0..4)])).collect()
 }
 
 #[tokio::test]

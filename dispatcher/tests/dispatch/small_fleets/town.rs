@@ -54,11 +54,7 @@ impl Town {
     /// A full medium drone at each place, and a charger under it.
     pub(super) fn new(places: &[Point]) -> Self {
         let mut world = World::under(Policy::Optimal, u32::try_from(places.len()).unwrap(), rules());
-        let charger = |&pos: &Point| Charger {
-            name: None,
-            pos,
-            slots: None,
-        };
+        let charger = |&pos: &Point| Charger { name: None, pos, slots: None };
         world.zones.chargers = places.iter().map(charger).collect();
         world.kv.set(keys::ZONES_CONFIG, &world.zones);
         for (number, place) in (1..).zip(places) {
@@ -67,10 +63,7 @@ impl Town {
                 (drone.self_reporting, drone.confirms) = (true, true);
             });
         }
-        Self {
-            world,
-            defects: BTreeMap::new(),
-        }
+        Self { world, defects: BTreeMap::new() }
     }
 
     pub(super) fn order(&mut self, origin: Point, destination: Point, priority: Priority) -> String {
@@ -119,11 +112,7 @@ impl Town {
         let goal = Goal::of(&drone, &decision, zones);
         drone.seen_at = Some(now);
         if goal.action == GoalAction::Charge && goal.arrived {
-            let share = if defect == Some(Defect::ChargesSlowly) {
-                0.02
-            } else {
-                1.0
-            };
+            let share = if defect == Some(Defect::ChargesSlowly) { 0.02 } else { 1.0 };
             drone.battery += share * rules.pace.charge_pct_per_sec * STEP_SEC;
         } else if let Some((state, delivery_id)) = goal.confirm.zip(goal.delivery_id) {
             if (goal.action, defect) != (GoalAction::Deliver, Some(Defect::NeverUnloads)) {
@@ -134,11 +123,7 @@ impl Town {
             drone.battery -= drone.pos.distance_km(*next).min(step_km) * rules.energy.battery_per_km;
             drone.pos = drone.pos.move_towards(*next, step_km);
         }
-        drone.moved(
-            drone.pos,
-            drone.battery,
-            zones.charge_points().any(|at| drone.pos.is_at_charge(at)),
-        )
+        drone.moved(drone.pos, drone.battery, zones.charge_points().any(|at| drone.pos.is_at_charge(at)))
     }
 
     pub(super) async fn run(&mut self, seconds: f64) {
@@ -155,11 +140,7 @@ impl Town {
             if let Some(picked_up_at) = order.picked_up_at {
                 return picked_up_at - order.timestamp;
             }
-            assert!(
-                self.world.now() < order.timestamp + 2_000.0,
-                "{order:?} {:?}",
-                self.world.fleet()
-            );
+            assert!(self.world.now() < order.timestamp + 2_000.0, "{order:?} {:?}", self.world.fleet());
             self.step().await;
         }
     }

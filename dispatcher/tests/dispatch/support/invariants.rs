@@ -19,12 +19,7 @@ impl World {
         for record in self.kv.open_deliveries() {
             if record.status.has_drone() {
                 let before = flown.insert(record.drone_id.clone(), record.id.clone());
-                assert!(
-                    before.is_none(),
-                    "{:?} has {before:?} and {}",
-                    record.drone_id,
-                    record.id
-                );
+                assert!(before.is_none(), "{:?} has {before:?} and {}", record.drone_id, record.id);
             }
             let open = self.kv.value(&keys::open(&record.id)).is_some();
             assert!(open, "{} is {:?} without an open entry", record.id, record.status);
@@ -34,11 +29,7 @@ impl World {
             if let Some(id) = drone.current_delivery {
                 let before = held.insert(id.clone(), drone.id.clone());
                 let is_given_to_two = self.given_to_two.as_ref() == Some(&id);
-                assert!(
-                    before.is_none() || is_given_to_two,
-                    "{before:?} and {} have {id}",
-                    drone.id
-                );
+                assert!(before.is_none() || is_given_to_two, "{before:?} and {} have {id}", drone.id);
             }
         }
         self.check_bound();
@@ -71,10 +62,7 @@ impl World {
         for record in open.filter(|record| !is_bound(record)) {
             let since = before.get(&record.id).map_or(self.now(), |since| since.min(self.now()));
             let for_sec = self.now() - since;
-            assert!(
-                for_sec <= UNBOUND_MAX_SEC,
-                "for {for_sec} s nothing handles {record:?}: {fleet:?}"
-            );
+            assert!(for_sec <= UNBOUND_MAX_SEC, "for {for_sec} s nothing handles {record:?}: {fleet:?}");
             now_unbound.insert(record.id.clone(), since);
         }
         *before = now_unbound;

@@ -53,10 +53,7 @@ pub(crate) struct MemoryKv {
 
 impl MemoryKv {
     pub(super) fn new(clock: Arc<ManualClock>) -> Self {
-        Self {
-            clock,
-            inner: Mutex::default(),
-        }
+        Self { clock, inner: Mutex::default() }
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -166,9 +163,7 @@ impl MemoryKv {
     /// Makes `name` locked by somebody else for `seconds`.
     pub(crate) fn hold_lock(&self, name: &str, seconds: f64) {
         let until = self.clock.now_unix_sec() + seconds;
-        self.lock()
-            .locks
-            .insert(name.to_owned(), ("somebody".to_owned(), until));
+        self.lock().locks.insert(name.to_owned(), ("somebody".to_owned(), until));
     }
 }
 
@@ -212,20 +207,14 @@ impl Inner {
 
     fn versioned(&self, key: &str) -> Option<Versioned<Value>> {
         let (value, version) = self.entries.get(key)?;
-        Some(Versioned {
-            value: value.clone(),
-            version: Version(version.to_string()),
-            key: key.to_owned(),
-        })
+        Some(Versioned { value: value.clone(), version: Version(version.to_string()), key: key.to_owned() })
     }
 
     fn run(&mut self, op: BatchOp, now: f64) -> OpResult {
         match op {
             BatchOp::Get { key } => OpResult::Got(self.versioned(&key)),
             BatchOp::Cas { key, version, new, .. } => {
-                let expected = version
-                    .expect("the dispatcher swaps by version")
-                    .map(|version| version.0);
+                let expected = version.expect("the dispatcher swaps by version").map(|version| version.0);
                 let current = self.entries.get(&key).map(|(_, version)| version.to_string());
                 if expected == current {
                     let new = serde_json::from_str(new.get()).unwrap();
@@ -252,17 +241,10 @@ impl Inner {
                 self.counter += 1;
                 let token = self.counter.to_string();
                 self.locks.insert(key, (token.clone(), now + ttl_sec.unwrap()));
-                OpResult::Lock(LockAnswer {
-                    ok: true,
-                    token: Some(token.into()),
-                    ..LockAnswer::default()
-                })
+                OpResult::Lock(LockAnswer { ok: true, token: Some(token.into()), ..LockAnswer::default() })
             }
             BatchOp::Unlock { key, token } => {
-                let held = self
-                    .locks
-                    .get(&key)
-                    .is_some_and(|(holder, _)| token.as_deref() == Some(holder.as_str()));
+                let held = self.locks.get(&key).is_some_and(|(holder, _)| token.as_deref() == Some(holder.as_str()));
                 if held {
                     self.locks.remove(&key);
                 }
@@ -275,9 +257,7 @@ impl Inner {
 }
 
 fn down() -> KvError {
-    KvError::Unknown {
-        detail: "the test stopped the KV here".to_owned(),
-    }
+    KvError::Unknown { detail: "the test stopped the KV here".to_owned() }
 }
 
 #[async_trait]
@@ -328,15 +308,10 @@ impl Store for MemoryKv {
             inner.failing_pages -= 1;
             return Err(down());
         }
-        let mut keys = inner
-            .keys(prefix)
-            .filter(|key| after.is_none_or(|after| key.as_str() > after));
+        let mut keys = inner.keys(prefix).filter(|key| after.is_none_or(|after| key.as_str() > after));
         let some: Vec<String> = keys.by_ref().take(limit).cloned().collect();
         let next = keys.next().and(some.last().cloned());
-        Ok(Page {
-            items: some.iter().filter_map(|key| inner.versioned(key)).map(Ok).collect(),
-            next,
-        })
+        Ok(Page { items: some.iter().filter_map(|key| inner.versioned(key)).map(Ok).collect(), next })
     }
 }
 
@@ -345,22 +320,13 @@ fn check_transition(key: &str, old: Option<&Value>, new: &Value) {
     let Some(old) = old else { return };
     if key.starts_with(keys::DRONE_PREFIX) {
         let (old, new) = (&old["current_delivery"], &new["current_delivery"]);
-        assert!(
-            old.is_null() || new.is_null() || old == new,
-            "{key}: from {old} straight to {new}"
-        );
+        assert!(old.is_null() || new.is_null() || old == new, "{key}: from {old} straight to {new}");
     }
     if key.starts_with(keys::DELIVERY_PREFIX) {
         let status = |value: &Value| value["status"].as_str().unwrap_or("?").to_owned();
         let ended = ["delivered", "cancelled", "failed"];
-        assert!(
-            !ended.contains(&status(old).as_str()),
-            "{key}: ended as {old}, then written as {new}"
-        );
+        assert!(!ended.contains(&status(old).as_str()), "{key}: ended as {old}, then written as {new}");
         let (from, to) = (&old["drone_id"], &new["drone_id"]);
-        assert!(
-            from.is_null() || to.is_null() || from == to,
-            "{key}: from drone {from} straight to {to}"
-        );
+        assert!(from.is_null() || to.is_null() || from == to, "{key}: from drone {from} straight to {to}");
     }
 }

@@ -37,10 +37,7 @@ pub(crate) fn rules() -> Rules {
     let config: Config = try_parse_from(["dispatcher"]).expect("the defaults are valid");
     let rules = config.rules();
     Rules {
-        pace: Pace {
-            charge_pct_per_sec: 25.0,
-            ..rules.pace
-        },
+        pace: Pace { charge_pct_per_sec: 25.0, ..rules.pace },
         pools_classes: false,
         top_up_below_pct: 0.0,
         autoscale: None,
@@ -50,9 +47,5 @@ pub(crate) fn rules() -> Rules {
 }
 
 pub(crate) const fn autoscale(base_active: usize) -> Autoscale {
-    Autoscale {
-        base_active,
-        pool_max: 20,
-        scale_ratio: 0.8,
-    }
+    Autoscale { base_active, pool_max: 20, scale_ratio: 0.8 }
 }

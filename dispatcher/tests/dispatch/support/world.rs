@@ -140,23 +140,10 @@ impl World {
     pub(crate) fn order(&mut self, origin: Point, destination: Point, weight: f64) -> String {
         self.orders += 1;
         let id = format!("0190-{:06}", self.orders);
-        let order = NewOrder {
-            reference: None,
-            origin,
-            destination,
-            weight,
-            priority: None,
-            deadline: None,
-            not_before: None,
-        };
+        let order =
+            NewOrder { reference: None, origin, destination, weight, priority: None, deadline: None, not_before: None };
         let record = Delivery::new(id.clone(), &order, &self.zones, self.now());
-        self.kv.set(
-            &keys::open(&id),
-            &OpenEntry {
-                id: id.clone(),
-                timestamp: self.now(),
-            },
-        );
+        self.kv.set(&keys::open(&id), &OpenEntry { id: id.clone(), timestamp: self.now() });
         self.kv.set(&keys::delivery(&id), &record);
         id
     }

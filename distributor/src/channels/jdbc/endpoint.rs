@@ -36,9 +36,7 @@ impl Endpoint {
         let url = url.filter(|url| matches!(url.scheme(), "postgres" | "postgresql") && url.fragment().is_none());
         let url = url.ok_or_else(|| expected("not a URL of PostgreSQL"))?;
         if url.password().is_some() || url.query_pairs().any(|(name, _)| name == "password") {
-            return Err(bad_endpoint(
-                "it contains a password; expected that in the field password",
-            ));
+            return Err(bad_endpoint("it contains a password; expected that in the field password"));
         }
         let server = Server::new(url.host_str().unwrap_or_default(), url.port().unwrap_or(PORT));
         let server = server.ok_or_else(|| expected("the host is not one name or IP address"))?;
@@ -57,9 +55,7 @@ impl Endpoint {
                 "table" => &mut table,
                 "sslmode" | "ssl" => &mut mode,
                 _ => {
-                    return Err(bad_endpoint(format!(
-                        "the option {name:?}; expected user, table or sslmode"
-                    )));
+                    return Err(bad_endpoint(format!("the option {name:?}; expected user, table or sslmode")));
                 }
             };
             if option.replace(value.into_owned()).is_some() {
@@ -67,17 +63,9 @@ impl Endpoint {
             }
         }
         let table = ReceiverTable::parse(&required("table", table)?).ok_or_else(|| {
-            bad_endpoint(format!(
-                "expected table=TABLE or table=SCHEMA.TABLE, each of at most {IDENTIFIER_MAX} bytes"
-            ))
+            bad_endpoint(format!("expected table=TABLE or table=SCHEMA.TABLE, each of at most {IDENTIFIER_MAX} bytes"))
         })?;
-        Ok(Self {
-            server,
-            transport: transport(mode.as_deref())?,
-            user: required("user", user)?,
-            database,
-            table,
-        })
+        Ok(Self { server, transport: transport(mode.as_deref())?, user: required("user", user)?, database, table })
     }
 
     pub(super) fn check(&self, http: &Outbound) -> Result<()> {
@@ -92,8 +80,6 @@ fn transport(mode: Option<&str>) -> Result<Option<Transport>> {
         None | Some("prefer") => Ok(None),
         Some("require" | "verify-ca" | "verify-full" | "true") => Ok(Some(Transport::Tls)),
         Some("disable" | "false") => Ok(Some(Transport::Plain)),
-        Some(_) => Err(bad_endpoint(
-            "expected sslmode=disable, prefer, require, verify-ca or verify-full",
-        )),
+        Some(_) => Err(bad_endpoint("expected sslmode=disable, prefer, require, verify-ca or verify-full")),
     }
 }

@@ -66,9 +66,7 @@ impl Jdbc {
         let mut is_retry = false;
         loop {
             let password = message.configuration.password.as_deref();
-            let connect = self
-                .0
-                .get_or_open(&key, Box::pin(Connection::open(http, &endpoint, password)));
+            let connect = self.0.get_or_open(&key, Box::pin(Connection::open(http, &endpoint, password)));
             let silent = |_| Failure::Outage(format!("PostgreSQL did not respond within {limit_sec} s"));
             let connection = timeout_at(deadline, connect).await.map_err(silent)??;
             let failure = match timeout_at(deadline, connection.insert(&endpoint.table, message)).await {
@@ -99,10 +97,9 @@ impl Connection {
         };
         match tried.await {
             Ok(()) => Ok(connection),
-            Err(error) if error.code() == Some(&SqlState::PROTOCOL_VIOLATION) => Ok(Self {
-                allows_transactions: false,
-                ..Self::log_in(http, endpoint, password).await?
-            }),
+            Err(error) if error.code() == Some(&SqlState::PROTOCOL_VIOLATION) => {
+                Ok(Self { allows_transactions: false, ..Self::log_in(http, endpoint, password).await? })
+            }
             Err(error) => Err(Failure::Outage(describe(&error))),
         }
     }
@@ -125,12 +122,7 @@ impl Connection {
         let mut driver = JoinSet::new();
         // Awaiting the connection instead would copy the server's notices into our log.
         driver.spawn(async move { while let Some(Ok(_)) = poll_fn(|cx| connection.poll_message(cx)).await {} });
-        Ok(Self {
-            client,
-            allows_transactions: true,
-            queueing: Mutex::default(),
-            _driver: driver,
-        })
+        Ok(Self { client, allows_transactions: true, queueing: Mutex::default(), _driver: driver })
     }
 
     /// Returns the number of new rows. The statement is unnamed, so it also works behind a pooler.
@@ -144,11 +136,7 @@ impl Connection {
             return insert.await;
         }
         // The first poll queues all three in order. So they take one round trip, and a cancelled attempt leaves nothing open.
-        let mut transaction = pin!(join3(
-            client.batch_execute(BEGIN_LIMITED),
-            insert,
-            client.batch_execute(COMMIT)
-        ));
+        let mut transaction = pin!(join3(client.batch_execute(BEGIN_LIMITED), insert, client.batch_execute(COMMIT)));
         let together = poll_fn(|cx| {
             let _queueing = self.queueing.lock();
             transaction.as_mut().poll(cx)
@@ -184,9 +172,9 @@ fn classify(error: &Error, table: &ReceiverTable) -> Failure {
     };
     match code.code().get(..2).unwrap_or_default() {
         _ if *code == SqlState::QUERY_CANCELED => Failure::Timeout(why),
-        _ if *code == SqlState::INSUFFICIENT_PRIVILEGE => Failure::Deferred(format!(
-            "{why}; the user needs the privileges INSERT and SELECT(webhook_id)"
-        )),
+        _ if *code == SqlState::INSUFFICIENT_PRIVILEGE => {
+            Failure::Deferred(format!("{why}; the user needs the privileges INSERT and SELECT(webhook_id)"))
+        }
         // The schema, the table, a column or the unique key is missing.
         "3F" | "42" => Failure::Deferred(format!("{why}; expected: {}", table.create())),
         // A deadlock or a lock timeout.
@@ -212,8 +200,5 @@ fn describe(error: &Error) -> String {
 
 fn is_about_certificate(cause: &(dyn std::error::Error + 'static)) -> bool {
     let inner = cause.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-    matches!(
-        inner.and_then(|inner| inner.downcast_ref()),
-        Some(rustls::Error::InvalidCertificate(_))
-    )
+    matches!(inner.and_then(|inner| inner.downcast_ref()), Some(rustls::Error::InvalidCertificate(_)))
 }

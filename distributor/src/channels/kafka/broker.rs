@@ -76,20 +76,14 @@ impl Broker {
             let login = messenger.do_sasl(sasl).await;
             login.map_err(|error| failed(&format!("the login failed: {error}")))?;
         }
-        Ok(Self {
-            messenger,
-            throttle: Throttle::new(),
-            _closer: closer,
-        })
+        Ok(Self { messenger, throttle: Throttle::new(), _closer: closer })
     }
 
     /// Asking for a topic creates it where the cluster allows that.
     pub(super) async fn metadata(&self, topic: &str) -> Result<MetadataResponse, Failure> {
         let name = String_(topic.to_owned());
-        let request = MetadataRequest {
-            topics: Some(vec![MetadataRequestTopic { name }]),
-            allow_auto_topic_creation: None,
-        };
+        let request =
+            MetadataRequest { topics: Some(vec![MetadataRequestTopic { name }]), allow_auto_topic_creation: None };
         self.messenger.request(request).await.map_err(broken)
     }
 
@@ -135,10 +129,7 @@ struct Throttle {
 
 impl Throttle {
     fn new() -> Self {
-        Self {
-            until: watch::Sender::new(None),
-            turns: Semaphore::new(1),
-        }
+        Self { until: watch::Sender::new(None), turns: Semaphore::new(1) }
     }
 
     fn set(&self, time_ms: i32) {

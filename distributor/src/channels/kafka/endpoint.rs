@@ -41,9 +41,7 @@ impl Endpoint {
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (user, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
         if user.contains(':') {
-            return Err(bad_endpoint(
-                "it contains a password; expected that in the field password",
-            ));
+            return Err(bad_endpoint("it contains a password; expected that in the field password"));
         }
         // Other parsers would end the host there, and stored passwords follow to what they take for the same server.
         if user.contains(['/', '#']) {
@@ -51,9 +49,7 @@ impl Endpoint {
         }
         let (brokers, topic) = rest.split_once('/').unwrap_or((rest, ""));
         let brokers: Option<Vec<_>> = brokers.split(',').map(broker).collect();
-        let brokers = brokers
-            .filter(|brokers| brokers.len() <= BROKERS_MAX)
-            .ok_or_else(expected)?;
+        let brokers = brokers.filter(|brokers| brokers.len() <= BROKERS_MAX).ok_or_else(expected)?;
         if !topic.is_empty() && !is_topic(topic) {
             return Err(bad_endpoint(format!(
                 "expected a topic of up to {TOPIC_MAX} letters, digits, dots, underscores and hyphens"
@@ -86,9 +82,7 @@ fn sasl(user: &str, password: Option<&str>, query: &str, creator: Creator) -> Re
         "" | "SASL=PLAIN" => SaslConfig::Plain,
         // The broker chooses the number of hash iterations, and rskafka computes any number of them.
         "SASL=SCRAM-SHA-256" | "SASL=SCRAM-SHA-512" if creator.is_customer() => {
-            return Err(bad_endpoint(
-                "SCRAM is only for the staff's destinations; use sasl=PLAIN",
-            ));
+            return Err(bad_endpoint("SCRAM is only for the staff's destinations; use sasl=PLAIN"));
         }
         "SASL=SCRAM-SHA-256" => SaslConfig::ScramSha256,
         "SASL=SCRAM-SHA-512" => SaslConfig::ScramSha512,
@@ -104,8 +98,6 @@ fn sasl(user: &str, password: Option<&str>, query: &str, creator: Creator) -> Re
             let user = percent_decode_str(user).decode_utf8_lossy().into_owned();
             Ok(Some(mechanism(Credentials::new(user, password.to_owned()))))
         }
-        _ => Err(bad_endpoint(
-            "a login needs both USER@ before the hosts and the field password",
-        )),
+        _ => Err(bad_endpoint("a login needs both USER@ before the hosts and the field password")),
     }
 }

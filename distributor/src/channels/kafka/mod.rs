@@ -56,10 +56,7 @@ pub(super) fn check(http: &Outbound, configuration: &Configuration, creator: Cre
 impl Kafka {
     /// Produces a record. It is delivered once all in-sync replicas have it.
     pub(super) async fn send(&self, http: &Outbound, message: &Message, now: Timestamp) -> Result<Reply, Failure> {
-        let (begun, endpoint) = (
-            Instant::now(),
-            Endpoint::parse(&message.configuration, message.creator)?,
-        );
+        let (begun, endpoint) = (Instant::now(), Endpoint::parse(&message.configuration, message.creator)?);
         let (deadline, limit_sec) = (begun + ATTEMPT_TIMEOUT, ATTEMPT_TIMEOUT.as_secs());
         let name = message.placement.topic(endpoint.topic.as_deref(), &message.kind);
         let (topic_key, mut retries) = (Key::new(message, &name), 0);
@@ -137,14 +134,9 @@ impl Topic {
         let partitions = topic.iter().flat_map(|topic| &topic.partitions);
         let leaders = BTreeMap::from_iter(partitions.map(|found| (found.partition_index.0, found.leader_id.0)));
         if leaders.is_empty() {
-            return Err(Failure::Deferred(format!(
-                "Kafka: the topic {name} has no partitions yet"
-            )));
+            return Err(Failure::Deferred(format!("Kafka: the topic {name} has no partitions yet")));
         }
-        Ok(Self {
-            leaders,
-            brokers: metadata.brokers,
-        })
+        Ok(Self { leaders, brokers: metadata.brokers })
     }
 
     fn leader(&self, name: &str, partition: i32) -> Result<Server, Failure> {
@@ -164,16 +156,10 @@ impl Topic {
 /// The message as the only record of a batch.
 fn batch(message: &Message, now: Timestamp) -> RecordBatch {
     let chosen = message.configuration.headers.iter();
-    let own = [
-        (signature::ID, message.id.as_str()),
-        ("type", message.kind.as_str()),
-        ("content-type", "application/json"),
-    ];
+    let own =
+        [(signature::ID, message.id.as_str()), ("type", message.kind.as_str()), ("content-type", "application/json")];
     let headers = chosen.map(|(name, value)| (name.as_str(), value.as_str())).chain(own);
-    let header = |(name, value): (&str, &str)| RecordHeader {
-        key: name.to_owned(),
-        value: value.into(),
-    };
+    let header = |(name, value): (&str, &str)| RecordHeader { key: name.to_owned(), value: value.into() };
     let record = Record {
         key: Some(message.placement.key(&message.id, &message.body).into_bytes()),
         value: Some(message.body.clone().into_bytes()),

@@ -45,17 +45,12 @@ impl Mailer {
     /// # Errors
     /// A setting cannot be used.
     pub(crate) fn new(url: &str, from: &str, ca_file: Option<&Path>) -> anyhow::Result<Self> {
-        let from: Mailbox = from
-            .parse()
-            .with_context(|| format!("MAIL_FROM (--mail-from) {from:?}; expected NAME <USER@HOST>"))?;
+        let from: Mailbox =
+            from.parse().with_context(|| format!("MAIL_FROM (--mail-from) {from:?}; expected NAME <USER@HOST>"))?;
         let host_name = hostname::get().unwrap_or_default();
         let server = Server::new(url, ca_file, own_name(host_name.to_str(), from.email.domain()))
             .context("SMTP_URL (--smtp-url); expected smtps://USER:PASSWORD@HOST, or smtp://HOST")?;
-        Ok(Self {
-            server: Arc::new(server),
-            connections: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
-            from,
-        })
+        Ok(Self { server: Arc::new(server), connections: Arc::new(Semaphore::new(CONNECTIONS_MAX)), from })
     }
 
     /// Sends a message to the recipients who do not have it yet.
@@ -64,18 +59,13 @@ impl Mailer {
         let lacks_it = |address: &&Address| !message.reached.contains(&recipients::fingerprint(address));
         let waiting: Vec<Address> = to.iter().filter(lacks_it).cloned().collect();
         if waiting.is_empty() {
-            return Ok(done(
-                StatusCode::OK,
-                "all recipients got it in earlier attempts",
-                Duration::ZERO,
-            ));
+            return Ok(done(StatusCode::OK, "all recipients got it in earlier attempts", Duration::ZERO));
         }
         let envelope = Envelope::new(Some(self.from.email.clone()), waiting).map_err(unusable)?;
         let begun = Instant::now();
         let connecting = async { (self.connections.acquire().await, self.server.connect().await) };
-        let (_permit, connection) = timeout(CONNECT_TIMEOUT, connecting)
-            .await
-            .map_err(|_| Failure::Outage(too_slow(CONNECT_TIMEOUT)))?;
+        let (_permit, connection) =
+            timeout(CONNECT_TIMEOUT, connecting).await.map_err(|_| Failure::Outage(too_slow(CONNECT_TIMEOUT)))?;
         // A failed handshake or login is not the message's fault, whatever its code, and the operator can fix it.
         let mut connection = connection.map_err(|error| Failure::Outage(format!("the mail server: {error}")))?;
         if message.requires_encryption && !connection.is_encrypted() {
@@ -113,9 +103,7 @@ impl Mailer {
             content = content.singlepart(Attachment::new(file.name).body(body, content_type));
         }
         let builder = lettre::Message::builder().from(self.from.clone());
-        let builder = to
-            .into_iter()
-            .fold(builder, |builder, address| builder.to(Mailbox::new(None, address)));
+        let builder = to.into_iter().fold(builder, |builder, address| builder.to(Mailbox::new(None, address)));
         builder
             .subject(report::subject(message))
             .message_id(Some(format!("<{}@dronedispatch>", message.id)))

@@ -25,18 +25,13 @@ pub(super) fn parse(endpoint: &str) -> error::Result<Vec<Address>> {
     for text in endpoint.split([',', ';']).map(|text| text.trim_matches(' ')) {
         let address = text.parse();
         let address = address.map_err(|error| bad_endpoint(format!("{text:?} is not an e-mail address: {error}")))?;
-        if !addresses
-            .iter()
-            .any(|known| known.to_string().eq_ignore_ascii_case(text))
-        {
+        if !addresses.iter().any(|known| known.to_string().eq_ignore_ascii_case(text)) {
             addresses.push(address);
         }
     }
     if addresses.len() > ITEMS_MAX {
         let count = addresses.len();
-        return Err(bad_endpoint(format!(
-            "{count} addresses; at most {ITEMS_MAX} are allowed"
-        )));
+        return Err(bad_endpoint(format!("{count} addresses; at most {ITEMS_MAX} are allowed")));
     }
     Ok(addresses)
 }
@@ -87,11 +82,7 @@ fn mail_parameters(
     let eight_bit = MailParameter::Body(MailBodyParameter::EightBitMime);
     let mut parameters = Vec::new();
     for (is_needed, extension, parameter) in [
-        (
-            has_unicode_address,
-            Extension::SmtpUtfEight,
-            MailParameter::SmtpUtfEight,
-        ),
+        (has_unicode_address, Extension::SmtpUtfEight, MailParameter::SmtpUtfEight),
         (!mail.is_ascii(), Extension::EightBitMime, eight_bit),
     ] {
         if is_needed && !connection.server_info().supports_feature(extension) {
@@ -105,9 +96,7 @@ fn mail_parameters(
 
 /// One failure that names each rejected recipient. It is retried for as long as any of them would be.
 fn combine(rejected: &[(&Address, Failure)]) -> Option<Failure> {
-    let texts = rejected
-        .iter()
-        .map(|(address, failure)| format!("not sent to {address}: {failure}"));
+    let texts = rejected.iter().map(|(address, failure)| format!("not sent to {address}: {failure}"));
     let text = texts.collect::<Vec<_>>().join("; ");
     let has = |is_kind: fn(&Failure) -> bool| rejected.iter().any(|(_, failure)| is_kind(failure));
     if has(|failure| matches!(failure, Failure::Deferred(_))) {

@@ -13,10 +13,7 @@ pub(super) enum Block {
     /// Numbers, each with its label as the detail.
     Figures(Vec<Cell>),
     /// At most three columns fit a phone.
-    Table {
-        columns: &'static [&'static str],
-        rows: Vec<Vec<Cell>>,
-    },
+    Table { columns: &'static [&'static str], rows: Vec<Vec<Cell>> },
 }
 
 #[derive(Debug, Default)]
@@ -38,11 +35,7 @@ pub(super) enum Tone {
 
 impl Section {
     pub(super) fn figures(heading: &'static str, figures: Vec<Cell>) -> Self {
-        Self {
-            heading,
-            block: Block::Figures(figures),
-            note: None,
-        }
+        Self { heading, block: Block::Figures(figures), note: None }
     }
 
     pub(super) fn table(heading: &'static str, columns: &'static [&'static str], rows: Vec<Vec<Cell>>) -> Self {
@@ -64,10 +57,7 @@ impl Section {
 
 impl Cell {
     pub(super) fn new(text: impl Into<String>) -> Self {
-        Self {
-            text: text.into(),
-            ..Self::default()
-        }
+        Self { text: text.into(), ..Self::default() }
     }
 
     pub(super) fn with_detail(self, detail: impl Into<String>) -> Self {

@@ -78,10 +78,8 @@ fn figures(figures: &[Cell]) -> String {
         )
     };
     let row = |row: &[Cell]| {
-        let (tiles, empty): (String, _) = (
-            row.iter().map(tile).collect(),
-            "<td></td>".repeat(FIGURES_PER_ROW - row.len()),
-        );
+        let (tiles, empty): (String, _) =
+            (row.iter().map(tile).collect(), "<td></td>".repeat(FIGURES_PER_ROW - row.len()));
         format!("<tr>{tiles}{empty}</tr>\n")
     };
     let rows: String = figures.chunks(FIGURES_PER_ROW).map(row).collect();

@@ -26,16 +26,12 @@ impl Message {
     }
 
     fn formats(&self) -> &[Format] {
-        self.dated()
-            .map_or(&self.configuration.formats, |dated| &dated.presentation.formats)
+        self.dated().map_or(&self.configuration.formats, |dated| &dated.presentation.formats)
     }
 
     fn file_of(&self, source: Source) -> Option<&File> {
         let presented = self.presented.as_deref()?;
-        presented
-            .file
-            .as_ref()
-            .filter(|_| presented.presentation.source == source)
+        presented.file.as_ref().filter(|_| presented.presentation.source == source)
     }
 }
 
@@ -80,10 +76,7 @@ pub(super) fn attachments(message: &Message) -> Vec<File> {
 pub(super) fn upload(message: &Message) -> File {
     let id = &message.id;
     let mut file = match (message.file_of(Source::File), message.dated()) {
-        (Some(file), _) => File {
-            name: format!("{id}-{}", file.name),
-            ..file.clone()
-        },
+        (Some(file), _) => File { name: format!("{id}-{}", file.name), ..file.clone() },
         (None, Some(_)) => {
             let preferred = message.formats().first().copied();
             file(message, preferred.unwrap_or(Format::Json), &format!("-{id}"))
@@ -115,11 +108,7 @@ fn file(message: &Message, format: Format, suffix: &str) -> File {
     };
     let period = outline.period.map(|period| format!("-{}", period.slug));
     File {
-        name: format!(
-            "{}{}{suffix}.{extension}",
-            message.plain_kind(),
-            period.unwrap_or_default()
-        ),
+        name: format!("{}{}{suffix}.{extension}", message.plain_kind(), period.unwrap_or_default()),
         content_type: content_type.to_owned(),
         bytes,
     }

@@ -39,10 +39,7 @@ impl Outline {
     pub(super) fn new(message: &Message) -> Self {
         let mut outline = match (message.presented.as_deref(), ReportType::from_name(&message.kind)) {
             (Some(presented), Some(kind)) => Self::of_report(message, kind, presented),
-            _ => Self {
-                title: message.kind.clone(),
-                ..Self::default()
-            },
+            _ => Self { title: message.kind.clone(), ..Self::default() },
         };
         if outline.sections.is_empty() {
             let row = |(name, value)| vec![Cell::new(name), Cell::new(value)];
@@ -90,8 +87,7 @@ impl Outline {
         self.period = Some(PeriodName::new(report.period, zone));
         self.warnings = report.warnings;
         if report.complete == Some(false) {
-            self.warnings
-                .insert(0, "Some orders may be missing from this report.".to_owned());
+            self.warnings.insert(0, "Some orders may be missing from this report.".to_owned());
         }
         if report.all_tenants {
             self.title += " for all tenants";

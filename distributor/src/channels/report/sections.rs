@@ -36,14 +36,7 @@ pub(super) fn of_file(file: &Description) -> Section {
 }
 
 fn performance(report: &Performance) -> Vec<Section> {
-    let OrderCounts {
-        placed,
-        delivered,
-        failed,
-        cancelled,
-        late,
-        open,
-    } = report.orders;
+    let OrderCounts { placed, delivered, failed, cancelled, late, open } = report.orders;
     let orders = vec![
         figure("Placed", placed, Tone::Plain),
         figure("Delivered", delivered, Tone::Good),
@@ -65,10 +58,7 @@ fn performance(report: &Performance) -> Vec<Section> {
     }
     if !report.tenants.is_empty() {
         let row = |(name, orders): (&String, &OrderCounts)| {
-            let rest = format!(
-                "{} late, {} failed, {} cancelled",
-                orders.late, orders.failed, orders.cancelled
-            );
+            let rest = format!("{} late, {} failed, {} cancelled", orders.late, orders.failed, orders.cancelled);
             let [placed, delivered] = [orders.placed, orders.delivered].map(|count| Cell::new(count.to_string()));
             vec![Cell::new(name).with_detail(rest), placed, delivered]
         };
@@ -77,10 +67,7 @@ fn performance(report: &Performance) -> Vec<Section> {
     }
     if !report.drones.is_empty() {
         let of_status = |(status, count): (&String, &usize)| figure(&words(status), *count, Tone::Plain);
-        sections.push(Section::figures(
-            "Drones now",
-            report.drones.iter().map(of_status).collect(),
-        ));
+        sections.push(Section::figures("Drones now", report.drones.iter().map(of_status).collect()));
     }
     sections
 }
@@ -97,15 +84,9 @@ fn waiting(label: &str, minutes: &Percentiles) -> Vec<Cell> {
 
 fn objectives(heading: &'static str, objectives: &[Objective]) -> Section {
     let row = |objective: &Objective| {
-        let tones = [
-            (Verdict::Kept, Tone::Good),
-            (Verdict::AtRisk, Tone::Warning),
-            (Verdict::Broken, Tone::Bad),
-        ];
+        let tones = [(Verdict::Kept, Tone::Good), (Verdict::AtRisk, Tone::Warning), (Verdict::Broken, Tone::Bad)];
         let tone = tones.iter().find(|(verdict, _)| verdict.text() == objective.verdict);
-        let good = objective
-            .good_percent
-            .map_or("–".to_owned(), |percent| format!("{percent}%"));
+        let good = objective.good_percent.map_or("–".to_owned(), |percent| format!("{percent}%"));
         vec![
             Cell::new(words(&objective.name)).with_detail(format!("{} orders", objective.orders)),
             Cell::new(good).with_detail(format!("target {}%", objective.target_percent)),

@@ -24,18 +24,13 @@ pub(super) fn render(message: &Message) -> Vec<u8> {
         ReportType::Compliance => data_of(message).map(|report| audit(report, presentation)),
         _ => None,
     });
-    let marked = presentation
-        .filter(|presentation| presentation.is_for_spreadsheets)
-        .and_then(|_| {
-            let mut body = message.body.parse().ok()?;
-            mark_texts(&mut body);
-            Some(body.to_string())
-        });
+    let marked = presentation.filter(|presentation| presentation.is_for_spreadsheets).and_then(|_| {
+        let mut body = message.body.parse().ok()?;
+        mark_texts(&mut body);
+        Some(body.to_string())
+    });
     let body = marked.as_ref().unwrap_or(&message.body);
-    sheet
-        .or_else(|| records(body))
-        .unwrap_or_else(|| values(body))
-        .into_bytes()
+    sheet.or_else(|| records(body)).unwrap_or_else(|| values(body)).into_bytes()
 }
 
 fn mark_texts(value: &mut Json) {
@@ -52,21 +47,13 @@ fn objectives(report: Missed) -> Spreadsheet {
     for objective in report.missed {
         let good = objective.good_percent.map(|percent| percent.to_string());
         let (orders, target) = (objective.orders.to_string(), objective.target_percent.to_string());
-        sheet.add([
-            objective.name,
-            orders,
-            good.unwrap_or_default(),
-            target,
-            objective.verdict,
-        ]);
+        sheet.add([objective.name, orders, good.unwrap_or_default(), target, objective.verdict]);
     }
     sheet
 }
 
 fn audit(report: Audit, presentation: &Presentation) -> Spreadsheet {
-    let (zone, text) = (&presentation.zone(), |text: &str| {
-        as_text(text, presentation.is_for_spreadsheets)
-    });
+    let (zone, text) = (&presentation.zone(), |text: &str| as_text(text, presentation.is_for_spreadsheets));
     let mut sheet = Spreadsheet::new(["at", "action", "resource_type", "resource_id", "details", "tenant"]);
     for AuditLine { entry, tenant } in report.entries {
         let (at, details) = (with_offset(entry.at, zone), entry.details.to_string());
@@ -101,11 +88,7 @@ fn records(body: &str) -> Option<Spreadsheet> {
     }
     let mut sheet = Spreadsheet::new(&columns);
     for record in &records {
-        sheet.add(
-            columns
-                .iter()
-                .map(|column| record.get(*column).map_or("", String::as_str)),
-        );
+        sheet.add(columns.iter().map(|column| record.get(*column).map_or("", String::as_str)));
     }
     Some(sheet)
 }

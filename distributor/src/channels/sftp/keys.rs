@@ -7,13 +7,8 @@ use crate::channels::failure::bad_endpoint;
 
 /// Longest `host_key` and `private_key`. An RSA key of 16,384 bits fits.
 const KEY_MAX_BYTES: usize = 16 * 1024;
-const HOST_KEY_TYPES: [&str; 5] = [
-    "ssh-ed25519",
-    "ecdsa-sha2-nistp256",
-    "ecdsa-sha2-nistp384",
-    "ecdsa-sha2-nistp521",
-    "ssh-rsa",
-];
+const HOST_KEY_TYPES: [&str; 5] =
+    ["ssh-ed25519", "ecdsa-sha2-nistp256", "ecdsa-sha2-nistp384", "ecdsa-sha2-nistp521", "ssh-rsa"];
 
 /// Accepts only a server that has one of these keys.
 #[derive(Debug, Clone)]
@@ -33,9 +28,7 @@ impl HostKeys {
         let mut keys = Vec::new();
         for (number, line) in (1_usize..).zip(text.lines().map(str::trim)) {
             if line.starts_with('@') {
-                return Err(invalid(&format!(
-                    "line {number} is a revoked key or a certificate authority"
-                )));
+                return Err(invalid(&format!("line {number} is a revoked key or a certificate authority")));
             }
             let words: Vec<&str> = line.split_whitespace().collect();
             // A server may also have keys of other types, which are skipped.
@@ -54,9 +47,9 @@ impl HostKeys {
     /// The algorithms to ask for. Otherwise a server with several keys may show one that is not pinned.
     pub(super) fn algorithms(&self) -> Vec<Algorithm> {
         let of_key = |key: &PublicKey| match key.algorithm() {
-            Algorithm::Rsa { .. } => [HashAlg::Sha512, HashAlg::Sha256]
-                .map(|hash| Algorithm::Rsa { hash: Some(hash) })
-                .into(),
+            Algorithm::Rsa { .. } => {
+                [HashAlg::Sha512, HashAlg::Sha256].map(|hash| Algorithm::Rsa { hash: Some(hash) }).into()
+            }
             algorithm => vec![algorithm],
         };
         self.0.iter().flat_map(of_key).collect()
@@ -83,10 +76,7 @@ pub(super) fn private_key(text: &str) -> error::Result<PrivateKey> {
         return Err(invalid(&format!("it has more than {KEY_MAX_BYTES} bytes")));
     }
     let is_usable = |key: &PrivateKey| {
-        matches!(
-            key.algorithm(),
-            Algorithm::Ed25519 | Algorithm::Ecdsa { .. } | Algorithm::Rsa { .. }
-        )
+        matches!(key.algorithm(), Algorithm::Ed25519 | Algorithm::Ecdsa { .. } | Algorithm::Rsa { .. })
     };
     match decode_secret_key(text.trim(), None) {
         Ok(key) if is_usable(&key) => Ok(key),

@@ -38,11 +38,7 @@ impl Login {
             }
             Self::Password(password) => session.authenticate_password(user, password).await?,
         };
-        let AuthResult::Failure {
-            remaining_methods,
-            partial_success,
-        } = result
-        else {
+        let AuthResult::Failure { remaining_methods, partial_success } = result else {
             return Ok(Verdict::Accepted);
         };
         match self {

@@ -62,11 +62,7 @@ impl Target {
         if url.scheme() != "sftp" || host.is_empty() || url.username().is_empty() || url.password().is_some() {
             return Err(expected());
         }
-        let decoded = |text: &str| {
-            percent_encoding::percent_decode_str(text)
-                .decode_utf8_lossy()
-                .into_owned()
-        };
+        let decoded = |text: &str| percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned();
         let host_keys = HostKeys::parse(configuration.host_key.as_deref().unwrap_or_default())?;
         let login = match (&configuration.private_key, &configuration.password) {
             (Some(key), _) => Login::Key(Arc::new(private_key(key)?)),
@@ -77,10 +73,7 @@ impl Target {
         Ok(Self {
             port: url.port().unwrap_or(PORT),
             user: decoded(url.username()),
-            folder: folder
-                .strip_prefix("/~/")
-                .map_or(&*folder, |below| below.trim_start_matches('/'))
-                .to_owned(),
+            folder: folder.strip_prefix("/~/").map_or(&*folder, |below| below.trim_start_matches('/')).to_owned(),
             host,
             host_keys,
             login,
@@ -98,10 +91,7 @@ pub(super) async fn send(http: &Outbound, message: &Message) -> Result<Reply, Fa
     let begun = Instant::now();
     match timeout(ATTEMPT_TIMEOUT, write(http, message)).await {
         Ok(written) => written.map(|name| done(StatusCode::CREATED, &name, begun.elapsed())),
-        Err(_) => Err(Failure::Timeout(format!(
-            "the server did not finish within {} s",
-            ATTEMPT_TIMEOUT.as_secs()
-        ))),
+        Err(_) => Err(Failure::Timeout(format!("the server did not finish within {} s", ATTEMPT_TIMEOUT.as_secs()))),
     }
 }
 
@@ -117,11 +107,9 @@ async fn connect(http: &Outbound, target: &Target) -> Result<(Handle<HostKeys>, 
     config.gex = GexParams::new(min, preferred, max).map_err(|error| broken(&error))?;
     let session = client::connect_stream(Arc::new(config), stream, target.host_keys.clone()).await;
     let mut session = session.map_err(|error| match error {
-        russh::Error::UnknownKey
-        | russh::Error::NoCommonAlgo {
-            kind: AlgorithmKind::Key,
-            ..
-        } => Failure::Outage("the server's key does not match host_key".to_owned()),
+        russh::Error::UnknownKey | russh::Error::NoCommonAlgo { kind: AlgorithmKind::Key, .. } => {
+            Failure::Outage("the server's key does not match host_key".to_owned())
+        }
         error => broken(&error),
     })?;
     let refused = |why: &str| Failure::Outage(format!("the server refuses the login of {:?}{why}", target.user));
@@ -132,13 +120,8 @@ async fn connect(http: &Outbound, target: &Target) -> Result<(Handle<HostKeys>, 
         Verdict::NeedsMore => return Err(refused(": it asks for more than one password or key")),
     }
     let channel = session.channel_open_session().await.map_err(|error| broken(&error))?;
-    channel
-        .request_subsystem(true, "sftp")
-        .await
-        .map_err(|error| broken(&error))?;
-    let sftp = SftpSession::new(channel.into_stream())
-        .await
-        .map_err(|error| broken(&error))?;
+    channel.request_subsystem(true, "sftp").await.map_err(|error| broken(&error))?;
+    let sftp = SftpSession::new(channel.into_stream()).await.map_err(|error| broken(&error))?;
     Ok((session, sftp))
 }
 

@@ -26,17 +26,11 @@ pub(crate) fn parse(chain: Option<&str>, key: Option<&str>) -> Result<Option<Cer
     let key = PrivateKeyDer::from_pem_slice(key)
         .map_err(|_| Error::invalid(KEY, "expected a private key in PEM format, without a passphrase"))?;
     let key = any_supported_type(&key).map_err(|_| {
-        Error::invalid(
-            KEY,
-            "expected RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519",
-        )
+        Error::invalid(KEY, "expected RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519")
     })?;
     let certified = CertifiedKey::new(chain, key);
     if !is_pair(&certified)? {
-        return Err(Error::invalid(
-            KEY,
-            "it does not belong to the first certificate in client_certificate",
-        ));
+        return Err(Error::invalid(KEY, "it does not belong to the first certificate in client_certificate"));
     }
     Ok(Some(certified))
 }
@@ -67,10 +61,7 @@ fn parse_chain(text: &str) -> Result<Vec<CertificateDer<'static>>> {
         return Err(Error::invalid(CERTIFICATE, issue));
     }
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem(CERTIFICATE, text)?).collect();
-    chain
-        .ok()
-        .filter(|chain| !chain.is_empty())
-        .ok_or_else(not_a_certificate)
+    chain.ok().filter(|chain| !chain.is_empty()).ok_or_else(not_a_certificate)
 }
 
 /// rustls cannot read certificates of version 1, which OpenSSL before 3.2 issues by default. x509-cert can, but is stricter otherwise.
@@ -87,8 +78,5 @@ fn is_pair(certified: &CertifiedKey) -> Result<bool> {
 }
 
 fn not_a_certificate() -> Error {
-    Error::invalid(
-        CERTIFICATE,
-        "expected an X.509 certificate in PEM format, followed by any intermediate ones",
-    )
+    Error::invalid(CERTIFICATE, "expected an X.509 certificate in PEM format, followed by any intermediate ones")
 }

@@ -15,13 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::client_certificate;
 
 /// Headers that the distributor sets itself. Users cannot override them.
-const OWN_HEADERS: [&str; 5] = [
-    "host",
-    "content-length",
-    "content-type",
-    "transfer-encoding",
-    "connection",
-];
+const OWN_HEADERS: [&str; 5] = ["host", "content-length", "content-type", "transfer-encoding", "connection"];
 
 /// Knows which addresses the channels can use.
 pub(crate) trait EndpointCheck {
@@ -76,12 +70,7 @@ pub(crate) struct Configuration {
 impl Configuration {
     /// The defaults for this address.
     pub(crate) fn new(protocol: Protocol, endpoint: &str) -> Self {
-        Self {
-            protocol,
-            endpoint: endpoint.to_owned(),
-            method: Method::POST.to_string(),
-            ..Self::default()
-        }
+        Self { protocol, endpoint: endpoint.to_owned(), method: Method::POST.to_string(), ..Self::default() }
     }
 
     /// Overlays it with the fields that `change` sets.
@@ -125,10 +114,7 @@ impl Configuration {
         self.check_further_endpoints(creator, endpoints)?;
         client_certificate::parse(self.client_certificate.as_deref(), self.client_key.as_deref())?;
         if !matches!(self.method.as_str(), "POST" | "PUT" | "PATCH") {
-            return Err(Error::invalid(
-                "method",
-                format!("{:?}; expected POST, PUT or PATCH", self.method),
-            ));
+            return Err(Error::invalid("method", format!("{:?}; expected POST, PUT or PATCH", self.method)));
         }
         if self.headers.len() > ITEMS_MAX {
             let issue = format!("{} headers; at most {ITEMS_MAX} are allowed", self.headers.len());
@@ -147,10 +133,7 @@ impl Configuration {
     fn check_further_endpoints(&self, creator: Creator, endpoints: &dyn EndpointCheck) -> Result<()> {
         let count = self.endpoints.len();
         if count > 0 && self.protocol != Protocol::Rest {
-            let issue = format!(
-                "the protocol {} has one endpoint; only REST can have several",
-                self.protocol
-            );
+            let issue = format!("the protocol {} has one endpoint; only REST can have several", self.protocol);
             return Err(Error::invalid("endpoints", issue));
         }
         if count > ENDPOINTS_MAX {
@@ -190,10 +173,7 @@ impl Configuration {
 }
 
 fn without_removed(headers: BTreeMap<String, Option<String>>) -> BTreeMap<String, String> {
-    headers
-        .into_iter()
-        .filter_map(|(name, value)| Some((name, value?)))
-        .cold_collect()
+    headers.into_iter().filter_map(|(name, value)| Some((name, value?))).cold_collect()
 }
 
 /// Validates the length of an address or a description.

@@ -78,9 +78,7 @@ pub(crate) struct Destination {
 
 impl Destination {
     pub(crate) fn has_masks(&self) -> bool {
-        self.transform
-            .as_ref()
-            .is_some_and(|transform| !transform.masked_fields.is_empty())
+        self.transform.as_ref().is_some_and(|transform| !transform.masked_fields.is_empty())
     }
 
     /// Validates a registration, and gives it an id, and a secret unless it has its own.
@@ -182,10 +180,7 @@ impl Destination {
             transform = transform.changed(&given)?;
             // An empty object removes the mapping, as it did when that was the only part.
             let is_empty = given.template.is_none() && given.masked_fields.is_none();
-            field_mapping = given
-                .field_mapping
-                .or(is_empty.then(BTreeMap::new))
-                .map_or(field_mapping, Json);
+            field_mapping = given.field_mapping.or(is_empty.then(BTreeMap::new)).map_or(field_mapping, Json);
         }
         if is_reconfigured {
             configuration.check(creator, endpoints).map_err(in_configuration)?;
@@ -310,10 +305,7 @@ impl Destination {
 
     /// All its settings, with masks in place of the secrets.
     pub(crate) fn details(self, caller: &Caller, vault: &Vault) -> Result<DestinationDetails> {
-        let Transform {
-            masked_fields,
-            template,
-        } = self.transform.clone().unwrap_or_default().0;
+        let Transform { masked_fields, template } = self.transform.clone().unwrap_or_default().0;
         Ok(DestinationDetails {
             filter: self.event_filter.clone(),
             rate_limit: self.rate_limit.as_deref().copied(),
@@ -348,11 +340,7 @@ fn check_change(change: &DestinationChange) -> Result<()> {
         check_range("rate_limit.requests", limit.requests, &REQUESTS)?;
         check_range("rate_limit.window_seconds", limit.window_seconds, &WINDOW_SEC)?;
     }
-    if let Some(field_mapping) = change
-        .transform_config
-        .as_ref()
-        .and_then(|given| given.field_mapping.as_ref())
-    {
+    if let Some(field_mapping) = change.transform_config.as_ref().and_then(|given| given.field_mapping.as_ref()) {
         let paths = field_mapping.keys().chain(field_mapping.values());
         check_texts("transform_config.field_mapping", &paths.cloned().collect::<Vec<_>>())?;
     }

@@ -22,10 +22,7 @@ impl DestinationFilter {
     }
 
     pub(crate) fn new(filter: &str) -> Self {
-        Self {
-            condition: Condition::stored(filter),
-            allowance: Allowance::of_filter(),
-        }
+        Self { condition: Condition::stored(filter), allowance: Allowance::of_filter() }
     }
 
     /// Whether the destination gets an event. It does not if the condition fails.

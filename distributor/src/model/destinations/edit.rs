@@ -30,12 +30,8 @@ impl DestinationEdit {
     /// The change with a whole rate limit, whose omitted fields come from `kept`.
     pub(crate) fn completed(mut self, kept: Option<RateLimit>) -> error::Result<DestinationChange> {
         if let Some(GivenLimit(given)) = self.rate_limit {
-            let missing = || {
-                Error::invalid(
-                    "rate_limit.requests",
-                    "missing; it is required when a rate limit is added",
-                )
-            };
+            let missing =
+                || Error::invalid("rate_limit.requests", "missing; it is required when a rate limit is added");
             let limit = given.map(|given| given.applied_to(kept).ok_or_else(missing));
             self.fields.rate_limit = Some(limit.transpose()?);
         }

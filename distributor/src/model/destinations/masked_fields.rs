@@ -32,9 +32,7 @@ pub(crate) fn check(field: &str, paths: &[String]) -> Result<()> {
 /// Why a valid path probably masks nothing. It is no error, because a field can have any name.
 pub(crate) fn warning(path: &str) -> Option<String> {
     let is_separator = |letter: char| !letter.is_alphanumeric() && !matches!(letter, '.' | '_' | '-');
-    let has_second_root = path
-        .match_indices(ROOT)
-        .any(|(at, _)| path[..at].ends_with(is_separator));
+    let has_second_root = path.match_indices(ROOT).any(|(at, _)| path[..at].ends_with(is_separator));
     let is_invisible =
         |letter: char| (letter.is_whitespace() && letter != ' ') || matches!(letter, '\u{200B}' | '\u{FEFF}');
     let issue = if has_second_root || path.contains([',', ';', '|']) {
@@ -60,12 +58,9 @@ pub(crate) fn with_copies(paths: &[String], kind: &str) -> Vec<String> {
             (Some(ReportType::Collected), ..) => &[&format!("events.*.{field}")],
             (Some(ReportType::Compliance), _, "tenant") => &["entries.tenant"],
             (Some(ReportType::Performance), _, "tenant") => &["tenants"],
-            (_, "delivery", "drone_id") => &[
-                "history.drone_id",
-                "assignment_request.drone_id",
-                "assignment_request.releasing",
-                DETAIL,
-            ],
+            (_, "delivery", "drone_id") => {
+                &["history.drone_id", "assignment_request.drone_id", "assignment_request.releasing", DETAIL]
+            }
             (_, "delivery", _) if field.ends_with(".drone_id") => &[DETAIL],
             // The alert of a lost parcel has the id of its order.
             (_, "alert", "id" | "delivery_id") if matches!(kind, "alert_parcel_lost" | "alert_ended") => {
@@ -84,9 +79,7 @@ pub(crate) fn with_copies(paths: &[String], kind: &str) -> Vec<String> {
 
 /// Replaces the warnings of a report's filter, which can quote any field of an order.
 pub(crate) fn hide_quotes(report: &mut Json) {
-    let warnings = report
-        .as_object_mut()
-        .and_then(|fields| fields.get_mut("warnings")?.as_array_mut());
+    let warnings = report.as_object_mut().and_then(|fields| fields.get_mut("warnings")?.as_array_mut());
     for warning in warnings.into_iter().flatten() {
         if warning.as_str().is_some_and(|text| text.starts_with("when")) {
             *warning =
@@ -108,9 +101,7 @@ fn mask(value: &mut Json, path: Option<&str>) {
         *value = MASK.into();
         return;
     };
-    let (first, rest) = path
-        .split_once('.')
-        .map_or((path, None), |(first, rest)| (first, Some(rest)));
+    let (first, rest) = path.split_once('.').map_or((path, None), |(first, rest)| (first, Some(rest)));
     match value {
         Json::Object(fields) => {
             for (name, value) in fields {
@@ -142,20 +133,12 @@ mod tests {
             ("data.a", r#"{"a":{"b":1},"ab":1.10}"#, r#"{"a":X,"ab":1.10}"#),
             ("data.a", r#"{"a":null}"#, r#"{"a":X}"#),
             ("data.a", r#"[{"a":1},2,{"b":3}]"#, r#"[{"a":X},2,{"b":3}]"#),
-            (
-                "data.a.b",
-                r#"{"a":[[{"b":1}],{"b":[2]}]}"#,
-                r#"{"a":[[{"b":X}],{"b":X}]}"#,
-            ),
+            ("data.a.b", r#"{"a":[[{"b":1}],{"b":[2]}]}"#, r#"{"a":[[{"b":X}],{"b":X}]}"#),
             ("data.a.b", r#"{"a":"text","a.b":1}"#, r#"{"a":"text","a.b":X}"#),
             ("data.a.1", r#"{"a":[1,2,3]}"#, r#"{"a":[1,X,3]}"#),
             ("data.a.7", r#"{"a":[1]}"#, r#"{"a":[1]}"#),
             ("data.a.*.b", r#"{"a":[{"b":1,"c":2}]}"#, r#"{"a":[{"b":X,"c":2}]}"#),
-            (
-                "data.*.b",
-                r#"{"a":{"b":1},"b":2,"c":[{"b":3}]}"#,
-                r#"{"a":{"b":X},"b":2,"c":[{"b":X}]}"#,
-            ),
+            ("data.*.b", r#"{"a":{"b":1},"b":2,"c":[{"b":3}]}"#, r#"{"a":{"b":X},"b":2,"c":[{"b":X}]}"#),
             ("data.a", r#"{"\u0061":1,"a":2}"#, r#"{"a":X}"#),
         ] {
             let (mut data, paths): (Json, _) = (payload.parse().unwrap(), [path.to_owned()]);
@@ -192,20 +175,8 @@ mod tests {
 
     #[test]
     fn several_paths_in_one_string_cause_a_warning() {
-        for rest in [
-            ", data.b",
-            ",b",
-            " data.b",
-            "; b",
-            "\ndata.b",
-            "+data.b",
-            " and data.b",
-            ",",
-        ] {
-            assert!(
-                warning(&format!("data.a{rest}")).unwrap().contains("one path"),
-                "{rest}"
-            );
+        for rest in [", data.b", ",b", " data.b", "; b", "\ndata.b", "+data.b", " and data.b", ","] {
+            assert!(warning(&format!("data.a{rest}")).unwrap().contains("one path"), "{rest}");
         }
         assert!(warning("data.a\u{A0}").unwrap().contains("invisible"));
         for path in ["data.first name", "data.data.a", "data.metadata.a", "data.user_data.*"] {
@@ -215,16 +186,7 @@ mod tests {
 
     #[test]
     fn paths_that_cannot_be_meant_are_rejected() {
-        for path in [
-            "email",
-            "data",
-            "data.",
-            "payload.a",
-            "data..a",
-            "data.a[0]",
-            "data.a*",
-            "data.a ",
-        ] {
+        for path in ["email", "data", "data.", "payload.a", "data..a", "data.a[0]", "data.a*", "data.a "] {
             assert!(check("masked_fields", &[path.to_owned()]).is_err(), "{path}");
         }
     }

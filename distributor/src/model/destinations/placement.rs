@@ -33,13 +33,8 @@ impl Placement {
         let parsed = || serde_json::from_str::<Payload>(payload).unwrap_or_default();
         let has_id = kind.starts_with("alert_") || ProgressType::NAMES.contains(&kind);
         let payload_id = || has_id.then(parsed)?.id;
-        let report = (kind == REPORT_DISTRIBUTED)
-            .then(parsed)
-            .and_then(|payload| payload.report_data);
-        Self {
-            subject: order_id.or_else(payload_id),
-            report_type: report.map(|report| report.report_type),
-        }
+        let report = (kind == REPORT_DISTRIBUTED).then(parsed).and_then(|payload| payload.report_data);
+        Self { subject: order_id.or_else(payload_id), report_type: report.map(|report| report.report_type) }
     }
 
     /// The topic of a message of type `kind`. `chosen` is the topic in the destination's endpoint.

@@ -54,9 +54,7 @@ pub(crate) fn check_template(field: &str, template: &Json) -> Result<()> {
         return Err(Error::invalid(field, format!("it has more than {TEMPLATE_MAX} bytes")));
     }
     let parsed = Template::from_json(template, &NAMES);
-    parsed
-        .map(drop)
-        .map_err(|error| Error::invalid(field, error.to_string()))
+    parsed.map(drop).map_err(|error| Error::invalid(field, error.to_string()))
 }
 
 impl Transform {
@@ -99,9 +97,7 @@ impl Transform {
         for warning in &rendered.warnings {
             diagnostics.add(format!("template: {warning}"));
         }
-        let mut body = rendered
-            .result
-            .map_err(|error| TransformError::Template(error.to_string()))?;
+        let mut body = rendered.result.map_err(|error| TransformError::Template(error.to_string()))?;
         webhook::rename(&mut body, renamed);
         Ok(body.to_string())
     }

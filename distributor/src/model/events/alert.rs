@@ -37,13 +37,7 @@ impl Progress {
     pub(crate) fn new_events(&self, alert: &Alert) -> Vec<(&'static str, Timestamp)> {
         let start = start_type(alert).zip(alert.since);
         let end = alert.ended_at.map(|at| (ALERT_ENDED, at));
-        let new = [
-            start.filter(|_| !self.has_begun),
-            end.filter(|_| self.ended_at.is_none()),
-        ];
-        new.into_iter()
-            .flatten()
-            .map(|(kind, at)| (kind, timestamp(at)))
-            .collect()
+        let new = [start.filter(|_| !self.has_begun), end.filter(|_| self.ended_at.is_none())];
+        new.into_iter().flatten().map(|(kind, at)| (kind, timestamp(at))).collect()
     }
 }

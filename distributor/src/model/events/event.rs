@@ -64,13 +64,7 @@ impl<'a> Event<'a> {
     /// The event as it was submitted on these terms, to be stored under `id`.
     pub(crate) fn submitted(self, id: &'a DistributionId, terms: &'a Terms) -> Self {
         let (data_subject, tenant_id) = (terms.metadata.data_subject.as_deref(), terms.tenant_id.as_deref());
-        Self {
-            distribution_id: Some(id),
-            data_subject,
-            tenant_id,
-            terms,
-            ..self
-        }
+        Self { distribution_id: Some(id), data_subject, tenant_id, terms, ..self }
     }
 
     pub(crate) fn inputs(&self) -> Inputs {
@@ -110,11 +104,7 @@ impl Inputs {
             ("payload", data.clone()),
             ("data", data),
         ]);
-        Self {
-            values: Values::from_json(&message),
-            payload_len: payload.len(),
-            unreadable,
-        }
+        Self { values: Values::from_json(&message), payload_len: payload.len(), unreadable }
     }
 
     /// In bytes of JSON.

@@ -25,10 +25,7 @@ type Schema = Map<String, Value>;
 type Described = [(&'static str, &'static str)];
 
 const ORDERS: &Described = &[
-    (
-        "delivery_pending",
-        "An order waits for a drone: it is new, or has lost its drone",
-    ),
+    ("delivery_pending", "An order waits for a drone: it is new, or has lost its drone"),
     ("delivery_assigned", "A drone has taken an order"),
     ("delivery_in_flight", "The drone flies to the parcel"),
     ("delivery_picked_up", "The parcel is on board"),
@@ -38,10 +35,7 @@ const ORDERS: &Described = &[
 ];
 const DESTINATIONS: &Described = &[
     ("destination_failing", "Messages to a destination keep failing"),
-    (
-        "destination_recovered",
-        "A message has arrived at a failing destination again",
-    ),
+    ("destination_recovered", "A message has arrived at a failing destination again"),
     ("destination_disabled", "A destination was switched off"),
 ];
 const ALERTS: &Described = &[
@@ -59,10 +53,7 @@ const WORKFLOWS: &Described = &[
     ("workflow_failed", "A workflow has failed"),
     ("workflow_cancelled", "A workflow was cancelled"),
     ("workflow_approval", "A step waits for a person's approval"),
-    (
-        "workflow_needs_decision",
-        "A step cannot go on until a person retries or skips it",
-    ),
+    ("workflow_needs_decision", "A step cannot go on until a person retries or skips it"),
 ];
 
 /// How the messages of a type find their receivers.
@@ -138,24 +129,14 @@ fn derive<T: JsonSchema>(settings: SchemaSettings) -> Schema {
 
 fn report(kind: ReportType) -> (&'static str, Schema) {
     match kind {
-        ReportType::Performance => (
-            "How many orders there were, and how long they took",
-            written::<ReportOrFile<Performance>>(),
-        ),
-        ReportType::Risk => (
-            "Orders that failed, were cancelled or came late",
-            written::<ReportOrFile<Risks>>(),
-        ),
+        ReportType::Performance => {
+            ("How many orders there were, and how long they took", written::<ReportOrFile<Performance>>())
+        }
+        ReportType::Risk => ("Orders that failed, were cancelled or came late", written::<ReportOrFile<Risks>>()),
         ReportType::Compliance => ("The audit log", written::<ReportOrFile<Audit>>()),
         ReportType::Alert => ("The objectives that are missed", written::<ReportOrFile<Missed>>()),
-        ReportType::Collected => (
-            "What happened to orders, step by step",
-            written::<ReportOrFile<Steps>>(),
-        ),
-        ReportType::Generated => (
-            "What a program submits: any JSON, or the description of a file",
-            written::<Value>(),
-        ),
+        ReportType::Collected => ("What happened to orders, step by step", written::<ReportOrFile<Steps>>()),
+        ReportType::Generated => ("What a program submits: any JSON, or the description of a file", written::<Value>()),
     }
 }
 
@@ -180,23 +161,13 @@ pub(crate) fn built_in() -> &'static [BuiltIn] {
             let (description, schema) = report(kind);
             add(&[(kind.name(), description)], Reach::Report, schema);
         }
-        let distributed = (
-            REPORT_DISTRIBUTED,
-            "A report has reached all channels of its subscription",
-        );
+        let distributed = (REPORT_DISTRIBUTED, "A report has reached all channels of its subscription");
         add(&[distributed], Reach::Published, written::<ReportDistributed<'_>>());
-        let ended = (
-            "distribution.completed",
-            "A distribution has ended; sent to its `callback_url`",
-        );
+        let ended = ("distribution.completed", "A distribution has ended; sent to its `callback_url`");
         add(&[ended], Reach::AddressedByStaff, written::<DistributionDetails>());
         let ended = ("batch.completed", "A batch has ended; sent to its `callback_url`");
         add(&[ended], Reach::AddressedByStaff, written::<BatchDetails>());
-        add(
-            &[("test", "Somebody has tested the destination")],
-            Reach::Addressed,
-            written::<Test>(),
-        );
+        add(&[("test", "Somebody has tested the destination")], Reach::Addressed, written::<Test>());
         all
     });
     &ALL
@@ -209,9 +180,7 @@ pub(crate) fn order_events() -> impl Iterator<Item = &'static str> {
 
 pub(crate) fn visible_to(reader: Creator) -> impl Iterator<Item = &'static BuiltIn> {
     let is_for_staff = |reach| matches!(reach, Reach::PublishedToStaff | Reach::AddressedByStaff);
-    built_in()
-        .iter()
-        .filter(move |each| !(reader.is_customer() && is_for_staff(each.reach)))
+    built_in().iter().filter(move |each| !(reader.is_customer() && is_for_staff(each.reach)))
 }
 
 pub(crate) fn envelope_schema() -> Schema {

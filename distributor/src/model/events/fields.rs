@@ -48,9 +48,9 @@ fn in_item(path: &str) -> &str {
 pub(crate) fn json_has(json: &Json, path: &str) -> bool {
     match json {
         _ if path.is_empty() => true,
-        Json::Object(fields) => fields
-            .iter()
-            .any(|(name, value)| in_field(path, name).is_some_and(|rest| json_has(value, rest))),
+        Json::Object(fields) => {
+            fields.iter().any(|(name, value)| in_field(path, name).is_some_and(|rest| json_has(value, rest)))
+        }
         Json::Array(items) => items.iter().any(|item| json_has(item, in_item(path))),
         Json::String(text) => text.starts_with("${") && text.ends_with('}'),
         _ => false,
@@ -59,9 +59,7 @@ pub(crate) fn json_has(json: &Json, path: &str) -> bool {
 
 /// The subschemas that describe the same value as `schema`.
 pub(super) fn alternatives<'a>(root: &'a Value, schema: &'a Value) -> impl Iterator<Item = &'a Value> {
-    let target = schema["$ref"]
-        .as_str()
-        .and_then(|to| root.pointer(to.strip_prefix('#')?));
+    let target = schema["$ref"].as_str().and_then(|to| root.pointer(to.strip_prefix('#')?));
     let lists = ["allOf", "anyOf", "oneOf"].map(|keyword| schema[keyword].as_array());
     let branches = ["then", "else"].map(|keyword| schema.get(keyword));
     let listed = lists.into_iter().flatten().flatten();
@@ -88,9 +86,7 @@ pub(crate) fn schema_has(root: &Value, path: &str) -> bool {
         open.extend(alternatives(root, schema).map(|each| (each, path)));
         open.extend(schema.get("items").map(|items| (items, in_item(path))));
         let patterned = schema["patternProperties"].as_object().into_iter().flatten();
-        let others = patterned
-            .map(|(_, each)| each)
-            .chain(schema.get("additionalProperties"));
+        let others = patterned.map(|(_, each)| each).chain(schema.get("additionalProperties"));
         open.extend(others.map(|each| (each, split(path).1)));
         let properties = schema["properties"].as_object();
         let is_container = matches!(type_of(schema), None | Some("object" | "array"));
@@ -117,18 +113,11 @@ mod tests {
         });
         let template = json!({ "any": "${data.x}", "a.b": "No. ${data.x}", "lines": [{ "price": 1 }] }).into();
         for (paths, expected) in [
-            (
-                ["any.x.y", "a.b", "lines.price", "lines.0.price", "lines.*.price"],
-                true,
-            ),
+            (["any.x.y", "a.b", "lines.price", "lines.0.price", "lines.*.price"], true),
             (["a", "a.b.c", "price", "lines.cost", "lines.price.net"], false),
         ] {
             for path in paths {
-                assert_eq!(
-                    [schema_has(&schema, path), json_has(&template, path)],
-                    [expected; 2],
-                    "{path}"
-                );
+                assert_eq!([schema_has(&schema, path), json_has(&template, path)], [expected; 2], "{path}");
             }
         }
         assert!(schema_has(&json!({ "$ref": "#" }), "a"));

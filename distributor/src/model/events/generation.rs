@@ -26,13 +26,7 @@ pub(crate) struct Family {
 
 /// All later families, oldest first. A released entry never changes.
 pub(crate) const ADDED: [Family; 4] = [
-    Family {
-        generation: Generation(1),
-        prefix: "alert_",
-        names: &ALERT_EVENTS,
-        is_for_staff: true,
-        is_opt_in: false,
-    },
+    Family { generation: Generation(1), prefix: "alert_", names: &ALERT_EVENTS, is_for_staff: true, is_opt_in: false },
     Family {
         generation: Generation(2),
         prefix: "destination_",
@@ -83,11 +77,7 @@ impl Generation {
         let opts_in = |pattern: &String| {
             pattern == kind || (is_known && pattern.starts_with(family.prefix) && matches(pattern, kind))
         };
-        if family.is_opt_in {
-            patterns.iter().any(opts_in)
-        } else {
-            is_known
-        }
+        if family.is_opt_in { patterns.iter().any(opts_in) } else { is_known }
     }
 
     /// The types that a row of `creator` would receive in the current generation, but not in this one.
@@ -143,11 +133,7 @@ mod tests {
         ] {
             let patterns: Vec<String> = patterns.iter().map(ToString::to_string).collect();
             let admits = |generation: Generation| generation.admits("workflow_step_failed", &patterns);
-            assert_eq!(
-                [Generation(2), Generation::CURRENT].map(admits),
-                expected,
-                "{patterns:?}"
-            );
+            assert_eq!([Generation(2), Generation::CURRENT].map(admits), expected, "{patterns:?}");
         }
     }
 }

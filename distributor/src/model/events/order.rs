@@ -21,11 +21,7 @@ pub(crate) struct Progress {
 
 impl Progress {
     pub(crate) fn at(entry: &HistoryEntry, sequence: u32) -> Self {
-        Self {
-            last_entry: name_of(entry),
-            last_at: timestamp(entry.at),
-            last_sequence: sequence,
-        }
+        Self { last_entry: name_of(entry), last_at: timestamp(entry.at), last_sequence: sequence }
     }
 
     /// The `sequence` of the first new entry, which has this index. A full history drops entries, so the index alone could repeat.
@@ -69,10 +65,7 @@ pub(crate) fn event_of(entry: &HistoryEntry) -> &'static str {
 }
 
 /// The time of a record, which has Unix seconds.
-#[expect(
-    clippy::cast_possible_truncation,
-    reason = "times are far below 2^53, and `as` saturates"
-)]
+#[expect(clippy::cast_possible_truncation, reason = "times are far below 2^53, and `as` saturates")]
 pub(crate) fn timestamp(unix_sec: f64) -> Timestamp {
     Timestamp::from_millis((unix_sec * 1_000.0) as i64)
 }
@@ -82,12 +75,7 @@ mod tests {
     use super::*;
 
     fn entry(at: f64, status: DeliveryStatus) -> HistoryEntry {
-        HistoryEntry {
-            at,
-            status,
-            leg: None,
-            drone_id: None,
-        }
+        HistoryEntry { at, status, leg: None, drone_id: None }
     }
 
     #[test]
@@ -98,21 +86,13 @@ mod tests {
             entry(2.0, DeliveryStatus::Pending),
             entry(3.0, DeliveryStatus::Assigned),
         ];
-        let start = Progress {
-            last_entry: String::new(),
-            last_at: Timestamp::from_millis(-1),
-            last_sequence: 0,
-        };
+        let start = Progress { last_entry: String::new(), last_at: Timestamp::from_millis(-1), last_sequence: 0 };
         assert_eq!(start.new_entries(&history).len(), 4);
         let new = |last: &HistoryEntry| Progress::at(last, 1).new_entries(&history).len();
         for (index, last) in history.iter().enumerate() {
             assert_eq!(new(last), 3 - index);
         }
-        assert_eq!(
-            new(&entry(1.5, DeliveryStatus::InFlight)),
-            3,
-            "it was dropped from the history"
-        );
+        assert_eq!(new(&entry(1.5, DeliveryStatus::InFlight)), 3, "it was dropped from the history");
         assert_eq!(new(&entry(4.0, DeliveryStatus::Delivered)), 0, "this record is older");
     }
 

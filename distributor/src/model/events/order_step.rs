@@ -96,11 +96,7 @@ mod tests {
         let newest = serde_json::to_string(&order).unwrap();
         for (step, expected) in records.iter().enumerate() {
             let shown: Value = serde_json::from_str(&record_at(&newest, &order.history, step)).unwrap();
-            assert_eq!(
-                shown,
-                serde_json::to_value(expected).unwrap(),
-                "step {step} of {steps:?}"
-            );
+            assert_eq!(shown, serde_json::to_value(expected).unwrap(), "step {step} of {steps:?}");
         }
     }
 
@@ -110,9 +106,7 @@ mod tests {
         check(&plain, |number| number);
         check(&plain, |_| 0.0);
         for steps in [
-            &[
-                "assign", "move", "swap", "assign", "swap", "assign", "move", "pick up", "lose",
-            ][..],
+            &["assign", "move", "swap", "assign", "swap", "assign", "move", "pick up", "lose"][..],
             &["assign", "lose", "assign", "cancel"],
             &["assign", "move", "lose"],
         ] {

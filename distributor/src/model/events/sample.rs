@@ -36,12 +36,7 @@ pub(crate) fn labelled(mut sample: Value) -> String {
 
 /// A payload of the type `kind` with all fields of its schema, also the optional ones.
 pub(crate) fn of_type(kind: &str, schema: &Value, now: Timestamp) -> Value {
-    let mut sample = Sampler {
-        root: schema,
-        now,
-        count: 0,
-    }
-    .value(schema, 0);
+    let mut sample = Sampler { root: schema, now, count: 0 }.value(schema, 0);
     if order_events().any(|each| each == kind) {
         sample["status"] = json!(match kind.trim_start_matches("delivery_") {
             "completed" => DeliveryStatus::Delivered.name(),
@@ -103,11 +98,7 @@ pub(crate) struct Trial {
 impl Trial {
     pub(crate) fn new(mut template: Json, now: Timestamp) -> Self {
         let texts = expressions(&mut template).into_iter();
-        Self {
-            texts: texts.map(|text| Template::stored(text)).collect(),
-            now,
-            units_left: UNITS_MAX,
-        }
+        Self { texts: texts.map(|text| Template::stored(text)).collect(), now, units_left: UNITS_MAX }
     }
 
     /// How many of its texts cannot be filled in.

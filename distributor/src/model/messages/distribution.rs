@@ -190,13 +190,7 @@ impl Receiver {
     pub(crate) fn inline(name: &str, configuration: &Configuration, creator: Creator, vault: &Vault) -> Result<Self> {
         let (name, target, lane) = (name.to_owned(), vault.seal(configuration)?, configuration.lane());
         let address = Address::Inline { target, lane };
-        Ok(Self {
-            name,
-            address,
-            creator,
-            presentation: None,
-            is_ordered: false,
-        })
+        Ok(Self { name, address, creator, presentation: None, is_ordered: false })
     }
 
     pub(crate) fn destination_id(&self) -> Option<&DestinationId> {
@@ -274,10 +268,7 @@ impl Distribution {
             progress_percentage: share(DeliveryStatus::has_ended),
             destinations: deliveries,
         };
-        let added = Annotations {
-            submitted_id: self.submitted_id,
-            ..noted
-        };
+        let added = Annotations { submitted_id: self.submitted_id, ..noted };
         Status { released, added }
     }
 }

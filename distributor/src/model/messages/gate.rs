@@ -96,12 +96,7 @@ impl<'a> Candidate<'a> {
             // A proxy ends a reader's TLS, so we cannot tell whether it has any. For a download, its client chooses the scheme.
             Exit::GeneralStream | Exit::SubscriptionStream if self.requires_encryption => Ok(Form::Notice),
             Exit::GeneralStream | Exit::SubscriptionStream | Exit::Download => Ok(Form::Whole),
-            Exit::Address {
-                configuration,
-                creator,
-                masked_fields: masks,
-                channels,
-            } => {
+            Exit::Address { configuration, creator, masked_fields: masks, channels } => {
                 if self.covers_all_tenants() && creator != Creator::Staff {
                     Err(Rejection::OnlyForStaff)
                 } else if !masks.is_empty() && self.carries_file(configuration.protocol) {
@@ -131,7 +126,6 @@ impl<'a> Candidate<'a> {
     }
 
     fn covers_all_tenants(self) -> bool {
-        self.presentation
-            .is_some_and(|shown| shown.source == Source::Report && shown.all_tenants)
+        self.presentation.is_some_and(|shown| shown.source == Source::Report && shown.all_tenants)
     }
 }

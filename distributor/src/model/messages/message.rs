@@ -26,9 +26,7 @@ pub(crate) fn reference_of(payload: &str) -> Option<String> {
     } else {
         serde_json::from_str(json).ok()?
     };
-    (1..=REFERENCE_MAX_BYTES)
-        .contains(&reference.len())
-        .then_some(reference)
+    (1..=REFERENCE_MAX_BYTES).contains(&reference.len()).then_some(reference)
 }
 
 /// The names of the statuses that the parameter `status` selects.
@@ -65,10 +63,7 @@ pub(crate) fn parse_cursor(text: &str) -> Result<Position> {
         (fits && id.chars().all(is_id)).then_some(Position { created_at, id })
     };
     parse().ok_or_else(|| {
-        Error::invalid(
-            "before",
-            format!("{text:?}; expected the value of `next` from the previous page"),
-        )
+        Error::invalid("before", format!("{text:?}; expected the value of `next` from the previous page"))
     })
 }
 
@@ -81,10 +76,7 @@ mod tests {
         let long = format!(r#"{{"reference":"{}"}}"#, "x".repeat(REFERENCE_MAX_BYTES + 1));
         for (payload, reference) in [
             (r#"{"a":[1],"reference": "A\u002d1"}"#, Some("A-1")),
-            (
-                r#"{"reference":12345678901234567890123}"#,
-                Some("12345678901234567890123"),
-            ),
+            (r#"{"reference":12345678901234567890123}"#, Some("12345678901234567890123")),
             (r#"{"order":{"reference":"A"}}"#, None),
             (r#"{"reference":{"a":1}}"#, None),
             (r#"{"reference":null}"#, None),

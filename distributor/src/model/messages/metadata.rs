@@ -45,10 +45,7 @@ impl Metadata {
     }
 
     pub(crate) fn size_bytes(&self) -> usize {
-        self.others
-            .iter()
-            .map(|(name, value)| name.len() + value.get().len())
-            .sum()
+        self.others.iter().map(|(name, value)| name.len() + value.get().len()).sum()
     }
 }
 

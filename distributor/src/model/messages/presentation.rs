@@ -49,11 +49,7 @@ pub(crate) struct Presentation {
 impl Presentation {
     /// For a receiver that has no subscription.
     pub(crate) fn plain() -> Self {
-        Self {
-            layout: Layout::Dated,
-            timezone: "UTC".to_owned(),
-            ..Self::default()
-        }
+        Self { layout: Layout::Dated, timezone: "UTC".to_owned(), ..Self::default() }
     }
 
     pub(crate) fn zone(&self) -> TimeZone {

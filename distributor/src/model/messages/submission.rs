@@ -38,11 +38,7 @@ const ANY_TERMS: &str = "*";
 
 impl Idempotency {
     pub(crate) fn of_submission(submission: &Submission) -> Self {
-        Self::new(
-            submission.options.idempotency_key.clone(),
-            &as_hashed(submission),
-            &[&submission.added],
-        )
+        Self::new(submission.options.idempotency_key.clone(), &as_hashed(submission), &[&submission.added])
     }
 
     pub(crate) fn of_batch(batch: &Batch) -> Self {
@@ -56,20 +52,13 @@ impl Idempotency {
     }
 
     pub(crate) fn of_file(file: &mut ReportFile) -> Self {
-        file.released
-            .metadata
-            .data_subject
-            .clone_from(&file.added.metadata.data_subject);
+        file.released.metadata.data_subject.clone_from(&file.added.metadata.data_subject);
         Self::new(None, &file.released, &[&file.added])
     }
 
     fn new(key: Option<String>, released: &impl Serialize, terms: &[&Terms]) -> Self {
         let terms_hash = terms.iter().any(|terms| !terms.is_empty()).then(|| hash_of(&terms));
-        Self {
-            key,
-            hash: hash_of(released),
-            terms_hash,
-        }
+        Self { key, hash: hash_of(released), terms_hash }
     }
 
     /// Whether these stored hashes are of the same request.
@@ -82,10 +71,7 @@ fn as_hashed(submission: &Submission) -> released::Submission {
     let mut hashed = submission.released.clone();
     hashed.destinations.get_or_insert_default();
     hashed.options.idempotency_key = None;
-    hashed
-        .metadata
-        .data_subject
-        .clone_from(&submission.added.metadata.data_subject);
+    hashed.metadata.data_subject.clone_from(&submission.added.metadata.data_subject);
     hashed
 }
 
@@ -115,10 +101,7 @@ pub(crate) fn check(submission: &Submission, endpoints: &dyn EndpointCheck) -> R
     check_targets(submission.targets(), endpoints)?;
     let options = &submission.options;
     check_callback("options.callback_url", options.callback_url.as_deref(), endpoints)?;
-    if options
-        .timeout_seconds
-        .is_some_and(|sec| !(1..=TIMEOUT_MAX_SEC).contains(&sec))
-    {
+    if options.timeout_seconds.is_some_and(|sec| !(1..=TIMEOUT_MAX_SEC).contains(&sec)) {
         let issue = format!("expected 1 to {TIMEOUT_MAX_SEC}");
         return Err(Error::invalid("options.timeout_seconds", issue));
     }
@@ -136,10 +119,7 @@ pub(crate) fn check_batch(batch: &mut Batch, endpoints: &dyn EndpointCheck) -> R
     for (index, submission) in batch.distributions.iter_mut().enumerate() {
         if submission.options.idempotency_key.is_some() {
             let field = format!("distributions[{index}].options.idempotency_key");
-            return Err(Error::invalid(
-                field,
-                "the key belongs to the whole batch, in its own options",
-            ));
+            return Err(Error::invalid(field, "the key belongs to the whole batch, in its own options"));
         }
         submission.tenant_id = submission.tenant_id.take().or_else(|| batch.tenant_id.clone());
         check(submission, endpoints).map_err(in_item("distributions", index))?;
@@ -155,10 +135,7 @@ pub(crate) fn in_item(list: &str, index: usize) -> impl Fn(Error) -> Error {
 /// Validates the name of a person.
 pub(crate) fn check_person(field: &str, name: &str) -> Result<()> {
     if !is_line(name, KEY_MAX) {
-        return Err(Error::invalid(
-            field,
-            format!("expected 1 to {KEY_MAX} characters in one line"),
-        ));
+        return Err(Error::invalid(field, format!("expected 1 to {KEY_MAX} characters in one line")));
     }
     Ok(())
 }
@@ -240,9 +217,6 @@ mod tests {
         let request = r#"{"distributions":[{"payload":1.10,"data_type":"t"}],"options":{"idempotency_key":"k"}}"#;
         let options = r#"{"parallel_execution":null,"fail_fast":null,"callback_url":null}"#;
         let hashed = format!(r#"{{"tenant_id":null,"distributions":[{hashed}],"options":{options}}}"#);
-        assert_eq!(
-            Idempotency::of_batch(&serde_json::from_str(request).unwrap()).hash,
-            hash(&hashed)
-        );
+        assert_eq!(Idempotency::of_batch(&serde_json::from_str(request).unwrap()).hash, hash(&hashed));
     }
 }

@@ -116,11 +116,7 @@ impl Terms {
     }
 
     pub(crate) fn retention_days(&self) -> Option<u32> {
-        self.retention_days
-            .into_iter()
-            .chain(self.metadata.retention_days)
-            .min()
-            .map(u32::from)
+        self.retention_days.into_iter().chain(self.metadata.retention_days).min().map(u32::from)
     }
 
     pub(crate) fn expiry(&self) -> Option<Timestamp> {
@@ -153,10 +149,7 @@ impl Terms {
             ("routing.routing_key", &routing.routing_key, KEY_MAX),
         ] {
             if text.as_ref().is_some_and(|text| !is_line(text, max)) {
-                return Err(Error::invalid(
-                    field,
-                    format!("expected 1 to {max} characters in one line"),
-                ));
+                return Err(Error::invalid(field, format!("expected 1 to {max} characters in one line")));
             }
         }
         for (field, count) in [
@@ -173,16 +166,9 @@ impl Terms {
         }
         let bytes = self.metadata.size_bytes();
         if bytes > METADATA_MAX_BYTES {
-            return Err(Error::invalid(
-                "metadata",
-                format!("{bytes} bytes; at most {METADATA_MAX_BYTES} are allowed"),
-            ));
+            return Err(Error::invalid("metadata", format!("{bytes} bytes; at most {METADATA_MAX_BYTES} are allowed")));
         }
-        self.subscription_id
-            .iter()
-            .try_for_each(|name| check_name("subscription_id", name))?;
-        self.expires_at
-            .iter()
-            .try_for_each(|text| date("expires_at", text).map(drop))
+        self.subscription_id.iter().try_for_each(|name| check_name("subscription_id", name))?;
+        self.expires_at.iter().try_for_each(|text| date("expires_at", text).map(drop))
     }
 }

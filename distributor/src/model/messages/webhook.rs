@@ -32,11 +32,7 @@ pub(crate) fn body(
     renamed: &BTreeMap<String, String>,
 ) -> serde_json::Result<String> {
     let (kind, at) = (Json::from(envelope.kind), envelope.at);
-    let position = if envelope.is_for_people {
-        String::new()
-    } else {
-        position_fields(at, envelope.sequence)
-    };
+    let position = if envelope.is_for_people { String::new() } else { position_fields(at, envelope.sequence) };
     let around = |data: &str| format!(r#"{{"type":{kind},"timestamp":"{at}"{position},"data":{data}}}"#);
     if renamed.is_empty() {
         // Serializing a struct would parse up to a megabyte in each attempt. The payload was validated when it was stored.
@@ -85,22 +81,13 @@ mod tests {
     use super::*;
 
     fn envelope(kind: &str) -> Envelope<'_> {
-        Envelope {
-            kind,
-            at: Timestamp::EPOCH,
-            sequence: None,
-            is_for_people: true,
-        }
+        Envelope { kind, at: Timestamp::EPOCH, sequence: None, is_for_people: true }
     }
 
     #[test]
     fn programs_get_milliseconds_and_the_sequence() {
-        let step = Envelope {
-            at: Timestamp::from_millis(1_234),
-            sequence: Some(3),
-            is_for_people: false,
-            ..envelope("t")
-        };
+        let step =
+            Envelope { at: Timestamp::from_millis(1_234), sequence: Some(3), is_for_people: false, ..envelope("t") };
         assert_eq!(
             body(step, "1", &BTreeMap::new()).unwrap(),
             r#"{"type":"t","timestamp":"1970-01-01T00:00:01Z","timestamp_ms":1234,"sequence":3,"data":1}"#
@@ -127,10 +114,7 @@ mod tests {
             ("type".to_owned(), "meta.kind".to_owned()),
         ]);
         let plain = body(envelope("report"), r#"{"total": 1.50}"#, &BTreeMap::new()).unwrap();
-        assert_eq!(
-            plain,
-            r#"{"type":"report","timestamp":"1970-01-01T00:00:00Z","data":{"total": 1.50}}"#
-        );
+        assert_eq!(plain, r#"{"type":"report","timestamp":"1970-01-01T00:00:00Z","data":{"total": 1.50}}"#);
         let body: Value =
             serde_json::from_str(&body(envelope("report"), r#"{"total":7,"x":1}"#, &renamed).unwrap()).unwrap();
         assert_eq!(

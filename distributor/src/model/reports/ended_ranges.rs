@@ -41,12 +41,8 @@ pub(crate) fn end_of(record: &str) -> Timestamp {
     match serde_json::from_str::<Order>(record) {
         Ok(order) if order.status.is_open() => Timestamp::MAX,
         Ok(order) => {
-            let ends = [
-                order.delivered_at,
-                order.failed_at,
-                order.cancelled_at,
-                order.history.last().map(|step| step.at),
-            ];
+            let ends =
+                [order.delivered_at, order.failed_at, order.cancelled_at, order.history.last().map(|step| step.at)];
             timestamp(ends.into_iter().flatten().fold(order.timestamp, f64::max))
         }
         Err(_) => Timestamp::EPOCH,
@@ -64,9 +60,6 @@ mod tests {
             ranges.insert(after.to_owned(), last.to_owned(), Timestamp::from_millis(end));
         }
         let skip = |after: &str, start| ranges.skip(after.to_owned(), Timestamp::from_millis(start));
-        assert_eq!(
-            [skip("a", 1), skip("a", 2), skip("b", 5), skip("a", 10)],
-            ["a", "c", "e", "g"]
-        );
+        assert_eq!([skip("a", 1), skip("a", 2), skip("b", 5), skip("a", 10)], ["a", "c", "e", "g"]);
     }
 }

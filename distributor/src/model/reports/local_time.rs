@@ -33,21 +33,15 @@ pub(crate) struct PeriodName {
 impl PeriodName {
     pub(crate) fn new(period: Period, zone: &TimeZone) -> Self {
         // A scheduled period ends a few seconds before the schedule's time, by which people know it.
-        let (unit_ms, time) = if period.to.since(period.from) < SHORT_PERIOD {
-            (1_000, "%H:%M:%S")
-        } else {
-            (60_000, "%H:%M")
-        };
+        let (unit_ms, time) =
+            if period.to.since(period.from) < SHORT_PERIOD { (1_000, "%H:%M:%S") } else { (60_000, "%H:%M") };
         let rounded = |at: Timestamp| at.as_millis().saturating_add(unit_ms / 2) / unit_ms * unit_ms;
         let [from, to] = [period.from, period.to].map(|at| local(Timestamp::from_millis(rounded(at)), zone));
         if let Some(name) = Self::of_whole_days(&from, &to) {
             return name;
         }
         let offset = if from.offset() == to.offset() { "" } else { " %:z" };
-        let (shown, plain) = (
-            format!("%Y-%m-%d {time}{offset}"),
-            format!("%Y-%m-%dT{}", time.replace(':', "")),
-        );
+        let (shown, plain) = (format!("%Y-%m-%d {time}{offset}"), format!("%Y-%m-%dT{}", time.replace(':', "")));
         Self {
             text: format!("{} to {}", from.strftime(&shown), to.strftime(&shown)),
             slug: format!("{}_{}", from.strftime(&plain), to.strftime(&plain)),
@@ -68,10 +62,7 @@ impl PeriodName {
         } else {
             format!("{first} to {last}")
         };
-        Some(Self {
-            slug: text.replace(" to ", "_"),
-            text,
-        })
+        Some(Self { slug: text.replace(" to ", "_"), text })
     }
 }
 
@@ -87,36 +78,16 @@ mod tests {
             (rome, "2026-10-24T22:00:00Z", "2026-10-25T23:00:00Z", "2026-10-25"),
             (rome, "2026-03-28T22:59:55Z", "2026-03-29T21:59:56Z", "2026-03-29"),
             (rome, "2026-02-28T23:00:00Z", "2026-03-31T22:00:00Z", "2026-03"),
-            (
-                "America/Santiago",
-                "2026-09-06T04:00:00Z",
-                "2026-09-07T03:00:00Z",
-                "2026-09-06",
-            ),
-            (
-                "UTC",
-                "2026-12-07T00:00:00Z",
-                "2026-12-14T00:00:00Z",
-                "2026-12-07 to 2026-12-13",
-            ),
-            (
-                rome,
-                "2026-12-01T05:59:55Z",
-                "2026-12-02T05:59:55Z",
-                "2026-12-01 07:00 to 2026-12-02 07:00",
-            ),
+            ("America/Santiago", "2026-09-06T04:00:00Z", "2026-09-07T03:00:00Z", "2026-09-06"),
+            ("UTC", "2026-12-07T00:00:00Z", "2026-12-14T00:00:00Z", "2026-12-07 to 2026-12-13"),
+            (rome, "2026-12-01T05:59:55Z", "2026-12-02T05:59:55Z", "2026-12-01 07:00 to 2026-12-02 07:00"),
             (
                 rome,
                 "2026-10-25T00:00:00Z",
                 "2026-10-25T01:00:00Z",
                 "2026-10-25 02:00 +02:00 to 2026-10-25 02:00 +01:00",
             ),
-            (
-                "UTC",
-                "2026-12-01T00:00:00Z",
-                "2026-12-01T00:00:09Z",
-                "2026-12-01 00:00:00 to 2026-12-01 00:00:09",
-            ),
+            ("UTC", "2026-12-01T00:00:00Z", "2026-12-01T00:00:09Z", "2026-12-01 00:00:00 to 2026-12-01 00:00:09"),
         ] {
             let (from, to) = (at(from), at(to));
             let name = PeriodName::new(Period { from, to }, &TimeZone::get(zone).unwrap());

@@ -156,10 +156,7 @@ mod tests {
     fn a_full_table_says_what_it_leaves_out() {
         let reason = "x".repeat(FILE_MAX_BYTES / 2);
         let order = json!({ "id": "a", "status": "failed", "timestamp": 1.0, "reason": reason });
-        let (order, mut table) = (
-            serde_json::from_value(order).unwrap(),
-            OrderTable::new(&Presentation::plain()),
-        );
+        let (order, mut table) = (serde_json::from_value(order).unwrap(), OrderTable::new(&Presentation::plain()));
         table.add(&order, false);
         table.add(&order, false);
         assert_eq!(table.warning(), None);

@@ -41,23 +41,15 @@ mod tests {
     #[test]
     fn periods() {
         let days = |text: &str| {
-            month_or_day(text, &TimeZone::UTC)
-                .map(|period| period.end.since(period.start).as_secs() / 86_400)
-                .ok()
+            month_or_day(text, &TimeZone::UTC).map(|period| period.end.since(period.start).as_secs() / 86_400).ok()
         };
-        assert_eq!(
-            ["2026-12", "2026-02", "2026-12-31"].map(days),
-            [Some(31), Some(28), Some(1)]
-        );
+        assert_eq!(["2026-12", "2026-02", "2026-12-31"].map(days), [Some(31), Some(28), Some(1)]);
         assert_eq!(["2026-13", "2026", "2026-02-30", "December"].map(days), [None; 4]);
     }
 
     #[test]
     fn a_day_follows_the_clocks_of_its_zone() {
         let day = month_or_day("2026-10-25", &TimeZone::get("Europe/Rome").unwrap()).unwrap();
-        assert_eq!(
-            [day.start, day.end].map(|at| at.to_string()),
-            ["2026-10-24T22:00:00Z", "2026-10-25T23:00:00Z"]
-        );
+        assert_eq!([day.start, day.end].map(|at| at.to_string()), ["2026-10-24T22:00:00Z", "2026-10-25T23:00:00Z"]);
     }
 }

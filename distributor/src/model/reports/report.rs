@@ -188,14 +188,8 @@ impl<'a> EventRouting<'a> {
     /// The routing of an event of this type. One subscription does not learn who else gets it.
     pub(crate) fn new(kind: &'a str, to: Option<&'a Subscription>, terms: &'a Terms) -> Self {
         let (subscribers, channels) = match to {
-            Some(to) => (
-                std::slice::from_ref(&to.subscriber_id),
-                &to.delivery_preferences.channels[..],
-            ),
-            None => (
-                terms.subscribers().unwrap_or_default(),
-                terms.channels().unwrap_or_default(),
-            ),
+            Some(to) => (std::slice::from_ref(&to.subscriber_id), &to.delivery_preferences.channels[..]),
+            None => (terms.subscribers().unwrap_or_default(), terms.channels().unwrap_or_default()),
         };
         let is_used = |channel: &Channel| terms.channels().is_none_or(|only| only.contains(channel));
         let given = terms.routing.as_ref();

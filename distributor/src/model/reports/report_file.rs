@@ -34,11 +34,7 @@ impl File {
     pub(crate) fn submitted(request: &ReportFile, endpoints: &dyn EndpointCheck) -> Result<Self> {
         check_file_name(&request.file_name)?;
         check_description(request)?;
-        check_terms(
-            &request.added,
-            request.destinations.as_deref().unwrap_or_default(),
-            endpoints,
-        )?;
+        check_terms(&request.added, request.destinations.as_deref().unwrap_or_default(), endpoints)?;
         check_receivers(request, endpoints)?;
         let content_type = match &request.content_type {
             Some(given) => check_content_type(given)?,
@@ -51,11 +47,7 @@ impl File {
         if bytes.is_empty() {
             return Err(invalid("it is empty"));
         }
-        Ok(Self {
-            name: request.file_name.clone(),
-            content_type: content_type.to_owned(),
-            bytes,
-        })
+        Ok(Self { name: request.file_name.clone(), content_type: content_type.to_owned(), bytes })
     }
 
     /// Adds the bytes to its description, for a webhook.
@@ -104,11 +96,7 @@ pub(crate) fn download_url(id: &DistributionId) -> String {
 /// The JSON that a stream shows instead of a payload that requires encryption.
 pub(crate) fn notice(id: Option<&DistributionId>) -> String {
     let (id, url) = (id.map(|id| id.as_str()), id.map(download_url));
-    let fields = [
-        ("encryption_required", true.into()),
-        ("report_id", id.into()),
-        ("download_url", url.into()),
-    ];
+    let fields = [("encryption_required", true.into()), ("report_id", id.into()), ("download_url", url.into())];
     Json::object(fields).to_string()
 }
 
@@ -131,11 +119,7 @@ fn check_file_name(name: &str) -> Result<()> {
 fn check_content_type(text: &str) -> Result<&str> {
     let is_plain = text.len() <= FILE_TEXT_MAX && text.bytes().all(|byte| matches!(byte, b' '..=b'~'));
     // Mail programs would look for further parts inside these.
-    let is_composite = || {
-        ["multipart/", "message/"]
-            .iter()
-            .any(|kind| text.to_lowercase().starts_with(kind))
-    };
+    let is_composite = || ["multipart/", "message/"].iter().any(|kind| text.to_lowercase().starts_with(kind));
     if is_plain && !is_composite() && !text.ends_with('/') && ContentType::parse(text).is_ok() {
         return Ok(text);
     }
@@ -145,11 +129,7 @@ fn check_content_type(text: &str) -> Result<&str> {
 }
 
 fn check_description(request: &ReportFile) -> Result<()> {
-    if request
-        .title
-        .as_ref()
-        .is_some_and(|title| !is_line(title, FILE_TEXT_MAX))
-    {
+    if request.title.as_ref().is_some_and(|title| !is_line(title, FILE_TEXT_MAX)) {
         let issue = format!("expected 1 to {FILE_TEXT_MAX} characters in one line");
         return Err(Error::invalid("title", issue));
     }

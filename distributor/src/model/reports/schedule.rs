@@ -20,10 +20,7 @@ pub(crate) fn parse(pattern: &str, zone: &str) -> Result<Schedule> {
 pub(crate) fn warnings(schedule: &Schedule, now: Timestamp) -> Vec<String> {
     let with_times = |doubt: String| {
         let times: Vec<String> = schedule.after(now).take(3).map(|at| at.to_string()).collect();
-        format!(
-            "delivery_preferences.schedule {doubt}; the next reports are at {}",
-            times.join(", ")
-        )
+        format!("delivery_preferences.schedule {doubt}; the next reports are at {}", times.join(", "))
     };
     schedule.doubts().into_iter().map(with_times).collect()
 }
@@ -39,10 +36,7 @@ mod tests {
             assert_eq!(error.field(), Some(&*format!("delivery_preferences.{field}")));
         }
         let warning = warnings(&parse("*/90 * * * *", "UTC").unwrap(), Timestamp::EPOCH).concat();
-        assert!(
-            warning.contains("at 1970-01-01T01:00:00Z, 1970-01-01T02:00:00Z"),
-            "{warning}"
-        );
+        assert!(warning.contains("at 1970-01-01T01:00:00Z, 1970-01-01T02:00:00Z"), "{warning}");
     }
 
     #[test]

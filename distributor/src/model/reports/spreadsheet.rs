@@ -21,10 +21,7 @@ impl Spreadsheet {
 
     pub(crate) fn add(&mut self, row: impl IntoIterator<Item: AsRef<str>>) {
         // Writing to memory does not fail.
-        drop(
-            self.0
-                .write_record(row.into_iter().map(|cell| no_formula(cell.as_ref()))),
-        );
+        drop(self.0.write_record(row.into_iter().map(|cell| no_formula(cell.as_ref()))));
         drop(self.0.flush());
     }
 
@@ -44,9 +41,7 @@ pub(crate) fn as_text(text: &str, is_wanted: bool) -> String {
     let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let (number, exponent) = plain.split_once('e').unwrap_or((&plain, "0"));
     let is_number = !number.is_empty()
-        && number
-            .chars()
-            .all(|sign| sign.is_ascii_digit() || ".,:/%$€() -".contains(sign))
+        && number.chars().all(|sign| sign.is_ascii_digit() || ".,:/%$€() -".contains(sign))
         && is_digits(exponent.trim_start_matches(['+', '-']));
     let is_date = plain.split_at_checked(3).is_some_and(|(month, day)| {
         let day = day.trim_start_matches([' ', '-']);
@@ -87,10 +82,7 @@ mod tests {
     #[test]
     fn text_stays_text_on_request() {
         for text in ["00123", "1e5", "+39055", "-1", "1/2", "MAR-1", "TRUE", "'a"] {
-            assert_eq!(
-                (no_formula(&as_text(text, true)), &*as_text(text, false)),
-                (format!("'{text}"), text)
-            );
+            assert_eq!((no_formula(&as_text(text, true)), &*as_text(text, false)), (format!("'{text}"), text));
         }
         for text in ["", "e5", "A-123", "drone-1", "12 eggs"] {
             assert_eq!(as_text(text, true), text);

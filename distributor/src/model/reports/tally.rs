@@ -98,11 +98,7 @@ impl<'a> Tally<'a> {
     /// Lists the orders of each of these reports that is about orders.
     pub(crate) fn list_orders(&mut self, kinds: &[ReportType], presentation: &Presentation) {
         let table = |kind: &ReportType| (*kind, OrderTable::new(presentation));
-        self.tables = kinds
-            .iter()
-            .filter(|kind| OrderTable::is_part_of(**kind))
-            .map(table)
-            .collect();
+        self.tables = kinds.iter().filter(|kind| OrderTable::is_part_of(**kind)).map(table).collect();
     }
 
     /// The CSV of a report's orders. If some are left out, the diagnostics say so.
@@ -333,10 +329,7 @@ fn percentiles(minutes: &[f32]) -> Percentiles {
         let minutes = percentile::of_sorted(&minutes, 100 - percent)?;
         Some((f64::from(minutes) * 10.0).round() / 10.0)
     };
-    Percentiles {
-        p50: percentile(50),
-        p95: percentile(95),
-    }
+    Percentiles { p50: percentile(50), p95: percentile(95) }
 }
 
 #[cfg(test)]
@@ -392,11 +385,7 @@ mod tests {
         );
         let risks = next.risks(&[]);
         assert_eq!(risks.orders[0].reference.as_deref(), Some("A-1042"));
-        let named: Vec<_> = risks
-            .orders
-            .iter()
-            .map(|order| (order.status.name(), order.late))
-            .collect();
+        let named: Vec<_> = risks.orders.iter().map(|order| (order.status.name(), order.late)).collect();
         assert_eq!((risks.at_risk, named), (2, vec![("failed", false), ("pending", true)]));
         assert_eq!(tally(&filter, 900_000..1_500_000).risks(&[]).at_risk, 0);
         let nothing = Tally::new(&Spec::default(), &filter, millis(0..1), false).performance(&[]);
@@ -419,10 +408,7 @@ mod tests {
     #[test]
     fn objectives_are_judged_as_of_the_end_of_the_period() {
         let filter = Filter::default();
-        let spec = Spec {
-            min_events: 1,
-            ..Spec::default()
-        };
+        let spec = Spec { min_events: 1, ..Spec::default() };
         let judged = |end: i64| {
             let mut tally = Tally::new(&spec, &filter, millis(900_000..end), false);
             orders().iter().for_each(|order| tally.add(order));
@@ -430,11 +416,7 @@ mod tests {
         };
         assert!(judged(1_030_000).is_empty(), "nothing is late yet");
         let missed = judged(1_200_000);
-        assert_eq!(
-            missed.len(),
-            2,
-            "assigned after 60 s, delivered after 300 s: {missed:?}"
-        );
+        assert_eq!(missed.len(), 2, "assigned after 60 s, delivered after 300 s: {missed:?}");
         assert_eq!((missed[1].orders, missed[1].good_percent), (4, Some(0.0)));
     }
 
@@ -460,10 +442,7 @@ mod tests {
         assert_eq!(count(json!({})), 7);
         assert_eq!(count(json!({ "events": ["delivery_completed"] })), 2);
         assert_eq!(count(json!({ "when": "data.weight > 5" })), 0);
-        assert_eq!(
-            count(json!({ "when": "type == 'delivery_pending' and data.status == 'failed'" })),
-            1
-        );
+        assert_eq!(count(json!({ "when": "type == 'delivery_pending' and data.status == 'failed'" })), 1);
         let light = filter(json!({ "when": "data.weight < 5 and data.status == 'delivered'" }));
         assert_eq!(tally(&light, 0..9_000_000).performance(&[]).orders.placed, 2);
     }

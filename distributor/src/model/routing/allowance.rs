@@ -30,19 +30,11 @@ pub(crate) struct Allowance {
 
 impl Allowance {
     pub(crate) fn of_condition() -> Self {
-        Self {
-            field: "when",
-            consequence: "an event did not match",
-            factor: 1,
-            is_exceeded: Cell::new(false),
-        }
+        Self { field: "when", consequence: "an event did not match", factor: 1, is_exceeded: Cell::new(false) }
     }
 
     pub(crate) fn of_filter() -> Self {
-        Self {
-            field: "filter",
-            ..Self::of_condition()
-        }
+        Self { field: "filter", ..Self::of_condition() }
     }
 
     pub(crate) fn of_template() -> Self {

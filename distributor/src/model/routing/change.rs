@@ -34,25 +34,13 @@ fn change_filters(filters: &mut Filters, change: Option<FiltersChange>) {
 
 pub(crate) fn changed_rule(mut rule: Rule, change: bodies::RuleChange) -> Rule {
     set(&mut rule.added.tenant_id, change.added.tenant_id.0);
-    let RuleChange {
-        name,
-        description,
-        priority,
-        enabled,
-        conditions,
-        actions,
-    } = change.released;
+    let RuleChange { name, description, priority, enabled, conditions, actions } = change.released;
     set(&mut rule.name, name);
     set(&mut rule.description, description);
     set(&mut rule.priority, priority);
     set(&mut rule.enabled, enabled);
     change_filters(&mut rule.conditions, conditions);
-    let ActionsChange {
-        drop,
-        destinations,
-        priority,
-        template,
-    } = actions.unwrap_or_default();
+    let ActionsChange { drop, destinations, priority, template } = actions.unwrap_or_default();
     set(&mut rule.actions.drop, drop);
     set(&mut rule.actions.destinations, destinations);
     set(&mut rule.actions.priority, priority);
@@ -89,17 +77,9 @@ pub(crate) fn changed_subscription(
     change_filters(&mut spec.filters, filters);
     set(&mut spec.status, status);
     set(&mut spec.all_tenants, all_tenants);
-    set(
-        &mut spec.added.csv_for_spreadsheets,
-        change.added.csv_for_spreadsheets.map(Some),
-    );
-    let DeliveryPreferencesChange {
-        channels,
-        schedule,
-        timezone,
-        format_preferences,
-        notification_settings,
-    } = delivery_preferences.unwrap_or_default();
+    set(&mut spec.added.csv_for_spreadsheets, change.added.csv_for_spreadsheets.map(Some));
+    let DeliveryPreferencesChange { channels, schedule, timezone, format_preferences, notification_settings } =
+        delivery_preferences.unwrap_or_default();
     let preferences = &mut spec.delivery_preferences;
     set(&mut preferences.channels, channels);
     set(&mut preferences.schedule, schedule);
@@ -117,10 +97,7 @@ fn changed_addresses(
 ) -> Result<BTreeMap<Channel, String>> {
     for (channel, address) in stored {
         // The list of a subscriber shortens URLs in a way of its own.
-        if given
-            .get(channel)
-            .is_none_or(|given| *given == Some(shortened(address)))
-        {
+        if given.get(channel).is_none_or(|given| *given == Some(shortened(address))) {
             given.insert(*channel, Some(masked_address(address)));
         }
     }

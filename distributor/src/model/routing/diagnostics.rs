@@ -107,11 +107,7 @@ impl StoredWarnings {
     /// What `reader` gets to see of the warnings of a row of `creator`.
     pub(crate) fn visible(self, reader: Creator, creator: Creator) -> Self {
         // The warnings of other rows may quote the staff's payloads.
-        if !reader.is_customer() || creator.is_customer() {
-            self
-        } else {
-            Self::default()
-        }
+        if !reader.is_customer() || creator.is_customer() { self } else { Self::default() }
     }
 
     /// Lists `item` with them. `defects` are the faults that show without any event.

@@ -27,10 +27,7 @@ impl Filter {
 
     /// Parses stored filters. A condition beyond the limits of expressions loads, and fails each time it is evaluated.
     pub(crate) fn new(filters: &Filters) -> Self {
-        Self {
-            events: filters.events.clone(),
-            condition: filters.when.as_deref().map(Condition::stored),
-        }
+        Self { events: filters.events.clone(), condition: filters.when.as_deref().map(Condition::stored) }
     }
 
     /// Whether one of its patterns matches this kind of event.
@@ -57,16 +54,12 @@ impl Filter {
     /// Like [`holds`](Self::holds), for use inside a write transaction.
     pub(crate) fn holds_within(&self, allowance: &Allowance, inputs: &Inputs, diagnostics: &mut Diagnostics) -> bool {
         let Some(condition) = &self.condition else { return true };
-        allowance.evaluate(inputs, diagnostics, |values, units| {
-            condition.evaluate_within(values, units)
-        }) == Some(true)
+        allowance.evaluate(inputs, diagnostics, |values, units| condition.evaluate_within(values, units)) == Some(true)
     }
 
     /// Why the condition fails for every message.
     pub(crate) fn defect(&self) -> Option<String> {
         let defect = self.condition.as_ref()?.defect()?;
-        Some(format!(
-            "the condition `when` is not usable, so no event matches: {defect}"
-        ))
+        Some(format!("the condition `when` is not usable, so no event matches: {defect}"))
     }
 }

@@ -34,10 +34,7 @@ impl<'a> Replacement<'a> {
             .0
             .each_ref()
             .map(|(payload, parsed)| move || parsed.get_or_init(|| payload.parse().unwrap_or(Json::Null)));
-        for path in left_out(&condition.paths(), after())
-            .iter()
-            .filter(|path| json_has(before(), path))
-        {
+        for path in left_out(&condition.paths(), after()).iter().filter(|path| json_has(before(), path)) {
             // Customers read these warnings, and do not see the names of rules.
             diagnostics.add(warning(field, path, "a rule"));
         }

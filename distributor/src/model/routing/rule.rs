@@ -34,10 +34,7 @@ id! {
 /// Validates a rule. `registered` are the destinations of its owner.
 pub(crate) fn check(rule: &Rule, registered: &[Subscriber]) -> Result<()> {
     check_name("name", &rule.name)?;
-    rule.added
-        .tenant_id
-        .iter()
-        .try_for_each(|label| check_label("tenant_id", label))?;
+    rule.added.tenant_id.iter().try_for_each(|label| check_label("tenant_id", label))?;
     check_length("description", &rule.description)?;
     let (actions, count) = (&rule.actions, rule.actions.destinations.len());
     if !actions.drop && count == 0 && actions.priority.is_none() && actions.template.is_none() {
@@ -106,12 +103,7 @@ impl ParsedRule {
     /// Whether the event's type, time and `tenant_id` are those that the rule is for. Both belong to `owner`.
     pub(crate) fn covers(&self, event: &Event<'_>, owner: &str) -> bool {
         self.created_at <= event.at
-            && self
-                .rule
-                .added
-                .tenant_id
-                .as_ref()
-                .is_none_or(|only| only == event.tenant_id.unwrap_or(owner))
+            && self.rule.added.tenant_id.as_ref().is_none_or(|only| only == event.tenant_id.unwrap_or(owner))
             && self.generation.admits(event.admitted_as, &self.rule.conditions.events)
             && self.filter.allows(event.kind)
     }
@@ -125,10 +117,7 @@ impl ParsedRule {
         routing: &mut Routing,
     ) -> Diagnostics {
         let mut diagnostics = Diagnostics::default();
-        if !self
-            .filter
-            .holds_within(&self.filter_allowance, inputs, &mut diagnostics)
-        {
+        if !self.filter.holds_within(&self.filter_allowance, inputs, &mut diagnostics) {
             return diagnostics;
         }
         let actions = &self.rule.actions;
@@ -167,13 +156,9 @@ impl ParsedRule {
         });
         let payload = rendered?.to_string();
         if payload.len() > PAYLOAD_MAX {
-            tracing::warn!(
-                rule = self.rule.name,
-                "the template of a rule was not used: its result is too long"
-            );
-            diagnostics.add(format!(
-                "template: a result had more than {PAYLOAD_MAX} bytes, so the payload stayed as it was"
-            ));
+            tracing::warn!(rule = self.rule.name, "the template of a rule was not used: its result is too long");
+            diagnostics
+                .add(format!("template: a result had more than {PAYLOAD_MAX} bytes, so the payload stayed as it was"));
             return None;
         }
         Some(payload)

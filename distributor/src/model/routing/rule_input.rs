@@ -37,22 +37,14 @@ impl RuleInput {
             fields.retain(|name, _| read.contains(&name));
             serde_json::to_string(&fields).ok()
         };
-        Some(Self {
-            template: template.clone(),
-            data: only_read().unwrap_or_else(|| payload.to_owned()),
-        })
+        Some(Self { template: template.clone(), data: only_read().unwrap_or_else(|| payload.to_owned()) })
     }
 
     /// Fills in the template with masked values. What it computes from one is masked too, instead of failing or being wrong.
     pub(crate) fn render_masked(mut self, masks: &[String], envelope: Envelope<'_>) -> serde_json::Result<Json> {
         let mut data = self.data.parse()?;
         masked_fields::apply(&mut data, masks);
-        let inputs = Inputs::numbered(
-            Some(envelope.kind),
-            Some(envelope.at),
-            envelope.sequence,
-            &data.to_string(),
-        );
+        let inputs = Inputs::numbered(Some(envelope.kind), Some(envelope.at), envelope.sequence, &data.to_string());
         let (values, mut units_left) = (inputs.values(&mut Diagnostics::default()), UNITS_MAX);
         let mut evaluate = |expression: &str| {
             let parsed = Template::stored(&expression.into());
@@ -94,12 +86,10 @@ fn shows_mask(value: &Json) -> bool {
 /// Whether a path leads to a masked value, or into one.
 fn is_masked(data: &Json, names: &[String]) -> bool {
     *data == MASK
-        || names
-            .split_first()
-            .is_some_and(|(name, rest)| match name.parse::<usize>() {
-                Ok(index) if data.is_array() => is_masked(&data[index], rest),
-                _ => is_masked(&data[name.as_str()], rest),
-            })
+        || names.split_first().is_some_and(|(name, rest)| match name.parse::<usize>() {
+            Ok(index) if data.is_array() => is_masked(&data[index], rest),
+            _ => is_masked(&data[name.as_str()], rest),
+        })
 }
 
 #[cfg(test)]
@@ -112,12 +102,7 @@ mod tests {
     fn only_what_depends_on_a_masked_value_changes() {
         let payload = r#"{"weight":7,"to":{"name":"Anna"},"lines":[{"price":2}],"total":1.10,"unread":1}"#;
         let masks = ["data.weight", "data.to", "data.lines.price"].map(str::to_owned);
-        let envelope = Envelope {
-            kind: "parcel",
-            at: Timestamp::EPOCH,
-            sequence: Some(3),
-            is_for_people: false,
-        };
+        let envelope = Envelope { kind: "parcel", at: Timestamp::EPOCH, sequence: Some(3), is_for_people: false };
         for (text, expected) in [
             ("${type} ${sequence}: ${payload.weight} kg", r#""parcel 3: X kg""#),
             ("${data.total}", "1.10"),

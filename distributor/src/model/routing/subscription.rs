@@ -94,10 +94,8 @@ impl StoredSubscription {
         let (mut receivers, mut diagnostics) = (Vec::new(), Diagnostics::default());
         for channel in self.channels(terms) {
             match receiver(&self.spec, channel, self.creator, registered, vault) {
-                Ok(receiver) => receivers.extend(receiver.map(|receiver| Receiver {
-                    presentation: Some(self.presentation()),
-                    ..receiver
-                })),
+                Ok(receiver) => receivers
+                    .extend(receiver.map(|receiver| Receiver { presentation: Some(self.presentation()), ..receiver })),
                 Err(error) if error.kind() == ErrorKind::Invalid => {
                     let issue = error.issue();
                     diagnostics.add(format!("{} got nothing: {issue}", address_field(channel)));
@@ -120,11 +118,7 @@ pub(crate) struct Listener {
 
 impl Listener {
     pub(crate) fn new(stored: StoredSubscription) -> Self {
-        Self {
-            filter: Filter::new(&stored.spec.filters),
-            allowance: Allowance::of_condition(),
-            stored,
-        }
+        Self { filter: Filter::new(&stored.spec.filters), allowance: Allowance::of_condition(), stored }
     }
 
     /// Whether the event's creator, type, time and addressees are those that it is for.
@@ -284,10 +278,7 @@ pub(crate) fn receiver(
         }
         ChannelAddress::Direct(protocol, address) => {
             let formats = spec.delivery_preferences.format_preferences.clone();
-            let configuration = Configuration {
-                formats,
-                ..Configuration::new(protocol, address)
-            };
+            let configuration = Configuration { formats, ..Configuration::new(protocol, address) };
             Receiver::inline(channel.name(), &configuration, creator, vault)
         }
     };

@@ -46,13 +46,9 @@ impl Schema {
             .should_validate_formats(true)
             // This engine never backtracks.
             .with_pattern_options(PatternOptions::regex().size_limit(PATTERN_MAX));
-        let outline = Outline::read(schema, draft.id_keyword(), &|format| {
-            options.is_known_format(draft, format)
-        })?;
+        let outline = Outline::read(schema, draft.id_keyword(), &|format| options.is_known_format(draft, format))?;
         work::check_references(&outline)?;
-        let validator = options
-            .build(schema)
-            .map_err(|error| violation::of_schema(schema, &error))?;
+        let validator = options.build(schema).map_err(|error| violation::of_schema(schema, &error))?;
         Ok(Self { validator, outline })
     }
 
@@ -76,15 +72,9 @@ impl Schema {
         let error = (largest_choice <= EXPLAINED_MAX).then(|| self.validator.validate(&payload).err());
         let (path, issue) = match error.flatten() {
             Some(error) => violation::describe(&payload, &error),
-            None => (
-                String::new(),
-                "it is invalid, and too large to say where; send a part of it".to_owned(),
-            ),
+            None => (String::new(), "it is invalid, and too large to say where; send a part of it".to_owned()),
         };
-        Err(Error::invalid(
-            format!("{field}{path}"),
-            format!("{issue}, by {schema}"),
-        ))
+        Err(Error::invalid(format!("{field}{path}"), format!("{issue}, by {schema}")))
     }
 }
 
@@ -113,47 +103,19 @@ mod tests {
     #[test]
     fn schemas_that_reach_outside_or_never_end_are_rejected() {
         for (schema, field, why) in [
-            (
-                json!({ "$ref": "https://schemas.invalid/a.json" }),
-                "schema.$ref",
-                "within this schema",
-            ),
-            (
-                json!({ "items": { "$ref": "other.json" } }),
-                "schema.items.$ref",
-                "within this schema",
-            ),
-            (
-                json!({ "$ref": "#/const", "const": {} }),
-                "schema.$ref",
-                "within this schema",
-            ),
-            (
-                json!({ "$schema": "https://schemas.invalid/meta" }),
-                "schema.$schema",
-                "draft",
-            ),
+            (json!({ "$ref": "https://schemas.invalid/a.json" }), "schema.$ref", "within this schema"),
+            (json!({ "items": { "$ref": "other.json" } }), "schema.items.$ref", "within this schema"),
+            (json!({ "$ref": "#/const", "const": {} }), "schema.$ref", "within this schema"),
+            (json!({ "$schema": "https://schemas.invalid/meta" }), "schema.$schema", "draft"),
             (json!({ "$dynamicRef": "#a" }), "schema.$dynamicRef", "$ref"),
             (json!({ "not": { "$id": "urn:a" } }), "schema.not.$id", "top"),
             (json!({ "$ref": "#" }), "schema", "cycle"),
-            (
-                json!({ "items": { "anyOf": [{ "$ref": "#/items" }] } }),
-                "schema.items",
-                "cycle",
-            ),
+            (json!({ "items": { "anyOf": [{ "$ref": "#/items" }] } }), "schema.items", "cycle"),
             (chain(1_000, |next| next), "schema", "cycle"),
             (chain(40, |next| json!({ "allOf": [next, next] })), "schema", "too many"),
             (json!({ "pattern": "(?=a)b" }), "schema.pattern", "look-around"),
-            (
-                json!({ "pattern": "((a{999}){999}){999}" }),
-                "schema.pattern",
-                "too large",
-            ),
-            (
-                json!({ "properties": { "a": { "type": "text" } } }),
-                "schema.properties.a.type",
-                "\"text\"",
-            ),
+            (json!({ "pattern": "((a{999}){999}){999}" }), "schema.pattern", "too large"),
+            (json!({ "properties": { "a": { "type": "text" } } }), "schema.properties.a.type", "\"text\""),
             (json!({ "title": "x".repeat(SCHEMA_MAX) }), "schema", "bytes"),
         ] {
             let error = Schema::compile(&schema).unwrap_err();
@@ -167,12 +129,7 @@ mod tests {
         check(&tree, &nested(126, json!([]))).unwrap();
         let error = check(&tree, &nested(126, json!(1))).unwrap_err();
         assert_eq!(error.field().unwrap(), format!("payload{}", "[0]".repeat(126)));
-        assert!(
-            check(&tree, &nested(200, json!([])))
-                .unwrap_err()
-                .issue()
-                .contains("cannot be checked")
-        );
+        assert!(check(&tree, &nested(200, json!([]))).unwrap_err().issue().contains("cannot be checked"));
 
         let branch = json!({ "items": { "$ref": "#" }, "minItems": 2 });
         let error = check(&json!({ "anyOf": [branch, branch] }), &nested(60, json!([]))).unwrap_err();
@@ -180,12 +137,7 @@ mod tests {
         let longest = chain(140, |next| json!({ "anyOf": [next] }));
         assert!(check(&longest, &json!(1)).unwrap_err().issue().contains("string"));
         let blowup = json!({ "pattern": "[ab]*a[ab]{900}c" });
-        assert!(
-            check(&blowup, &json!("ab".repeat(500_000)))
-                .unwrap_err()
-                .issue()
-                .contains("too much work")
-        );
+        assert!(check(&blowup, &json!("ab".repeat(500_000))).unwrap_err().issue().contains("too much work"));
     }
 
     #[test]

@@ -126,16 +126,12 @@ impl<'a> Reader<'a> {
 
     fn list(&mut self, schemas: &'a Value, pointer: &str) -> Result<Vec<Index>> {
         let schemas = schemas.as_array().into_iter().flatten().enumerate();
-        schemas
-            .map(|(position, schema)| self.subschema(schema, format!("{pointer}/{position}")))
-            .collect()
+        schemas.map(|(position, schema)| self.subschema(schema, format!("{pointer}/{position}"))).collect()
     }
 
     fn map(&mut self, schemas: &'a Value, pointer: &str) -> Result<HashMap<String, Index>> {
         let schemas = schemas.as_object().into_iter().flatten();
-        schemas
-            .map(|(name, schema)| Ok((name.clone(), self.subschema(schema, below(pointer, name))?)))
-            .collect()
+        schemas.map(|(name, schema)| Ok((name.clone(), self.subschema(schema, below(pointer, name))?))).collect()
     }
 
     fn pattern(&mut self, pattern: &'a str) -> u64 {
@@ -171,10 +167,7 @@ impl<'a> Reader<'a> {
     /// Resolves the references.
     fn finish(mut self) -> Result<Outline> {
         if self.patterns.len() > PATTERNS_MAX {
-            let issue = format!(
-                "{} different patterns; at most {PATTERNS_MAX} are allowed",
-                self.patterns.len()
-            );
+            let issue = format!("{} different patterns; at most {PATTERNS_MAX} are allowed", self.patterns.len());
             return Err(Error::invalid("schema", issue));
         }
         let subschemas = &mut self.outline.subschemas;
@@ -186,10 +179,7 @@ impl<'a> Reader<'a> {
             let Some(&target) = target else {
                 let field = format!("schema{}.$ref", field_path(self.root, &subschemas[index].pointer));
                 let expected = "a pointer to a subschema within this schema, such as \"#/$defs/address\"";
-                return Err(Error::invalid(
-                    field,
-                    format!("{}; expected {expected}", quoted(reference)),
-                ));
+                return Err(Error::invalid(field, format!("{}; expected {expected}", quoted(reference))));
             };
             subschemas[index].in_place.push(target);
         }

@@ -26,10 +26,7 @@ pub(super) fn describe(root: &Value, error: &ValidationError<'_>) -> (String, St
     let causes = causes(error);
     // The alternative that got furthest into the value is most likely the one that was meant.
     let pointers = causes.iter().map(|cause| cause.instance_path().as_str());
-    let pointer = pointers
-        .rev()
-        .max_by_key(|pointer| pointer.matches('/').count())
-        .unwrap_or_default();
+    let pointer = pointers.rev().max_by_key(|pointer| pointer.matches('/').count()).unwrap_or_default();
     let mut issues: Vec<String> = Vec::new();
     for cause in causes.iter().filter(|cause| cause.instance_path().as_str() == pointer) {
         let issue = cause.masked_with(quoted(cause.instance())).to_string();
@@ -37,10 +34,7 @@ pub(super) fn describe(root: &Value, error: &ValidationError<'_>) -> (String, St
             issues.push(issue);
         }
     }
-    (
-        field_path(root, pointer),
-        shorten::to_chars(&issues.join(", and "), ISSUE_MAX),
-    )
+    (field_path(root, pointer), shorten::to_chars(&issues.join(", and "), ISSUE_MAX))
 }
 
 /// The error itself or, for `anyOf` and `oneOf`, the first cause of each alternative.

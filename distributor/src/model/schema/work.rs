@@ -64,30 +64,14 @@ impl Budget {
             own.in_place.iter().try_for_each(|index| apply(index, value))?;
         }
         for (name, field) in value.as_object().into_iter().flatten() {
-            let named = own
-                .properties
-                .get(name)
-                .map_or(&own.other_property[..], std::slice::from_ref);
-            named
-                .iter()
-                .chain(&own.any_property)
-                .try_for_each(|index| apply(index, field))?;
-            own.property_name
-                .iter()
-                .try_for_each(|index| apply(index, &name.as_str().into()))?;
+            let named = own.properties.get(name).map_or(&own.other_property[..], std::slice::from_ref);
+            named.iter().chain(&own.any_property).try_for_each(|index| apply(index, field))?;
+            own.property_name.iter().try_for_each(|index| apply(index, &name.as_str().into()))?;
         }
         for (position, item) in value.as_array().into_iter().flatten().enumerate() {
-            own.tuple
-                .get(position)
-                .into_iter()
-                .chain(&own.any_item)
-                .try_for_each(|index| apply(index, item))?;
+            own.tuple.get(position).into_iter().chain(&own.any_item).try_for_each(|index| apply(index, item))?;
         }
-        Ok(if own.is_choice {
-            before - self.units
-        } else {
-            largest_choice
-        })
+        Ok(if own.is_choice { before - self.units } else { largest_choice })
     }
 }
 
@@ -97,10 +81,9 @@ pub(super) fn check_references(outline: &Outline) -> Result<()> {
     for (index, subschema) in outline.subschemas.iter().enumerate() {
         let (field, issue) = match budget.visit(outline, index, &Value::Null, 0) {
             Ok(_) => continue,
-            Err(TooMuch::Work) => (
-                "schema".to_owned(),
-                "its references apply too many subschemas to one value".to_owned(),
-            ),
+            Err(TooMuch::Work) => {
+                ("schema".to_owned(), "its references apply too many subschemas to one value".to_owned())
+            }
             Err(TooMuch::Depth) => (
                 format!("schema{}", subschema.pointer.replace('/', ".")),
                 format!(

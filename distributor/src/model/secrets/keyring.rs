@@ -51,10 +51,7 @@ impl NextSecret {
 /// Validates the field `secret` of a request, or makes a secret if there is none. An error never quotes it.
 pub(crate) fn own_or_random(own: Option<String>) -> Result<String> {
     let Some(secret) = own else { return new_webhook_secret() };
-    let issue = match secret
-        .strip_prefix(SECRET_PREFIX)
-        .map(|key| BASE64_STANDARD.decode(key))
-    {
+    let issue = match secret.strip_prefix(SECRET_PREFIX).map(|key| BASE64_STANDARD.decode(key)) {
         None => format!("it does not begin with {SECRET_PREFIX}"),
         Some(Err(_)) => "its key is not standard base64 with padding".to_owned(),
         Some(Ok(key)) if !KEY_BYTES.contains(&key.len()) => format!("its key has {} bytes", key.len()),
@@ -75,10 +72,7 @@ struct Signer {
 impl Signer {
     fn parse(stored: &str) -> Self {
         let (secret, until) = stored.split_once('@').unwrap_or((stored, ""));
-        Self {
-            secret: secret.to_owned(),
-            until: until.parse().ok().map(Timestamp::from_millis),
-        }
+        Self { secret: secret.to_owned(), until: until.parse().ok().map(Timestamp::from_millis) }
     }
 
     fn into_stored(self) -> String {
@@ -151,12 +145,7 @@ mod tests {
             assert_eq!(own_or_random(Some(good.clone())).unwrap(), good);
         }
         let good = secret_of(32);
-        let misspelt = [
-            good.replace("whsec_", ""),
-            good.replace('=', ""),
-            good.replace('+', "-"),
-            good + "\n",
-        ];
+        let misspelt = [good.replace("whsec_", ""), good.replace('=', ""), good.replace('+', "-"), good + "\n"];
         for bad in [0, 23, 65].map(secret_of).into_iter().chain(misspelt) {
             assert_eq!(own_or_random(Some(bad)).unwrap_err().field(), Some("secret"));
         }
@@ -167,13 +156,8 @@ mod tests {
         let vault = Vault::new(&new_key().unwrap()).unwrap();
         let at = |sec: i64| Timestamp::from_millis(sec * 1_000);
         let rotate = |keyring: &Keyring, old_secret_valid_sec, sec| {
-            let rotation = Rotation {
-                secret: None,
-                old_secret_valid_sec,
-            };
-            keyring
-                .rotated(&NextSecret::new(rotation).unwrap(), &vault, at(sec))
-                .unwrap()
+            let rotation = Rotation { secret: None, old_secret_valid_sec };
+            keyring.rotated(&NextSecret::new(rotation).unwrap(), &vault, at(sec)).unwrap()
         };
         let twice = rotate(&rotate(&Keyring::random(&vault).unwrap(), Some(60), 0), None, 10);
         let signing = [59, 60, 86_409, 86_410].map(|sec| twice.secrets(&vault, at(sec)).unwrap().len());

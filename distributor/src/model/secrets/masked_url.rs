@@ -8,13 +8,8 @@ use distributor_api::secret::MASK;
 use url::Url;
 
 /// Domains whose webhooks have their secret in the path, whatever protocol a destination names.
-const SECRET_PATH_DOMAINS: [&str; 5] = [
-    "hooks.slack.com",
-    "discord.com",
-    "discordapp.com",
-    "webhook.office.com",
-    "hooks.zapier.com",
-];
+const SECRET_PATH_DOMAINS: [&str; 5] =
+    ["hooks.slack.com", "discord.com", "discordapp.com", "webhook.office.com", "hooks.zapier.com"];
 
 /// None for an address without a server, such as an e-mail address or a queue.
 fn parse(address: &str) -> Option<Url> {
@@ -53,11 +48,7 @@ pub(crate) fn mask(address: &str, protocol: Protocol) -> String {
     if url.fragment().is_some() {
         masked.set_fragment(Some(MASK));
     }
-    if masked == url {
-        address.to_owned()
-    } else {
-        masked.into()
-    }
+    if masked == url { address.to_owned() } else { masked.into() }
 }
 
 fn has_secret_path(url: &Url, protocol: Protocol) -> bool {
@@ -137,19 +128,11 @@ mod tests {
     fn secrets_are_masked_and_come_back() {
         for (protocol, address, masked) in [
             (Rest, "https://Shop.example", "https://Shop.example"),
-            (
-                Rest,
-                "https://a.example/in?t=1&t=2&k=3",
-                "https://a.example/in?t=*&t=*&k=*",
-            ),
+            (Rest, "https://a.example/in?t=1&t=2&k=3", "https://a.example/in?t=*&t=*&k=*"),
             (Rest, "https://a.example/in?YWI=&c2Vj", "https://a.example/in?*&*"),
             (Rest, "https://key@a.example/in#x", "https://*@a.example/in#*"),
             (Rest, "https://me:p%40w@a.example/in", "https://*:*@a.example/in"),
-            (
-                Rest,
-                "https://x.webhook.office.com/a/b",
-                "https://x.webhook.office.com/*",
-            ),
+            (Rest, "https://x.webhook.office.com/a/b", "https://x.webhook.office.com/*"),
             (Rest, "https://notdiscord.com/a", "https://notdiscord.com/a"),
             (Slack, "https://chat.example/hooks/abc", "https://chat.example/*"),
             (Sftp, "sftp://me:pw@a.example/in", "sftp://me:*@a.example/in"),
@@ -168,10 +151,7 @@ mod tests {
         let stored = "https://a.example/old?token=1&shop=2";
         for (edited, restored) in [
             ("https://a.example/new?token=*", Some("https://a.example/new?token=1")),
-            (
-                "https://a.example/?shop=7&token=*",
-                Some("https://a.example/?shop=7&token=1"),
-            ),
+            ("https://a.example/?shop=7&token=*", Some("https://a.example/?shop=7&token=1")),
             ("https://a.example/old?key=*", None),
             ("https://a.example/old?token=*&token=*", None),
             ("https://a.example/old?token=x*", None),
@@ -184,12 +164,7 @@ mod tests {
     #[test]
     fn a_server_is_scheme_host_and_port() {
         assert!(is_same_server("https://a.example/x", "https://me@A.example:443/y?z"));
-        for other in [
-            "http://a.example/",
-            "https://a.example:8/",
-            "https://a.example@b.example/",
-            "a",
-        ] {
+        for other in ["http://a.example/", "https://a.example:8/", "https://a.example@b.example/", "a"] {
             assert!(!is_same_server("https://a.example/", other), "{other}");
         }
     }

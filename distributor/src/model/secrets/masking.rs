@@ -57,10 +57,7 @@ impl Configuration {
             client_certificate: _,
             client_key,
         } = self;
-        let further = endpoints
-            .iter_mut()
-            .enumerate()
-            .map(|(index, url)| (format!("endpoints[{index}]"), url));
+        let further = endpoints.iter_mut().enumerate().map(|(index, url)| (format!("endpoints[{index}]"), url));
         Parts {
             urls: [("endpoint".to_owned(), endpoint)].into_iter().chain(further).collect(),
             headers,
@@ -155,11 +152,7 @@ impl Unmasker {
         Self {
             sender: caller.creator,
             supplier,
-            allowed: if may_correct {
-                Distance::OtherPath
-            } else {
-                Distance::Same
-            },
+            allowed: if may_correct { Distance::OtherPath } else { Distance::Same },
             is_open: caller.key.is_none(),
             has_moved: false,
             has_kept_secret: false,
@@ -191,11 +184,7 @@ impl Unmasker {
     ) -> Result<Configuration> {
         // Without keys, clients rely on `PUT` to keep every field that it omits, whatever else it changes.
         let is_unchecked = update == Update::Put && self.is_open && !has_mask(&change);
-        let allowed = if is_unchecked {
-            Distance::OtherServer
-        } else {
-            self.allowed
-        };
+        let allowed = if is_unchecked { Distance::OtherServer } else { self.allowed };
         let (masked, old_protocol) = (stored.clone().masked(), stored.protocol);
         if update == Update::Patch {
             change.headers = change.headers.map(|given| merge_headers(&masked.headers, given));
@@ -329,14 +318,9 @@ mod tests {
     #[test]
     fn a_new_endpoint_leaves_the_secrets_of_similar_ones_alone() {
         let url = |token: &str| format!("https://shop.example/hook?token={token}");
-        let stored = Configuration {
-            endpoints: vec![url("b"), url("c")],
-            ..Configuration::new(Protocol::Rest, &url("a"))
-        };
-        let change = ConfigurationChange {
-            endpoint: Some(url("new")),
-            ..ConfigurationChange::default()
-        };
+        let stored =
+            Configuration { endpoints: vec![url("b"), url("c")], ..Configuration::new(Protocol::Rest, &url("a")) };
+        let change = ConfigurationChange { endpoint: Some(url("new")), ..ConfigurationChange::default() };
         let changed =
             Unmasker::new(&admin(), Creator::Staff).configuration(stored, Protocol::Rest, change, Update::Patch);
         assert_eq!(changed.unwrap().endpoints, [url("b"), url("c")]);

@@ -56,10 +56,7 @@ pub(crate) fn assign_creator(
         return Ok(requested.or(stored).unwrap_or(sender));
     }
     match requested {
-        Some(Creator::Staff) => Err(Error::invalid(
-            "creator",
-            "\"staff\"; a customer's key can only use \"customer\"",
-        )),
+        Some(Creator::Staff) => Err(Error::invalid("creator", "\"staff\"; a customer's key can only use \"customer\"")),
         Some(creator) => Ok(creator),
         // An address that a customer chose must not inherit the staff's events and networks.
         None => Ok(stored.filter(|_| !is_redirected).unwrap_or(sender)),
@@ -86,10 +83,7 @@ mod tests {
             (Customer, None, Some(Staff), false, None),
         ] {
             let assigned = assign_creator(sender, stored, requested, is_redirected).ok();
-            assert_eq!(
-                assigned, expected,
-                "{sender:?} {stored:?} {requested:?} {is_redirected}"
-            );
+            assert_eq!(assigned, expected, "{sender:?} {stored:?} {requested:?} {is_redirected}");
         }
     }
 }

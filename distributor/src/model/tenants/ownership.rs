@@ -43,10 +43,7 @@ impl Selection {
     }
 
     pub(crate) fn of_tenant(owner: &TenantId) -> Self {
-        Self {
-            owner: Some(owner.clone()),
-            page: Page::LARGEST,
-        }
+        Self { owner: Some(owner.clone()), page: Page::LARGEST }
     }
 }
 

@@ -60,30 +60,18 @@ impl TenantSettings {
         for (field, value, given, max) in [
             ("name", &mut self.name, &change.name, NAME_MAX),
             ("description", &mut self.description, &change.description, TEXT_MAX),
-            (
-                "suspension_reason",
-                &mut self.suspension_reason,
-                &change.suspension_reason,
-                TEXT_MAX,
-            ),
+            ("suspension_reason", &mut self.suspension_reason, &change.suspension_reason, TEXT_MAX),
         ] {
             let Some(given) = given else { continue };
             if let Some(text) = given.as_ref().filter(|text| !is_line(text, max)) {
-                let issue = format!(
-                    "{:?}; expected 1 to {max} characters in one line, or null",
-                    format!("{text:.100}")
-                );
+                let issue =
+                    format!("{:?}; expected 1 to {max} characters in one line, or null", format!("{text:.100}"));
                 return Err(Error::invalid(field, issue));
             }
             value.clone_from(given);
         }
         for (field, value, given, max) in [
-            (
-                "rate_limit_requests",
-                &mut self.rate_limit_requests,
-                change.rate_limit_requests,
-                REQUESTS_MAX,
-            ),
+            ("rate_limit_requests", &mut self.rate_limit_requests, change.rate_limit_requests, REQUESTS_MAX),
             (
                 "rate_limit_window_seconds",
                 &mut self.rate_limit_window_seconds,
@@ -91,12 +79,7 @@ impl TenantSettings {
                 WINDOW_MAX_SEC,
             ),
             ("burst_limit", &mut self.burst_limit, change.burst_limit, REQUESTS_MAX),
-            (
-                "retention_days",
-                &mut self.retention_days,
-                change.retention_days,
-                RETENTION_MAX_DAYS,
-            ),
+            ("retention_days", &mut self.retention_days, change.retention_days, RETENTION_MAX_DAYS),
         ] {
             let Some(given) = given else { continue };
             if let Some(number) = given.filter(|number| !(1..=max).contains(number)) {
@@ -121,10 +104,7 @@ impl TenantSettings {
     pub(crate) fn require_active(&self) -> Result<()> {
         let Some(since) = self.suspended_at else { return Ok(()) };
         let reason = self.suspension_reason.as_deref().unwrap_or("no reason was given");
-        let message = format!(
-            "the tenant {:?} has been suspended since {since}: {reason}",
-            self.tenant
-        );
+        let message = format!("the tenant {:?} has been suspended since {since}: {reason}", self.tenant);
         Err(Error::forbidden("tenant", message))
     }
 
@@ -152,9 +132,7 @@ impl From<TenantSettings> for Tenant {
             id: settings.tenant,
             name: settings.name,
             description: settings.description,
-            status: settings
-                .suspended_at
-                .map_or(TenantStatus::Active, |_| TenantStatus::Suspended),
+            status: settings.suspended_at.map_or(TenantStatus::Active, |_| TenantStatus::Suspended),
             suspension_reason: settings.suspension_reason,
             suspended_at: settings.suspended_at,
             rate_limit_requests: limit.map(|limit| limit.requests),

@@ -36,10 +36,8 @@ impl<'a> View<'a> {
     pub(in crate::store) fn open(tx: &mut dyn Transaction, selection: &'a Selection) -> Result<Self> {
         let changed: Vec<DistributionId> = tx.query_as("SELECT distribution_id FROM list_changes", &[])?;
         prefer_indexes(tx)?;
-        let query = sql!(
-            "SELECT id AS series, {} FROM list_series WHERE owner = $1 AND kind = $2",
-            columns::<Series>()
-        );
+        let query =
+            sql!("SELECT id AS series, {} FROM list_series WHERE owner = $1 AND kind = $2", columns::<Series>());
         let mut series = HashMap::new();
         for row in tx.query(query, params![selection.owner, selection.kind])? {
             let found = row.parse()?;
@@ -60,11 +58,7 @@ impl<'a> View<'a> {
         }
         stored.retain(|(series, _)| selection.contains(series));
         current.retain(|(series, _)| selection.contains(series));
-        Ok(Self {
-            selection,
-            series,
-            unwritten: Difference::new(stored, current),
-        })
+        Ok(Self { selection, series, unwritten: Difference::new(stored, current) })
     }
 
     /// Terms that add up to the total of each series in a period. A series may occur several times.
@@ -210,8 +204,5 @@ fn running_messages(tx: &mut dyn Transaction) -> Result<HashMap<String, Distribu
         "SELECT d.id, distribution_id FROM jobs CROSS JOIN distribution_deliveries AS d WHERE state = 'running' AND d.id = jobs.id",
         &[],
     )?;
-    Ok(running
-        .into_iter()
-        .map(|each| (each.id, each.distribution_id))
-        .collect())
+    Ok(running.into_iter().map(|each| (each.id, each.distribution_id)).collect())
 }

@@ -26,10 +26,8 @@ pub(crate) fn apply_changes(tx: &mut dyn Transaction) -> Result<bool> {
         "SELECT max(distribution_id) FROM (SELECT distribution_id FROM list_changes ORDER BY distribution_id LIMIT $1) AS oldest",
         params![CHANGES_MAX],
     )?;
-    let ids: Vec<DistributionId> = tx.query_as(
-        "DELETE FROM list_changes WHERE distribution_id <= $1 RETURNING distribution_id",
-        params![last],
-    )?;
+    let ids: Vec<DistributionId> =
+        tx.query_as("DELETE FROM list_changes WHERE distribution_id <= $1 RETURNING distribution_id", params![last])?;
     update(tx, &distinct(&ids))?;
     Ok(ids.len() >= CHANGES_MAX)
 }
@@ -81,11 +79,7 @@ fn update(tx: &mut dyn Transaction, ids: &[&str]) -> Result<()> {
     for (key, sum) in sums {
         add_to_sum(tx, key, sum)?;
     }
-    let shrunk: HashSet<_> = difference
-        .removed
-        .iter()
-        .map(|(series, _)| series_ids[series])
-        .collect();
+    let shrunk: HashSet<_> = difference.removed.iter().map(|(series, _)| series_ids[series]).collect();
     for id in shrunk {
         tx.send(
             "DELETE FROM list_series WHERE id = $1 AND NOT EXISTS (SELECT 1 FROM list_entries WHERE series = $1)",

@@ -34,10 +34,7 @@ fn zones() -> ZonesConfig {
 }
 
 fn start() -> Now {
-    Now {
-        steady_sec: 100.0,
-        unix_sec: 1_000_000.0,
-    }
+    Now { steady_sec: 100.0, unix_sec: 1_000_000.0 }
 }
 
 /// A fleet whose clock the test controls.
@@ -64,43 +61,14 @@ impl World {
         let registry = Metrics::new("test");
         let metrics = FleetMetrics::new(&registry);
         let telemetry = Telemetry::new(10_000, metrics.clone());
-        let model = Model::Cruise {
-            base_km_per_sec: KM_PER_SEC,
-        };
-        let flight = Flight {
-            model,
-            tick_sec: TICK_SEC,
-            battery_per_km: PER_KM,
-            charge_per_tick_pct: 5.0,
-            charger_slots,
-        };
-        let client = Kv::new(
-            &kv.url,
-            Options {
-                read_retries: 0,
-                ..Options::default()
-            },
-        )
-        .unwrap();
+        let model = Model::Cruise { base_km_per_sec: KM_PER_SEC };
+        let flight =
+            Flight { model, tick_sec: TICK_SEC, battery_per_km: PER_KM, charge_per_tick_pct: 5.0, charger_slots };
+        let client = Kv::new(&kv.url, Options { read_retries: 0, ..Options::default() }).unwrap();
         let pool = u32::try_from(drones.len()).unwrap();
         let reported = Arc::clone(&telemetry);
-        let simulator = Simulator::new(
-            client,
-            Part::whole(pool),
-            flight,
-            zones(),
-            reported,
-            metrics.clone(),
-            start(),
-        );
-        Self {
-            kv,
-            simulator,
-            telemetry,
-            metrics,
-            registry,
-            now: start(),
-        }
+        let simulator = Simulator::new(client, Part::whole(pool), flight, zones(), reported, metrics.clone(), start());
+        Self { kv, simulator, telemetry, metrics, registry, now: start() }
     }
 
     /// Moves the clock by `sec` and runs a tick.
@@ -124,11 +92,7 @@ fn order(origin: Point, destination: Point) -> NewOrder {
 }
 
 fn medium(pos: Point) -> Drone {
-    Drone {
-        id: "drone-1".to_owned(),
-        ..Drone::new(2, &zones())
-    }
-    .moved(pos, 100.0, false)
+    Drone { id: "drone-1".to_owned(), ..Drone::new(2, &zones()) }.moved(pos, 100.0, false)
 }
 
 #[tokio::test]
@@ -153,11 +117,7 @@ async fn real_drones_and_invalid_records_are_never_written() {
 
 #[tokio::test]
 async fn a_drone_flies_to_the_origin_and_then_to_the_destination() {
-    let (from, origin, destination) = (
-        Point::new(41.90, 12.45),
-        Point::new(41.91, 12.47),
-        Point::new(41.88, 12.52),
-    );
+    let (from, origin, destination) = (Point::new(41.90, 12.45), Point::new(41.91, 12.47), Point::new(41.88, 12.52));
     let delivery = Delivery::new("d".to_owned(), &order(origin, destination), &zones(), 1.0);
     let delivery = delivery.assign("drone-1", 2.0).unwrap();
     let mut world = World::with(&[medium(from).take("d").unwrap()]).await;
@@ -167,10 +127,7 @@ async fn a_drone_flies_to_the_origin_and_then_to_the_destination() {
     while world.drone(1).pos != origin {
         assert_eq!(world.tick().await.written, 1);
         let left_km = world.drone(1).pos.distance_km(origin);
-        assert!(
-            left_km < before_km && before_km - left_km <= KM_PER_SEC * TICK_SEC * 1.01,
-            "{before_km} {left_km}"
-        );
+        assert!(left_km < before_km && before_km - left_km <= KM_PER_SEC * TICK_SEC * 1.01, "{before_km} {left_km}");
         before_km = left_km;
     }
     for _ in 0..3 {
@@ -184,30 +141,16 @@ async fn a_drone_flies_to_the_origin_and_then_to_the_destination() {
         ticks += 1.0;
     }
     let leg_km = origin.distance_km(destination);
-    assert!(
-        (leg_km / (KM_PER_SEC * TICK_SEC)).ceil() - ticks < 1e-9,
-        "{ticks} ticks for {leg_km} km"
-    );
+    assert!((leg_km / (KM_PER_SEC * TICK_SEC)).ceil() - ticks < 1e-9, "{ticks} ticks for {leg_km} km");
     let drone = world.drone(1);
     let spent = (from.distance_km(origin) + leg_km) * PER_KM;
-    assert!(
-        (100.0 - drone.battery - spent).abs() < 0.01,
-        "{} for {spent}",
-        drone.battery
-    );
-    assert_eq!(
-        (drone.status, drone.current_delivery.as_deref()),
-        (DroneStatus::Busy, Some("d"))
-    );
+    assert!((100.0 - drone.battery - spent).abs() < 0.01, "{} for {spent}", drone.battery);
+    assert_eq!((drone.status, drone.current_delivery.as_deref()), (DroneStatus::Busy, Some("d")));
     assert!(!world.telemetry.is_empty());
 
     let before = world.telemetry.len();
     world.tick_after(1.0).await.unwrap();
-    assert_eq!(
-        world.telemetry.len(),
-        before + 1,
-        "waiting at the destination it repeats itself"
-    );
+    assert_eq!(world.telemetry.len(), before + 1, "waiting at the destination it repeats itself");
     world.kv.set(&keys::delivery("d"), &loaded.arrive(5.0).unwrap());
     assert_eq!(world.tick().await.written, 0, "an ended delivery leads nowhere");
 }
@@ -218,15 +161,11 @@ async fn deliveries_are_cached_and_those_of_other_drones_are_ignored() {
     let delivery = Delivery::new("d".to_owned(), &order(far, from), &zones(), 1.0);
     let mut world = World::with(&[medium(from).take("d").unwrap()]).await;
     assert_eq!(world.tick().await.written, 0, "no record yet");
-    world
-        .kv
-        .set(&keys::delivery("d"), &delivery.assign("drone-7", 2.0).unwrap());
+    world.kv.set(&keys::delivery("d"), &delivery.assign("drone-7", 2.0).unwrap());
     assert_eq!(world.tick().await.written, 0, "another's");
     world.kv.set(&keys::delivery("d"), &json!({"id": "d"}));
     assert_eq!(world.tick().await.written, 0, "unreadable");
-    world
-        .kv
-        .set(&keys::delivery("d"), &delivery.assign("drone-1", 2.0).unwrap());
+    world.kv.set(&keys::delivery("d"), &delivery.assign("drone-1", 2.0).unwrap());
     let before = world.kv.count(Call::Batch);
     for _ in 0..9 {
         assert_eq!(world.tick().await.written, 1);
@@ -260,10 +199,7 @@ async fn an_unassigned_drone_stops_flying_to_the_pickup() {
 #[tokio::test]
 async fn a_move_and_a_concurrent_change_of_status_both_survive() {
     let from = Point::new(41.90, 12.45);
-    let charging = Drone {
-        status: DroneStatus::Charging,
-        ..medium(from)
-    };
+    let charging = Drone { status: DroneStatus::Charging, ..medium(from) };
     let mut world = World::with(std::slice::from_ref(&charging)).await;
     world.kv.before_next(Call::Batch, {
         let charging = charging.clone();
@@ -274,51 +210,23 @@ async fn a_move_and_a_concurrent_change_of_status_both_survive() {
         }
     });
     let report = world.tick().await;
-    assert_eq!(
-        report,
-        TickReport {
-            drones: 1,
-            written: 1,
-            conflicts: 1,
-            lost: 0
-        }
-    );
+    assert_eq!(report, TickReport { drones: 1, written: 1, conflicts: 1, lost: 0 });
     let drone = world.drone(1);
-    assert_eq!(
-        (drone.status, &drone.extra["note"]),
-        (DroneStatus::Retiring, &json!("by hand"))
-    );
-    assert!(
-        (drone.pos.distance_km(from) - KM_PER_SEC * TICK_SEC).abs() < 1e-3,
-        "one tick, once"
-    );
+    assert_eq!((drone.status, &drone.extra["note"]), (DroneStatus::Retiring, &json!("by hand")));
+    assert!((drone.pos.distance_km(from) - KM_PER_SEC * TICK_SEC).abs() < 1e-3, "one tick, once");
     assert!((100.0 - drone.battery - KM_PER_SEC * TICK_SEC * PER_KM).abs() < 1e-3);
 }
 
 #[tokio::test]
 async fn a_concurrent_freeze_move_or_deletion_is_not_overwritten() {
-    let charging = Drone {
-        status: DroneStatus::Charging,
-        ..medium(Point::new(41.90, 12.45))
-    };
-    let frozen = Drone {
-        freeze_until: Some(start().unix_sec + 60.0),
-        ..charging.clone()
-    };
+    let charging = Drone { status: DroneStatus::Charging, ..medium(Point::new(41.90, 12.45)) };
+    let frozen = Drone { freeze_until: Some(start().unix_sec + 60.0), ..charging.clone() };
     let mut world = World::with(std::slice::from_ref(&charging)).await;
     let by_hand = frozen.clone();
     world.kv.before_next(Call::Batch, move |store| {
         store.set("drone:drone-1", &by_hand);
     });
-    assert_eq!(
-        world.tick().await,
-        TickReport {
-            drones: 1,
-            written: 0,
-            conflicts: 1,
-            lost: 0
-        }
-    );
+    assert_eq!(world.tick().await, TickReport { drones: 1, written: 0, conflicts: 1, lost: 0 });
     assert_eq!(world.drone(1), frozen);
 
     let elsewhere = charging.moved(Point::new(41.85, 12.55), 50.0, false);
@@ -329,10 +237,7 @@ async fn a_concurrent_freeze_move_or_deletion_is_not_overwritten() {
     });
     world.tick().await;
     let drone = world.drone(1);
-    assert!(
-        drone.battery < 50.0 && drone.pos.distance_km(elsewhere.pos) < 0.5,
-        "it goes on from there: {drone:?}"
-    );
+    assert!(drone.battery < 50.0 && drone.pos.distance_km(elsewhere.pos) < 0.5, "it goes on from there: {drone:?}");
 
     world.kv.before_next(Call::Batch, |store| {
         store.remove("drone:drone-1");
@@ -355,10 +260,7 @@ async fn idle_full_drones_only_send_periodic_heartbeats() {
 
 #[tokio::test]
 async fn stationary_drones_send_heartbeats_unless_frozen() {
-    let frozen = Drone {
-        freeze_until: Some(start().unix_sec + 30.0),
-        ..Drone::new(2, &zones())
-    };
+    let frozen = Drone { freeze_until: Some(start().unix_sec + 30.0), ..Drone::new(2, &zones()) };
     let mut world = World::with(&[Drone::new(1, &zones()), frozen.clone()]).await;
     world.tick().await;
     assert_eq!(world.telemetry.len(), 1, "of the other nothing is told");
@@ -380,10 +282,7 @@ async fn stationary_drones_send_heartbeats_unless_frozen() {
 
 #[tokio::test]
 async fn a_stationary_fleet_meets_each_announced_report_time_with_one_write() {
-    let parked = Drone {
-        status: DroneStatus::Inactive,
-        ..Drone::new(1, &zones())
-    };
+    let parked = Drone { status: DroneStatus::Inactive, ..Drone::new(1, &zones()) };
     let mut world = World::with(&[parked, Drone::new(2, &zones()), Drone::new(3, &zones())]).await;
     world.simulator = world.simulator.with_pulse();
     let mut written = 0;
@@ -398,18 +297,11 @@ async fn a_stationary_fleet_meets_each_announced_report_time_with_one_write() {
 #[tokio::test]
 async fn charging_fills_up_and_stops() {
     let zones = zones();
-    let low = Drone {
-        status: DroneStatus::Charging,
-        ..Drone::new(1, &zones)
-    };
+    let low = Drone { status: DroneStatus::Charging, ..Drone::new(1, &zones) };
     let mut world = World::with(&[low.moved(zones.zones[0].charge, 88.0, true)]).await;
     for expected in [93.0, 98.0, 100.0] {
         assert_eq!(world.tick().await.written, 1);
-        assert!(
-            (world.drone(1).battery - expected).abs() < 1e-6,
-            "{} {expected}",
-            world.drone(1).battery
-        );
+        assert!((world.drone(1).battery - expected).abs() < 1e-6, "{} {expected}", world.drone(1).battery);
     }
     assert_eq!(world.tick().await.written, 0);
 }
@@ -480,11 +372,7 @@ async fn a_battery_that_runs_out_in_the_air_is_counted_once() {
 #[tokio::test]
 async fn an_outage_makes_drones_wait_but_not_jump() {
     let from = Point::new(41.90, 12.45);
-    let mut world = World::with(&[Drone {
-        status: DroneStatus::Charging,
-        ..medium(from)
-    }])
-    .await;
+    let mut world = World::with(&[Drone { status: DroneStatus::Charging, ..medium(from) }]).await;
     world.tick().await;
     world.kv.outage(Some(Fault::Unavailable));
     assert!(world.tick_after(TICK_SEC).await.unwrap_err().is_retryable());
@@ -492,35 +380,22 @@ async fn an_outage_makes_drones_wait_but_not_jump() {
     let before = world.drone(1).pos;
     world.tick_after(0.25).await.unwrap();
     let after = world.drone(1).pos;
-    assert!(
-        (before.distance_km(after) - 0.35 * KM_PER_SEC).abs() < 1e-3,
-        "a short gap is made good"
-    );
+    assert!((before.distance_km(after) - 0.35 * KM_PER_SEC).abs() < 1e-3, "a short gap is made good");
     world.tick_after(60.0).await.unwrap();
     let jump_km = after.distance_km(world.drone(1).pos);
-    assert!(
-        (jump_km - KM_PER_SEC).abs() < 2e-3,
-        "a long one only up to a second: {jump_km}"
-    );
+    assert!((jump_km - KM_PER_SEC).abs() < 2e-3, "a long one only up to a second: {jump_km}");
 }
 
 #[tokio::test]
 async fn a_write_of_unknown_outcome_is_never_flown_twice() {
     for fault in [Fault::UnknownDone, Fault::LostAnswer, Fault::UnknownNotDone] {
         let from = Point::new(41.90, 12.45);
-        let mut world = World::with(&[Drone {
-            status: DroneStatus::Charging,
-            ..medium(from)
-        }])
-        .await;
+        let mut world = World::with(&[Drone { status: DroneStatus::Charging, ..medium(from) }]).await;
         world.kv.fail_next(Call::Batch, 1, fault);
         assert!(world.tick_after(TICK_SEC).await.unwrap_err().is_outcome_unknown());
         world.tick().await;
         let flown_km = from.distance_km(world.drone(1).pos);
-        assert!(
-            flown_km < 2.0 * TICK_SEC * KM_PER_SEC * 1.01,
-            "{fault:?}: {flown_km} km in two ticks"
-        );
+        assert!(flown_km < 2.0 * TICK_SEC * KM_PER_SEC * 1.01, "{fault:?}: {flown_km} km in two ticks");
     }
 }
 
@@ -542,12 +417,7 @@ async fn registration_keeps_existing_records_and_indexes_all_drones() {
     assert_eq!((new.status, new.at_charge), (DroneStatus::Idle, true));
     assert_eq!(fleet::register(&client, &[1, 2, 3, 4], &zones()).await.unwrap(), 0);
     kv.fail_next(Call::Batch, 1, Fault::Unavailable);
-    assert!(
-        fleet::register(&client, &[1, 2, 3, 4], &zones())
-            .await
-            .unwrap_err()
-            .is_retryable()
-    );
+    assert!(fleet::register(&client, &[1, 2, 3, 4], &zones()).await.unwrap_err().is_retryable());
 }
 
 #[tokio::test]
@@ -568,10 +438,7 @@ async fn lost_records_are_registered_again_and_foreign_ones_left_alone() {
     assert_eq!(world.tick_after(10.0).await.unwrap().drones, 1);
     assert_eq!(world.tick().await.drones, 2);
     assert_eq!(world.kv.value("drone:x").unwrap(), json!({"a": 1}));
-    assert_eq!(
-        world.kv.record::<Drone>("drone:drone-9").unwrap(),
-        Drone::new(8, &zones())
-    );
+    assert_eq!(world.kv.record::<Drone>("drone:drone-9").unwrap(), Drone::new(8, &zones()));
 }
 
 #[tokio::test]
@@ -593,10 +460,7 @@ async fn the_zones_stored_by_the_gateway_are_used() {
     kv.set("zones_geometry:first-1:0", "{");
     assert!(fleet::await_zones(&client, &stopped).await.is_err());
     kv.with(|store| store.remove("zones_geometry:first-1:0"));
-    assert_eq!(
-        fleet::await_zones(&client, &stopped).await.unwrap(),
-        fleet::default_zones()
-    );
+    assert_eq!(fleet::await_zones(&client, &stopped).await.unwrap(), fleet::default_zones());
 }
 
 #[tokio::test]
@@ -607,15 +471,7 @@ async fn the_service_starts_flies_publishes_and_stops() {
     let bus = InProcess::new();
     let mut updates = bus.subscribe(&Topic::work("updates"), 100).await;
     let url = kv.url.clone();
-    let args = [
-        "drone-sim",
-        "--kv-url",
-        &url,
-        "--drone-pool-max",
-        "5",
-        "--drone-tick-sec",
-        "0.01",
-    ];
+    let args = ["drone-sim", "--kv-url", &url, "--drone-pool-max", "5", "--drone-tick-sec", "0.01"];
     let config = Config::parse_from(args.into_iter().chain(["--drone-updates-queue", "updates"]));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let base = format!("http://{}", listener.local_addr().unwrap());
@@ -629,11 +485,7 @@ async fn the_service_starts_flies_publishes_and_stops() {
 
     let deadline = Instant::now() + Duration::from_secs(60);
     while get("/ready").await.status() != 200 {
-        assert!(
-            Instant::now() < deadline,
-            "{}",
-            get("/ready").await.text().await.unwrap()
-        );
+        assert!(Instant::now() < deadline, "{}", get("/ready").await.text().await.unwrap());
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     let mut drone: Drone = kv.record("drone:drone-2").unwrap();
@@ -647,10 +499,7 @@ async fn the_service_starts_flies_publishes_and_stops() {
     }
     let mut moved = false;
     while !moved {
-        let delivery = tokio::time::timeout(Duration::from_secs(60), updates.next())
-            .await
-            .unwrap()
-            .unwrap();
+        let delivery = tokio::time::timeout(Duration::from_secs(60), updates.next()).await.unwrap().unwrap();
         let update: DroneUpdate = serde_json::from_slice(&delivery.body).unwrap();
         let shape: Value = serde_json::from_slice(&delivery.body).unwrap();
         assert_eq!(shape["type"], "drone_update");
@@ -658,19 +507,11 @@ async fn the_service_starts_flies_publishes_and_stops() {
         delivery.ack().await;
     }
     let metrics = get("/metrics").await.text().await.unwrap();
-    for name in [
-        "drone_sim_tick_seconds_count",
-        "drone_sim_writes_total",
-        "drone_sim_drones{status=\"idle\"} 4",
-    ] {
+    for name in ["drone_sim_tick_seconds_count", "drone_sim_writes_total", "drone_sim_drones{status=\"idle\"} 4"] {
         assert!(metrics.contains(name), "{name} in {metrics}");
     }
     shutdown.stop();
-    tokio::time::timeout(Duration::from_secs(60), service)
-        .await
-        .unwrap()
-        .unwrap()
-        .unwrap();
+    tokio::time::timeout(Duration::from_secs(60), service).await.unwrap().unwrap().unwrap();
 }
 
 #[tokio::test]
@@ -680,16 +521,10 @@ async fn a_drone_already_at_the_origin_reports_immediately() {
     let mut world = World::with(std::slice::from_ref(&drone)).await;
     world.tick().await;
     let order = Delivery::new("d".to_owned(), &order(origin, Point::new(41.88, 12.52)), &zones(), 1.0);
-    world
-        .kv
-        .set(&keys::delivery("d"), &order.assign("drone-1", 2.0).unwrap());
+    world.kv.set(&keys::delivery("d"), &order.assign("drone-1", 2.0).unwrap());
     world.kv.set("drone:drone-1", &drone.take("d").unwrap());
     assert_eq!((world.tick().await.written, world.telemetry.len()), (0, 2));
-    assert_eq!(
-        (world.tick().await.written, world.telemetry.len()),
-        (0, 2),
-        "and not every tick"
-    );
+    assert_eq!((world.tick().await.written, world.telemetry.len()), (0, 2), "and not every tick");
 }
 
 #[tokio::test]
@@ -703,10 +538,7 @@ async fn time_spent_standing_is_not_flown_later() {
     world.kv.set("drone:drone-1", &drone.charge(None).unwrap());
     world.tick().await;
     let flown_km = from.distance_km(world.drone(1).pos);
-    assert!(
-        (flown_km - KM_PER_SEC * TICK_SEC).abs() < 1e-3,
-        "{flown_km} km in the first tick"
-    );
+    assert!((flown_km - KM_PER_SEC * TICK_SEC).abs() < 1e-3, "{flown_km} km in the first tick");
 }
 
 /// A drone at `from` with a parcel for `to` on board.
@@ -737,10 +569,7 @@ async fn a_low_drone_takes_its_parcel_to_a_charger_without_a_dispatcher() {
         world.tick_after(1.0).await.unwrap();
     }
     let drone = world.drone(1);
-    assert!(
-        drone.keeps_parcel() && drone.at_charge && drone.battery > 50.0,
-        "{drone:?}"
-    );
+    assert!(drone.keeps_parcel() && drone.at_charge && drone.battery > 50.0, "{drone:?}");
 }
 
 #[tokio::test]
@@ -750,9 +579,7 @@ async fn a_parked_drone_that_gets_a_task_together_with_a_zone_stays_on_the_groun
     assert_eq!((world.tick().await.written, world.tick().await.written), (1, 0));
     let zone = "41.87,12.46 41.87,12.50 41.90,12.50 41.90,12.46".parse().unwrap();
     world.kv.set(keys::ZONES_CONFIG, &zones().with_no_fly(zone).unwrap());
-    world
-        .kv
-        .set(&keys::drone("drone-1"), &world.drone(1).charge(None).unwrap());
+    world.kv.set(&keys::drone("drone-1"), &world.drone(1).charge(None).unwrap());
     for _ in 0..3 {
         world.tick_after(1.5).await.unwrap();
     }
@@ -761,8 +588,5 @@ async fn a_parked_drone_that_gets_a_task_together_with_a_zone_stays_on_the_groun
     world.kv.set(keys::ZONES_CONFIG, &zones());
     world.tick_after(1.5).await.unwrap();
     let drone = world.drone(1);
-    assert!(
-        drone.pos != place && !drone.extra.contains_key("parked_at"),
-        "{drone:?}"
-    );
+    assert!(drone.pos != place && !drone.extra.contains_key("parked_at"), "{drone:?}");
 }

@@ -34,11 +34,7 @@ impl World {
     /// Waits until the watch has brought all changes so far, by adding a real drone behind them.
     async fn catch_up(&mut self) {
         let count = self.kv.with(|store| store.keys(keys::DRONE_PREFIX).len());
-        let marker = Drone {
-            id: format!("marker-{count}"),
-            self_reporting: true,
-            ..medium(FROM)
-        };
+        let marker = Drone { id: format!("marker-{count}"), self_reporting: true, ..medium(FROM) };
         self.kv.set(&keys::drone(&marker.id), &marker);
         self.until(|_, drones| drones == count + 1).await;
     }
@@ -81,10 +77,7 @@ async fn a_flight_takes_the_same_time_and_battery_with_few_requests() {
         assert_ne!(world.drone(1).pos, FROM, "the take-off is reported at once");
         assert_eq!(world.arrive().await.0, ticks);
         assert!((world.drone(1).battery - often.drone(1).battery).abs() < 0.01);
-        assert!(
-            world.kv.count(Call::Batch) <= 2 * (writes + 1),
-            "a read and a write for each report"
-        );
+        assert!(world.kv.count(Call::Batch) <= 2 * (writes + 1), "a read and a write for each report");
         assert_eq!((world.kv.count(Call::Scan), world.metrics.conflicts.get()), (2, 0));
         assert_eq!(world.drone(1).extra["report_sec"], REPORT_SEC);
     }
@@ -100,12 +93,7 @@ async fn a_new_zone_changes_the_course_at_once_and_its_corners_are_reported() {
     let way = city.way(FROM, TO);
     assert_eq!(way.bends().len(), 2);
     for corner in way.bends() {
-        assert!(
-            places
-                .iter()
-                .any(|at| at.distance_km(*corner) <= KM_PER_SEC * TICK_SEC * 1.01),
-            "{places:?}"
-        );
+        assert!(places.iter().any(|at| at.distance_km(*corner) <= KM_PER_SEC * TICK_SEC * 1.01), "{places:?}");
     }
     assert!(places.len() < 10, "{places:?}");
 }
@@ -114,24 +102,13 @@ async fn a_new_zone_changes_the_course_at_once_and_its_corners_are_reported() {
 async fn a_new_target_is_flown_from_the_record_and_other_changes_cost_no_distance() {
     let mut world = loaded(FROM, TO, 100.0).await.reporting().await;
     assert_eq!(world.run(20).await, 0);
-    world.kv.set(
-        "drone:drone-1",
-        &Drone {
-            feas_miss: 1,
-            ..world.drone(1)
-        },
-    );
+    world.kv.set("drone:drone-1", &Drone { feas_miss: 1, ..world.drone(1) });
     world.catch_up().await;
     assert_eq!(world.run(20).await, 1);
     let stored = world.drone(1);
-    assert!(
-        stored.pos.distance_km(FROM) > 3.0 && stored.feas_miss == 1,
-        "{stored:?}"
-    );
+    assert!(stored.pos.distance_km(FROM) > 3.0 && stored.feas_miss == 1, "{stored:?}");
 
-    world
-        .kv
-        .set("drone:drone-1", &stored.release("d").unwrap().charge(None).unwrap());
+    world.kv.set("drone:drone-1", &stored.release("d").unwrap().charge(None).unwrap());
     world.catch_up().await;
     let km = world.drone(1).pos.distance_km(stored.pos);
     assert!((km - KM_PER_SEC * TICK_SEC).abs() < 1e-3, "{km}");
@@ -174,12 +151,7 @@ async fn drones_that_start_together_stagger_their_reports() {
 
 #[tokio::test]
 async fn a_slot_passes_on_when_the_battery_is_full_and_waiting_charges_nothing() {
-    let low = |number| {
-        Drone::new(number, &zones())
-            .moved(zones().zones[0].charge, 10.0, true)
-            .charge(None)
-            .unwrap()
-    };
+    let low = |number| Drone::new(number, &zones()).moved(zones().zones[0].charge, 10.0, true).charge(None).unwrap();
     let mut world = World::with_slots(&[low(1), low(2)], 1).await.reporting().await;
     let written = world.run(19).await;
     let (first, second) = (world.drone(1), world.drone(2));
@@ -200,12 +172,7 @@ async fn a_stall_makes_a_report_late_but_no_drone_jump() {
         let before = world.drone(1).pos;
         assert_eq!(world.tick_after(sec).await.unwrap().written, 1);
         world.simulator.measure_reports(world.now.steady_sec);
-        assert!(
-            world
-                .registry
-                .render()
-                .contains(&format!("reports_late_total {late}\n"))
-        );
+        assert!(world.registry.render().contains(&format!("reports_late_total {late}\n")));
         assert!(world.drone(1).pos.distance_km(before) <= (REPORT_SEC + 1.0) * KM_PER_SEC);
     }
 }

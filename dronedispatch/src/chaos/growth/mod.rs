@@ -88,13 +88,7 @@ impl Growth {
         let (requests, queue) = mpsc::channel(QUEUE);
         let switch = node.switch().cloned();
         let (shown, present) = watch::channel(switch.map(|switch| Present { switch, task: None }));
-        let steps = Steps {
-            ring,
-            kv,
-            practice_keys,
-            shown,
-            asking: Semaphore::new(1),
-        };
+        let steps = Steps { ring, kv, practice_keys, shown, asking: Semaphore::new(1) };
         (Self { requests, present }, Grower { node, queue, steps })
     }
 
@@ -201,12 +195,7 @@ impl Grower {
         tracing::warn!(service = FOURTH_KVSTORE, action = goal.name(), "chaos action");
         let present = Present {
             switch: Arc::clone(switch),
-            task: Some(ChaosTask {
-                action: goal.name(),
-                state: TaskState::Running,
-                practice_keys: 0,
-                error: None,
-            }),
+            task: Some(ChaosTask { action: goal.name(), state: TaskState::Running, practice_keys: 0, error: None }),
         };
         self.steps.shown.send_replace(Some(present.clone()));
         Ok(present)
@@ -219,10 +208,7 @@ fn check_room(ring: &RingStatus) -> anyhow::Result<()> {
         role_in(ring).is_none(),
         "the ring has a {FOURTH_KVSTORE} that this process did not start; `dronedispatch ring remove {FOURTH_KVSTORE}` frees the name"
     );
-    ensure!(
-        ring.phase == RingPhase::Settled,
-        "another change of the ring is under way; retry when it has ended"
-    );
+    ensure!(ring.phase == RingPhase::Settled, "another change of the ring is under way; retry when it has ended");
     Ok(())
 }
 
@@ -297,10 +283,7 @@ impl Steps {
         // A failed attempt may have taken effect.
         let ring = self.ring.status().await?;
         // A restarted kvfront may not know the node yet, and `leave` would then delete a member's files.
-        ensure!(
-            ring.status.number >= first.number,
-            "no kvfront reports the current ring"
-        );
+        ensure!(ring.status.number >= first.number, "no kvfront reports the current ring");
         let mut nodes = others(&ring.status);
         match (goal, role_in(&ring.status)) {
             (Goal::Join, Some(NodeRole::Member | NodeRole::Joining))

@@ -34,10 +34,7 @@ async fn run(goal: Goal, script: Vec<Exchange>) -> (Result<(), String>, usize) {
         if method == expected {
             (StatusCode::from_u16(status).unwrap(), Json(body))
         } else {
-            (
-                StatusCode::BAD_REQUEST,
-                Json(json!({"detail": format!("got {method}; expected {expected}")})),
-            )
+            (StatusCode::BAD_REQUEST, Json(json!({"detail": format!("got {method}; expected {expected}")})))
         }
     });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -58,11 +55,7 @@ async fn run(goal: Goal, script: Vec<Exchange>) -> (Result<(), String>, usize) {
 #[tokio::test]
 async fn a_timeout_is_retried_and_a_conflict_is_not() {
     idle_clock::start();
-    for (status, expected) in [
-        (504, (Ok(()), 0)),
-        (429, (Ok(()), 0)),
-        (409, (Err("scripted".to_owned()), 2)),
-    ] {
+    for (status, expected) in [(504, (Ok(()), 0)), (429, (Ok(()), 0)), (409, (Err("scripted".to_owned()), 2))] {
         let absent = || ring(Method::GET, 1, None);
         let joining = ring(Method::PUT, 2, Some("joining"));
         let script = vec![absent(), absent(), failure(Method::PUT, status), absent(), joining];
@@ -74,12 +67,7 @@ async fn a_timeout_is_retried_and_a_conflict_is_not() {
 async fn a_failed_request_that_took_effect_is_not_repeated() {
     idle_clock::start();
     let joining = || ring(Method::GET, 2, Some("joining"));
-    let script = vec![
-        joining(),
-        joining(),
-        failure(Method::DELETE, 504),
-        ring(Method::GET, 3, None),
-    ];
+    let script = vec![joining(), joining(), failure(Method::DELETE, 504), ring(Method::GET, 3, None)];
     assert_eq!(run(Goal::Leave, script).await, (Ok(()), 0));
 }
 
@@ -87,17 +75,8 @@ async fn a_failed_request_that_took_effect_is_not_repeated() {
 async fn an_outdated_ring_does_not_prove_that_the_node_has_left() {
     idle_clock::start();
     let member = || ring(Method::GET, 4, Some("member"));
-    let mut script = vec![
-        member(),
-        member(),
-        failure(Method::PUT, 503),
-        ring(Method::GET, 1, None),
-    ];
-    script.extend([
-        member(),
-        ring(Method::PUT, 5, Some("leaving")),
-        ring(Method::GET, 7, None),
-    ]);
+    let mut script = vec![member(), member(), failure(Method::PUT, 503), ring(Method::GET, 1, None)];
+    script.extend([member(), ring(Method::PUT, 5, Some("leaving")), ring(Method::GET, 7, None)]);
     assert_eq!(run(Goal::Leave, script).await, (Ok(()), 0));
 }
 

@@ -34,14 +34,8 @@ pub(super) fn find_differences(preference: &Preference, accepted: &[Ballot], may
     let holds = |node: usize| may_drop && !accepted[node].is_zero();
     Differences {
         homes_differ: homes.windows(2).any(|pair| accepted[pair[0]] != accepted[pair[1]]),
-        spares: (preference.homes()..)
-            .zip(spares)
-            .filter(|(_, node)| holds(**node))
-            .map(|(rank, _)| rank)
-            .collect(),
-        strays: (0..accepted.len())
-            .filter(|&node| preference.rank_of(node).is_none() && holds(node))
-            .collect(),
+        spares: (preference.homes()..).zip(spares).filter(|(_, node)| holds(**node)).map(|(rank, _)| rank).collect(),
+        strays: (0..accepted.len()).filter(|&node| preference.rank_of(node).is_none() && holds(node)).collect(),
     }
 }
 
@@ -69,38 +63,24 @@ mod tests {
         assert_eq!(differs([Some(7), Some(0), Some(8), Some(0)]), Some(true), "homes");
         assert_eq!(differs([Some(7), Some(0), Some(7), Some(7)]), Some(true), "a spare");
         assert_eq!(differs([Some(7), Some(7), Some(7), Some(0)]), Some(true), "a stray");
-        assert_eq!(
-            differs([Some(7), None, Some(7), Some(0)]),
-            Some(false),
-            "no matter to this list"
-        );
+        assert_eq!(differs([Some(7), None, Some(7), Some(0)]), Some(false), "no matter to this list");
         assert_eq!(differs([Some(7), Some(0), Some(7), None]), None, "no node reveals it");
     }
 
     #[test]
     fn only_the_homes_count_while_nothing_may_be_dropped() {
         let differs = |sums: [u64; 4]| differs(&preference(), &sums.map(Some), false);
-        assert_eq!(
-            (differs([7, 7, 7, 7]), differs([7, 0, 8, 0])),
-            (Some(false), Some(true))
-        );
+        assert_eq!((differs([7, 7, 7, 7]), differs([7, 0, 8, 0])), (Some(false), Some(true)));
     }
 
     #[test]
     fn a_key_is_compared_by_its_preference_list() {
-        let ballot = |n| Ballot {
-            time: HlcTime::from_unix_ms(n),
-            incarnation: 1,
-        };
+        let ballot = |n| Ballot { time: HlcTime::from_unix_ms(n), incarnation: 1 };
         let find_differences = |held: [u64; 4]| {
             let accepted = held.map(|n| if n == 0 { Ballot::ZERO } else { ballot(n) });
             find_differences(&preference(), &accepted, true)
         };
-        let no_differences = Differences {
-            homes_differ: false,
-            spares: vec![],
-            strays: vec![],
-        };
+        let no_differences = Differences { homes_differ: false, spares: vec![], strays: vec![] };
         assert_eq!(find_differences([5, 0, 5, 0]), no_differences);
         assert_eq!(find_differences([0, 0, 0, 0]), no_differences);
         assert!(find_differences([5, 0, 0, 0]).homes_differ);

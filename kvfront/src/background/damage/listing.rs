@@ -25,10 +25,7 @@ impl Damaged {
         if self.key.is_ring() {
             // A node that is being filled lists the keys that it cannot get, except for the ring's own: its refill waits for those.
             let is_filling = |node| coordinator.transport.view(node).lifecycle == Lifecycle::Filling;
-            return coordinator
-                .ring
-                .preference(&self.key)
-                .is_quorum(|node| can_read(&node) && !is_filling(node));
+            return coordinator.ring.preference(&self.key).is_quorum(|node| can_read(&node) && !is_filling(node));
         }
         // If only the next list lacks a quorum, the change returns to copying, and the key is restored then.
         let nodes = coordinator.ring.settled_list(partition_of(&self.key)).nodes;
@@ -48,12 +45,7 @@ pub(crate) struct DamageListing<'a> {
 impl<'a> DamageListing<'a> {
     pub(crate) fn new(coordinator: &'a Coordinator) -> Self {
         let nodes = (0..coordinator.transport.len()).filter(|node| coordinator.transport.view(*node).responds());
-        Self {
-            coordinator,
-            nodes: nodes.collect(),
-            after: None,
-            has_ended: false,
-        }
+        Self { coordinator, nodes: nodes.collect(), after: None, has_ended: false }
     }
 
     /// The next keys, in order. There is at least one page, which may be empty.
@@ -77,10 +69,6 @@ impl<'a> DamageListing<'a> {
                 }
             }
         }
-        Some(
-            keys.into_iter()
-                .map(|(key, above_by_node)| Damaged { key, above_by_node })
-                .collect(),
-        )
+        Some(keys.into_iter().map(|(key, above_by_node)| Damaged { key, above_by_node }).collect())
     }
 }

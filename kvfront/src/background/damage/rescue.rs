@@ -52,32 +52,17 @@ pub(crate) async fn rescue(coordinator: &Coordinator, key: &Key) -> Result<Rescu
     }
 
     // The reads have merged the nodes' clocks, so this lies above their lost promises.
-    let ballot = Ballot {
-        time: coordinator.clocks.tick(),
-        incarnation: coordinator.clocks.incarnation(),
-    };
+    let ballot = Ballot { time: coordinator.clocks.tick(), incarnation: coordinator.clocks.incarnation() };
     let is_promised = |reply: &Reply| matches!(reply, Reply::Promised(_));
     let promises = query_all(coordinator, key, &survivors, Request::Prepare { ballot }, is_promised).await?;
     let (source, state) = surviving_state(&promises, ballot);
     let found = !state.is_tombstone() && !state.is_expired(ballot.time.unix_ms());
     let source = source.map(|node| coordinator.ring.backends()[node].name.to_string());
-    tracing::warn!(
-        ?key,
-        found,
-        source,
-        "rescuing a damaged key: later writes than the surviving copy are lost"
-    );
+    tracing::warn!(?key, found, source, "rescuing a damaged key: later writes than the surviving copy are lost");
 
     // An install ignores promises, so clients that keep retrying the key cannot block the rescue.
     let install = Request::Install { ballot, state };
-    request_many(
-        coordinator,
-        list.voters()
-            .iter()
-            .map(|node| (*node, key.clone(), install.clone()))
-            .collect(),
-    )
-    .await;
+    request_many(coordinator, list.voters().iter().map(|node| (*node, key.clone(), install.clone())).collect()).await;
     // A quorum is enough: it restores the remaining nodes.
     into_result(coordinator.settle(key).await).map_err(Interruption::Failed)?;
     Ok(RescueAnswer { found, source })
@@ -86,27 +71,16 @@ pub(crate) async fn rescue(coordinator: &Coordinator, key: &Key) -> Result<Rescu
 /// The node with the newest copy, and that copy as a new write at `ballot`. Watchers may have seen later versions, and must see this one.
 fn surviving_state(promises: &[(usize, Reply)], ballot: Ballot) -> (Option<usize>, State) {
     let copies = promises.iter().filter_map(|(node, reply)| match reply {
-        Reply::Promised(Held {
-            accepted,
-            state: Some(state),
-            ..
-        }) => Some((*accepted, (*node, state))),
+        Reply::Promised(Held { accepted, state: Some(state), .. }) => Some((*accepted, (*node, state))),
         _ => None,
     });
-    let (source, newest) = copies
-        .clone()
-        .max_by_key(|(accepted, _)| *accepted)
-        .map(|(_, copy)| copy)
-        .unzip();
+    let (source, newest) = copies.clone().max_by_key(|(accepted, _)| *accepted).map(|(_, copy)| copy).unzip();
     let state = State {
         value: newest.and_then(|state| state.value.clone()),
         version: ballot,
         fence: copies.map(|(_, (_, state))| state.fence).max().unwrap_or(0),
         expires_at_ms: newest.and_then(|state| state.expires_at_ms),
-        lineage: Lineage {
-            since: ballot,
-            changes: Vec::new(),
-        },
+        lineage: Lineage { since: ballot, changes: Vec::new() },
     };
     (source, state)
 }

@@ -45,10 +45,7 @@ impl Pass<'_> {
         }
         // A node of an older release can neither set a bar nor take copies, and one missing bar would make the copies unsafe.
         let probe = |node| async move {
-            transport
-                .can_copy(node)
-                .await
-                .map_err(|error| RefillError::of_peer(&ring.backends()[node], error))
+            transport.can_copy(node).await.map_err(|error| RefillError::of_peer(&ring.backends()[node], error))
         };
         Ok(!try_join_all(self.participants().map(probe)).await?.contains(&false))
     }
@@ -58,16 +55,7 @@ impl Pass<'_> {
         let driver = self.coordinator.clocks.incarnation();
         // This compare-and-swap succeeds only if no kvfront has begun, and returns the stored progress either way. Two drivers would be
         // safe, but would send every value twice.
-        let mut progress = self
-            .advance(
-                None,
-                Progress {
-                    driver,
-                    cursor: Cursor::START,
-                    keys: 0,
-                },
-            )
-            .await?;
+        let mut progress = self.advance(None, Progress { driver, cursor: Cursor::START, keys: 0 }).await?;
         if progress.driver != driver && !self.has_stalled(&progress, other) {
             return Ok(false);
         }
@@ -78,11 +66,7 @@ impl Pass<'_> {
         self.set_bars().await?;
         let (mut sources, mut pace) = (Sources::new(self, &progress.cursor), RepairPace::default());
         while progress.cursor != Cursor::End {
-            let MergedRange {
-                at_rest,
-                mut unsettled,
-                reached,
-            } = sources.next().await?;
+            let MergedRange { at_rest, mut unsettled, reached } = sources.next().await?;
             let keys = progress.keys + (at_rest.len() + unsettled.len()) as u64;
             let mut left = &at_rest[..];
             while !left.is_empty() {
@@ -91,11 +75,7 @@ impl Pass<'_> {
             // The whole range must be done before the cursor passes it. Any later pass continues at the cursor, so a key that was left
             // behind would be missing when the node votes.
             self.fill_each(unsettled).await?;
-            let next = Progress {
-                driver,
-                cursor: reached,
-                keys,
-            };
+            let next = Progress { driver, cursor: reached, keys };
             progress = self.advance(Some(progress), next.clone()).await?;
             // Another kvfront has stored its progress first, and is the driver now.
             if progress != next {
@@ -117,11 +97,7 @@ impl Pass<'_> {
     }
 
     async fn advance(&self, from: Option<Progress>, to: Progress) -> Result<Progress, RefillError> {
-        let step = Step::Advance {
-            incarnation: self.incarnation,
-            from,
-            to,
-        };
+        let step = Step::Advance { incarnation: self.incarnation, from, to };
         let stored: Option<Progress> = self.coordinator.transport.refill_step(self.node, step).await?;
         let stored = stored.ok_or(RefillError::Restarted)?;
         self.update_progress(|progress| progress.keys = stored.keys);
@@ -167,24 +143,14 @@ impl Pass<'_> {
         let (sent, rest) = copies.split_at(records.len());
         let keys = u32::try_from(sent.len()).unwrap_or(u32::MAX);
         self.throttle.acquire_many(keys, COPIES_PER_TOKEN, self.beat).await;
-        let (began, step) = (
-            Instant::now(),
-            Step::Copy {
-                incarnation: self.incarnation,
-                records,
-            },
-        );
+        let (began, step) = (Instant::now(), Step::Copy { incarnation: self.incarnation, records });
         let rejected: HashSet<Key> = self.coordinator.transport.refill_step(self.node, step).await?;
         pace.record(bytes, millis(began.elapsed()));
         self.count_filled(sent.len().saturating_sub(rejected.len()) as u64);
         let rejected = sent.iter().filter(|copy| rejected.contains(&copy.key));
         // The node never takes a copy from above its floor, so such a rejection is normal. Any other may mean that the node is full, and
         // then committing the keys again would only write on the other nodes.
-        if rejected
-            .clone()
-            .flat_map(|copy| &copy.accepted)
-            .any(|(ballot, _)| *ballot < self.floor)
-        {
+        if rejected.clone().flat_map(|copy| &copy.accepted).any(|(ballot, _)| *ballot < self.floor) {
             self.check_room().await?;
         }
         // The node also rejects all copies once it has dropped a record. It still needs these keys, so they are committed again.

@@ -99,11 +99,7 @@ impl Pass<'_> {
         let (mut after, mut pace) = (None, RepairPace::default());
         loop {
             self.beat.ok();
-            let list = List::Keys {
-                prefix: prefix.to_owned(),
-                after,
-                reverse: false,
-            };
+            let list = List::Keys { prefix: prefix.to_owned(), after, reverse: false };
             let page = with_retries(|| coordinator.transport.key_page(other, list.clone(), PAGE_RECORDS)).await;
             let page = page.map_err(|e| RefillError::of_peer(backend, e.into()))?;
             if matches!(page.readable.standing, Standing::Filling { .. }) {
@@ -113,22 +109,14 @@ impl Pass<'_> {
             check_voting(page.readable.standing).map_err(|e| RefillError::of_peer(backend, e.into()))?;
             after = page.continues_after().map(|key| key.as_text().to_owned());
             // A record with only a promise has no state to restore. The node's floor replaces whatever the lost disk promised for that key.
-            let held = page
-                .readable
-                .records
-                .into_iter()
-                .filter(|record| !record.held.accepted.is_zero());
+            let held = page.readable.records.into_iter().filter(|record| !record.held.accepted.is_zero());
             let held = held.map(|record| (record.key, maintenance::size_of(&record.held)));
             // Rule: a refill also visits the keys that another node's pages name as damaged. Otherwise the refilled node would go without a
             // key whose only remaining record is the damaged one.
-            let keys = held
-                .chain(page.damaged.into_iter().map(|key| (key, UNKNOWN_BYTES)))
-                .collect();
+            let keys = held.chain(page.damaged.into_iter().map(|key| (key, UNKNOWN_BYTES))).collect();
             self.fill_keys(&mut pace, keys, failed_keys).await?;
             if failed_keys.len() > FAILED_KEYS_MAX {
-                return Err(RefillError::TooManyFailedKeys {
-                    count: failed_keys.len(),
-                });
+                return Err(RefillError::TooManyFailedKeys { count: failed_keys.len() });
             }
             if after.is_none() {
                 return Ok(true);
@@ -142,10 +130,7 @@ impl Pass<'_> {
         keys: Vec<SizedKey>,
         failed_keys: &mut Vec<SizedKey>,
     ) -> Result<(), RefillError> {
-        let jobs = keys
-            .iter()
-            .map(|(key, bytes)| (*bytes, self.fill_key(key, *bytes)))
-            .collect();
+        let jobs = keys.iter().map(|(key, bytes)| (*bytes, self.fill_key(key, *bytes))).collect();
         let results = maintenance::paced(pace, jobs).await;
         if results.contains(&RefillOutcome::NotYet) {
             self.check_room().await?;
@@ -165,10 +150,7 @@ impl Pass<'_> {
         }
         // Rule: a refill ends without the keys that damaged records have left without a quorum, and the refilled node abstains for them: it
         // fails every request for such a key. Otherwise the node would report these keys as absent.
-        let abstain = Abstain {
-            incarnation: self.incarnation,
-            keys: unrestorable,
-        };
+        let abstain = Abstain { incarnation: self.incarnation, keys: unrestorable };
         let sent = self.coordinator.transport.abstain(self.node, abstain).await;
         sent.map_err(RefillError::CannotAbstain)
     }
@@ -177,10 +159,7 @@ impl Pass<'_> {
     pub(super) async fn check_room(&self) -> Result<(), RefillError> {
         let transport = &self.coordinator.transport;
         transport.refresh_disk(self.node).await;
-        transport
-            .why_refill_lacks_room(self.node)
-            .map(RefillError::NoRoom)
-            .map_or(Ok(()), Err)
+        transport.why_refill_lacks_room(self.node).map(RefillError::NoRoom).map_or(Ok(()), Err)
     }
 
     async fn fill_key(&self, key: &Key, bytes: usize) -> RefillOutcome {
@@ -225,15 +204,11 @@ impl Pass<'_> {
                 sleep(RETRY_AFTER).await;
             }
             let keys = std::mem::take(&mut failed_keys);
-            self.fill_keys(&mut RepairPace::default(), keys, &mut failed_keys)
-                .await?;
+            self.fill_keys(&mut RepairPace::default(), keys, &mut failed_keys).await?;
         }
         match failed_keys.first() {
             None => Ok(()),
-            Some((key, _)) => Err(RefillError::RetriesExhausted {
-                count: failed_keys.len(),
-                first: key.clone(),
-            }),
+            Some((key, _)) => Err(RefillError::RetriesExhausted { count: failed_keys.len(), first: key.clone() }),
         }
     }
 }
@@ -284,10 +259,7 @@ pub(super) async fn send_to_all(
         let backend = &coordinator.ring.backends()[node];
         match coordinator.transport.call_node(node, request.clone()).await {
             Ok(response) if response.done => Ok(()),
-            Ok(_) => Err(RefillError::Rejected {
-                peer: backend.clone(),
-                request: request.clone(),
-            }),
+            Ok(_) => Err(RefillError::Rejected { peer: backend.clone(), request: request.clone() }),
             Err(error) => Err(RefillError::of_peer(backend, error.into())),
         }
     });

@@ -49,15 +49,10 @@ pub(super) struct Sources<'a> {
 
 impl<'a> Sources<'a> {
     pub(super) fn new(pass: &'a Pass<'a>, start: &Cursor) -> Self {
-        let all = read_order().into_iter().flat_map(|role| {
-            pass.others
-                .iter()
-                .map(move |node| Source::new(pass, *node, role, start))
-        });
-        Self {
-            pass,
-            sources: all.filter(|source| source.partitions.count() > 0).collect(),
-        }
+        let all = read_order()
+            .into_iter()
+            .flat_map(|role| pass.others.iter().map(move |node| Source::new(pass, *node, role, start)));
+        Self { pass, sources: all.filter(|source| source.partitions.count() > 0).collect() }
     }
 
     /// Continues the lists that are furthest behind, one at a time, because they share this kvfront's link with its clients.
@@ -81,18 +76,10 @@ impl<'a> Sources<'a> {
                 keys.entry(record.key.clone()).or_default().push((*node, record));
             }
         }
-        let mut range = MergedRange {
-            at_rest: Vec::new(),
-            unsettled: Vec::new(),
-            reached,
-        };
+        let mut range = MergedRange { at_rest: Vec::new(), unsettled: Vec::new(), reached };
         for (key, copies) in keys {
-            let held_by = |node| {
-                copies
-                    .iter()
-                    .find(|(of, _)| *of == node)
-                    .map_or(Holding::Nothing, |(_, copy)| copy.holding)
-            };
+            let held_by =
+                |node| copies.iter().find(|(of, _)| *of == node).map_or(Holding::Nothing, |(_, copy)| copy.holding);
             // The refilled node is left out, because what it holds now says nothing about the lost disk.
             let others = roles(self.pass.coordinator.ring.preference(&key)).filter(|(node, _)| *node != self.pass.node);
             let holdings = others.map(|(node, role)| (role, held_by(node)));
@@ -102,17 +89,12 @@ impl<'a> Sources<'a> {
                 continue;
             }
             let is_at_rest = is_at_rest(holdings);
-            let with_state = copies
-                .into_iter()
-                .map(|(_, copy)| copy)
-                .find(|copy| copy.accepted.is_some());
+            let with_state = copies.into_iter().map(|(_, copy)| copy).find(|copy| copy.accepted.is_some());
             if is_at_rest {
                 // There is no state if the refilled node is only a spare of this key. A spare holds nothing of a key at rest.
                 range.at_rest.extend(with_state);
             } else {
-                range
-                    .unsettled
-                    .push(with_state.as_ref().map_or((key, UNKNOWN_BYTES), sized_key));
+                range.unsettled.push(with_state.as_ref().map_or((key, UNKNOWN_BYTES), sized_key));
             }
         }
         Ok(range)
@@ -166,34 +148,22 @@ impl Source {
         };
         let began = Instant::now();
         let Listing { records, reached } = pass.send_step(self.node, Step::List(range)).await?;
-        self.pace
-            .record(records.iter().map(Listed::size_bytes).sum(), millis(began.elapsed()));
+        self.pace.record(records.iter().map(Listed::size_bytes).sum(), millis(began.elapsed()));
         (self.records, self.reached) = (records.into(), reached);
         Ok(())
     }
 }
 
 fn reached_by(sources: &[Source]) -> Cursor {
-    sources
-        .iter()
-        .map(|source| &source.reached)
-        .min()
-        .cloned()
-        .unwrap_or(Cursor::End)
+    sources.iter().map(|source| &source.reached).min().cloned().unwrap_or(Cursor::End)
 }
 
 fn roles(list: &Preference) -> impl Iterator<Item = (usize, Role)> + Clone {
     let role = |rank| if rank < list.homes() { Role::Home } else { Role::Spare };
-    list.nodes
-        .iter()
-        .enumerate()
-        .map(move |(rank, node)| (*node, role(rank)))
+    list.nodes.iter().enumerate().map(move |(rank, node)| (*node, role(rank)))
 }
 
 pub(super) fn sized_key(record: &Listed) -> SizedKey {
-    let bytes = record
-        .accepted
-        .as_ref()
-        .map_or(UNKNOWN_BYTES, |(_, state)| state.size_bytes());
+    let bytes = record.accepted.as_ref().map_or(UNKNOWN_BYTES, |(_, state)| state.size_bytes());
     (record.key.clone(), bytes)
 }

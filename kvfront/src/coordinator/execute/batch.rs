@@ -25,9 +25,7 @@ impl Coordinator {
     /// Runs at most `at_once` commands concurrently, which is cheaper than a [`Self::run`] for each. Returns the outcomes in the same order.
     pub async fn run_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Outcome> {
         let finished = self.execute_all(commands, at_once).await.into_iter();
-        finished
-            .map(|finished| finished.map_or_else(lost, |finished| finished.outcome))
-            .collect()
+        finished.map(|finished| finished.map_or_else(lost, |finished| finished.outcome)).collect()
     }
 
     /// Like [`Self::run_all`], with errors that name the unresponsive nodes.
@@ -38,9 +36,7 @@ impl Coordinator {
     ) -> Vec<Result<CommandResponse, OpError>> {
         let finished = self.execute_all(commands, at_once).await.into_iter();
         let unnamed = || CommandResponse::from_outcome(lost(), |_| None);
-        finished
-            .map(|finished| finished.map_or_else(unnamed, response_of))
-            .collect()
+        finished.map(|finished| finished.map_or_else(unnamed, response_of)).collect()
     }
 
     async fn execute_all(&self, commands: Vec<KeyCommand>, at_once: usize) -> Vec<Option<Finished>> {
@@ -113,12 +109,7 @@ impl Coordinator {
         if !is_time_confirmed || self.is_clock_skewed(&command.key, command.consistency) {
             return Started::Ended(self.not_started(&command.key, retry, self.describe_clock_skew()));
         }
-        let KeyCommand {
-            key,
-            command,
-            consistency,
-            ..
-        } = command;
+        let KeyCommand { key, command, consistency, .. } = command;
         let running = self.running(key, command, retry, consistency, turn, Scope::AnyDocument);
         Started::Running(running.admitted(permit, traffic))
     }

@@ -22,14 +22,7 @@ impl Coordinator {
                 continue;
             };
             let retry = retry_of(None, &self.clocks);
-            let mut read = self.running(
-                key,
-                Command::Get,
-                retry,
-                Consistency::Quorum,
-                Some(turn),
-                Scope::AnyDocument,
-            );
+            let mut read = self.running(key, Command::Get, retry, Consistency::Quorum, Some(turn), Scope::AnyDocument);
             // No client has requested it.
             read.kind = OpKind::Settle;
             driver.start(number, read);

@@ -36,19 +36,9 @@ impl Coordinator {
     /// Reads the key, and gives the reason for rejecting the command unless a quorum has room for replacing that value.
     pub(super) async fn reject_growth(&self, key: &Key, command: &Command, deadline: Deadline) -> Option<String> {
         let retry = retry_of(None, &self.clocks);
-        let read = self.running(
-            key.clone(),
-            Command::Get,
-            retry,
-            Consistency::Quorum,
-            None,
-            Scope::AnyDocument,
-        );
+        let read = self.running(key.clone(), Command::Get, retry, Consistency::Quorum, None, Scope::AnyDocument);
         let old_bytes = match self.drive(read.ending_by(deadline)).await.outcome {
-            Outcome::Answered {
-                answer: Answer::Value { value, .. },
-                ..
-            } => Some(value.len()),
+            Outcome::Answered { answer: Answer::Value { value, .. }, .. } => Some(value.len()),
             Outcome::Answered { .. } => None,
             // The nodes decide, unless even the read has lacked room.
             _ => return self.transport.why_no_room(self.ring.preference(key)),
@@ -58,8 +48,7 @@ impl Coordinator {
         if !self.needs_one_of(key, lacks_room) {
             return None;
         }
-        self.transport
-            .describe_shortage(self.ring.preference(key).voters().iter().copied(), lacks_room)
+        self.transport.describe_shortage(self.ring.preference(key).voters().iter().copied(), lacks_room)
     }
 }
 

@@ -179,12 +179,7 @@ impl Coordinator {
     }
 
     async fn execute_as(&self, command: KeyCommand, retry: Retry, scope: Scope, deadline: Deadline) -> Finished {
-        let KeyCommand {
-            key,
-            command,
-            consistency,
-            request,
-        } = command;
+        let KeyCommand { key, command, consistency, request } = command;
         let kind = OpKind::from(&command);
         if !self.clocks.is_confirmed() || self.is_clock_skewed(&key, consistency) {
             return self.not_started(&key, retry, self.describe_clock_skew());
@@ -216,10 +211,8 @@ impl Coordinator {
                 }
             }
         };
-        let (preference, traffic) = (
-            self.ring.preference(&key),
-            self.traffic(&key, &command, retry, consistency, false),
-        );
+        let (preference, traffic) =
+            (self.ring.preference(&key), self.traffic(&key, &command, retry, consistency, false));
         let permit = match self.transport.try_admit(preference, traffic) {
             None => Box::pin(self.transport.admit(preference, traffic, deadline.max_wait())).await,
             permit => permit,
@@ -235,9 +228,7 @@ impl Coordinator {
             );
             return self.not_started(&key, retry, reason);
         }
-        let running = self
-            .running(key, command, retry, consistency, turn, scope)
-            .ending_by(deadline);
+        let running = self.running(key, command, retry, consistency, turn, scope).ending_by(deadline);
         self.drive(running.admitted(permit, traffic)).await
     }
 
@@ -261,15 +252,8 @@ impl Coordinator {
         // A prepare fetches the old value from each home. It is probably no smaller than the new one.
         let copies = if command.is_read() { 1 } else { self.ring.rf() };
         let sent = value_bytes(command).unwrap_or(0);
-        let old_bytes = if is_blind {
-            None
-        } else {
-            self.transport.expected_size(key, is_batch)
-        };
-        Traffic {
-            sent,
-            fetched: old_bytes.map_or(0, |old_bytes| copies * old_bytes.max(sent)),
-        }
+        let old_bytes = if is_blind { None } else { self.transport.expected_size(key, is_batch) };
+        Traffic { sent, fetched: old_bytes.map_or(0, |old_bytes| copies * old_bytes.max(sent)) }
     }
 
     fn running(
@@ -357,11 +341,7 @@ impl Coordinator {
         let may_count = |node: usize| self.transport.view(node).may_count();
         let (nodes, reads_all) = (preference.voters(), !preference.is_quorum(may_count));
         let (mailbox, mut left, mut copies) = (Mailbox::new(), Vec::new(), Vec::new());
-        for (rank, &node) in nodes
-            .iter()
-            .enumerate()
-            .filter(|(_, node)| reads_all || may_count(**node))
-        {
+        for (rank, &node) in nodes.iter().enumerate().filter(|(_, node)| reads_all || may_count(**node)) {
             self.transport.send(node, key.clone(), Request::Read, &mailbox, 1, rank);
             left.push(rank);
         }
@@ -374,12 +354,7 @@ impl Coordinator {
                 if let Event::Reply { rank, .. } | Event::Failed { rank, .. } = &event {
                     left.retain(|other| other != rank);
                 }
-                if let Event::Reply {
-                    rank,
-                    reply: Reply::Holds(held),
-                    ..
-                } = event
-                {
+                if let Event::Reply { rank, reply: Reply::Holds(held), .. } = event {
                     copies.push((nodes[rank], held));
                 }
             }
@@ -404,11 +379,7 @@ impl Coordinator {
             preference,
             turn: None,
             permit: LinkPermit::default(),
-            sender: if value_bytes < BULK_BYTES {
-                Sender::Background
-            } else {
-                Sender::Bulk
-            },
+            sender: if value_bytes < BULK_BYTES { Sender::Background } else { Sender::Bulk },
             started: Instant::now(),
             last_failure: None,
             scope: Scope::ThisDocument,
@@ -437,9 +408,7 @@ impl Coordinator {
 
 /// Unreachable: every started operation ends.
 fn lost() -> Outcome {
-    Outcome::Unknown {
-        reason: "the operation ended without a result".to_owned(),
-    }
+    Outcome::Unknown { reason: "the operation ended without a result".to_owned() }
 }
 
 fn response_of(Finished { outcome, preference }: Finished) -> Result<CommandResponse, OpError> {

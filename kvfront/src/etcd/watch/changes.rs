@@ -134,10 +134,7 @@ impl<'a> Changes<'a> {
     }
 
     fn read(&mut self, response: WatchResponse) -> Vec<Change> {
-        if let Some(progress) = response
-            .header
-            .filter(|_| response.events.is_empty() && !response.created)
-        {
+        if let Some(progress) = response.header.filter(|_| response.events.is_empty() && !response.created) {
             self.position.index = self.position.index.max(ChangeIndex::end_of(progress.revision));
         }
         let (layout, mut changes) = (&self.store.layout, Vec::new());
@@ -153,10 +150,7 @@ impl<'a> Changes<'a> {
                 Ok((key, state)) => (Some(key), Some(state)),
                 Err(_) => (layout.key_of_cell(String::from_utf8_lossy(&found.key).as_bytes()), None),
             };
-            if !cells
-                .peek()
-                .map_or(response.fragment, |next| next.mod_revision == revision)
-            {
+            if !cells.peek().map_or(response.fragment, |next| next.mod_revision == revision) {
                 self.position.index = ChangeIndex::end_of(revision);
             }
             changes.push(Change {

@@ -52,15 +52,7 @@ impl<'a> FanOut<'a> {
         clients: &'a Clients,
         space: KeySpace,
     ) -> Self {
-        Self {
-            store,
-            metrics,
-            clients,
-            space,
-            feeds: Vec::new(),
-            slow: Vec::new(),
-            has_room: Arc::default(),
-        }
+        Self { store, metrics, clients, space, feeds: Vec::new(), slow: Vec::new(), has_room: Arc::default() }
     }
 
     /// Runs until the engine stops.
@@ -86,8 +78,7 @@ impl<'a> FanOut<'a> {
     fn admit(&mut self, arrivals: Vec<Arrival>) {
         for (subscriber, now) in arrivals {
             if self.feeds.is_empty() {
-                self.feeds
-                    .push(Feed::new(self.store, self.metrics, self.space, now, Instant::now()));
+                self.feeds.push(Feed::new(self.store, self.metrics, self.space, now, Instant::now()));
             }
             subscriber.client.report_to(&self.has_room);
             self.assign(subscriber);
@@ -113,17 +104,10 @@ impl<'a> FanOut<'a> {
         }
         let max_feeds = self.clients.memory.catch_ups.clamp(2, MAX_FEEDS);
         let (now, is_at_limit) = (Instant::now(), self.feeds.len() >= max_feeds);
-        let replaced = self
-            .feeds
-            .pop_if(|last| position.leads_to(last.position) && (is_at_limit || now < last.opens_at));
+        let replaced =
+            self.feeds.pop_if(|last| position.leads_to(last.position) && (is_at_limit || now < last.opens_at));
         let planned = replaced.as_ref().map(|feed| feed.opens_at).filter(|at| now < *at);
-        let mut feed = Feed::new(
-            self.store,
-            self.metrics,
-            self.space,
-            position,
-            planned.unwrap_or(now + GATHER_FOR),
-        );
+        let mut feed = Feed::new(self.store, self.metrics, self.space, position, planned.unwrap_or(now + GATHER_FOR));
         if let Some(replaced) = replaced {
             feed.absorb(replaced);
         }
@@ -159,8 +143,7 @@ impl<'a> FanOut<'a> {
     async fn close_lost_feed(&mut self, index: usize, loss: Loss, now: Position) {
         let subscribers = self.feeds.remove(index).into_subscribers();
         if index == 0 {
-            self.feeds
-                .insert(0, Feed::new(self.store, self.metrics, self.space, now, Instant::now()));
+            self.feeds.insert(0, Feed::new(self.store, self.metrics, self.space, now, Instant::now()));
         }
         for mut subscriber in subscribers {
             if loss.affects(subscriber.position.index) {
@@ -176,8 +159,7 @@ impl<'a> FanOut<'a> {
         }
         // The first feed stays while there are watchers, so that a new client never waits for one that is catching up.
         let mut keeps_first = !self.slow.is_empty() || self.feeds.iter().any(|feed| !feed.is_empty());
-        self.feeds
-            .retain(|feed| std::mem::take(&mut keeps_first) || !feed.is_empty());
+        self.feeds.retain(|feed| std::mem::take(&mut keeps_first) || !feed.is_empty());
     }
 }
 

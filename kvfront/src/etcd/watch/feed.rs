@@ -70,10 +70,7 @@ struct Chunk {
 
 impl Chunk {
     fn add(&mut self, change: &Change, cluster: u64) {
-        let position = Position {
-            cluster,
-            index: change.resume_at,
-        };
+        let position = Position { cluster, index: change.resume_at };
         self.events.push((change.index, self.text.len()));
         if let Some(state) = &change.state {
             event::change(&mut self.text, &change.key, state, false, &position);
@@ -125,13 +122,7 @@ impl<'a> Feed<'a> {
             }
             Some((changes.next().await, changes))
         });
-        Self {
-            position,
-            opens_at,
-            updates: updates.boxed(),
-            subscribers: PrefixMap::default(),
-            metrics,
-        }
+        Self { position, opens_at, updates: updates.boxed(), subscribers: PrefixMap::default(), metrics }
     }
 
     /// The updates that have arrived, as many as make one chunk.
@@ -142,19 +133,11 @@ impl<'a> Feed<'a> {
             && let Poll::Ready(Some(update)) = self.updates.poll_next_unpin(cx)
         {
             if let Update::Changes(changes, _) = &update {
-                bytes += changes
-                    .iter()
-                    .flat_map(|change| &change.state)
-                    .map(State::size_bytes)
-                    .sum::<usize>();
+                bytes += changes.iter().flat_map(|change| &change.state).map(State::size_bytes).sum::<usize>();
             }
             updates.push(update);
         }
-        if updates.is_empty() {
-            Poll::Pending
-        } else {
-            Poll::Ready(updates)
-        }
+        if updates.is_empty() { Poll::Pending } else { Poll::Ready(updates) }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -164,9 +147,7 @@ impl<'a> Feed<'a> {
     /// Adds a subscriber that is not behind this feed.
     pub(super) fn add(&mut self, subscriber: Subscriber) {
         let prefix = subscriber.prefix.as_text();
-        self.subscribers
-            .get_or_insert_with(prefix, || Vec::with_capacity(1))
-            .push(subscriber);
+        self.subscribers.get_or_insert_with(prefix, || Vec::with_capacity(1)).push(subscriber);
     }
 
     /// Takes over the subscribers of a feed that is not behind this one.

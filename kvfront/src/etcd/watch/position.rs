@@ -27,10 +27,7 @@ pub(super) struct ChangeIndex {
 
 impl ChangeIndex {
     pub(super) const fn end_of(revision: i64) -> Self {
-        Self {
-            revision,
-            ordinal: Ordinal::END,
-        }
+        Self { revision, ordinal: Ordinal::END }
     }
 
     /// The first revision that may have changes after this index.
@@ -48,10 +45,7 @@ impl Position {
 
 impl From<Header> for Position {
     fn from(header: Header) -> Self {
-        Self {
-            cluster: header.cluster_id,
-            index: ChangeIndex::end_of(header.revision),
-        }
+        Self { cluster: header.cluster_id, index: ChangeIndex::end_of(header.revision) }
     }
 }
 

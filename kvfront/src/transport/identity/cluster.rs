@@ -100,11 +100,7 @@ impl OwnCluster {
 
     /// Records a stored document that this kvfront finds at its start.
     pub(crate) fn inherit(&self, document: &Document) {
-        let listed = document
-            .members()
-            .into_iter()
-            .chain(&document.ring.nodes)
-            .chain(&document.left);
+        let listed = document.members().into_iter().chain(&document.ring.nodes).chain(&document.left);
         lock(&self.inherited).extend(listed.map(|node| Arc::clone(&node.url)));
     }
 
@@ -157,21 +153,14 @@ impl OwnCluster {
             return proof.clone();
         }
         let inherited = lock(&self.inherited).clone();
-        let moved: Vec<_> = self
-            .seeds
-            .iter()
-            .filter(|seed| !inherited.contains(&seed.url))
-            .cloned()
-            .collect();
+        let moved: Vec<_> = self.seeds.iter().filter(|seed| !inherited.contains(&seed.url)).cloned().collect();
         let is_minority = |seeds: usize| 2 * seeds < self.seeds.len();
         if inherited.is_empty() || is_minority(moved.len()) || matches!(self.id(), Some(ClusterId::Copied(_))) {
             return Ok(());
         }
         let stored: Vec<_> = inherited.iter().map(Backend::at).collect();
         let (here, there) = (self.query_all(&moved).await, self.query_all(&stored).await);
-        let same = here
-            .iter()
-            .filter(|(_, own)| there.iter().any(|(_, other)| other.is_same_node(own)));
+        let same = here.iter().filter(|(_, own)| there.iter().any(|(_, other)| other.is_same_node(own)));
         if is_minority(moved.len() - same.count()) {
             return self.proof.get_or_init(|| Ok(())).clone();
         }
@@ -180,16 +169,8 @@ impl OwnCluster {
                 continue;
             };
             // One node that has restarted between the two requests would look like two.
-            if self
-                .endpoint(seed)
-                .identify()
-                .await
-                .is_ok_and(|again| again.is_same_node(&own))
-            {
-                let clones = ForeignNode::Clones {
-                    seed: seed.clone(),
-                    stored: Arc::clone(&copy.url),
-                };
+            if self.endpoint(seed).identify().await.is_ok_and(|again| again.is_same_node(&own)) {
+                let clones = ForeignNode::Clones { seed: seed.clone(), stored: Arc::clone(&copy.url) };
                 tracing::warn!("{clones}");
                 return self.proof.get_or_init(|| Err(clones)).clone();
             }
@@ -199,10 +180,6 @@ impl OwnCluster {
 
     async fn query_all<'a>(&self, backends: &'a [Backend]) -> Vec<(&'a Backend, IdentityReport)> {
         let query = |backend| async move { Some((backend, self.endpoint(backend).identify().await.ok()?)) };
-        join_all(backends.iter().map(query))
-            .await
-            .into_iter()
-            .flatten()
-            .collect()
+        join_all(backends.iter().map(query)).await.into_iter().flatten().collect()
     }
 }

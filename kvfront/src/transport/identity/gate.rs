@@ -29,9 +29,9 @@ impl Node {
         match identity {
             IdentityState::Pending => Err(PostError::unsent("no answer to the identity request")),
             // The probes' error is newer.
-            IdentityState::Unreached(reason) => Err(PostError::unsent(
-                self.state().error().unwrap_or_else(|| reason.to_string()),
-            )),
+            IdentityState::Unreached(reason) => {
+                Err(PostError::unsent(self.state().error().unwrap_or_else(|| reason.to_string())))
+            }
             IdentityState::Denied(reason) => Err(PostError::rejected(&*reason)),
             IdentityState::Granted(addressee) => Ok(addressee),
         }

@@ -16,10 +16,7 @@ impl Transport {
         if self.pool.own.credentials.authorization.is_none() {
             return Ok(false);
         }
-        let keyless = Credentials {
-            authorization: None,
-            tls: self.pool.own.credentials.tls.clone(),
-        };
+        let keyless = Credentials { authorization: None, tls: self.pool.own.credentials.tls.clone() };
         let endpoint = Endpoint::new(backend.clone(), keyless, Arc::clone(&self.clocks));
         match endpoint.identify().await {
             Ok(_) => Ok(true),

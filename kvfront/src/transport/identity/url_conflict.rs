@@ -43,10 +43,7 @@ impl Node {
             return Ok(None);
         };
         let own = self.identify().await?;
-        let confirmed = Some(Confirmed {
-            incarnation: own.status.incarnation,
-            instead_of: Arc::clone(&stored.url),
-        });
+        let confirmed = Some(Confirmed { incarnation: own.status.incarnation, instead_of: Arc::clone(&stored.url) });
         if self.state().confirmed == confirmed {
             return Ok(confirmed);
         }
@@ -98,11 +95,7 @@ impl Node {
 /// The node's generation, if the document remembers it under this name, or it was admitted or filled since the document's peers were noted.
 fn claim(document: &Document, name: &str, reply: &IdentityReport) -> Option<u64> {
     let status = &reply.status;
-    let is_known = match document
-        .peers
-        .iter()
-        .find(|peer| peer.incarnation == status.incarnation)
-    {
+    let is_known = match document.peers.iter().find(|peer| peer.incarnation == status.incarnation) {
         Some(peer) => *peer.name == *name,
         None => reply.document.as_ref().is_some_and(|own| {
             let is_recent = own.number >= document.number || own.peers == document.peers;

@@ -30,18 +30,11 @@ fn read(incarnation: u64, commit: u64, standing: Standing) -> Event<'static> {
 }
 
 fn polled(generation: u64, report: SelfReport) -> Event<'static> {
-    Event::WriterResponded {
-        report,
-        generation,
-        is_idle: true,
-    }
+    Event::WriterResponded { report, generation, is_idle: true }
 }
 
 const fn planned(is_postponed: bool) -> Event<'static> {
-    Event::Planned {
-        is_postponed,
-        counted: None,
-    }
+    Event::Planned { is_postponed, counted: None }
 }
 
 fn endpoint() -> Endpoint {
@@ -103,12 +96,7 @@ fn a_voter_that_has_gone_back_is_used_for_nothing_until_it_has_started_on_its_ne
         (9, Returned, Lifecycle::Returned, ""),
         (9, Voting, Lifecycle::Voting, ALL_USES),
     ] {
-        let files = Files {
-            incarnation: 1,
-            commit,
-            standing,
-            start_commit: None,
-        };
+        let files = Files { incarnation: 1, commit, standing, start_commit: None };
         let at_send = node.state().commits;
         assert_eq!(
             node.apply(Event::FilesReported(&at_send, files)).wakes_workers,
@@ -133,11 +121,7 @@ fn each_loss_of_contact_ends_by_its_own_proof() {
         (Event::Identified(denied), Contact::Excluded, ""),
         (Event::Identified(IdentityState::Granted(None)), Contact::Silent, ""),
         (read(1, 0, Voting), Contact::Responding, ALL_USES),
-        (
-            Event::DocumentPushed(Some(AdoptionError::Stranger)),
-            Contact::Excluded,
-            "",
-        ),
+        (Event::DocumentPushed(Some(AdoptionError::Stranger)), Contact::Excluded, ""),
         // A response that was on its way proves nothing.
         (read(1, 0, Voting), Contact::Excluded, ""),
         (Event::DocumentPushed(None), Contact::Responding, ALL_USES),
@@ -163,10 +147,7 @@ fn full_memory_stops_new_keys_and_a_full_disk_longer_values_too() {
     let node = endpoint();
     for (json, expected) in [
         (r#"{"memory":{"records":9,"max_records":9}}"#, [true, false, false]),
-        (
-            r#"{"state":"full","free_bytes":0,"total_bytes":9,"reserve_bytes":1}"#,
-            [true, true, false],
-        ),
+        (r#"{"state":"full","free_bytes":0,"total_bytes":9,"reserve_bytes":1}"#, [true, true, false]),
         ("{}", [false; 3]),
     ] {
         node.apply(Event::CapacityReported(serde_json::from_str(json).unwrap()));
@@ -203,10 +184,7 @@ async fn silence_suspicion_and_skew_each_wake_the_probe() {
 fn a_slow_response_is_not_a_wrong_clock() {
     let node = endpoint();
     for (received_unix_ms, ahead_ms) in [(1_700, 0), (3_000, -1_200), (600, 400)] {
-        let report = SelfReport {
-            received_unix_ms,
-            ..report(1, 0, Voting)
-        };
+        let report = SelfReport { received_unix_ms, ..report(1, 0, Voting) };
         node.apply(Event::Responded(Access::Read, report));
         assert_eq!(status(&node).clock_ahead_ms, Some(ahead_ms));
     }

@@ -55,10 +55,7 @@ impl Merger {
     }
 
     fn has_same_position(&self, other: &Self) -> bool {
-        self.feeds
-            .iter()
-            .zip(&other.feeds)
-            .all(|(ours, theirs)| ours.cursor == theirs.cursor)
+        self.feeds.iter().zip(&other.feeds).all(|(ours, theirs)| ours.cursor == theirs.cursor)
             && (&self.undecided_up_to, self.all_undecided_up_to) == (&other.undecided_up_to, other.all_undecided_up_to)
             && self.open.len() == other.open.len()
             && self.open.iter().all(|(key, ours)| {

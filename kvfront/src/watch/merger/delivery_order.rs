@@ -134,9 +134,7 @@ impl Merger {
         let feeds = &self.feeds;
         let follows = is_only
             && hides_nothing
-            && open_key.follows(newest, None, &self.delivered, |node| {
-                feeds[node].is_complete_after(None)
-            });
+            && open_key.follows(newest, None, &self.delivered, |node| feeds[node].is_complete_after(None));
         if is_only
             && !follows
             && let Some(until_ms) = open_key.may_wait_until(now_ms)
@@ -153,11 +151,7 @@ impl Merger {
         let by_feed = |acceptance: &Acceptance| acceptance.commit.map(|commit| (acceptance.node, commit));
         let acceptances = seen.acceptances.iter().filter_map(by_feed).collect();
         // Older versions can never be delivered after this one. If they stayed open, they would hold the position back for ever.
-        let passed: Vec<Ballot> = open_key
-            .versions
-            .range(..=version)
-            .map(|(version, _)| *version)
-            .collect();
+        let passed: Vec<Ballot> = open_key.versions.range(..=version).map(|(version, _)| *version).collect();
         for version in passed {
             self.drop_version(key, version);
         }
@@ -175,18 +169,11 @@ impl Merger {
         let deleted = change.state.is_tombstone();
         self.delivered.record(key, LastDelivery { version, deleted });
         self.newest = self.newest.max(version.time);
-        self.recent.push_back(RecentDelivery {
-            key: hash(key),
-            version,
-            acceptances,
-        });
+        self.recent.push_back(RecentDelivery { key: hash(key), version, acceptances });
         if self.recent.len() > MAX_LISTED_IN_POSITION {
             self.recent.pop_front();
         }
-        Some(Delivery {
-            change,
-            conflated: !follows,
-        })
+        Some(Delivery { change, conflated: !follows })
     }
 }
 
@@ -207,27 +194,15 @@ mod tests {
             (version.time, version.incarnation) = (HlcTime::from_unix_ms(ms), 1);
             lineage.push(version, RequestId(ms));
         }
-        let state = State {
-            value: Some("1".into()),
-            version,
-            fence: 0,
-            expires_at_ms: None,
-            lineage,
-        };
-        let change = AcceptedChange {
-            commit: 1,
-            key: Key::data("k"),
-            accepted: version,
-            state,
-        };
+        let state = State { value: Some("1".into()), version, fence: 0, expires_at_ms: None, lineage };
+        let change = AcceptedChange { commit: 1, key: Key::data("k"), accepted: version, state };
         merger.record_from_feed(0, node, &Arc::new(change), &preference());
     }
 
     fn deliveries(merger: &mut Merger, now_ms: u64) -> Vec<(u64, bool)> {
         merger.take_due_resolutions(now_ms, 1);
         let all = std::iter::from_fn(|| merger.next(now_ms));
-        all.map(|delivery| (delivery.change.state.version.time.unix_ms(), delivery.conflated))
-            .collect()
+        all.map(|delivery| (delivery.change.state.version.time.unix_ms(), delivery.conflated)).collect()
     }
 
     #[test]

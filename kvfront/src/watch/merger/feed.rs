@@ -46,12 +46,7 @@ pub(super) struct FeedProgress {
 impl FeedProgress {
     /// The state for a node for which the watcher has no cursor.
     pub(super) fn joining(name_hash: u64, joined_at: Option<Cursor>) -> Self {
-        Self {
-            name_hash,
-            cursor: joined_at,
-            joined_at,
-            ..Self::default()
-        }
+        Self { name_hash, cursor: joined_at, joined_at, ..Self::default() }
     }
 
     pub(super) fn has_joined_at(&self, cursor: Cursor) -> bool {
@@ -70,14 +65,8 @@ impl FeedProgress {
     /// The cursor from which a resuming watcher must read this feed again.
     pub(super) fn resume_at(&self) -> Option<Cursor> {
         let cursor = self.before_hole.unwrap_or(self.cursor)?;
-        let before_needed = self
-            .needed
-            .first_key_value()
-            .map_or(u64::MAX, |(commit, _)| commit.saturating_sub(1));
-        Some(Cursor {
-            commit: cursor.commit.min(before_needed),
-            ..cursor
-        })
+        let before_needed = self.needed.first_key_value().map_or(u64::MAX, |(commit, _)| commit.saturating_sub(1));
+        Some(Cursor { commit: cursor.commit.min(before_needed), ..cursor })
     }
 
     pub(super) fn no_longer_needs(&mut self, commit: u64) {

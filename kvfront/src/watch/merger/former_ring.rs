@@ -23,11 +23,7 @@ impl FormerRing {
     /// The transition for a resumed position, if the ring has changed since. One without a mark is from the first ring, and does not say
     /// how many feeds suffice.
     pub(super) fn resumed(ring: &RingView, mark: Option<RingMark>, cursors: &[(u64, Cursor)]) -> Option<Self> {
-        let mark = mark.unwrap_or(RingMark {
-            number: 1,
-            members: cursors.len(),
-            cover: cursors.len().max(1),
-        });
+        let mark = mark.unwrap_or(RingMark { number: 1, members: cursors.len(), cover: cursors.len().max(1) });
         (mark.number < ring.formed_at).then(|| Self {
             number: mark.number,
             members: cursors.iter().take(mark.members).map(|(name, _)| *name).collect(),

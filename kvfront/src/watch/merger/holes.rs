@@ -55,9 +55,7 @@ impl Merger {
         // A listing waits for the other feeds to report the deletes that it lacks. If too few of them can be read, the wait would last as
         // long as the outage, and the client would not learn that it may have missed changes.
         listings.any(|listing| now_ms > listing.ended_ms + FEEDS_TIMEOUT_MS)
-            && self
-                .ring
-                .may_be_quorum(|node| self.has_open_hole(node) || !is_readable(node))
+            && self.ring.may_be_quorum(|node| self.has_open_hole(node) || !is_readable(node))
     }
 
     /// Whether a forgotten delete may have been chosen in this node's hole, and be missing in its listing. No other feed reports it again.
@@ -68,10 +66,7 @@ impl Merger {
     /// Records that the node's remaining records from its hole were passed to [`Self::record_from_read`]. They include every delete after
     /// `complete_after`.
     pub(in crate::watch) fn record_listing(&mut self, now_ms: u64, node: usize, complete_after: HlcTime) {
-        self.feeds[node].listing = Some(Listing {
-            ended_ms: now_ms,
-            complete_after,
-        });
+        self.feeds[node].listing = Some(Listing { ended_ms: now_ms, complete_after });
         // The hole may hide the acceptance that has completed an idle version's quorum.
         for (key, open_key) in &mut self.open {
             if open_key.resolution == Resolution::Idle {

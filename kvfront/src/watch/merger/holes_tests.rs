@@ -13,11 +13,7 @@ use super::super::ring_view::{NodeView, RingView};
 use super::super::tests::{preference, ring};
 use super::Merger;
 
-const START: Cursor = Cursor {
-    incarnation: 1,
-    commit: 0,
-    run: None,
-};
+const START: Cursor = Cursor { incarnation: 1, commit: 0, run: None };
 /// The times of the position, of a delete, and of the resume, in milliseconds.
 const LEFT_MS: u64 = 10_000;
 const DELETED_MS: u64 = 20_000;
@@ -28,10 +24,7 @@ fn at(ms: u64) -> HlcTime {
 }
 
 fn ballot(ms: u64) -> Ballot {
-    Ballot {
-        time: at(ms),
-        incarnation: 1,
-    }
+    Ballot { time: at(ms), incarnation: 1 }
 }
 
 fn resumed() -> Merger {
@@ -54,19 +47,8 @@ fn listed(collected_ms: u64) -> Merger {
 /// Only node 1 reports it.
 fn report_delete(merger: &mut Merger) {
     let version = ballot(DELETED_MS);
-    let state = State {
-        value: None,
-        version,
-        fence: 0,
-        expires_at_ms: None,
-        lineage: Lineage::default(),
-    };
-    let change = AcceptedChange {
-        commit: 1,
-        key: Key::data("k"),
-        accepted: version,
-        state,
-    };
+    let state = State { value: None, version, fence: 0, expires_at_ms: None, lineage: Lineage::default() };
+    let change = AcceptedChange { commit: 1, key: Key::data("k"), accepted: version, state };
     merger.record_from_feed(0, 1, &Arc::new(change), &preference());
 }
 
@@ -75,9 +57,7 @@ fn resolve(merger: &mut Merger, floors_ms: [u64; 3]) -> Option<Ballot> {
     let (key, _) = merger.take_due_resolutions(NOW_MS, 1).remove(0);
     let responses: Vec<(usize, Held)> = (0..).zip(floors_ms.map(|ms| held(None, ballot(ms)))).collect();
     merger.record_resolution(NOW_MS, NOW_MS, &key, Some(&responses));
-    merger
-        .next(NOW_MS + HOLD_MS)
-        .map(|delivery| delivery.change.state.version)
+    merger.next(NOW_MS + HOLD_MS).map(|delivery| delivery.change.state.version)
 }
 
 #[test]
@@ -100,10 +80,7 @@ fn a_delete_that_was_undecided_before_a_resume_may_be_lost_in_one_hole() {
 
     let merger = Merger::new(ring(), &merger.position());
     assert!(merger.may_miss_undecided_delete(0, at(DELETED_MS)));
-    assert!(
-        !merger.may_miss_undecided_delete(0, HlcTime::ZERO),
-        "nothing was collected"
-    );
+    assert!(!merger.may_miss_undecided_delete(0, HlcTime::ZERO), "nothing was collected");
 }
 
 #[test]
@@ -122,10 +99,7 @@ fn a_second_node_may_fail_only_if_the_listing_lacks_no_delete() {
         let mut merger = listed(collected_ms);
         merger.read_up_to(NOW_MS, 2, at(NOW_MS));
         assert!(!merger.has_unfillable_hole(NOW_MS, |node| node != 1), "it may return");
-        assert!(
-            !merger.has_unfillable_hole(2 * NOW_MS, |_| true),
-            "its feed may be long"
-        );
+        assert!(!merger.has_unfillable_hole(2 * NOW_MS, |_| true), "its feed may be long");
         assert_eq!(merger.has_unfillable_hole(2 * NOW_MS, |node| node != 1), is_gap);
         merger.record_hole(1, START, at(NOW_MS));
         assert_eq!(merger.has_too_many_holes(), is_gap);
@@ -155,27 +129,19 @@ fn the_time_of_a_position_passes_no_unread_or_undelivered_change() {
 #[test]
 fn the_feeds_of_one_zone_are_no_quorum() {
     for (missing, is_quorum) in [([0, 1], false), ([0, 2], true)] {
-        let node = |name_hash| NodeView {
-            name_hash,
-            ..ring().nodes[0]
-        };
+        let node = |name_hash| NodeView { name_hash, ..ring().nodes[0] };
         let ring = RingView {
             nodes: (0..6).map(node).collect(),
             zones: Arc::new(Zones::new(["x", "x", "y", "y", "z", "z"].map(Some), 3)),
             ..ring()
         };
-        let position = Position {
-            cursors: (0..6).map(|node| (node, START)).collect(),
-            ..Position::default()
-        };
+        let position = Position { cursors: (0..6).map(|node| (node, START)).collect(), ..Position::default() };
         let mut merger = Merger::new(ring, &position);
         for node in (0..6).filter(|node| !missing.contains(node)) {
             merger.advance_cursor(node, START, Some(NOW_MS));
         }
         assert_eq!(merger.clone().absorb(&merger, LEFT_MS, at(NOW_MS)), !is_quorum);
-        missing
-            .into_iter()
-            .for_each(|node| merger.record_hole(node, START, at(NOW_MS)));
+        missing.into_iter().for_each(|node| merger.record_hole(node, START, at(NOW_MS)));
         assert_eq!(merger.has_too_many_holes(), is_quorum);
     }
 }

@@ -15,26 +15,15 @@ use super::super::ring_view::{NodeView, RingView};
 use super::{Merger, RESOLVE_AFTER_MS};
 use crate::ring::Preference;
 
-const START: Cursor = Cursor {
-    incarnation: 1,
-    commit: 0,
-    run: None,
-};
+const START: Cursor = Cursor { incarnation: 1, commit: 0, run: None };
 const BAR: u64 = 100;
 
 fn ballot(time: u64) -> Ballot {
-    Ballot {
-        time: HlcTime::from_unix_ms(time),
-        incarnation: 1,
-    }
+    Ballot { time: HlcTime::from_unix_ms(time), incarnation: 1 }
 }
 
 fn view(number: u64, stage: Stage, nodes: Range<u64>, members: Range<u64>) -> RingView {
-    let node = |name_hash| NodeView {
-        name_hash,
-        is_member: members.contains(&name_hash),
-        at_change: Some(START),
-    };
+    let node = |name_hash| NodeView { name_hash, is_member: members.contains(&name_hash), at_change: Some(START) };
     let is_new = stage == Stage::Settled;
     RingView {
         zones: Arc::new(register::internal::Zones::new(nodes.clone().map(|_| None), 3)),
@@ -64,11 +53,7 @@ fn new_list() -> Arc<Preference> {
 }
 
 fn put(time: u64) -> Arc<AcceptedChange> {
-    let command = Command::Put {
-        value: "1".into(),
-        ttl_ms: None,
-        fence: None,
-    };
+    let command = Command::Put { value: "1".into(), ttl_ms: None, fence: None };
     Arc::new(AcceptedChange {
         commit: time,
         key: Key::data("k"),
@@ -79,13 +64,9 @@ fn put(time: u64) -> Arc<AcceptedChange> {
 
 /// Under the joint document, having read these nodes to their end.
 fn joint(read: &[usize]) -> Merger {
-    let position = Position {
-        cursors: (0..3).map(|name| (name, START)).collect(),
-        ..Position::default()
-    };
+    let position = Position { cursors: (0..3).map(|name| (name, START)).collect(), ..Position::default() };
     let mut merger = Merger::new(view(3, Stage::Joint, 0..5, 0..3), &position);
-    read.iter()
-        .for_each(|&node| merger.advance_cursor(node, START, Some(0)));
+    read.iter().for_each(|&node| merger.advance_cursor(node, START, Some(0)));
     merger
 }
 
@@ -96,8 +77,7 @@ fn complete(merger: &mut Merger) {
 /// Times of the versions, and whether they are conflated.
 fn deliveries(merger: &mut Merger, now_ms: u64) -> Vec<(u64, bool)> {
     let all = std::iter::from_fn(|| merger.next(now_ms));
-    all.map(|delivery| (delivery.change.commit, delivery.conflated))
-        .collect()
+    all.map(|delivery| (delivery.change.commit, delivery.conflated)).collect()
 }
 
 #[test]
@@ -122,18 +102,9 @@ fn a_version_that_only_a_leaving_node_reported_is_resolved_in_the_new_ring() {
     assert!(resumed.is_cut_off(|_| true), "nobody can show that version again");
 
     let (key, _) = merger.take_due_resolutions(RESOLVE_AFTER_MS, 1).remove(0);
-    let held = Held {
-        accepted: ballot(10),
-        state: Some(put(10).state.clone()),
-        promised: ballot(10),
-        floor: Ballot::ZERO,
-    };
-    merger.record_resolution(
-        RESOLVE_AFTER_MS,
-        RESOLVE_AFTER_MS,
-        &key,
-        Some(&[(1, held.clone()), (2, held)]),
-    );
+    let held =
+        Held { accepted: ballot(10), state: Some(put(10).state.clone()), promised: ballot(10), floor: Ballot::ZERO };
+    merger.record_resolution(RESOLVE_AFTER_MS, RESOLVE_AFTER_MS, &key, Some(&[(1, held.clone()), (2, held)]));
     assert_eq!(deliveries(&mut merger, RESOLVE_AFTER_MS + HOLD_MS), [(10, true)]);
     assert_eq!(merger.position().ring.unwrap().number, 4);
 }
@@ -149,21 +120,12 @@ fn a_collected_delete_is_delivered_although_it_was_first_resolved_while_joint() 
     }
     let resolve = |merger: &mut Merger, now_ms, floors: &[Ballot]| {
         let (key, _) = merger.take_due_resolutions(now_ms, 1).pop().expect("the key is due");
-        let nothing = |&floor| Held {
-            accepted: Ballot::ZERO,
-            state: None,
-            promised: floor,
-            floor,
-        };
+        let nothing = |&floor| Held { accepted: Ballot::ZERO, state: None, promised: floor, floor };
         let responses: Vec<(usize, Held)> = floors.iter().map(nothing).enumerate().collect();
         merger.record_resolution(now_ms, now_ms, &key, Some(&responses));
     };
     let (collected, none) = (ballot(10), Ballot::ZERO);
-    resolve(
-        &mut merger,
-        RESOLVE_AFTER_MS,
-        &[collected, collected, collected, none, none],
-    );
+    resolve(&mut merger, RESOLVE_AFTER_MS, &[collected, collected, collected, none, none]);
     assert_eq!(deliveries(&mut merger, RESOLVE_AFTER_MS), []);
 
     complete(&mut merger);

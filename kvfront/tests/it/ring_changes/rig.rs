@@ -30,16 +30,9 @@ const POLL_EVERY: Duration = Duration::from_millis(100);
 async fn poll<T: Debug>(what: &str, request: impl AsyncFn() -> T, mut holds: impl FnMut(&T) -> bool) -> T {
     let check = async || {
         let response = request().await;
-        if holds(&response) {
-            Ok(response)
-        } else {
-            Err(format!("{response:?}"))
-        }
+        if holds(&response) { Ok(response) } else { Err(format!("{response:?}")) }
     };
-    test_support::Wait::up_to(DEADLINE)
-        .every(POLL_EVERY)
-        .until_ok(what, check)
-        .await
+    test_support::Wait::up_to(DEADLINE).every(POLL_EVERY).until_ok(what, check).await
 }
 
 struct Running {
@@ -81,9 +74,7 @@ impl Rig {
             report["nodes"].as_array().unwrap().iter().all(votes)
         })
         .await;
-        stream::iter(&rig.expected)
-            .for_each_concurrent(PARALLEL_CALLS, |(key, value)| rig.send(key, value))
-            .await;
+        stream::iter(&rig.expected).for_each_concurrent(PARALLEL_CALLS, |(key, value)| rig.send(key, value)).await;
         rig
     }
 
@@ -155,11 +146,7 @@ impl Rig {
     async fn send(&self, key: &str, value: &Option<Value>) {
         let path = format!("/kv/{key}");
         let request = async || match value {
-            Some(value) => {
-                self.client()
-                    .put_raw(&path, json!({ "value": value }).to_string())
-                    .await
-            }
+            Some(value) => self.client().put_raw(&path, json!({ "value": value }).to_string()).await,
             None => self.client().delete(&path).await,
         };
         poll("the write is acknowledged", request, |(status, _)| *status == 200).await;
@@ -182,12 +169,7 @@ impl Rig {
         self.status(how, |status| status["last_change"] == how).await;
         let status = self.status("tidy", |status| status["tidying"] == false).await;
         let ring = self.ring().await;
-        poll(
-            "each key is on its homes only",
-            async || self.misplaced(&ring).await,
-            Vec::is_empty,
-        )
-        .await;
+        poll("each key is on its homes only", async || self.misplaced(&ring).await, Vec::is_empty).await;
         self.check_values().await;
         self.client().until_ready().await;
         status
@@ -200,9 +182,7 @@ impl Rig {
             let found = (status != 404).then(|| body["value"].clone());
             assert_eq!(found, *value, "{key}: {status}");
         };
-        stream::iter(&self.expected)
-            .for_each_concurrent(PARALLEL_CALLS, check)
-            .await;
+        stream::iter(&self.expected).for_each_concurrent(PARALLEL_CALLS, check).await;
     }
 
     /// The ring of the newest document on a running store.
@@ -211,11 +191,7 @@ impl Rig {
         for store in self.stores.iter().filter(|store| store.is_running()) {
             documents.extend(store.ring_reply().await.document);
         }
-        Ring::of(
-            documents.into_iter().max_by_key(|document| document.number).unwrap(),
-            &[],
-        )
-        .unwrap()
+        Ring::of(documents.into_iter().max_by_key(|document| document.number).unwrap(), &[]).unwrap()
     }
 
     /// The keys with a value that are not on exactly their homes, or are marked as hints.

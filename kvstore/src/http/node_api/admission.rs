@@ -23,23 +23,16 @@ pub(super) async fn admit(
     node.record_clock(sender, clock);
     compare_ring(node, epoch)?;
     observe(node, latest)?;
-    node.store()
-        .join_ring(epoch)
-        .await
-        .map_err(|error| rejection(node, &error))
+    node.store().join_ring(epoch).await.map_err(|error| rejection(node, &error))
 }
 
 pub(super) fn compare_ring(node: &Node, sender: Epoch) -> Result<(), ApiError> {
-    node.store()
-        .compare_ring(sender)
-        .map_err(|error| rejection(node, &error.into()))
+    node.store().compare_ring(sender).map_err(|error| rejection(node, &error.into()))
 }
 
 pub(super) fn observe(node: &Node, latest: HlcTime) -> Result<(), ApiError> {
     node.observe(latest).map_err(|error| {
-        ApiError::conflict(error.to_string())
-            .with("refused", "clock")
-            .with("ahead_ms", error.ahead_ms)
+        ApiError::conflict(error.to_string()).with("refused", "clock").with("ahead_ms", error.ahead_ms)
     })
 }
 

@@ -24,11 +24,7 @@ pub(in crate::http) async fn exchange(Addressed(node): Addressed, body: Body) ->
     for (key, _) in &envelope.requests {
         check_key(key)?;
     }
-    let latest = envelope
-        .requests
-        .iter()
-        .map(|(_, request)| request.newest())
-        .fold(envelope.clock, HlcTime::max);
+    let latest = envelope.requests.iter().map(|(_, request)| request.newest()).fold(envelope.clock, HlcTime::max);
     let store = node.store();
     let before = store.progress();
     let may_be_duplicate =
@@ -43,40 +39,19 @@ pub(in crate::http) async fn exchange(Addressed(node): Addressed, body: Body) ->
     let is_read: Vec<bool> = envelope.requests.iter().map(|(_, request)| request.is_read()).collect();
     let mut writes = envelope.requests;
     let reads: Vec<_> = writes.extract_if(.., |(_, request)| request.is_read()).collect();
-    let read = async {
-        if reads.is_empty() {
-            Ok(Vec::new())
-        } else {
-            store.read(envelope.epoch, &reads).await
-        }
-    };
-    let write = async {
-        if writes.is_empty() {
-            Ok(Vec::new())
-        } else {
-            store.decide(envelope.epoch, writes).await
-        }
-    };
+    let read = async { if reads.is_empty() { Ok(Vec::new()) } else { store.read(envelope.epoch, &reads).await } };
+    let write = async { if writes.is_empty() { Ok(Vec::new()) } else { store.decide(envelope.epoch, writes).await } };
     let (held, decided) = tokio::join!(read, write);
     let decided = decided.map_err(|error| write_error(&node, &error).with("duplicate", may_be_duplicate(true)))?;
     let held = match held {
         Ok(held) => held,
         Err(error) if decided.is_empty() => return Err(rejection(&node, &error.into())),
         // The writes were done, so the message must not be reported as rejected.
-        Err(error) => vec![
-            Reply::Failed {
-                reason: error.to_string()
-            };
-            reads.len()
-        ],
+        Err(error) => vec![Reply::Failed { reason: error.to_string() }; reads.len()],
     };
     let mut held = held.into_iter();
-    let mut decided = decided
-        .into_iter()
-        .map(|reply| withhold_rejection(reply, || may_be_duplicate(true)));
-    let replies = is_read
-        .iter()
-        .map_while(|is_read| if *is_read { held.next() } else { decided.next() });
+    let mut decided = decided.into_iter().map(|reply| withhold_rejection(reply, || may_be_duplicate(true)));
+    let replies = is_read.iter().map_while(|is_read| if *is_read { held.next() } else { decided.next() });
     let replies: Vec<Reply> = limit_size(replies).collect();
     debug_assert_eq!(replies.len(), count, "one reply per request");
     let progress = store.progress();
@@ -88,11 +63,7 @@ pub(in crate::http) async fn exchange(Addressed(node): Addressed, body: Body) ->
         standing: progress.standing,
         replies,
     });
-    if has_writes {
-        with_commit(&before, response)
-    } else {
-        response
-    }
+    if has_writes { with_commit(&before, response) } else { response }
 }
 
 /// Replaces states by [`Reply::Failed`] once a response has grown to [`MAX_REPLY_BYTES`].
@@ -131,12 +102,7 @@ mod tests {
             expires_at_ms: None,
             lineage: register::Lineage::default(),
         };
-        let held = Held {
-            accepted: Ballot::ZERO,
-            state: Some(state),
-            promised: Ballot::ZERO,
-            floor: Ballot::ZERO,
-        };
+        let held = Held { accepted: Ballot::ZERO, state: Some(state), promised: Ballot::ZERO, floor: Ballot::ZERO };
         let replies = vec![
             Reply::Holds(held.clone()),
             Reply::Promised(held.clone()),
@@ -146,12 +112,7 @@ mod tests {
         let bounded: Vec<Reply> = limit_size(replies.into_iter()).collect();
         assert!(matches!(
             bounded[..],
-            [
-                Reply::Holds(_),
-                Reply::Promised(_),
-                Reply::Failed { .. },
-                Reply::Accepted { reserved: true }
-            ]
+            [Reply::Holds(_), Reply::Promised(_), Reply::Failed { .. }, Reply::Accepted { reserved: true }]
         ));
     }
 }

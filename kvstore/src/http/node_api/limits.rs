@@ -22,7 +22,5 @@ pub const MAX_REPLY_BYTES: usize = 64 * 1024 * 1024;
 
 /// The number of records in a page that was requested with this limit.
 pub(super) fn page_limit(requested: u32) -> usize {
-    usize::try_from(requested)
-        .unwrap_or(usize::MAX)
-        .clamp(1, MAX_PAGE_RECORDS)
+    usize::try_from(requested).unwrap_or(usize::MAX).clamp(1, MAX_PAGE_RECORDS)
 }

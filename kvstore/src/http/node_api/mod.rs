@@ -94,11 +94,7 @@ pub(super) async fn page(
         records: page.records,
         end: page.end,
     };
-    let response = if page.damaged.is_empty() {
-        encode(&reply)
-    } else {
-        encode(&(reply, page.damaged))
-    };
+    let response = if page.damaged.is_empty() { encode(&reply) } else { encode(&(reply, page.damaged)) };
     Ok((hints, with_commit(&before, response)?).into_response())
 }
 
@@ -114,9 +110,7 @@ pub(super) async fn scan(
     admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
     let store = node.store();
     let before = store.progress();
-    let page = store
-        .scan_if_changed(request.range, page_limit(request.limit), condition.as_ref())
-        .await;
+    let page = store.scan_if_changed(request.range, page_limit(request.limit), condition.as_ref()).await;
     compare_ring(&node, request.epoch)?;
     let (page, validation) = page.map_err(|error| store_error(&error))?;
     let head = ScanHead {
@@ -142,18 +136,11 @@ pub(super) async fn node(
     body: Body,
 ) -> Result<Response, ApiError> {
     warnings.parameters(&["suspend", "renew", "below", AllClear::QUERY]);
-    let NodeEnvelope {
-        clock,
-        sender,
-        epoch,
-        request,
-    } = read(body)?;
+    let NodeEnvelope { clock, sender, epoch, request } = read(body)?;
     check_node_request(&node, clock, &request)?;
     admit(&node, sender, epoch, clock, clock).await?;
     // The lost disk may have accepted any message up to then.
-    if let NodeRequest::Refill {
-        if_commit_below, above, ..
-    } = &request
+    if let NodeRequest::Refill { if_commit_below, above, .. } = &request
         && if_commit_below.is_none_or(|commit| node.store().progress().commit < commit)
     {
         node.forget_deliveries_up_to(above.time);
@@ -163,18 +150,11 @@ pub(super) async fn node(
         .amended_node(request, query.as_deref().and_then(Amendment::from_query), epoch)
         .await
         .map_err(|error| rejection(&node, &error))?;
-    let reply = NodeEnvelopeReply {
-        clock: node.store().clock().read(),
-        done,
-        status,
-    };
+    let reply = NodeEnvelopeReply { clock: node.store().clock().read(), done, status };
     let mut report = report(&node);
     // The report may be from under a newer document than the status.
     report.is_all_clear &= node.store().compare_ring(epoch).is_ok();
-    with_report(
-        &report,
-        older_kvfronts::node_response(&reply, &report, query.as_deref())?,
-    )
+    with_report(&report, older_kvfronts::node_response(&reply, &report, query.as_deref())?)
 }
 
 /// `POST /internal/hashes`
@@ -202,14 +182,10 @@ pub(super) async fn hashes(Addressed(node): Addressed, body: Body) -> Result<Res
 pub(super) async fn changes(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
     let request: ChangesRequest = read(body)?;
     admit(&node, request.sender, request.epoch, request.clock, request.clock).await?;
-    let limit = usize::try_from(request.limit)
-        .unwrap_or(usize::MAX)
-        .clamp(1, MAX_CHANGES);
+    let limit = usize::try_from(request.limit).unwrap_or(usize::MAX).clamp(1, MAX_CHANGES);
     let wait = Duration::from_millis(request.wait_ms.into()).min(MAX_CHANGES_WAIT);
     let store = node.store();
-    let page = store
-        .changes(request.epoch, request.incarnation, request.after_commit, limit, wait)
-        .await;
+    let page = store.changes(request.epoch, request.incarnation, request.after_commit, limit, wait).await;
     let standing = store.progress().standing;
     let page = page.map_err(|error| rejection(&node, &error.into()))?;
     compare_ring(&node, request.epoch)?;

@@ -13,12 +13,7 @@ use crate::node::Node;
 use crate::storage::StoreError;
 
 pub(in crate::http) async fn refill(Addressed(node): Addressed, body: Body) -> Result<Response, ApiError> {
-    let RefillRequest {
-        clock,
-        sender,
-        epoch,
-        step,
-    } = read(body)?;
+    let RefillRequest { clock, sender, epoch, step } = read(body)?;
     admit(&node, sender, epoch, clock, clock).await?;
     let store = node.store();
     let before = store.progress();
@@ -47,8 +42,5 @@ pub(in crate::http) async fn refill(Addressed(node): Addressed, body: Body) -> R
 }
 
 fn respond(node: &Node, result: Result<impl Serialize, StoreError>) -> Result<Response, ApiError> {
-    encode(&(
-        node.store().clock().read(),
-        result.map_err(|error| rejection(node, &error))?,
-    ))
+    encode(&(node.store().clock().read(), result.map_err(|error| rejection(node, &error))?))
 }

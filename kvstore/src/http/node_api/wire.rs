@@ -51,10 +51,7 @@ pub(super) fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
     if rest.is_empty() {
         Ok(message)
     } else {
-        Err(malformed(&format!(
-            "{} bytes follow the end of the message",
-            rest.len()
-        )))
+        Err(malformed(&format!("{} bytes follow the end of the message", rest.len())))
     }
 }
 
@@ -74,10 +71,8 @@ pub(super) fn encode_before<T: Serialize>(message: &T, rest: &[u8]) -> Result<Re
 
 /// Adds the [`COMMIT_HEADER`], given the node's progress from before the request.
 pub(super) fn with_commit(before: &Progress, response: Result<Response, ApiError>) -> Result<Response, ApiError> {
-    let header = (
-        const { HeaderName::from_static(COMMIT_HEADER) },
-        format!("{}/{}", before.incarnation, before.commit),
-    );
+    let header =
+        (const { HeaderName::from_static(COMMIT_HEADER) }, format!("{}/{}", before.incarnation, before.commit));
     Ok(([header], response?).into_response())
 }
 
@@ -92,10 +87,7 @@ pub(super) fn check_key(key: &Key) -> Result<(), ApiError> {
     if Key::from_text(text).is_none() || text.len() < 2 || text.len() > MAX_KEY_TEXT_BYTES {
         let shown: String = text.chars().take(64).collect();
         let expected = "a namespace (d, l or r) and a name of 1 to 1024 bytes";
-        return Err(ApiError::malformed(format!(
-            "key {shown:?} with {} bytes: {expected} are expected",
-            text.len()
-        )));
+        return Err(ApiError::malformed(format!("key {shown:?} with {} bytes: {expected} are expected", text.len())));
     }
     Ok(())
 }

@@ -25,18 +25,8 @@ async fn coordinators_exchange_and_page() {
     assert!(reply.clock >= ballot(2).time, "ballots are merged into the clock");
     assert_eq!(bench.data("/kv/a").await, json!(1));
 
-    let list = List::Keys {
-        prefix: String::new(),
-        after: None,
-        reverse: false,
-    };
-    let request = PageRequest {
-        clock: HlcTime::ZERO,
-        sender: SENDER,
-        epoch: EPOCH,
-        list,
-        limit: u32::MAX,
-    };
+    let list = List::Keys { prefix: String::new(), after: None, reverse: false };
+    let request = PageRequest { clock: HlcTime::ZERO, sender: SENDER, epoch: EPOCH, list, limit: u32::MAX };
     let (status, body) = bench.raw("/internal/page", postcard::to_vec(&request).unwrap()).await;
     assert_eq!(status, 200);
     let page: PageReply = postcard::from_bytes(&body).unwrap();
@@ -51,9 +41,7 @@ async fn skewed_and_unreadable_messages_are_rejected_whole() {
     let rejection_of = |envelope: Envelope| {
         let bench = &bench;
         async move {
-            let (status, body) = bench
-                .raw("/internal/exchange", postcard::to_vec(&envelope).unwrap())
-                .await;
+            let (status, body) = bench.raw("/internal/exchange", postcard::to_vec(&envelope).unwrap()).await;
             (status.as_u16(), String::from_utf8_lossy(&body).into_owned())
         }
     };
@@ -64,49 +52,23 @@ async fn skewed_and_unreadable_messages_are_rejected_whole() {
         requests: vec![(key.clone(), Request::Read)],
     };
     let (status, body) = rejection_of(ahead).await;
-    assert!(
-        status == 409 && body.contains("clock skew") && body.contains("501 ms"),
-        "{status} {body}"
-    );
-    let hidden = envelope(vec![
-        (key.clone(), accept(ballot(1), "1")),
-        (key.clone(), accept(ballot(60_000), "2")),
-    ]);
-    assert_eq!(
-        rejection_of(hidden).await.0,
-        409,
-        "a ballot ahead is as bad as a clock ahead"
-    );
-    assert_eq!(
-        bench.get("/kv/a").await.0,
-        StatusCode::NOT_FOUND,
-        "nothing of a rejected message is done"
-    );
+    assert!(status == 409 && body.contains("clock skew") && body.contains("501 ms"), "{status} {body}");
+    let hidden = envelope(vec![(key.clone(), accept(ballot(1), "1")), (key.clone(), accept(ballot(60_000), "2"))]);
+    assert_eq!(rejection_of(hidden).await.0, 409, "a ballot ahead is as bad as a clock ahead");
+    assert_eq!(bench.get("/kv/a").await.0, StatusCode::NOT_FOUND, "nothing of a rejected message is done");
     let reply = bench.exchange(&envelope(vec![])).await;
-    assert!(
-        reply.clock < HlcTime::from_unix_ms(START_MS + 500),
-        "the skewed clock was not merged"
-    );
+    assert!(reply.clock < HlcTime::from_unix_ms(START_MS + 500), "the skewed clock was not merged");
 
-    let many = envelope(vec![
-        (key.clone(), Request::Read);
-        super::super::MAX_ENVELOPE_REQUESTS + 1
-    ]);
+    let many = envelope(vec![(key.clone(), Request::Read); super::super::MAX_ENVELOPE_REQUESTS + 1]);
     assert_eq!(rejection_of(many).await.0, 413);
     let unnamed: Key = postcard::from_bytes(&postcard::to_vec("xkey").unwrap()).unwrap();
     assert_eq!(rejection_of(envelope(vec![(unnamed, Request::Read)])).await.0, 400);
-    assert_eq!(
-        bench.raw("/internal/exchange", vec![0xff; 30]).await.0,
-        StatusCode::BAD_REQUEST
-    );
+    assert_eq!(bench.raw("/internal/exchange", vec![0xff; 30]).await.0, StatusCode::BAD_REQUEST);
     let mut long = postcard::to_vec(&envelope(vec![])).unwrap();
     long.push(0);
     assert_eq!(bench.raw("/internal/exchange", long).await.0, StatusCode::BAD_REQUEST);
     let oversized = vec![0; super::super::MAX_ENVELOPE_BYTES + 1];
-    assert_eq!(
-        bench.raw("/internal/exchange", oversized).await.0,
-        StatusCode::PAYLOAD_TOO_LARGE
-    );
+    assert_eq!(bench.raw("/internal/exchange", oversized).await.0, StatusCode::PAYLOAD_TOO_LARGE);
 }
 
 #[tokio::test]
@@ -132,18 +94,10 @@ async fn readiness_reports_a_failing_disk_and_its_recovery() {
     let (status, body) = bench.put("/kv/a", r#"{"value":2}"#).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(body.get("outcome"), None, "it certainly did not happen: {body}");
-    let reply = bench
-        .exchange(&envelope(vec![(
-            Key::data("a"),
-            Request::Prepare { ballot: ballot(1) },
-        )]))
-        .await;
+    let reply = bench.exchange(&envelope(vec![(Key::data("a"), Request::Prepare { ballot: ballot(1) })])).await;
     assert!(matches!(&reply.replies[0], Reply::Failed { .. }));
     let body = ready(StatusCode::SERVICE_UNAVAILABLE).await;
-    assert!(
-        body["checks"]["storage"]["error"].as_str().unwrap().contains("cannot"),
-        "{body}"
-    );
+    assert!(body["checks"]["storage"]["error"].as_str().unwrap().contains("cannot"), "{body}");
     assert_eq!(body["checks"]["storage"]["code"], "disk_failing");
     assert_eq!(bench.data("/kv/a").await, json!(1), "reads go on");
     bench.node.store().sql("PRAGMA query_only = OFF").await;
@@ -180,14 +134,7 @@ async fn a_stop_finishes_and_closes() {
     bench.put("/kv/a", r#"{"value":1}"#).await;
     bench.shutdown.stop();
     tokio::time::timeout(TIMEOUT, bench.serving).await.unwrap().unwrap();
-    assert!(
-        bench
-            .client
-            .get(format!("http://{}/health", bench.addr))
-            .send()
-            .await
-            .is_err()
-    );
+    assert!(bench.client.get(format!("http://{}/health", bench.addr)).send().await.is_err());
     assert!(bench.node.store().probe().await.is_err(), "the store is closed");
 }
 

@@ -61,13 +61,7 @@ impl Bench {
     async fn unadmitted() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("kv.db");
-        let args = [
-            "kvstore",
-            "--db-file",
-            file.to_str().unwrap(),
-            "--max-value-bytes",
-            "1000",
-        ];
+        let args = ["kvstore", "--db-file", file.to_str().unwrap(), "--max-value-bytes", "1000"];
         let config: Config = try_parse_from(args).unwrap();
         let now_ms: &'static AtomicU64 = Box::leak(Box::new(AtomicU64::new(START_MS)));
         let node = Node::open(&config, std::sync::Arc::new(|| now_ms.load(Ordering::Relaxed))).unwrap();
@@ -76,15 +70,7 @@ impl Bench {
         let shutdown = Shutdown::new();
         let serving = tokio::spawn(node.clone().serve(listener, shutdown.clone()));
         let client = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).build().unwrap();
-        Self {
-            addr,
-            node,
-            client,
-            now_ms,
-            shutdown,
-            serving,
-            _dir: dir,
-        }
+        Self { addr, node, client, now_ms, shutdown, serving, _dir: dir }
     }
 
     fn url(&self, path: &str) -> String {
@@ -94,10 +80,7 @@ impl Bench {
     async fn send_request(&self, request: reqwest::RequestBuilder) -> (StatusCode, Value) {
         let response = request.send().await.unwrap();
         let status = response.status();
-        (
-            status,
-            serde_json::from_slice(&response.bytes().await.unwrap()).unwrap(),
-        )
+        (status, serde_json::from_slice(&response.bytes().await.unwrap()).unwrap())
     }
 
     async fn get(&self, path: &str) -> (StatusCode, Value) {
@@ -105,13 +88,11 @@ impl Bench {
     }
 
     async fn put(&self, path: &str, body: &str) -> (StatusCode, Value) {
-        self.send_request(self.client.put(self.url(path)).body(body.to_owned()))
-            .await
+        self.send_request(self.client.put(self.url(path)).body(body.to_owned())).await
     }
 
     async fn post(&self, path: &str, body: &str) -> (StatusCode, Value) {
-        self.send_request(self.client.post(self.url(path)).body(body.to_owned()))
-            .await
+        self.send_request(self.client.post(self.url(path)).body(body.to_owned())).await
     }
 
     async fn delete(&self, path: &str) -> (StatusCode, Value) {
@@ -141,16 +122,7 @@ impl Bench {
 
     async fn call_node(&self, request: NodeRequest) -> NodeEnvelopeReply {
         let clock = HlcTime::from_unix_ms(START_MS);
-        self.internal(
-            "/internal/node",
-            &NodeEnvelope {
-                clock,
-                sender: SENDER,
-                epoch: EPOCH,
-                request,
-            },
-        )
-        .await
+        self.internal("/internal/node", &NodeEnvelope { clock, sender: SENDER, epoch: EPOCH, request }).await
     }
 
     /// The response to a coordinator's message.
@@ -177,10 +149,7 @@ impl Bench {
 }
 
 fn ballot(after_start_ms: u64) -> Ballot {
-    Ballot {
-        time: HlcTime::from_unix_ms(START_MS + after_start_ms),
-        incarnation: 5,
-    }
+    Ballot { time: HlcTime::from_unix_ms(START_MS + after_start_ms), incarnation: 5 }
 }
 
 fn accept(at: Ballot, value: &str) -> Request {
@@ -191,20 +160,9 @@ fn accept(at: Ballot, value: &str) -> Request {
         expires_at_ms: None,
         lineage: register::Lineage::blind(Ballot::ZERO, RequestId(1)),
     };
-    Request::Accept {
-        ballot: at,
-        state,
-        blind: true,
-        reserve: None,
-        hint_for: None,
-    }
+    Request::Accept { ballot: at, state, blind: true, reserve: None, hint_for: None }
 }
 
 fn envelope(requests: Vec<(Key, Request)>) -> Envelope {
-    Envelope {
-        clock: HlcTime::from_unix_ms(START_MS),
-        sender: SENDER,
-        epoch: EPOCH,
-        requests,
-    }
+    Envelope { clock: HlcTime::from_unix_ms(START_MS), sender: SENDER, epoch: EPOCH, requests }
 }

@@ -14,52 +14,25 @@ use crate::storage::MAX_PEERS;
 const CLOCK: HlcTime = HlcTime::from_unix_ms(START_MS);
 
 fn page_request(list: List) -> PageRequest {
-    PageRequest {
-        clock: CLOCK,
-        sender: SENDER,
-        epoch: EPOCH,
-        list,
-        limit: 10,
-    }
+    PageRequest { clock: CLOCK, sender: SENDER, epoch: EPOCH, list, limit: 10 }
 }
 
 fn all_keys() -> List {
-    List::Keys {
-        prefix: String::new(),
-        after: None,
-        reverse: false,
-    }
+    List::Keys { prefix: String::new(), after: None, reverse: false }
 }
 
 fn changes_request(incarnation: u64, after_commit: u64, wait_ms: u32) -> ChangesRequest {
-    ChangesRequest {
-        clock: CLOCK,
-        sender: SENDER,
-        epoch: EPOCH,
-        incarnation,
-        after_commit,
-        limit: 10,
-        wait_ms,
-    }
+    ChangesRequest { clock: CLOCK, sender: SENDER, epoch: EPOCH, incarnation, after_commit, limit: 10, wait_ms }
 }
 
 #[tokio::test]
 async fn a_node_reports_its_standing_and_counts_only_when_admitted() {
     let bench = Bench::unadmitted().await;
     bench.put("/kv/a", r#"{"value":1}"#).await;
-    let requests = || {
-        envelope(vec![
-            (Key::data("a"), Request::Read),
-            (Key::data("b"), accept(ballot(1), "1")),
-        ])
-    };
+    let requests = || envelope(vec![(Key::data("a"), Request::Read), (Key::data("b"), accept(ballot(1), "1"))]);
     let reply = bench.exchange(&requests()).await;
     assert_eq!(reply.standing, Standing::Blank);
-    assert!(
-        reply.replies.iter().all(|reply| matches!(reply, Reply::Failed { .. })),
-        "{:?}",
-        reply.replies
-    );
+    assert!(reply.replies.iter().all(|reply| matches!(reply, Reply::Failed { .. })), "{:?}", reply.replies);
     let page: PageReply = bench.internal("/internal/page", &page_request(all_keys())).await;
     assert_eq!((page.standing, page.records.len()), (Standing::Blank, 1));
     assert_eq!(bench.data("/kv/a").await, json!(1), "its own API works all the same");
@@ -72,19 +45,11 @@ async fn a_node_reports_its_standing_and_counts_only_when_admitted() {
     assert!(matches!(reply.replies[..], [Reply::Holds(_), Reply::Accepted { .. }]));
     let status = bench.call_node(NodeRequest::Status).await.status;
     assert_eq!((status.epoch, status.generation, status.commit), (Some(EPOCH), 1, 2));
-    assert_eq!(
-        (status.incarnation, status.floor),
-        (reply.incarnation, reply.floor),
-        "all calls report the same"
-    );
+    assert_eq!((status.incarnation, status.floor), (reply.incarnation, reply.floor), "all calls report the same");
 
     let above = ballot(400);
-    let refill = NodeRequest::Refill {
-        incarnation: status.incarnation,
-        if_commit_below: Some(3),
-        generation: 2,
-        above,
-    };
+    let refill =
+        NodeRequest::Refill { incarnation: status.incarnation, if_commit_below: Some(3), generation: 2, above };
     let refilled = bench.call_node(refill.clone()).await;
     assert!(refilled.done && !bench.call_node(refill).await.done);
     let reply = bench.exchange(&requests()).await;
@@ -92,10 +57,7 @@ async fn a_node_reports_its_standing_and_counts_only_when_admitted() {
         (reply.standing, reply.incarnation, reply.commit, reply.floor),
         (Standing::Filling { above }, refilled.status.incarnation, 2, above)
     );
-    assert!(matches!(
-        reply.replies[..],
-        [Reply::Failed { .. }, Reply::Failed { .. }]
-    ));
+    assert!(matches!(reply.replies[..], [Reply::Failed { .. }, Reply::Failed { .. }]));
     let page: PageReply = bench.internal("/internal/page", &page_request(all_keys())).await;
     assert_eq!((page.standing, page.incarnation), (reply.standing, reply.incarnation));
     let hashes: HashReply = bench.internal("/internal/hashes", &hash_request(None)).await;
@@ -105,64 +67,28 @@ async fn a_node_reports_its_standing_and_counts_only_when_admitted() {
 #[tokio::test]
 async fn invalid_node_requests_are_rejected() {
     let bench = Bench::new().await;
-    let peer = |name: String| Peer {
-        name: name.into(),
-        generation: 1,
-        incarnation: 1,
-        commit: 1,
-    };
+    let peer = |name: String| Peer { name: name.into(), generation: 1, incarnation: 1, commit: 1 };
     let names = |count: usize| (0..count).map(|number| peer(number.to_string())).collect();
     let rejection_of = async |request: NodeRequest| {
-        let message = NodeEnvelope {
-            clock: CLOCK,
-            sender: SENDER,
-            epoch: EPOCH,
-            request,
-        };
+        let message = NodeEnvelope { clock: CLOCK, sender: SENDER, epoch: EPOCH, request };
         bench.rejection("/internal/node", &message).await
     };
-    let (status, body) = rejection_of(NodeRequest::Remember {
-        peers: names(MAX_PEERS + 1),
-    })
-    .await;
-    assert!(
-        status == 413 && body["detail"].as_str().unwrap().contains("256"),
-        "{status} {body}"
-    );
+    let (status, body) = rejection_of(NodeRequest::Remember { peers: names(MAX_PEERS + 1) }).await;
+    assert!(status == 413 && body["detail"].as_str().unwrap().contains("256"), "{status} {body}");
     let long = vec![peer("x".repeat(MAX_PEER_NAME_BYTES + 1))];
     assert_eq!(rejection_of(NodeRequest::Remember { peers: long }).await.0, 413);
     // The node would reject every write until that time.
     let (status, body) = rejection_of(NodeRequest::Raise { floor: ballot(2_001) }).await;
     assert!(status == 409 && body["refused"] == "clock", "{status} {body}");
     let peers = names(MAX_PEERS);
-    assert_eq!(
-        bench
-            .call_node(NodeRequest::Remember { peers })
-            .await
-            .status
-            .peers
-            .len(),
-        MAX_PEERS
-    );
+    assert_eq!(bench.call_node(NodeRequest::Remember { peers }).await.status.peers.len(), MAX_PEERS);
     let raised = bench.call_node(NodeRequest::Raise { floor: ballot(1_000) }).await;
-    assert_eq!(
-        raised.status.floor,
-        ballot(1_000),
-        "above all that may have been drawn by others"
-    );
+    assert_eq!(raised.status.floor, ballot(1_000), "above all that may have been drawn by others");
     for path in ["node", "page", "hashes", "changes"] {
         let path = format!("/internal/{path}");
-        assert_eq!(
-            bench.raw(&path, vec![0xff; 30]).await.0,
-            StatusCode::BAD_REQUEST,
-            "{path}"
-        );
+        assert_eq!(bench.raw(&path, vec![0xff; 30]).await.0, StatusCode::BAD_REQUEST, "{path}");
         let oversized = vec![0; MAX_QUERY_BYTES + 1];
-        assert_eq!(
-            bench.raw(&path, oversized).await.0,
-            StatusCode::PAYLOAD_TOO_LARGE,
-            "{path}"
-        );
+        assert_eq!(bench.raw(&path, oversized).await.0, StatusCode::PAYLOAD_TOO_LARGE, "{path}");
     }
 }
 
@@ -183,40 +109,17 @@ async fn another_ring_is_rejected_by_every_call_and_nothing_is_merged() {
     let incarnation = bench.node.store().progress().incarnation;
     let mut exchange = envelope(vec![(Key::data("a"), accept(ballot(1), "1"))]);
     (exchange.clock, exchange.epoch) = (clock, epoch);
-    let node = NodeEnvelope {
-        clock,
-        sender: SENDER,
-        epoch,
-        request: NodeRequest::Admit { incarnation, commit: 0 },
-    };
-    let page = PageRequest {
-        clock,
-        epoch,
-        ..page_request(all_keys())
-    };
+    let node = NodeEnvelope { clock, sender: SENDER, epoch, request: NodeRequest::Admit { incarnation, commit: 0 } };
+    let page = PageRequest { clock, epoch, ..page_request(all_keys()) };
     let scan = ScanRequest {
         clock,
         sender: SENDER,
         epoch,
-        range: ScanRange {
-            prefix: "d".to_owned(),
-            after: None,
-            reverse: false,
-            tell: Partitions::default(),
-        },
+        range: ScanRange { prefix: "d".to_owned(), after: None, reverse: false, tell: Partitions::default() },
         limit: 10,
     };
-    let hashes = HashRequest {
-        clock,
-        sender: SENDER,
-        epoch,
-        partitions: None,
-    };
-    let changes = ChangesRequest {
-        clock,
-        epoch,
-        ..changes_request(incarnation, 0, 0)
-    };
+    let hashes = HashRequest { clock, sender: SENDER, epoch, partitions: None };
+    let changes = ChangesRequest { clock, epoch, ..changes_request(incarnation, 0, 0) };
     let rejections = [
         bench.rejection("/internal/exchange", &exchange).await,
         bench.rejection("/internal/node", &node).await,
@@ -240,12 +143,7 @@ async fn another_ring_is_rejected_by_every_call_and_nothing_is_merged() {
 }
 
 fn hash_request(partitions: Option<Vec<u16>>) -> HashRequest {
-    HashRequest {
-        clock: CLOCK,
-        sender: SENDER,
-        epoch: EPOCH,
-        partitions,
-    }
+    HashRequest { clock: CLOCK, sender: SENDER, epoch: EPOCH, partitions }
 }
 
 #[tokio::test]
@@ -260,34 +158,20 @@ async fn hashes_report_where_replicas_differ() {
     let roots: HashReply = bench.internal("/internal/hashes", &hash_request(None)).await;
     assert_eq!((roots.standing, &roots.hashes), (Standing::Voting, &tree.roots()));
     let partitions = [&b, &a].map(|key| u16::try_from(partition_of(key)).unwrap());
-    let leaves: HashReply = bench
-        .internal("/internal/hashes", &hash_request(Some(partitions.to_vec())))
-        .await;
-    let expected = partitions
-        .map(|partition| tree.leaves(partition.into()).to_vec())
-        .concat();
+    let leaves: HashReply = bench.internal("/internal/hashes", &hash_request(Some(partitions.to_vec()))).await;
+    let expected = partitions.map(|partition| tree.leaves(partition.into()).to_vec()).concat();
     assert_eq!(leaves.hashes, expected);
     assert_eq!(expected.len(), 2 * LEAVES_PER_PARTITION);
 
     let leaf = u32::try_from(leaf_of(&b)).unwrap();
-    let list = |leaf| List::Leaves {
-        leaves: vec![leaf],
-        after: None,
-    };
+    let list = |leaf| List::Leaves { leaves: vec![leaf], after: None };
     let page: PageReply = bench.internal("/internal/page", &page_request(list(leaf))).await;
-    let [record] = &page.records[..] else {
-        panic!("{page:?}")
-    };
-    assert_eq!(
-        (&record.key, record.held.accepted, &record.held.state, page.end),
-        (&b, ballot(2), &None, true)
-    );
+    let [record] = &page.records[..] else { panic!("{page:?}") };
+    assert_eq!((&record.key, record.held.accepted, &record.held.state, page.end), (&b, ballot(2), &None, true));
 
     let beyond = u16::try_from(PARTITIONS).unwrap();
     for partitions in [vec![beyond], vec![0; PARTITIONS + 1]] {
-        let rejection = bench
-            .rejection("/internal/hashes", &hash_request(Some(partitions)))
-            .await;
+        let rejection = bench.rejection("/internal/hashes", &hash_request(Some(partitions))).await;
         assert_eq!(rejection.0, 400, "{}", rejection.1);
     }
     let beyond = page_request(list(u32::try_from(LEAVES).unwrap()));
@@ -300,12 +184,7 @@ async fn collectable_records_are_listed() {
     bench.put("/kv/a", r#"{"value":1}"#).await;
     bench.put("/kv/b", r#"{"value":1,"ttl_sec":1}"#).await;
     bench.delete("/kv/a").await;
-    let ended = |expired_at_ms| {
-        page_request(List::Ended {
-            after_commit: 0,
-            expired_at_ms,
-        })
-    };
+    let ended = |expired_at_ms| page_request(List::Ended { after_commit: 0, expired_at_ms });
     let names = async |expired_at_ms| {
         let page: PageReply = bench.internal("/internal/page", &ended(expired_at_ms)).await;
         let names: Vec<_> = page.records.iter().map(|record| record.key.name().to_owned()).collect();
@@ -336,13 +215,8 @@ async fn changes_are_waited_for() {
         ]))
         .await;
     let reported = waiting.await.unwrap();
-    let [change] = &reported.changes[..] else {
-        panic!("{reported:?}")
-    };
-    assert_eq!(
-        (change.commit, &change.key, change.accepted),
-        (2, &Key::data("a"), ballot(2))
-    );
+    let [change] = &reported.changes[..] else { panic!("{reported:?}") };
+    assert_eq!((change.commit, &change.key, change.accepted), (2, &Key::data("a"), ballot(2)));
     assert_eq!(
         (reported.commit, reported.lost, reported.incarnation, reported.standing),
         (2, false, incarnation, Standing::Voting)
@@ -364,10 +238,7 @@ async fn changes_are_waited_for() {
         assert!(started.elapsed() < TIMEOUT, "the node does not stop");
         tokio::task::yield_now().await;
     }
-    assert!(
-        started.elapsed() < crate::http::MAX_CHANGES_WAIT,
-        "it waited for the one who waits"
-    );
+    assert!(started.elapsed() < crate::http::MAX_CHANGES_WAIT, "it waited for the one who waits");
 }
 
 #[tokio::test]
@@ -398,16 +269,10 @@ async fn a_node_reports_its_clock_skew() {
         assert_eq!(status == StatusCode::CONFLICT, rejected, "{status}");
         assert_eq!(body["checks"]["clock"]["code"], code);
         let error = body["checks"]["clock"]["error"].as_str().unwrap();
-        assert!(
-            error.contains(part) && error.contains("at most 500 ms") && error.contains("set its clock"),
-            "{error}"
-        );
+        assert!(error.contains(part) && error.contains("at most 500 ms") && error.contains("set its clock"), "{error}");
         let offset = i64::try_from(START_MS).unwrap() - i64::try_from(now_ms).unwrap();
         let metrics = bench.metrics().await;
-        assert!(
-            metrics.contains(&format!("kvstore_clock_offset_ms {offset}")),
-            "{metrics}"
-        );
+        assert!(metrics.contains(&format!("kvstore_clock_offset_ms {offset}")), "{metrics}");
         bench.now_ms.store(START_MS, Ordering::Relaxed);
         let (_, body) = until(StatusCode::OK).await;
         assert_eq!(body["checks"]["clock"]["error"], Value::Null);
@@ -433,14 +298,8 @@ async fn a_node_reports_all_clear_on_request_unless_it_has_a_hint_or_a_proposal(
             let (_, rest) = postcard::take_from_bytes::<register::message::NodeEnvelopeReply>(&body).unwrap();
             (!rest.is_empty()).then(|| serde_json::from_slice::<kv_api::AllClear>(rest).unwrap().records)
         };
-        bench
-            .exchange(&envelope(vec![(Key::data("k"), accept(ballot(1), "1"))]))
-            .await;
-        let has_space = bench
-            .node
-            .store()
-            .disk()
-            .is_none_or(|disk| disk.state == kv_api::DiskState::Ok);
+        bench.exchange(&envelope(vec![(Key::data("k"), accept(ballot(1), "1"))])).await;
+        let has_space = bench.node.store().disk().is_none_or(|disk| disk.state == kv_api::DiskState::Ok);
         assert_eq!(records("/internal/node?all_clear").await, has_space.then_some(1));
         assert_eq!(records("/internal/node").await, None);
         bench.exchange(&envelope(vec![trouble])).await;

@@ -17,26 +17,14 @@ async fn post(bench: &Bench, path: &str, message: &impl Serialize) -> reqwest::R
 }
 
 fn ring_request(clock: HlcTime) -> RingRequest {
-    RingRequest {
-        clock,
-        sender: SENDER,
-        epoch: EPOCH,
-        adoption: None,
-    }
+    RingRequest { clock, sender: SENDER, epoch: EPOCH, adoption: None }
 }
 
 #[tokio::test]
 async fn three_routes_have_the_same_report_and_what_older_kvfronts_read() {
     let bench = Bench::new().await;
-    bench
-        .exchange(&envelope(vec![(Key::data("k"), accept(ballot(1), "1"))]))
-        .await;
-    let status = NodeEnvelope {
-        clock: CLOCK,
-        sender: SENDER,
-        epoch: EPOCH,
-        request: NodeRequest::Status,
-    };
+    bench.exchange(&envelope(vec![(Key::data("k"), accept(ballot(1), "1"))])).await;
+    let status = NodeEnvelope { clock: CLOCK, sender: SENDER, epoch: EPOCH, request: NodeRequest::Status };
     let node = post(&bench, "/internal/node?all_clear", &status).await;
     let ring = post(&bench, "/internal/ring", &ring_request(CLOCK)).await;
     let disk = post(&bench, "/internal/disk", &()).await;
@@ -44,12 +32,7 @@ async fn three_routes_have_the_same_report_and_what_older_kvfronts_read() {
     for response in [&node, &ring, &disk] {
         let report: NodeReport = serde_json::from_slice(response.headers()["kv-report"].as_bytes()).unwrap();
         assert_eq!(
-            (
-                report.process,
-                report.wall_clock_ms,
-                report.start_commit,
-                report.records
-            ),
+            (report.process, report.wall_clock_ms, report.start_commit, report.records),
             (Some(process), Some(START_MS), Some(0), 1)
         );
         assert!(report.disk.is_some() && report.max_records > Some(1), "{report:?}");
@@ -65,18 +48,13 @@ async fn three_routes_have_the_same_report_and_what_older_kvfronts_read() {
 async fn a_node_does_not_report_its_disk_in_place_of_another() {
     let bench = Bench::new().await;
     let request = bench.client.post(bench.url("/internal/disk"));
-    let (status, body) = bench
-        .send_request(request.header("kv-identity", "00000000000000ab/other"))
-        .await;
+    let (status, body) = bench.send_request(request.header("kv-identity", "00000000000000ab/other")).await;
     assert!(status == 409 && body["refused"] == "identity", "{status} {body}");
 }
 
 #[tokio::test]
 async fn a_rejected_clock_has_its_lead_as_a_number() {
-    let (bench, request) = (
-        Bench::new().await,
-        ring_request(HlcTime::from_unix_ms(START_MS + 60_000)),
-    );
+    let (bench, request) = (Bench::new().await, ring_request(HlcTime::from_unix_ms(START_MS + 60_000)));
     let (status, body) = bench.rejection("/internal/ring", &request).await;
     assert!(status == 409 && body["ahead_ms"] == 60_000, "{status} {body}");
 }
@@ -84,14 +62,7 @@ async fn a_rejected_clock_has_its_lead_as_a_number() {
 #[tokio::test]
 async fn polls_for_damage_and_expired_keys_would_show_a_rollback() {
     let bench = Bench::new().await;
-    let damage = DamageRequest {
-        clock: CLOCK,
-        sender: SENDER,
-        epoch: EPOCH,
-        abstain: None,
-        after: None,
-        limit: 1,
-    };
+    let damage = DamageRequest { clock: CLOCK, sender: SENDER, epoch: EPOCH, abstain: None, after: None, limit: 1 };
     let expired = ExpiredRequest {
         clock: CLOCK,
         sender: SENDER,
@@ -102,10 +73,8 @@ async fn polls_for_damage_and_expired_keys_would_show_a_rollback() {
         wait_ms: 0,
     };
     let progress = bench.node.store().progress();
-    for response in [
-        post(&bench, "/internal/damage", &damage).await,
-        post(&bench, "/internal/expired", &expired).await,
-    ] {
+    for response in [post(&bench, "/internal/damage", &damage).await, post(&bench, "/internal/expired", &expired).await]
+    {
         let expected = format!("{}/{}", progress.incarnation, progress.commit);
         assert_eq!(response.headers()["kv-commit"], expected);
     }

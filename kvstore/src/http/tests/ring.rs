@@ -9,12 +9,7 @@ use super::*;
 use crate::test_documents::{NAME, adoption, epoch, layout};
 
 fn request(epoch: Epoch, adoption: Option<Adoption>) -> RingRequest {
-    RingRequest {
-        clock: HlcTime::from_unix_ms(START_MS),
-        sender: SENDER,
-        epoch,
-        adoption,
-    }
+    RingRequest { clock: HlcTime::from_unix_ms(START_MS), sender: SENDER, epoch, adoption }
 }
 
 impl Bench {
@@ -54,20 +49,11 @@ async fn the_document_is_reported_to_those_who_have_another() {
     bench.admit().await;
     let offered = adoption(2, Stage::Copying, &[]);
     let reply = bench.adopt(offered.clone()).await;
-    assert_eq!(
-        (reply.rejected, reply.document, reply.status.epoch),
-        (None, None, Some(epoch(2)))
-    );
+    assert_eq!((reply.rejected, reply.document, reply.status.epoch), (None, None, Some(epoch(2))));
     assert_eq!(bench.ring(EPOCH, None).await.document, Some(offered.document));
-    let misaddressed = Adoption {
-        name: "b".into(),
-        ..adoption(3, Stage::Joint, &[])
-    };
+    let misaddressed = Adoption { name: "b".into(), ..adoption(3, Stage::Joint, &[]) };
     let rejected = bench.adopt(misaddressed).await.rejected;
-    assert!(
-        matches!(rejected, Some(AdoptionError::OtherName { .. })),
-        "{rejected:?}"
-    );
+    assert!(matches!(rejected, Some(AdoptionError::OtherName { .. })), "{rejected:?}");
     let expected = json!({"name": NAME, "document": 2, "phase": "copying", "standing": "voting", "records": 0, "sweeping": false, "stale_partitions": 0});
     let mut status = bench.get("/status").await.1;
     let disk = status.as_object_mut().unwrap().remove("disk").unwrap();
@@ -84,69 +70,19 @@ async fn every_other_message_under_the_old_document_is_rejected() {
     let (clock, sender, epoch) = (HlcTime::from_unix_ms(START_MS), SENDER, EPOCH);
     let write = envelope(vec![(Key::data("a"), accept(ballot(1), "1"))]);
     let (list, limit) = (List::Hints { after_commit: 0 }, 1);
-    let range = ScanRange {
-        prefix: "d".to_owned(),
-        after: None,
-        reverse: false,
-        tell: Partitions::default(),
-    };
+    let range = ScanRange { prefix: "d".to_owned(), after: None, reverse: false, tell: Partitions::default() };
     let (request, partitions) = (NodeRequest::Status, None);
     for (status, body) in [
         bench.rejection("/internal/exchange", &write).await,
-        bench
-            .rejection(
-                "/internal/page",
-                &PageRequest {
-                    clock,
-                    sender,
-                    epoch,
-                    list,
-                    limit,
-                },
-            )
-            .await,
-        bench
-            .rejection(
-                "/internal/scan",
-                &ScanRequest {
-                    clock,
-                    sender,
-                    epoch,
-                    range,
-                    limit,
-                },
-            )
-            .await,
-        bench
-            .rejection(
-                "/internal/node",
-                &NodeEnvelope {
-                    clock,
-                    sender,
-                    epoch,
-                    request,
-                },
-            )
-            .await,
-        bench
-            .rejection(
-                "/internal/hashes",
-                &HashRequest {
-                    clock,
-                    sender,
-                    epoch,
-                    partitions,
-                },
-            )
-            .await,
+        bench.rejection("/internal/page", &PageRequest { clock, sender, epoch, list, limit }).await,
+        bench.rejection("/internal/scan", &ScanRequest { clock, sender, epoch, range, limit }).await,
+        bench.rejection("/internal/node", &NodeEnvelope { clock, sender, epoch, request }).await,
+        bench.rejection("/internal/hashes", &HashRequest { clock, sender, epoch, partitions }).await,
         bench.rejection("/internal/changes", &bench.changes_request(0)).await,
     ] {
         assert_eq!((status, &body["refused"]), (409, &json!("ring")));
         let detail = body["detail"].as_str().unwrap();
-        assert!(
-            detail.contains("ring document 2") && !detail.contains("ADOPT_RING"),
-            "{detail}"
-        );
+        assert!(detail.contains("ring document 2") && !detail.contains("ADOPT_RING"), "{detail}");
     }
     assert_eq!(bench.get("/kv/a").await.0, 404);
 }
@@ -160,14 +96,9 @@ async fn an_envelope_is_rejected_only_if_nothing_of_it_was_done() {
             let key = Key::data(&format!("{number}-{sender}-{count}"));
             let message = Envelope {
                 epoch: epoch(number),
-                ..envelope(vec![
-                    (key.clone(), Request::Read),
-                    (key.clone(), accept(ballot(1), "1")),
-                ])
+                ..envelope(vec![(key.clone(), Request::Read), (key.clone(), accept(ballot(1), "1"))])
             };
-            let (status, _) = bench
-                .raw("/internal/exchange", postcard::to_vec(&message).unwrap())
-                .await;
+            let (status, _) = bench.raw("/internal/exchange", postcard::to_vec(&message).unwrap()).await;
             let is_stored = bench.node.store().record(&key).await.unwrap().is_some();
             assert_eq!(status, if is_stored { 200 } else { 409 });
             if !is_stored {
@@ -205,57 +136,29 @@ async fn documents_that_no_coordinator_sends_change_nothing() {
         request(epoch(2), Some(offered))
     };
     let too_many = |offered: &mut Adoption| {
-        let peer = Peer {
-            name: "b".into(),
-            generation: 1,
-            incarnation: 1,
-            commit: 0,
-        };
+        let peer = Peer { name: "b".into(), generation: 1, incarnation: 1, commit: 0 };
         offered.document.peers = vec![peer; 257];
     };
-    let skewed = RingRequest {
-        clock: ballot(501).time,
-        ..with(|_| ())
-    };
+    let skewed = RingRequest { clock: ballot(501).time, ..with(|_| ()) };
     for (message, expected, why) in [
         (skewed, 409, "clock skew"),
-        (
-            with(|offered| offered.document.bar = ballot(2_001)),
-            409,
-            "document.bar: 2001 ms",
-        ),
-        (
-            with(|offered| offered.document.floor = ballot(2_001)),
-            409,
-            "document.floor: 2001 ms",
-        ),
-        (
-            with(|offered| offered.name = "x".repeat(1_025).into()),
-            413,
-            "name: 1025 bytes",
-        ),
+        (with(|offered| offered.document.bar = ballot(2_001)), 409, "document.bar: 2001 ms"),
+        (with(|offered| offered.document.floor = ballot(2_001)), 409, "document.floor: 2001 ms"),
+        (with(|offered| offered.name = "x".repeat(1_025).into()), 413, "name: 1025 bytes"),
         (with(too_many), 413, "257 nodes"),
     ] {
         let (status, body) = bench.rejection("/internal/ring", &message).await;
-        assert!(
-            status == expected && body["detail"].as_str().unwrap().contains(why),
-            "{status} {body}"
-        );
+        assert!(status == expected && body["detail"].as_str().unwrap().contains(why), "{status} {body}");
     }
     assert_eq!(bench.raw("/internal/ring", vec![0xff; 3]).await.0, 400);
     let reply = bench.adopt(adoption(1, Stage::Settled, &[])).await;
-    assert_eq!(
-        (reply.rejected, reply.status.epoch),
-        (Some(AdoptionError::Malformed), Some(EPOCH))
-    );
+    assert_eq!((reply.rejected, reply.status.epoch), (Some(AdoptionError::Malformed), Some(EPOCH)));
 }
 
 #[tokio::test]
 async fn a_node_that_left_sweeps_by_itself_stays_ready_and_serves_its_own_api() {
     let bench = Bench::new().await;
-    bench
-        .exchange(&envelope(vec![(Key::ring("2"), accept(ballot(1), "1"))]))
-        .await;
+    bench.exchange(&envelope(vec![(Key::ring("2"), accept(ballot(1), "1"))])).await;
     for name in ["a", "b", "c"] {
         assert_eq!(bench.put(&format!("/kv/{name}"), r#"{"value":1}"#).await.0, 200);
     }

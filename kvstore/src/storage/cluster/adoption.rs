@@ -47,9 +47,7 @@ impl Writer {
         let key = self.placement.successor_key();
         // A record that cannot be read may be a proposal. The coordinator then queries the other nodes.
         let read = self.shared.view.read(&key);
-        read.map_or(true, |stored| {
-            stored.is_some_and(|stored| stored.record.state.is_some())
-        })
+        read.map_or(true, |stored| stored.is_some_and(|stored| stored.record.state.is_some()))
     }
 
     /// Stores status and placement, and drops the ring's own records, in one transaction. Then publishes all of it to readers at once.
@@ -89,9 +87,7 @@ impl Writer {
         }
         self.merge_clocks();
         let dropped: Vec<Key> = own.into_iter().map(|row| row.key).collect();
-        self.shared
-            .view
-            .publish_placement(node, placement, &heap_changes, &dropped);
+        self.shared.view.publish_placement(node, placement, &heap_changes, &dropped);
         // After the view, so that a watcher that wakes finds the new document.
         if is_new_incarnation {
             self.shared.feed.reset(node.incarnation, node.commit);

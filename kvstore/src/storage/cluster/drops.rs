@@ -46,9 +46,7 @@ impl Writer {
         };
         let mut changes = Vec::new();
         let visited = self.visit(&mut walk, &mut changes);
-        let is_end = visited
-            .inspect_err(|error| self.shared.view.check_error(error))
-            .map_err(not_written)?;
+        let is_end = visited.inspect_err(|error| self.shared.view.check_error(error)).map_err(not_written)?;
         changes.cold_sort_by_key(|(key, _)| key.clone());
         walk.dropped += changes.len();
         self.commit_changes(self.node.commit, changes)?;
@@ -71,20 +69,13 @@ impl Writer {
         // The floor is durable before the first promise goes. Otherwise the node would briefly have neither, and could accept a ballot that
         // it had promised to reject.
         self.commit_row(node)?;
-        Ok(Walk {
-            drop,
-            after_commit: 0,
-            after_key: String::new(),
-            dropped: 0,
-        })
+        Ok(Walk { drop, after_commit: 0, after_key: String::new(), dropped: 0 })
     }
 
     /// Advances the walk, and adds its `changes`. Returns whether it has reached the end.
     fn visit(&self, walk: &mut Walk, changes: &mut Vec<(Key, KeyChange)>) -> Result<bool, HeapError> {
         let only_promises = matches!(walk.drop, DropRecords::Promises { .. });
-        let mut statement = self
-            .connection
-            .prepare_cached(if only_promises { PROMISES_SQL } else { ALL_SQL })?;
+        let mut statement = self.connection.prepare_cached(if only_promises { PROMISES_SQL } else { ALL_SQL })?;
         let mut found = statement.query((walk.after_commit, &walk.after_key))?;
         let (view, mut bytes) = (&self.shared.view, 0);
         let mut reads_left = (self.shared.space.room() / ROOM_PER_RECORD).clamp(1, READ_AT_ONCE);
@@ -118,11 +109,7 @@ impl Writer {
             });
         }
         // It may be among those to drop, so it must not count if it becomes readable again. The node goes on abstaining.
-        let on_disk = self
-            .shared
-            .view
-            .location(key.as_text())
-            .and_then(|location| location.read_again(key).ok());
+        let on_disk = self.shared.view.location(key.as_text()).and_then(|location| location.read_again(key).ok());
         let is_replaced = on_disk.is_some_and(|stored| stored.is_placeholder());
         (!is_replaced).then(|| change.replaced_by(Arc::new(Stored::placeholder(self.node.commit))))
     }

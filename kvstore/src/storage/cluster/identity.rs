@@ -73,10 +73,7 @@ pub(crate) fn read(connection: &Connection) -> rusqlite::Result<Option<Identity>
     Table::Identity.verify(connection)?;
     let found = connection.query_row("SELECT cluster, name FROM identity", [], |row| {
         let cluster = row.get_ref(0)?.as_str()?.parse::<ClusterId>();
-        Ok(Identity {
-            cluster: cluster.map_err(|error| damaged(error.to_string()))?,
-            name: row.get(1)?,
-        })
+        Ok(Identity { cluster: cluster.map_err(|error| damaged(error.to_string()))?, name: row.get(1)? })
     });
     found.optional()
 }

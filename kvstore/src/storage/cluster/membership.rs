@@ -71,10 +71,7 @@ impl Writer {
             Ok(node.update_all(&writer.connection)?)
         })?;
         if node.incarnation != self.node.incarnation {
-            self.drops = Drops {
-                has_no_earlier_records: node.records == 0,
-                ..Drops::default()
-            };
+            self.drops = Drops { has_no_earlier_records: node.records == 0, ..Drops::default() };
             self.shared.clock.set_incarnation(node.incarnation);
             self.shared.feed.reset(node.incarnation, node.commit);
         }

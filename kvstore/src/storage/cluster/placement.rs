@@ -46,11 +46,7 @@ pub struct RingState {
 
 impl Placement {
     pub(crate) fn of(place: NodeRingState) -> Self {
-        Self {
-            rules: place.document.rules(),
-            stale_partitions: place.stale.count(),
-            place: Some(place),
-        }
+        Self { rules: place.document.rules(), stale_partitions: place.stale.count(), place: Some(place) }
     }
 
     /// The stored value; none under document 1.
@@ -85,22 +81,17 @@ impl Placement {
 
     /// The stale partitions, unless there are none.
     pub(crate) fn stale(&self) -> Option<&Partitions> {
-        self.place()
-            .filter(|_| self.stale_partitions > 0)
-            .map(|place| &place.stale)
+        self.place().filter(|_| self.stale_partitions > 0).map(|place| &place.stale)
     }
 
     /// [`NodeRingState::is_stale`] for the text form of a key: lists skip many keys, and should not allocate for each.
     pub(crate) fn is_stale(&self, key: &str) -> bool {
-        self.stale()
-            .is_some_and(|stale| !key.starts_with(Key::RING) && stale.contains(partition_of_text(key)))
+        self.stale().is_some_and(|stale| !key.starts_with(Key::RING) && stale.contains(partition_of_text(key)))
     }
 
     /// The reply to every request for a stale key.
     pub(crate) fn stale_reply() -> Reply {
-        Reply::Failed {
-            reason: STALE.to_owned(),
-        }
+        Reply::Failed { reason: STALE.to_owned() }
     }
 
     /// The register in which the next document is chosen.
@@ -117,11 +108,9 @@ impl Placement {
     /// deciding beside the new one.
     pub(crate) fn compare(&self, own: Option<Epoch>, sender: Epoch) -> Result<(), RingError> {
         match own {
-            Some(own) if own != sender => Err(RingError {
-                own,
-                sender,
-                document: self.place().map(|place| place.document.number),
-            }),
+            Some(own) if own != sender => {
+                Err(RingError { own, sender, document: self.place().map(|place| place.document.number) })
+            }
             _ => Ok(()),
         }
     }
@@ -148,8 +137,6 @@ impl Placement {
     pub(crate) fn write(&self, connection: &Connection) -> rusqlite::Result<()> {
         let json = self.place().map(serde_json::to_string).transpose();
         let json = json.map_err(|error| rusqlite::Error::ToSqlConversionFailure(Box::new(error)))?;
-        Table::Node.change(connection, || {
-            connection.execute("UPDATE node SET place = ? WHERE id = 0", [json])
-        })
+        Table::Node.change(connection, || connection.execute("UPDATE node SET place = ? WHERE id = 0", [json]))
     }
 }

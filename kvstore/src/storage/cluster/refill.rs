@@ -19,9 +19,7 @@ impl Store {
     }
 
     pub(crate) async fn list_for_refill(&self, range: Range) -> Result<Listing, StoreError> {
-        let listing = self
-            .readers
-            .run_on_snapshot(&self.view, move |snapshot| read_listing(snapshot, &range));
+        let listing = self.readers.run_on_snapshot(&self.view, move |snapshot| read_listing(snapshot, &range));
         listing.await?.ok_or_else(|| StoreError::Failed {
             reason: "this node does not vote, or has not raised its bar for this refill".to_owned(),
         })
@@ -38,10 +36,7 @@ impl Store {
         let (keys, requests): (Vec<_>, _) = records.into_iter().map(request).unzip();
         let replies = self.decide_for(Origin::Refill { epoch, incarnation }, requests).await?;
         // The coordinator must restore these keys in the slower way. If it took them for stored, the node would vote without them.
-        let rejected = keys
-            .into_iter()
-            .zip(replies)
-            .filter(|(_, reply)| *reply != Reply::Installed);
+        let rejected = keys.into_iter().zip(replies).filter(|(_, reply)| *reply != Reply::Installed);
         Ok(rejected.map(|(key, _)| key).collect())
     }
 }
@@ -60,11 +55,7 @@ impl Writer {
             // The bar takes a commit number, which the other nodes record. Without one, a rollback that removes the bar would go unnoticed,
             // and the node would again take the late accepts that the bar rules out.
             let commit = self.node.commit + 1;
-            self.commit_row(NodeRow {
-                bar,
-                commit,
-                ..self.node
-            })?;
+            self.commit_row(NodeRow { bar, commit, ..self.node })?;
             self.shared.feed.append(Vec::new(), commit);
         }
         Ok(self.node.status(&self.peers))

@@ -100,9 +100,9 @@ impl Writer {
         }
         Ok(match last {
             Some(after) => SweepStep::Drop { after },
-            None if self.heap.is_wasteful(self.shared.view.live_bytes()) => SweepStep::Compact {
-                last: self.heap.last_segment(),
-            },
+            None if self.heap.is_wasteful(self.shared.view.live_bytes()) => {
+                SweepStep::Compact { last: self.heap.last_segment() }
+            }
             None => SweepStep::End,
         })
     }
@@ -161,19 +161,14 @@ impl Writer {
     }
 
     fn end_sweep(&mut self, place: &NodeRingState) -> Result<(), CommitError> {
-        let swept = Arc::new(Placement::of(NodeRingState {
-            stale: Partitions::default(),
-            ..place.clone()
-        }));
+        let swept = Arc::new(Placement::of(NodeRingState { stale: Partitions::default(), ..place.clone() }));
         self.begin().map_err(|error| not_written(error.into()))?;
         // Its heap checkpoint also deletes the last compacted segments.
         self.commit_to_heap_with(self.node, &[], |writer| Ok(swept.write(&writer.connection)?))?;
         self.shared.tree.clear(&place.stale);
         self.placement = Arc::clone(&swept);
         self.shared.announce(&self.node, &swept);
-        self.shared
-            .view
-            .publish_placement(self.node, swept, &HeapChanges::default(), &[]);
+        self.shared.view.publish_placement(self.node, swept, &HeapChanges::default(), &[]);
         let Sweep { dropped, began, .. } = std::mem::take(&mut self.sweep);
         tracing::info!(
             partitions = place.stale.count(),

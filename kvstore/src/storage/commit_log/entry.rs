@@ -116,9 +116,7 @@ pub(super) fn summary_bytes(position: u64, entry: &[u8]) -> Option<usize> {
     let after_format = LENGTH_BYTES + 1;
     let summary = field(after_format)?;
     let expected = head(position, field(0)?, summary);
-    entry[after_format..]
-        .starts_with(&expected[after_format..])
-        .then_some(summary)
+    entry[after_format..].starts_with(&expected[after_format..]).then_some(summary)
 }
 
 pub(super) fn decode(position: u64, entry: &[u8]) -> rusqlite::Result<Commit> {
@@ -126,9 +124,7 @@ pub(super) fn decode(position: u64, entry: &[u8]) -> rusqlite::Result<Commit> {
         (Some(&FORMAT), Some(summary)) => decode_body(position, &entry[HEAD_BYTES..], summary),
         (Some(&FORMAT_WITHOUT_CHECKSUMS), None) => decode_without_checksums(&entry[LENGTH_BYTES + 1..]),
         (Some(&FORMAT) | None, _) => Err(broken(&format!("the checksum at slot {position} is wrong"))),
-        (Some(format), _) => Err(broken(&format!(
-            "slot {position} has format {format}; expected {FORMAT}"
-        ))),
+        (Some(format), _) => Err(broken(&format!("slot {position} has format {format}; expected {FORMAT}"))),
     }
 }
 
@@ -175,12 +171,7 @@ fn decode_without_checksums(body: &[u8]) -> rusqlite::Result<Commit> {
         let stored = change.map(|(commit, record)| Stored::new(record, commit));
         Ok((rows::key_of(key)?, stored))
     });
-    Ok(Commit {
-        counters,
-        key_sum: None,
-        changes: changes.collect::<rusqlite::Result<_>>()?,
-        is_intact: true,
-    })
+    Ok(Commit { counters, key_sum: None, changes: changes.collect::<rusqlite::Result<_>>()?, is_intact: true })
 }
 
 pub(super) fn broken(what: &str) -> rusqlite::Error {

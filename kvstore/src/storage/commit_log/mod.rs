@@ -70,10 +70,7 @@ pub(crate) struct CommitLog {
 impl CommitLog {
     /// A log whose next slot has this position.
     pub(crate) fn new(next: u64) -> Self {
-        Self {
-            next,
-            buffer: Vec::new(),
-        }
+        Self { next, buffer: Vec::new() }
     }
 
     /// Position of the next slot.
@@ -84,12 +81,8 @@ impl CommitLog {
     /// Encodes a commit into the buffer. Returns the number of slots it needs, or none if it has to go into the heap: it is too large,
     /// or has a placeholder.
     pub(crate) fn encode(&mut self, node: &NodeRow, changes: &[(Key, KeyChange)]) -> Result<Option<u64>, EncodeError> {
-        let values = changes
-            .iter()
-            .filter_map(|(_, slot)| slot.now.as_ref()?.record.state.as_ref()?.value.as_ref());
-        let has_placeholder = changes
-            .iter()
-            .any(|(_, slot)| slot.now.as_deref().is_some_and(Stored::is_placeholder));
+        let values = changes.iter().filter_map(|(_, slot)| slot.now.as_ref()?.record.state.as_ref()?.value.as_ref());
+        let has_placeholder = changes.iter().any(|(_, slot)| slot.now.as_deref().is_some_and(Stored::is_placeholder));
         if has_placeholder || values.map(|value| value.len()).sum::<usize>() > MAX_ENTRY_BYTES {
             return Ok(None);
         }
@@ -103,19 +96,11 @@ impl CommitLog {
     pub(crate) fn pace(&self, fresh: u64, left: usize, slots: u64) -> Pace {
         let room = GENERATION_SLOTS.saturating_sub(self.next - fresh);
         if slots > room {
-            return Pace {
-                apply: left,
-                begins: true,
-            };
+            return Pace { apply: left, begins: true };
         }
         // Its share, chosen so that only the last share is left when the generation is full.
-        let share = (left.saturating_sub(LAST_SHARE) as u64)
-            .saturating_mul(slots)
-            .div_ceil(room);
-        Pace {
-            apply: usize::try_from(share).unwrap_or(left).min(left),
-            begins: false,
-        }
+        let share = (left.saturating_sub(LAST_SHARE) as u64).saturating_mul(slots).div_ceil(room);
+        Pace { apply: usize::try_from(share).unwrap_or(left).min(left), begins: false }
     }
 
     /// Writes the encoded entry. Returns the position after it; pass that to [`Self::written`] once the transaction is committed.
@@ -165,11 +150,7 @@ impl UnappliedRecord {
     /// The state of a key after a change. `before` is its unapplied record, if it had one; `was` is the row in table `keys` of the record
     /// before the change.
     pub(crate) fn over(before: Option<&Self>, stored: Option<Arc<Stored>>, was: KeyRow) -> Self {
-        Self {
-            stored,
-            row: before.map_or(was, |before| before.row),
-            generation: 0,
-        }
+        Self { stored, row: before.map_or(was, |before| before.row), generation: 0 }
     }
 
     /// Its entry in [`Unapplied::expiring`], if its value expires.
@@ -197,14 +178,7 @@ pub(crate) struct Unapplied {
 impl Unapplied {
     /// No records: the heap has everything.
     pub(crate) fn none(node: NodeRow) -> Self {
-        Self {
-            records: BTreeMap::new(),
-            expiring: BTreeSet::new(),
-            node,
-            generation: 1,
-            left: 0,
-            resume: None,
-        }
+        Self { records: BTreeMap::new(), expiring: BTreeSet::new(), node, generation: 1, left: 0, resume: None }
     }
 
     /// The records, in key order.
@@ -243,9 +217,8 @@ impl Unapplied {
         if count == 0 {
             return Vec::new();
         }
-        let from = self.resume.as_ref().map_or(self.records.range::<Key, _>(..), |key| {
-            self.records.range::<Key, _>(key..)
-        });
+        let from =
+            self.resume.as_ref().map_or(self.records.range::<Key, _>(..), |key| self.records.range::<Key, _>(key..));
         from.filter(|(key, pending)| pending.generation < self.generation && !is_among(replaced, key))
             .take(count)
             .map(|(key, pending)| (key.clone(), pending.clone()))
@@ -295,11 +268,7 @@ impl Unapplied {
         if begins {
             debug_assert_eq!(self.left, 0, "the generation before is done");
             self.generation += 1;
-            self.left = self
-                .records
-                .values()
-                .filter(|pending| pending.generation < self.generation)
-                .count();
+            self.left = self.records.values().filter(|pending| pending.generation < self.generation).count();
             self.resume = None;
         }
     }

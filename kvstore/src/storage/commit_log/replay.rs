@@ -30,13 +30,7 @@ pub(crate) struct Logged {
 /// Reads the log from its start to its end. Fails if damage hides which keys a commit changed.
 pub(crate) fn read(connection: &Connection) -> rusqlite::Result<Logged> {
     let node = NodeRow::read(connection)?;
-    let mut logged = Logged {
-        node,
-        has_key_sum: true,
-        records: BTreeMap::new(),
-        end: node.log_start,
-        is_intact: true,
-    };
+    let mut logged = Logged { node, has_key_sum: true, records: BTreeMap::new(), end: node.log_start, is_intact: true };
     while let Some((commit, slots)) = commit_at(connection, logged.end)? {
         let (node, counters) = (&mut logged.node, commit.counters);
         (node.commit, node.records, node.hints) = (counters.commit, counters.records, counters.hints);
@@ -51,9 +45,7 @@ pub(crate) fn read(connection: &Connection) -> rusqlite::Result<Logged> {
     }
     if node.log_start != node.log_fresh && logged.end <= node.log_fresh {
         let (end, written) = (logged.end, node.log_fresh);
-        return Err(broken(&format!(
-            "it ends before slot {end}, and slot {written} was written"
-        )));
+        return Err(broken(&format!("it ends before slot {end}, and slot {written} was written")));
     }
     check_end(connection, logged.end)?;
     Ok(logged)
@@ -94,9 +86,7 @@ pub(crate) fn read_surviving(connection: &Connection) -> LoggedRecords {
     let positions = (0..SLOTS).filter_map(|row| Some(slot_in(connection, row).ok()??.position));
     let mut positions: Vec<u64> = positions.filter(|position| *position >= start).collect();
     positions.sort_unstable();
-    let commits = positions
-        .into_iter()
-        .filter_map(|position| commit_at(connection, position).ok()?);
+    let commits = positions.into_iter().filter_map(|position| commit_at(connection, position).ok()?);
     let mut records = LoggedRecords::new();
     commits.for_each(|(commit, _)| records.extend(commit.changes));
     // A commit that is lost may have written a dropped key again.
@@ -119,9 +109,7 @@ pub(crate) fn apply(
         let before = opened.index.get(fingerprint).filter(|location| !location.is_damaged());
         let before = before.map(|location| location.read(key)).transpose()?;
         let accepted = |stored: Option<&Stored>| stored.map_or(Ballot::ZERO, |stored| stored.record.accepted);
-        opened
-            .tree
-            .change(key, accepted(before.as_ref()), accepted(stored.as_ref()));
+        opened.tree.change(key, accepted(before.as_ref()), accepted(stored.as_ref()));
         match stored {
             Some(stored) => {
                 rows::put_key(connection, key, stored)?;
@@ -169,10 +157,7 @@ fn slot_in(connection: &Connection, row: u64) -> rusqlite::Result<Option<Slot>> 
     let found = statement.query_row([row.cast_signed()], |found| {
         let slot = found.get_ref(0)?.as_blob()?.split_first_chunk::<POSITION_BYTES>();
         let (position, payload) = slot.ok_or_else(|| broken(&format!("row {row} is too short")))?;
-        Ok(Slot {
-            position: u64::from_le_bytes(*position),
-            payload: payload.to_vec(),
-        })
+        Ok(Slot { position: u64::from_le_bytes(*position), payload: payload.to_vec() })
     });
     found.optional()
 }

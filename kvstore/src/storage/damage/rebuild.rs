@@ -55,11 +55,7 @@ pub(crate) fn open_or_rebuild<T>(path: &Path, open: impl Fn() -> Result<T, OpenE
     if !path.is_file() || !heap::segments_beside(path).is_ok_and(|segments| !segments.is_empty()) {
         return Err(error);
     }
-    tracing::error!(
-        ?path,
-        damage = error.damage(),
-        "the database is damaged, and is being rebuilt"
-    );
+    tracing::error!(?path, damage = error.damage(), "the database is damaged, and is being rebuilt");
     let lock = open::lock_database(path)?;
     RecoveredState::on_disk(path, 0).rebuild(path)?;
     drop(lock);
@@ -122,16 +118,10 @@ impl RecoveredState {
                 node: writer.node,
                 peers: writer.peers.clone(),
                 placement: Arc::clone(&writer.placement),
-                extents: writer
-                    .heap
-                    .segments()
-                    .map(|(segment, bytes, _)| (segment.number(), bytes))
-                    .collect(),
+                extents: writer.heap.segments().map(|(segment, bytes, _)| (segment.number(), bytes)).collect(),
             }),
             identity: writer.shared.identity.get(),
-            logged: logged
-                .map(|(key, pending)| (key.clone(), pending.stored.as_deref().cloned()))
-                .collect(),
+            logged: logged.map(|(key, pending)| (key.clone(), pending.stored.as_deref().cloned())).collect(),
             keys: KnownKeys::Index(Arc::clone(&writer.shared.view)),
             hashes: hashes.collect(),
         })
@@ -143,9 +133,7 @@ impl RecoveredState {
             return Self::default();
         };
         let logged = replay::read(&old).ok();
-        let current = logged
-            .as_ref()
-            .filter(|logged| logged.has_key_sum && logged.node.commit >= min_commit);
+        let current = logged.as_ref().filter(|logged| logged.has_key_sum && logged.node.commit >= min_commit);
         let state = current.and_then(|logged| {
             Table::ALL.iter().try_for_each(|table| table.verify(&old)).ok()?;
             Some(NodeState {
@@ -156,9 +144,7 @@ impl RecoveredState {
             })
         });
         let mut keys = HashMap::new();
-        let listed = sum_keys(&old, |text| {
-            keys.extend(Key::from_text(text).map(|key| (KeySum::of(text), key)))
-        });
+        let listed = sum_keys(&old, |text| keys.extend(Key::from_text(text).map(|key| (KeySum::of(text), key))));
         let extents = state.iter().flat_map(|state| &state.extents);
         let hashes = extents.filter_map(|&(number, bytes)| {
             let (items, mut content) = (manifest::read(&old, number, bytes).ok()??, Vec::new());
@@ -208,9 +194,7 @@ impl RecoveredState {
             // With an intact state and intact segments, it is the table that is damaged.
             KnownKeys::Table(rows) if self.state.is_none() || survey.has_damage => {
                 for (_, key) in rows.iter().filter(|(hash, _)| !survey.all.contains(hash)) {
-                    logged
-                        .entry(key.clone())
-                        .or_insert_with(|| Some(Stored::placeholder(0)));
+                    logged.entry(key.clone()).or_insert_with(|| Some(Stored::placeholder(0)));
                 }
                 &survey.known
             }
@@ -274,12 +258,7 @@ impl RecoveredState {
                 };
             }
         }
-        Ok(Survey {
-            latest,
-            all,
-            known,
-            has_damage,
-        })
+        Ok(Survey { latest, all, known, has_damage })
     }
 
     /// Fills the draft with the latest records of `keys`, and then with `logged`.
@@ -303,10 +282,7 @@ impl RecoveredState {
         // A folder of kept files may share the old segments.
         opened.heap.start_segment()?;
         replay::apply(&new, &mut opened, &fingerprints, logged)?;
-        let mut node = NodeRow {
-            records: 0,
-            ..state.node
-        };
+        let mut node = NodeRow { records: 0, ..state.node };
         node.key_sum = sum_keys(&new, |_| node.records += 1)?;
         if self.state.as_ref().is_some_and(|intact| intact.node == state.node) {
             // The disk may have returned other bytes than during the survey.
@@ -350,10 +326,8 @@ fn list_records(
         let items = manifest::survey(&content, |entry| {
             let counts = written.is_ok() && counts(KeySum::of(entry.key), entry.commit);
             if counts
-                && let (Some(key), Ok(stored)) = (
-                    Key::from_text(entry.key),
-                    entry.digest().and_then(|digest| entry.stored(digest)),
-                )
+                && let (Some(key), Ok(stored)) =
+                    (Key::from_text(entry.key), entry.digest().and_then(|digest| entry.stored(digest)))
             {
                 written = rows::put_key(new, &key, &stored);
             }

@@ -33,9 +33,7 @@ impl Writer {
     pub(crate) fn repair_if_due(&mut self) {
         if self.open_files.has_folder_changed(&self.shared.path) {
             self.check_names();
-            self.shared
-                .kept_folders
-                .send_replace(files::kept_folders(&self.shared.path));
+            self.shared.kept_folders.send_replace(files::kept_folders(&self.shared.path));
         }
         let began = Instant::now();
         if began >= self.repair_at {
@@ -65,12 +63,7 @@ impl Writer {
 
     /// Does one step of each kind that is needed. Without damage it touches no file.
     fn repair(&mut self) {
-        let steps = [
-            Self::retry_reads,
-            Self::drain_segment,
-            Self::rehash,
-            Self::delete_drained,
-        ];
+        let steps = [Self::retry_reads, Self::drain_segment, Self::rehash, Self::delete_drained];
         for step in steps {
             if let Err(error) = step(self) {
                 tracing::debug!(error = error.reason(), "damage is not repaired yet");
@@ -88,10 +81,7 @@ impl Writer {
         let (mut key_changes, mut room) = (Vec::new(), self.shared.space.room() / 2);
         for key in damaged.into_iter().map(|damaged| damaged.key) {
             let on_disk = || view.location(key.as_text())?.read_again(&key).ok().map(Arc::new);
-            if let Some(stored) = view
-                .cached(&key)
-                .or_else(on_disk)
-                .filter(|stored| !stored.is_placeholder())
+            if let Some(stored) = view.cached(&key).or_else(on_disk).filter(|stored| !stored.is_placeholder())
                 && let Some(left) = room.checked_sub(stored.record.size_bytes() as u64)
             {
                 room = left;
@@ -109,11 +99,7 @@ impl Writer {
         self.monitored(Self::flush_log)?;
         let view = Arc::clone(&self.shared.view);
         let has_room = view.live_bytes_in(segment.number()) <= self.shared.space.room() / 2;
-        let begun = self
-            .repair
-            .drain
-            .take()
-            .filter(|(number, _)| *number == segment.number());
+        let begun = self.repair.drain.take().filter(|(number, _)| *number == segment.number());
         let (number, mut walk) = begun.unwrap_or_else(|| (segment.number(), KeyWalk::new(&self.placement)));
         let mut moved = Vec::new();
         let is_end = self.walk_step(&mut walk, |key, location| {
@@ -141,18 +127,10 @@ impl Writer {
     /// record, which could not be read to subtract it.
     fn rehash(&mut self) -> Result<(), CommitError> {
         // The sweep clears partitions of the tree at its end, which changes the placement.
-        let begun = self
-            .repair
-            .rehash
-            .take()
-            .filter(|begun| Arc::ptr_eq(&begun.walk.placement, &self.placement));
+        let begun = self.repair.rehash.take().filter(|begun| Arc::ptr_eq(&begun.walk.placement, &self.placement));
         let begin = || {
             let (partitions, tree) = self.shared.tree.begin_rehash()?;
-            Some(Rehash {
-                walk: KeyWalk::new(&self.placement),
-                partitions,
-                tree,
-            })
+            Some(Rehash { walk: KeyWalk::new(&self.placement), partitions, tree })
         };
         let Some(mut rehash) = begun.or_else(begin) else {
             return Ok(());
@@ -160,11 +138,7 @@ impl Writer {
         self.monitored(Self::flush_log)?;
         let view = &self.shared.view;
         let is_end = self.walk_step(&mut rehash.walk, |key, location| {
-            match rehash
-                .partitions
-                .contains(partition_of(&key))
-                .then(|| location.read(&key))
-            {
+            match rehash.partitions.contains(partition_of(&key)).then(|| location.read(&key)) {
                 Some(Ok(stored)) => rehash.tree.change(&key, Ballot::ZERO, stored.record.accepted),
                 Some(Err(_)) => drop(view.report_damage(&key, &location)),
                 None => {}
@@ -175,9 +149,7 @@ impl Writer {
             return Ok(());
         }
         let hints = rows::count_hints(&self.connection).map_err(HeapError::from);
-        self.node.hints = hints
-            .inspect_err(|error| view.check_error(error))
-            .map_err(not_written)?;
+        self.node.hints = hints.inspect_err(|error| view.check_error(error)).map_err(not_written)?;
         self.shared.metrics.set_records(self.node.records, self.node.hints);
         self.shared.tree.end_rehash(rehash.tree);
         Ok(())
@@ -211,10 +183,7 @@ impl Writer {
         for key in keys {
             let change = load_change(&self.shared.view, &key);
             // What this refill has brought may be the last intact copy.
-            let promised = change
-                .now
-                .as_ref()
-                .map_or(Ballot::ZERO, |stored| stored.record.promised);
+            let promised = change.now.as_ref().map_or(Ballot::ZERO, |stored| stored.record.promised);
             if (DropRecords::Accepted { up_to: above }).drops(change.was_accepted, promised) {
                 commit += 1;
                 key_changes.push((key, change.replaced_by(Arc::new(Stored::placeholder(commit)))));
@@ -233,9 +202,7 @@ impl Writer {
     fn walk_step(&self, walk: &mut KeyWalk, mut each: impl FnMut(Key, RecordLocation)) -> Result<bool, CommitError> {
         let (view, began) = (&self.shared.view, Instant::now());
         let mut step = || -> rusqlite::Result<bool> {
-            let mut statement = self
-                .connection
-                .prepare_cached("SELECT key FROM keys WHERE key > ? ORDER BY key")?;
+            let mut statement = self.connection.prepare_cached("SELECT key FROM keys WHERE key > ? ORDER BY key")?;
             let mut found = statement.query([&walk.after])?;
             for visited in 1.. {
                 let Some(row) = found.next()? else { break };
@@ -254,9 +221,6 @@ impl Writer {
             }
             Ok(true)
         };
-        step()
-            .map_err(HeapError::from)
-            .inspect_err(|error| view.check_error(error))
-            .map_err(not_written)
+        step().map_err(HeapError::from).inspect_err(|error| view.check_error(error)).map_err(not_written)
     }
 }

@@ -55,19 +55,14 @@ impl Repair {
 
 impl KeyWalk {
     pub(super) fn new(placement: &Arc<Placement>) -> Self {
-        Self {
-            after: String::new(),
-            sum: KeySum::default(),
-            placement: Arc::clone(placement),
-        }
+        Self { after: String::new(), sum: KeySum::default(), placement: Arc::clone(placement) }
     }
 
     /// Returns whether it has passed the key.
     fn follow(&mut self, key: &Key, change: &KeyChange) -> bool {
         let has_passed = key.as_text() <= self.after.as_str();
         if has_passed {
-            self.sum
-                .change(key.as_text(), change.was.exists(), change.now.is_some());
+            self.sum.change(key.as_text(), change.was.exists(), change.now.is_some());
         }
         has_passed
     }

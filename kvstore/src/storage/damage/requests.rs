@@ -43,11 +43,6 @@ impl Store {
 
     /// Marks keys as damaged, durably. Repeating it is harmless.
     pub(crate) async fn abstain(&self, epoch: Epoch, request: Abstain) -> Result<(), StoreError> {
-        self.submit(|responder| Job::Abstain {
-            request,
-            epoch,
-            responder,
-        })
-        .await
+        self.submit(|responder| Job::Abstain { request, epoch, responder }).await
     }
 }

@@ -51,11 +51,7 @@ impl Writer {
             self.shared.view.check_error(&error);
             StoreError::Failed { reason }
         })?;
-        Ok(self
-            .heap
-            .segments()
-            .map(|(segment, bytes, hash)| (Arc::downgrade(segment), bytes, hash))
-            .collect())
+        Ok(self.heap.segments().map(|(segment, bytes, hash)| (Arc::downgrade(segment), bytes, hash)).collect())
     }
 
     /// Checks that a start would find the state that the writer has in memory.

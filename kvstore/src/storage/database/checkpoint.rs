@@ -107,11 +107,7 @@ impl Checkpoints {
         let connection = open::open_checkpointer(path).map_err(sqlite)?;
         let (trigger, triggered) = sync_channel(1);
         let busy = Arc::new(AtomicBool::new(false));
-        let checkpointer = Checkpointer {
-            has_failed: Arc::default(),
-            health,
-            seconds,
-        };
+        let checkpointer = Checkpointer { has_failed: Arc::default(), health, seconds };
         let (thread_busy, thread_checkpointer) = (Arc::clone(&busy), checkpointer.clone());
         let handle = std::thread::Builder::new()
             .name("kv-checkpoint".to_owned())
@@ -286,18 +282,12 @@ mod tests {
                 .unwrap();
             let seconds = service::metrics::Metrics::new("test").latency("checkpoint_seconds", "…");
             let checkpoints = Checkpoints::start(&path, &mut writer, seconds, Arc::default()).unwrap();
-            Self {
-                writer,
-                checkpoints,
-                dir,
-            }
+            Self { writer, checkpoints, dir }
         }
 
         /// One commit of a page or two.
         fn commit(&self, number: u32) {
-            self.writer
-                .execute("REPLACE INTO t VALUES (?, zeroblob(3000))", [number % 50])
-                .unwrap();
+            self.writer.execute("REPLACE INTO t VALUES (?, zeroblob(3000))", [number % 50]).unwrap();
         }
 
         /// Looks at the log this long after it began.
@@ -337,9 +327,7 @@ mod tests {
         bench.commit(0);
         reader.execute_batch("BEGIN").unwrap();
         let count = |connection: &Connection| -> i64 {
-            connection
-                .query_row("SELECT count(*) FROM t", [], |row| row.get(0))
-                .unwrap()
+            connection.query_row("SELECT count(*) FROM t", [], |row| row.get(0)).unwrap()
         };
         assert_eq!(count(&reader), 1);
         for number in 1..3 * DUE_FRAMES {

@@ -27,9 +27,7 @@ impl OpenFiles {
     pub(crate) fn of(database: &Path) -> Self {
         let paths = [database.to_owned(), sqlite::log_of(database)].into_iter();
         Self {
-            inodes: paths
-                .filter_map(|path| path.metadata().ok().map(|file| (path, file.ino())))
-                .collect(),
+            inodes: paths.filter_map(|path| path.metadata().ok().map(|file| (path, file.ino()))).collect(),
             folder_changed_at: None,
         }
     }
@@ -41,9 +39,7 @@ impl OpenFiles {
     }
 
     pub(crate) fn replaced(&self) -> Option<&Path> {
-        self.inodes
-            .iter()
-            .find_map(|(path, inode)| is_replaced(path, *inode).then_some(path.as_path()))
+        self.inodes.iter().find_map(|(path, inode)| is_replaced(path, *inode).then_some(path.as_path()))
     }
 }
 
@@ -103,10 +99,7 @@ pub(crate) fn keep(database: &Path, segments: impl Iterator<Item = u64>) -> Resu
     let earlier = numbered_beside(database, KEPT)?;
     let number = earlier.last().map_or(1, |(number, _)| number + 1);
     let folder = beside(database, &format!("{KEPT}{number}"));
-    DirBuilder::new()
-        .mode(0o700)
-        .create(&folder)
-        .map_err(HeapError::io(&folder))?;
+    DirBuilder::new().mode(0o700).create(&folder).map_err(HeapError::io(&folder))?;
     let inside = |file: &Path| folder.join(file.file_name().unwrap_or_default());
     let numbers: Vec<u64> = segments.collect();
     let segments = segments_beside(database)?.into_iter();
@@ -115,9 +108,7 @@ pub(crate) fn keep(database: &Path, segments: impl Iterator<Item = u64>) -> Resu
     for file in files.filter(|file| file.exists()) {
         // Some file systems have no hard links.
         let copy = |_| fs::copy(&file, inside(&file)).and_then(|_| File::open(inside(&file))?.sync_all());
-        fs::hard_link(&file, inside(&file))
-            .or_else(copy)
-            .map_err(HeapError::io(&file))?;
+        fs::hard_link(&file, inside(&file)).or_else(copy).map_err(HeapError::io(&file))?;
     }
     sync_folder(&inside(database))?;
     for (_, surplus) in earlier.iter().skip(1).rev().skip(MAX_KEPT_FOLDERS - 2) {

@@ -99,10 +99,7 @@ impl NodeRow {
 
     /// No ballot that the node has stored is above this one.
     pub(crate) fn ballot_bound(&self) -> Ballot {
-        Ballot {
-            time: self.clock,
-            incarnation: u64::MAX,
-        }
+        Ballot { time: self.clock, incarnation: u64::MAX }
     }
 
     /// Updates the row for the start of a new process.
@@ -147,9 +144,7 @@ impl NodeRow {
     pub(crate) fn create(&self, connection: &Connection) -> rusqlite::Result<()> {
         let sql = "INSERT INTO node (id, incarnation, commit_number, clock, records, hints) VALUES (0, 0, 0, 0, 0, 0)";
         connection.execute(sql, [])?;
-        Table::ALL
-            .iter()
-            .try_for_each(|table| table.store_checksum(connection))?;
+        Table::ALL.iter().try_for_each(|table| table.store_checksum(connection))?;
         self.update_all(connection)
     }
 

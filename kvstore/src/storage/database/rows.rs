@@ -37,11 +37,7 @@ impl Stored {
 
     /// A marker that replaces a lost record in the heap. Reading it fails, so the node abstains for its key.
     pub(crate) fn placeholder(commit: u64) -> Self {
-        Self {
-            record: Record::empty(Ballot::ZERO),
-            commit,
-            digest: DAMAGED,
-        }
+        Self { record: Record::empty(Ballot::ZERO), commit, digest: DAMAGED }
     }
 
     pub(crate) fn is_placeholder(&self) -> bool {
@@ -127,11 +123,7 @@ impl KeyChange {
     }
 
     pub(crate) fn replaced_by(self, now: Arc<Stored>) -> Self {
-        Self {
-            now: Some(now),
-            changed: true,
-            ..self
-        }
+        Self { now: Some(now), changed: true, ..self }
     }
 
     /// The bound on the record's ballots, while it is damaged.
@@ -155,10 +147,7 @@ pub(crate) struct ListedRow {
 impl ListedRow {
     /// From the columns `key, hint_commit`.
     pub(crate) fn of(row: &Row<'_>) -> rusqlite::Result<Self> {
-        Ok(Self {
-            key: key_of(row.get_ref(0)?.as_str()?)?,
-            is_hint: row.get::<_, Option<i64>>(1)?.is_some(),
-        })
+        Ok(Self { key: key_of(row.get_ref(0)?.as_str()?)?, is_hint: row.get::<_, Option<i64>>(1)?.is_some() })
     }
 }
 
@@ -249,8 +238,6 @@ pub(crate) fn ballot_from_sql(row: &Row<'_>, column: usize) -> rusqlite::Result<
     let Some(blob) = row.get_ref(column)?.as_blob_or_null()? else {
         return Ok(Ballot::ZERO);
     };
-    let bytes = blob
-        .try_into()
-        .map_err(|_| damaged(format!("a ballot has 16 bytes, found {}", blob.len())))?;
+    let bytes = blob.try_into().map_err(|_| damaged(format!("a ballot has 16 bytes, found {}", blob.len())))?;
     Ok(Ballot::from_bytes(bytes))
 }

@@ -107,9 +107,7 @@ pub(crate) fn migrate(connection: &mut Connection) -> rusqlite::Result<()> {
     transaction.execute_batch(CHECKSUM_TABLES)?;
     let key_sum = sum_keys(&transaction, |_| {})?;
     transaction.execute("UPDATE node SET key_sum = ?", [key_sum.0.cast_signed()])?;
-    Table::ALL
-        .iter()
-        .try_for_each(|table| table.store_checksum(&transaction))?;
+    Table::ALL.iter().try_for_each(|table| table.store_checksum(&transaction))?;
     transaction.pragma_update(None, "user_version", SCHEMA_VERSION)?;
     transaction.commit()?;
     tracing::info!(from, to = SCHEMA_VERSION, "the database was migrated");

@@ -103,19 +103,15 @@ impl Heap {
 
     /// The segment with the largest share of garbage. Its live bytes are at most `room`, and at most `copied_per_freed` times its garbage.
     pub(crate) fn most_wasteful(&self, live: &impl LiveRecords, copied_per_freed: u64, room: u64) -> Option<u64> {
-        let candidates = self
-            .segments
-            .iter()
-            .filter(|state| !state.is_damaged)
-            .filter_map(|state| {
-                let number = state.segment.number();
-                let copied = live.live_bytes_in(number);
-                let freed = state.bytes.saturating_sub(copied);
-                // Only the last segment can still grow, so a small one elsewhere does not wait for more garbage.
-                let is_enough = freed >= MIN_GARBAGE_BYTES || freed >= copied && number != self.last_segment();
-                let is_worth_it = is_enough && copied <= room.min(freed * copied_per_freed);
-                is_worth_it.then(|| (1_000 * copied / state.bytes.max(1), number))
-            });
+        let candidates = self.segments.iter().filter(|state| !state.is_damaged).filter_map(|state| {
+            let number = state.segment.number();
+            let copied = live.live_bytes_in(number);
+            let freed = state.bytes.saturating_sub(copied);
+            // Only the last segment can still grow, so a small one elsewhere does not wait for more garbage.
+            let is_enough = freed >= MIN_GARBAGE_BYTES || freed >= copied && number != self.last_segment();
+            let is_worth_it = is_enough && copied <= room.min(freed * copied_per_freed);
+            is_worth_it.then(|| (1_000 * copied / state.bytes.max(1), number))
+        });
         candidates.min().map(|(_, number)| number)
     }
 
@@ -148,9 +144,7 @@ impl Heap {
     /// Marks a segment as damaged, which keeps its file, if it has more live bytes than this transaction has copied. That happens when
     /// other intact entries have overwritten live ones.
     fn check_copied(&mut self, at: usize, copied: u64, live: &impl LiveRecords) {
-        let SegmentState {
-            segment, is_damaged, ..
-        } = &self.segments[at];
+        let SegmentState { segment, is_damaged, .. } = &self.segments[at];
         if !is_damaged && copied < live.live_bytes_in(segment.number()) {
             self.record_damage(at, &segment.damaged(0, "some of its records are missing"));
         }
@@ -171,13 +165,8 @@ impl Heap {
 
     /// The number of a damaged segment that has no live record any more.
     pub(crate) fn drained(&self, live: &impl LiveRecords) -> Option<u64> {
-        let damaged = self
-            .segments
-            .iter()
-            .filter(|state| state.is_damaged && state.is_counted);
-        damaged
-            .map(|state| state.segment.number())
-            .find(|number| live.live_bytes_in(*number) == 0)
+        let damaged = self.segments.iter().filter(|state| state.is_damaged && state.is_counted);
+        damaged.map(|state| state.segment.number()).find(|number| live.live_bytes_in(*number) == 0)
     }
 
     /// Makes the heap checkpoint after this transaction delete a [drained](Self::drained) segment.

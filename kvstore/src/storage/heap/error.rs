@@ -32,10 +32,7 @@ pub(crate) enum HeapError {
 impl HeapError {
     /// Adds the file's path to an I/O error.
     pub(crate) fn io(path: &Path) -> impl Fn(std::io::Error) -> Self + Copy {
-        move |source| Self::Io {
-            path: path.to_owned(),
-            source,
-        }
+        move |source| Self::Io { path: path.to_owned(), source }
     }
 
     /// A description of the damage, if this error shows that the database is damaged.

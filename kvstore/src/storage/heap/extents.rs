@@ -14,9 +14,7 @@ pub(crate) type Extent = (u64, u64);
 pub(crate) fn read_extents(connection: &Connection) -> rusqlite::Result<Vec<Extent>> {
     Table::Segments.verify(connection)?;
     let mut statement = connection.prepare("SELECT number, bytes FROM segments ORDER BY number")?;
-    statement
-        .query_map([], |row| Ok((unsigned(row, 0)?, unsigned(row, 1)?)))?
-        .collect()
+    statement.query_map([], |row| Ok((unsigned(row, 0)?, unsigned(row, 1)?)))?.collect()
 }
 
 /// Stores new lengths, and removes the segments that are `emptied`.
@@ -44,9 +42,7 @@ pub(crate) fn write_extents(
 pub(crate) fn verify_manifest(connection: &Connection) -> rusqlite::Result<()> {
     for (number, bytes) in read_extents(connection)? {
         if manifest::read(connection, number, bytes)?.is_none() {
-            return Err(damaged(format!(
-                "table manifest: the checksum of segment {number} is wrong"
-            )));
+            return Err(damaged(format!("table manifest: the checksum of segment {number} is wrong")));
         }
     }
     Ok(())

@@ -86,11 +86,7 @@ const _: () = assert!(size_of::<(Fingerprint, IndexEntry)>() == 32);
 
 impl IndexEntry {
     /// Marks a key whose record has not been found yet, while the heap is being opened.
-    const UNKNOWN: Self = Self {
-        location: PackedLocation(0),
-        digest: 0,
-        checksum: 0,
-    };
+    const UNKNOWN: Self = Self { location: PackedLocation(0), digest: 0, checksum: 0 };
 }
 
 /// The changes that a transaction made to the heap.
@@ -166,11 +162,7 @@ impl Index {
 
     /// The location of a key's record, if it has one. While the heap is being opened: if it has been found.
     pub(crate) fn get(&self, key: Fingerprint) -> Option<RecordLocation> {
-        self.segments.location(
-            key,
-            self.index_entry(key)
-                .filter(|index_entry| *index_entry != IndexEntry::UNKNOWN)?,
-        )
+        self.segments.location(key, self.index_entry(key).filter(|index_entry| *index_entry != IndexEntry::UNKNOWN)?)
     }
 
     /// The segments that the index currently refers to.
@@ -231,9 +223,7 @@ impl Index {
         };
         if let Some(IndexEntry { location, .. }) = before {
             self.live_bytes -= location.bytes();
-            self.live_bytes_in
-                .entry(location.segment())
-                .and_modify(|bytes| *bytes -= location.bytes());
+            self.live_bytes_in.entry(location.segment()).and_modify(|bytes| *bytes -= location.bytes());
         }
     }
 

@@ -40,22 +40,14 @@ pub(crate) struct Item {
 
 impl Item {
     pub(super) fn of(key: &str, entry: &[u8]) -> Self {
-        Self {
-            key: Some(KeyHash::of(key)),
-            bytes: entry.len(),
-            checksum: stored_checksum(entry),
-        }
+        Self { key: Some(KeyHash::of(key)), bytes: entry.len(), checksum: stored_checksum(entry) }
     }
 }
 
 /// Lists a segment's content without a manifest. Damage becomes a gap, and so does an entry that `counts` rejects.
 pub(crate) fn survey(mut content: &[u8], mut counts: impl FnMut(&Entry<'_>) -> bool) -> Vec<Item> {
     let mut items: Vec<Item> = Vec::new();
-    let gap = |bytes| Item {
-        key: None,
-        bytes,
-        checksum: 0,
-    };
+    let gap = |bytes| Item { key: None, bytes, checksum: 0 };
     while content.len() >= ENTRY_ALIGNMENT {
         let item = match first_entry(content) {
             Ok(Some((entry, bytes))) if counts(&entry) => Item::of(entry.key, &content[..bytes]),

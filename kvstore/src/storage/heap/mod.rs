@@ -159,11 +159,7 @@ impl Heap {
         let bytes = bytes.map_err(|error| rusqlite::Error::ToSqlConversionFailure(Box::new(error)))?;
         if bytes >= MAX_ENTRY_BYTES {
             self.buffer.truncate(begin);
-            return Err(HeapError::TooLong {
-                key: key.clone(),
-                bytes,
-                limit: MAX_ENTRY_BYTES,
-            });
+            return Err(HeapError::TooLong { key: key.clone(), bytes, limit: MAX_ENTRY_BYTES });
         }
         self.to_clean += bytes as u64 * CLEAN_PER_BYTE;
         self.record_append(key.as_text(), self.fingerprints.of(key.as_text()), stored.digest, begin);
@@ -179,9 +175,7 @@ impl Heap {
     /// Like [`Self::remove`], for a mass deletion that [compacts](Self::compact_next) afterwards. Cleaning meanwhile would copy records
     /// that are about to be dropped.
     pub(crate) fn remove_without_cleaning(&mut self, key: &Key) {
-        self.heap_changes
-            .entries
-            .push((self.fingerprints.of(key.as_text()), None));
+        self.heap_changes.entries.push((self.fingerprints.of(key.as_text()), None));
     }
 
     /// Records that the record of a key, with this digest, is in the buffer from `begin` to its end.
@@ -191,11 +185,7 @@ impl Heap {
         let item = Item::of(text, entry);
         last.pending_items.push(item);
         let location = PackedLocation::new(last.segment.number(), last.written + begin as u64, entry.len());
-        let index_entry = IndexEntry {
-            location,
-            digest,
-            checksum: item.checksum,
-        };
+        let index_entry = IndexEntry { location, digest, checksum: item.checksum };
         self.heap_changes.entries.push((key, Some(index_entry)));
     }
 
@@ -230,11 +220,7 @@ impl Heap {
     fn create_next(&self) -> Result<Arc<Segment>, HeapError> {
         let mut number = self.last_segment() + 1;
         // Evacuation lets an old segment outlive any number of newer ones.
-        while self
-            .segments
-            .iter()
-            .any(|state| low_bits(state.segment.number()) == low_bits(number))
-        {
+        while self.segments.iter().any(|state| low_bits(state.segment.number()) == low_bits(number)) {
             number += 1;
         }
         Segment::create(&self.database, number)
@@ -275,10 +261,7 @@ impl Heap {
         self.flush()?;
         self.sync().inspect_err(|_| self.needs_reopen = true)?;
         self.has_checkpoint = true;
-        let grown = self
-            .segments
-            .iter()
-            .filter(|state| state.checkpointed != Some(state.written));
+        let grown = self.segments.iter().filter(|state| state.checkpointed != Some(state.written));
         for state in grown.clone() {
             manifest::append(
                 connection,
@@ -288,11 +271,7 @@ impl Heap {
             )?;
         }
         let grown = grown.map(|state| (state.segment.number(), state.written));
-        Ok(write_extents(
-            connection,
-            grown,
-            self.emptied.iter().map(|segment| segment.number()),
-        )?)
+        Ok(write_extents(connection, grown, self.emptied.iter().map(|segment| segment.number()))?)
     }
 
     /// Makes all that is written durable.
@@ -331,14 +310,8 @@ impl Heap {
             offset = 0;
         }
         let evacuated = evacuated.and_then(|at| self.segments.remove(at));
-        for at in (0..done)
-            .rev()
-            .filter(|at| !self.segments[*at].is_damaged)
-            .collect::<Vec<_>>()
-        {
-            heap_changes
-                .emptied
-                .extend(self.segments.remove(at).map(|state| state.segment));
+        for at in (0..done).rev().filter(|at| !self.segments[*at].is_damaged).collect::<Vec<_>>() {
+            heap_changes.emptied.extend(self.segments.remove(at).map(|state| state.segment));
         }
         self.cleaned = (done - heap_changes.emptied.len(), offset);
         self.cleaning = self.cleaned;
@@ -375,9 +348,7 @@ impl Heap {
 
     /// The segments, each with its committed length and hash.
     pub(crate) fn segments(&self) -> impl Iterator<Item = (&Arc<Segment>, u64, SegmentHash)> {
-        self.segments
-            .iter()
-            .map(|state| (&state.segment, state.bytes, state.hash))
+        self.segments.iter().map(|state| (&state.segment, state.bytes, state.hash))
     }
 
     /// Bytes of all segments.

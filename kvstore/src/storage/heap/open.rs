@@ -85,12 +85,7 @@ impl Heap {
             needs_reopen: false,
             heap_changes: HeapChanges::default(),
         };
-        Ok(Opened {
-            heap,
-            index,
-            tree,
-            key_sum,
-        })
+        Ok(Opened { heap, index, tree, key_sum })
     }
 }
 

@@ -100,11 +100,7 @@ impl Entry<'_> {
             floor: self.floor.ballot(),
             hint_for: self.hint_for.map(Arc::from),
         };
-        Ok(Stored {
-            record,
-            commit: self.commit,
-            digest,
-        })
+        Ok(Stored { record, commit: self.commit, digest })
     }
 
     /// See [`copy_digest`].
@@ -113,14 +109,7 @@ impl Entry<'_> {
         if accepted.is_zero() && self.value.is_some() {
             return Ok(DAMAGED);
         }
-        Ok(copy_digest(
-            accepted,
-            version,
-            self.fence,
-            self.expires_at_ms,
-            &self.lineage()?,
-            self.value,
-        ))
+        Ok(copy_digest(accepted, version, self.fence, self.expires_at_ms, &self.lineage()?, self.value))
     }
 
     fn lineage(&self) -> Result<Lineage, EntryError> {
@@ -148,11 +137,7 @@ impl Entry<'_> {
 fn head(bytes: &[u8]) -> Option<(usize, u32, &[u8])> {
     let (length, rest) = bytes.split_first_chunk()?;
     let (checksum, rest) = rest.split_first_chunk()?;
-    Some((
-        u32::from_le_bytes(*length) as usize,
-        u32::from_le_bytes(*checksum),
-        rest,
-    ))
+    Some((u32::from_le_bytes(*length) as usize, u32::from_le_bytes(*checksum), rest))
 }
 
 /// The checksum in the head of an entry.
@@ -163,9 +148,7 @@ pub(super) fn stored_checksum(entry: &[u8]) -> u32 {
 /// Bytes of the first entry including its padding; none if there are too few bytes.
 fn entry_bytes(bytes: &[u8]) -> Option<usize> {
     let (length, ..) = head(bytes)?;
-    let taken = HEAD_BYTES
-        .checked_add(length)?
-        .checked_next_multiple_of(ENTRY_ALIGNMENT)?;
+    let taken = HEAD_BYTES.checked_add(length)?.checked_next_multiple_of(ENTRY_ALIGNMENT)?;
     (taken <= bytes.len()).then_some(taken)
 }
 
@@ -221,10 +204,8 @@ impl Segment {
 
     /// Creates an empty segment. A file of that name is obsolete and is replaced. The file gets the database's permissions.
     pub(super) fn create(database: &Path, number: u64) -> Result<Arc<Self>, HeapError> {
-        let permissions = std::fs::metadata(database).map_err(|source| HeapError::Io {
-            path: database.to_owned(),
-            source,
-        })?;
+        let permissions =
+            std::fs::metadata(database).map_err(|source| HeapError::Io { path: database.to_owned(), source })?;
         let mut options = File::options();
         options.create(true).truncate(true).mode(permissions.mode() & 0o777);
         Self::open_with(&mut options, database, number)
@@ -243,12 +224,7 @@ impl Segment {
     fn open_with(options: &mut std::fs::OpenOptions, database: &Path, number: u64) -> Result<Arc<Self>, HeapError> {
         let path = Self::path_of(database, number);
         match options.read(true).write(true).open(&path) {
-            Ok(file) => Ok(Arc::new(Self {
-                number,
-                path,
-                file,
-                is_suspect: AtomicBool::new(false),
-            })),
+            Ok(file) => Ok(Arc::new(Self { number, path, file, is_suspect: AtomicBool::new(false) })),
             Err(source) => Err(HeapError::Io { path, source }),
         }
     }
@@ -315,11 +291,7 @@ impl Segment {
 
     /// Marks the segment as suspect if its name no longer leads to the open file. Its records are readable only until the process ends.
     pub(crate) fn check_name(&self) {
-        if self
-            .file
-            .metadata()
-            .is_ok_and(|open| is_replaced(&self.path, open.ino()))
-        {
+        if self.file.metadata().is_ok_and(|open| is_replaced(&self.path, open.ino())) {
             self.suspect(&self.damaged(0, "it was deleted or replaced while in use"));
         }
     }
@@ -364,10 +336,7 @@ impl Segment {
     }
 
     pub(super) fn damaged(&self, offset: u64, what: &str) -> HeapError {
-        HeapError::Damaged {
-            path: self.path.clone(),
-            what: format!("at byte {offset}: {what}"),
-        }
+        HeapError::Damaged { path: self.path.clone(), what: format!("at byte {offset}: {what}") }
     }
 
     pub(super) fn invalid_entry(&self, offset: u64, error: &EntryError) -> HeapError {
@@ -375,10 +344,7 @@ impl Segment {
     }
 
     fn failed(&self, source: std::io::Error) -> HeapError {
-        HeapError::Io {
-            path: self.path.clone(),
-            source,
-        }
+        HeapError::Io { path: self.path.clone(), source }
     }
 }
 
@@ -474,8 +440,7 @@ impl ReadBuffer {
         if location.is_damaged() {
             return Err(location.segment.damaged(location.offset, "the record is lost"));
         }
-        self.read_entry(location, key, visit)
-            .inspect_err(|error| location.segment.suspect(error))
+        self.read_entry(location, key, visit).inspect_err(|error| location.segment.suspect(error))
     }
 
     fn read_entry<T>(
@@ -486,10 +451,7 @@ impl ReadBuffer {
     ) -> Result<T, HeapError> {
         let found = match expected_entry(self.bytes_of(location)?, location.checksum) {
             Ok(entry) if entry.key == key => visit(&entry),
-            Ok(entry) => Err(EntryError::WrongKey {
-                found: entry.key.to_owned(),
-                expected: key.to_owned(),
-            }),
+            Ok(entry) => Err(EntryError::WrongKey { found: entry.key.to_owned(), expected: key.to_owned() }),
             Err(error) => Err(error),
         };
         found.map_err(|error| location.segment.invalid_entry(location.offset, &error))
@@ -497,17 +459,10 @@ impl ReadBuffer {
 
     fn bytes_of(&mut self, location: &RecordLocation) -> Result<&[u8], HeapError> {
         let end = self.offset + self.length as u64;
-        let is_same = self
-            .segment
-            .as_ref()
-            .is_some_and(|segment| Arc::ptr_eq(segment, &location.segment));
+        let is_same = self.segment.as_ref().is_some_and(|segment| Arc::ptr_eq(segment, &location.segment));
         if !(is_same && location.offset >= self.offset && location.offset + location.bytes <= end) {
             let is_near = is_same && (end..end + NEAR_BYTES).contains(&location.offset);
-            self.ahead = if is_near {
-                (self.ahead * 4).clamp(NEAR_BYTES, MAX_AHEAD_BYTES)
-            } else {
-                0
-            };
+            self.ahead = if is_near { (self.ahead * 4).clamp(NEAR_BYTES, MAX_AHEAD_BYTES) } else { 0 };
             self.fill(location)?;
         }
         let begin = usize::try_from(location.offset - self.offset).unwrap_or(usize::MAX);

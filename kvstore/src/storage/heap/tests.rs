@@ -28,10 +28,7 @@ pub(crate) fn key(number: u64) -> Key {
 
 /// A record that is recognised by its commit number; its size grows with the number.
 pub(crate) fn stored(commit: u64) -> Stored {
-    let at = Ballot {
-        time: HlcTime::from_bits(commit),
-        incarnation: 1,
-    };
+    let at = Ballot { time: HlcTime::from_bits(commit), incarnation: 1 };
     let state = register::State {
         value: Some("x".repeat(usize::try_from(commit % 90).unwrap()).into()),
         version: at,
@@ -39,13 +36,7 @@ pub(crate) fn stored(commit: u64) -> Stored {
         expires_at_ms: None,
         lineage: register::Lineage::default(),
     };
-    let record = Record {
-        accepted: at,
-        state: Some(state),
-        promised: at,
-        floor: Ballot::ZERO,
-        hint_for: None,
-    };
+    let record = Record { accepted: at, state: Some(state), promised: at, floor: Ballot::ZERO, hint_for: None };
     Stored::new(record, commit)
 }
 
@@ -61,23 +52,9 @@ impl Bench {
     fn open(dir: TempDir, connection: Connection) -> Self {
         let fingerprints = Fingerprints::default();
         let found = Heap::open(&dir.path().join("kv.db"), &connection, &fingerprints, false).unwrap();
-        let limits = CacheLimits {
-            items: 2,
-            bytes: 1 << 20,
-        };
-        let view = View::new(
-            limits,
-            Unapplied::none(NodeRow::blank(1)),
-            found.index,
-            fingerprints,
-            Arc::default(),
-        );
-        Self {
-            dir,
-            connection,
-            heap: found.heap,
-            view,
-        }
+        let limits = CacheLimits { items: 2, bytes: 1 << 20 };
+        let view = View::new(limits, Unapplied::none(NodeRow::blank(1)), found.index, fingerprints, Arc::default());
+        Self { dir, connection, heap: found.heap, view }
     }
 
     /// Opens the same files again, like the next process.
@@ -149,9 +126,7 @@ impl Bench {
 
     fn files(&self) -> usize {
         let files = std::fs::read_dir(self.dir.path()).unwrap();
-        files
-            .filter(|file| file.as_ref().unwrap().file_name().to_str().unwrap().contains("segment"))
-            .count()
+        files.filter(|file| file.as_ref().unwrap().file_name().to_str().unwrap().contains("segment")).count()
     }
 }
 
@@ -242,11 +217,7 @@ fn garbage_is_cleaned_away_and_its_files_with_it() {
         // The changes are spread evenly, and some records never change.
         let some = (0..8).map(|number| ((commit * 8 + number) * 37 % 90, Some(stored(89 + 90 * commit))));
         bench.commit(&some.collect(), commit % 10 == 0, true);
-        assert!(
-            bench.heap.bytes() < 4 * live,
-            "{} bytes for {live} after {commit} commits",
-            bench.heap.bytes()
-        );
+        assert!(bench.heap.bytes() < 4 * live, "{} bytes for {live} after {commit} commits", bench.heap.bytes());
     }
     bench.commit(&BTreeMap::new(), true, true);
     assert_eq!(bench.files(), bench.heap.segments.len());
@@ -300,11 +271,7 @@ fn cleaning_ends_before_what_it_copied() {
 #[test]
 fn a_damaged_file_stays_and_the_others_are_cleaned() {
     let mut bench = Bench::new();
-    let all = |commit: u64| {
-        (0..20)
-            .map(|number| (number, Some(stored(100 * commit + number))))
-            .collect()
-    };
+    let all = |commit: u64| (0..20).map(|number| (number, Some(stored(100 * commit + number)))).collect();
     bench.commit(&all(0), true, true);
     let unchanged = (20, Some(stored(80)));
     bench.commit(&[unchanged.clone()].into(), true, true);

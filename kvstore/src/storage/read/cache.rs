@@ -159,18 +159,10 @@ mod tests {
     use super::*;
 
     fn stored(value_bytes: usize) -> Arc<Stored> {
-        let ballot = Ballot {
-            time: HlcTime::from_unix_ms(1),
-            incarnation: 1,
-        };
+        let ballot = Ballot { time: HlcTime::from_unix_ms(1), incarnation: 1 };
         let value = Some("x".repeat(value_bytes).into());
-        let state = State {
-            value,
-            version: ballot,
-            fence: 0,
-            expires_at_ms: None,
-            lineage: register::Lineage::default(),
-        };
+        let state =
+            State { value, version: ballot, fence: 0, expires_at_ms: None, lineage: register::Lineage::default() };
         let record = Record {
             accepted: ballot,
             state: Some(state),
@@ -219,10 +211,7 @@ mod tests {
 
     #[test]
     fn the_least_recently_used_goes_first() {
-        let mut cache = Cache::new(CacheLimits {
-            items: 2,
-            bytes: usize::MAX,
-        });
+        let mut cache = Cache::new(CacheLimits { items: 2, bytes: usize::MAX });
         let key = |name| Key::data(name);
         cache.put(key("a"), stored(1));
         cache.put(key("b"), stored(1));
@@ -233,10 +222,7 @@ mod tests {
 
     #[test]
     fn a_record_that_is_read_once_evicts_no_other() {
-        let mut cache = Cache::new(CacheLimits {
-            items: 2,
-            bytes: usize::MAX,
-        });
+        let mut cache = Cache::new(CacheLimits { items: 2, bytes: usize::MAX });
         let offer = |cache: &mut Cache, number: u64| {
             let (key, stored) = (Key::data(&number.to_string()), stored(1));
             if cache.admits(&key, number << 48 | number, &stored) {
@@ -258,10 +244,7 @@ mod tests {
 
     #[test]
     fn a_record_larger_than_the_cache_leaves_no_older_version_behind() {
-        let mut cache = Cache::new(CacheLimits {
-            items: 10,
-            bytes: 2_000,
-        });
+        let mut cache = Cache::new(CacheLimits { items: 10, bytes: 2_000 });
         let key = Key::data("a");
         cache.put(key.clone(), stored(10));
         cache.put(key.clone(), stored(5_000));
@@ -271,10 +254,7 @@ mod tests {
 
     #[test]
     fn idle_records_are_evicted_although_there_is_room() {
-        let mut cache = Cache::new(CacheLimits {
-            items: 10,
-            bytes: usize::MAX,
-        });
+        let mut cache = Cache::new(CacheLimits { items: 10, bytes: usize::MAX });
         let (used, idle, start) = (Key::data("used"), Key::data("idle"), Instant::now());
         cache.put(used.clone(), stored(1));
         cache.put(idle, stored(1));

@@ -113,9 +113,7 @@ impl Readers {
             drop(permit);
             done
         });
-        task.await.map_err(|error| StoreError::Failed {
-            reason: format!("the task of a read failed: {error}"),
-        })
+        task.await.map_err(|error| StoreError::Failed { reason: format!("the task of a read failed: {error}") })
     }
 
     /// The records of keys, in the same order. A record that cannot be read fails its own key only.
@@ -160,9 +158,7 @@ impl Readers {
             };
             let result = read_snapshot(&mut connection, &view, read).inspect_err(|error| view.check_error(error));
             lock(&idle).push(connection);
-            result.map_err(|error| StoreError::Failed {
-                reason: format!("cannot read the database: {error}"),
-            })
+            result.map_err(|error| StoreError::Failed { reason: format!("cannot read the database: {error}") })
         });
         task.await?
     }
@@ -173,9 +169,7 @@ impl Readers {
         let mut walk = match Walk::new(list) {
             Ok(walk) => walk,
             Err(list) => {
-                return self
-                    .run_on_snapshot(view, move |snapshot| pages::read_page(snapshot, &list, limit))
-                    .await;
+                return self.run_on_snapshot(view, move |snapshot| pages::read_page(snapshot, &list, limit)).await;
             }
         };
         let mut before: Option<Page> = None;
@@ -205,8 +199,7 @@ impl Readers {
 
     /// A page of a scan.
     pub(crate) async fn scan(&self, view: &Arc<View>, range: ScanRange, limit: usize) -> Result<ScanPage, StoreError> {
-        self.run_on_snapshot(view, move |snapshot| pages::read_scan(snapshot, &range, limit))
-            .await
+        self.run_on_snapshot(view, move |snapshot| pages::read_scan(snapshot, &range, limit)).await
     }
 
     /// Closes the connections after the current reads have ended.
@@ -281,11 +274,7 @@ struct InlineReads {
 
 impl InlineReads {
     fn new() -> Self {
-        Self {
-            slow_in_a_row: AtomicU32::new(0),
-            epoch: Instant::now(),
-            paused_until_ms: AtomicU64::new(0),
-        }
+        Self { slow_in_a_row: AtomicU32::new(0), epoch: Instant::now(), paused_until_ms: AtomicU64::new(0) }
     }
 
     fn are_allowed(&self) -> bool {
@@ -354,24 +343,13 @@ mod tests {
             Lookup::Located(location) => (key(number), location),
             other => panic!("{other:?}"),
         };
-        (0..count)
-            .map(|number| {
-                if number == 7 {
-                    (key(7), location(8).1)
-                } else {
-                    location(number)
-                }
-            })
-            .collect()
+        (0..count).map(|number| if number == 7 { (key(7), location(8).1) } else { location(number) }).collect()
     }
 
     fn readers() -> (tempfile::TempDir, Readers) {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("kv.db");
-        Connection::open(&path)
-            .unwrap()
-            .execute_batch("CREATE TABLE t (n)")
-            .unwrap();
+        Connection::open(&path).unwrap().execute_batch("CREATE TABLE t (n)").unwrap();
         let readers = Readers::new(open::open_readers(&path).unwrap());
         (dir, readers)
     }

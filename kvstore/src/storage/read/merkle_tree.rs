@@ -20,11 +20,7 @@ pub(crate) struct SharedTree {
 
 impl SharedTree {
     pub(crate) fn new(tree: MerkleTree) -> Self {
-        Self {
-            tree: Mutex::new(tree),
-            outdated: Mutex::default(),
-            newly_outdated: Mutex::default(),
-        }
+        Self { tree: Mutex::new(tree), outdated: Mutex::default(), newly_outdated: Mutex::default() }
     }
 
     /// Applies changes: a key, its accepted ballot before, and its accepted ballot after.
@@ -93,18 +89,13 @@ impl SharedTree {
         let Some(partitions) = partitions else {
             let damaged: HashSet<usize> = damaged.iter().map(|leaf| leaf / LEAVES_PER_PARTITION).collect();
             let roots = tree.roots().into_iter().enumerate();
-            return roots
-                .map(|(partition, root)| shown(partition, damaged.contains(&partition), root))
-                .collect();
+            return roots.map(|(partition, root)| shown(partition, damaged.contains(&partition), root)).collect();
         };
         let leaves = |partition| {
             let leaves = (partition * LEAVES_PER_PARTITION..).zip(tree.leaves(partition));
             leaves.map(move |(leaf, hash)| shown(partition, damaged.contains(&leaf), *hash))
         };
-        partitions
-            .iter()
-            .flat_map(|partition| leaves(usize::from(*partition)))
-            .collect()
+        partitions.iter().flat_map(|partition| leaves(usize::from(*partition))).collect()
     }
 }
 

@@ -33,18 +33,9 @@ impl Store {
     /// # Errors
     /// When the node has another ring document than the sender.
     pub async fn read(&self, sender: Epoch, reads: &[(Key, Request)]) -> Result<Vec<Reply>, RingError> {
-        let Lookups {
-            digests,
-            found,
-            floor,
-            standing,
-            placement,
-        } = self.view.look_up(sender, reads)?;
+        let Lookups { digests, found, floor, standing, placement } = self.view.look_up(sender, reads)?;
         let in_full = reads.iter().zip(&digests).filter(|(_, digest)| digest.is_none());
-        let mut records = self
-            .read_found(in_full.map(|((key, _), _)| key), found)
-            .await
-            .into_iter();
+        let mut records = self.read_found(in_full.map(|((key, _), _)| key), found).await.into_iter();
         let reply = |((key, request), digest): (&(Key, Request), Option<u64>)| match digest {
             Some(digest) => Reply::Digest(digest),
             None => match records.next().unwrap_or(Err(StoreError::Closed)) {
@@ -53,9 +44,7 @@ impl Store {
                     let record = stored.as_deref().map(|stored| &stored.record);
                     placement.rules().decide(standing, record, floor, request).reply
                 }
-                Err(error) => Reply::Failed {
-                    reason: error.to_string(),
-                },
+                Err(error) => Reply::Failed { reason: error.to_string() },
             },
         };
         Ok(reads.iter().zip(digests).map(reply).collect())
@@ -78,9 +67,7 @@ impl Store {
                     Err(ReadError::Damaged) => drop(self.view.report_damage(key, location)),
                     Err(ReadError::TooMuch) => {}
                 }
-                record.map_err(|error| StoreError::Failed {
-                    reason: error.to_string(),
-                })
+                record.map_err(|error| StoreError::Failed { reason: error.to_string() })
             };
             read = match self.readers.records(&in_heap).await {
                 Ok(read) => in_heap.iter().zip(read).map(note).collect(),
@@ -103,9 +90,7 @@ impl Store {
     /// # Errors
     /// When it cannot be read.
     pub async fn record(&self, key: &Key) -> Result<Option<Arc<Stored>>, StoreError> {
-        let mut read = self
-            .read_found(std::iter::once(key), vec![self.view.look_up_key(key)])
-            .await;
+        let mut read = self.read_found(std::iter::once(key), vec![self.view.look_up_key(key)]).await;
         read.pop().unwrap_or(Err(StoreError::Closed))
     }
 
@@ -117,9 +102,7 @@ impl Store {
         let page = self.page_with_damage(list, limit).await?;
         match page.damaged.first() {
             None => Ok(page),
-            Some(key) => Err(StoreError::Failed {
-                reason: format!("{:?}: {ABSTAINS}", key.name()),
-            }),
+            Some(key) => Err(StoreError::Failed { reason: format!("{:?}: {ABSTAINS}", key.name()) }),
         }
     }
 
@@ -179,8 +162,7 @@ impl Store {
     pub fn hashes(&self, partitions: Option<&[u16]>) -> Vec<u64> {
         // Read the placement first: the sweep clears the tree before it publishes that nothing is stale.
         let placement = self.view.placement();
-        self.tree
-            .hashes(partitions, placement.stale(), &self.view.damaged_leaves())
+        self.tree.hashes(partitions, placement.stale(), &self.view.damaged_leaves())
     }
 
     /// The changes accepted after `after_commit` of this incarnation, at most `limit` of them. If there are none, it waits up to `wait` for

@@ -97,12 +97,7 @@ pub(crate) struct Budget {
 impl Budget {
     pub(super) fn new(usage: Usage, is_full: bool) -> Self {
         let left = usage.room();
-        Self {
-            usage,
-            is_full,
-            is_filling: false,
-            left,
-        }
+        Self { usage, is_full, is_filling: false, left }
     }
 
     /// A node that is being refilled gets the write-backs' room too, so that the keys of a full disk fit on one of the same size.
@@ -155,10 +150,7 @@ mod tests {
     use super::*;
 
     fn ballot(time: u64) -> Ballot {
-        Ballot {
-            time: HlcTime::from_bits(time),
-            incarnation: 1,
-        }
+        Ballot { time: HlcTime::from_bits(time), incarnation: 1 }
     }
 
     fn state(version: u64, bytes: Option<usize>) -> State {
@@ -172,13 +164,7 @@ mod tests {
     }
 
     fn accept(time: u64, state: State) -> Request {
-        Request::Accept {
-            ballot: ballot(time),
-            state,
-            blind: false,
-            reserve: None,
-            hint_for: None,
-        }
+        Request::Accept { ballot: ballot(time), state, blind: false, reserve: None, hint_for: None }
     }
 
     fn after(old: Option<&Record>, request: &Request) -> Record {
@@ -190,12 +176,7 @@ mod tests {
 
     /// With a reserve of 32 MiB.
     fn budget(room_mib: u64) -> Budget {
-        let usage = Usage {
-            total: 1 << 30,
-            free: room_mib << 20,
-            reserved: 0,
-            target: 32 << 20,
-        };
+        let usage = Usage { total: 1 << 30, free: room_mib << 20, reserved: 0, target: 32 << 20 };
         Budget::new(usage, false)
     }
 
@@ -204,10 +185,7 @@ mod tests {
         let (data, lock, api_key) = (Key::data("a"), Key::lock("a"), Key::data("auth:key:1"));
         let write = |bytes| accept(3, state(3, bytes));
         let prepare = || Request::Prepare { ballot: ballot(3) };
-        let install = Request::Install {
-            ballot: ballot(3),
-            state: state(2, Some(1)),
-        };
+        let install = Request::Install { ballot: ballot(3), state: state(2, Some(1)) };
         for (what, key, old_bytes, request, needed_mib) in [
             ("new key", &data, None, write(Some(1)), 49),
             ("longer value", &data, Some(100), write(Some(101)), 49),

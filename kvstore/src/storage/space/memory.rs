@@ -46,10 +46,7 @@ impl Shares {
         let other_bytes = cache_bytes.saturating_add((feed_bytes + MIN_OTHER_BYTES).max(limit_bytes / 16 * 3));
         // A node that is too small for its other parts must still store something.
         let capacity = Index::capacity_within(limit_bytes.saturating_sub(other_bytes).max(limit_bytes / 3) as u64);
-        Self {
-            capacity,
-            needed_bytes: Index::bytes_for(capacity).saturating_add(other_bytes as u64),
-        }
+        Self { capacity, needed_bytes: Index::bytes_for(capacity).saturating_add(other_bytes as u64) }
     }
 }
 
@@ -71,9 +68,7 @@ fn warning(limit_bytes: usize, cache_bytes: usize) -> Option<String> {
 impl Memory {
     /// The limits of a node that has opened with so many `records`.
     pub(crate) fn of_process(cache_bytes: usize, records: u64) -> Self {
-        let simulated = SIMULATED_DISK
-            .get()
-            .and_then(|machine| (machine.memory_bytes)().try_into().ok());
+        let simulated = SIMULATED_DISK.get().and_then(|machine| (machine.memory_bytes)().try_into().ok());
         let limit_bytes = simulated.unwrap_or_else(hard_limit_bytes);
         if let Some(warning) = warning(limit_bytes, cache_bytes) {
             tracing::warn!("{warning}");
@@ -105,19 +100,12 @@ impl Memory {
     }
 
     pub(crate) fn status(self, records: u64) -> MemoryStatus {
-        MemoryStatus {
-            records,
-            max_records: self.for_new_keys,
-        }
+        MemoryStatus { records, max_records: self.for_new_keys }
     }
 
     /// The budget of the next batch.
     pub(crate) fn budget(self, records: u64) -> RecordBudget {
-        RecordBudget {
-            limits: self,
-            records,
-            overdraft: 0,
-        }
+        RecordBudget { limits: self, records, overdraft: 0 }
     }
 
     /// The number of other records at which a change is rejected, if there is any.
@@ -173,10 +161,7 @@ impl RecordBudget {
         new: &Record,
     ) -> Result<(), NoRoom> {
         let other_records = self.records.saturating_sub(u64::from(old.is_some()));
-        let limits = Memory {
-            for_refills: self.limits.for_refills + self.overdraft,
-            ..self.limits
-        };
+        let limits = Memory { for_refills: self.limits.for_refills + self.overdraft, ..self.limits };
         let fits = self.records < limits.for_new_keys
             || match limits.limit(key, request, old, new) {
                 Some(limit) => other_records < limit,
@@ -198,18 +183,10 @@ mod tests {
 
     use super::*;
 
-    const MEMORY: Memory = Memory {
-        for_new_keys: 88,
-        for_reads: 91,
-        for_all: 94,
-        for_refills: 95,
-    };
+    const MEMORY: Memory = Memory { for_new_keys: 88, for_reads: 91, for_all: 94, for_refills: 95 };
 
     fn ballot(sec: u64) -> Ballot {
-        Ballot {
-            time: HlcTime::from_unix_ms(1_000 * sec),
-            incarnation: 1,
-        }
+        Ballot { time: HlcTime::from_unix_ms(1_000 * sec), incarnation: 1 }
     }
 
     fn accept(version_sec: u64, value: Option<&str>) -> Request {
@@ -220,13 +197,7 @@ mod tests {
             expires_at_ms: None,
             lineage: Lineage::default(),
         };
-        Request::Accept {
-            ballot: ballot(100),
-            state,
-            blind: false,
-            reserve: None,
-            hint_for: None,
-        }
+        Request::Accept { ballot: ballot(100), state, blind: false, reserve: None, hint_for: None }
     }
 
     /// The most records with which a node ends up after these requests for a new key, up to 99.
@@ -237,9 +208,7 @@ mod tests {
                 let Change::Put(new) = decide(old.as_ref(), Ballot::ZERO, request).change else {
                     panic!("{request:?}")
                 };
-                budget
-                    .spend(key, request, old.replace(new.clone()).as_ref(), &new)
-                    .is_ok()
+                budget.spend(key, request, old.replace(new.clone()).as_ref(), &new).is_ok()
             })
         };
         (1..100).rfind(fits).unwrap()
@@ -275,9 +244,7 @@ mod tests {
     #[test]
     fn records_without_a_limit_do_not_use_up_the_room_for_claims() {
         let fits = |budget: &mut RecordBudget, key: Key, request: &Request| {
-            let Change::Put(new) = decide(None, Ballot::ZERO, request).change else {
-                panic!("{request:?}")
-            };
+            let Change::Put(new) = decide(None, Ballot::ZERO, request).change else { panic!("{request:?}") };
             budget.spend(&key, request, None, &new).is_ok()
         };
         let (claim, mut budget) = (claim_room(ballot(99).time), MEMORY.budget(94));
@@ -303,11 +270,7 @@ mod tests {
         assert_eq!(limits(192, 0), limits(128, 0));
         assert_eq!(limits(256, 0).0, 2 * 1_614_807);
         assert_eq!(limits(128, 1_800_000), (1_614_807, 1_804_376), "locks still fit");
-        assert_eq!(
-            Memory::new(128 << 20, 16 << 20, 1_800_000).for_reads,
-            1_802_188,
-            "and so do reads"
-        );
+        assert_eq!(Memory::new(128 << 20, 16 << 20, 1_800_000).for_reads, 1_802_188, "and so do reads");
         assert_eq!(limits(192, 2_000_000), (1_614_807, limits(256, 0).1));
     }
 

@@ -107,11 +107,9 @@ impl Space {
             state if state == before.map_or(DiskState::Ok, |before| before.state) => {}
             DiskState::Ok => tracing::info!(?folder, free_bytes, "the disk has enough space again"),
             DiskState::Low => tracing::warn!(?folder, free_bytes, "disk space is low; all writes are accepted"),
-            DiskState::Full => tracing::error!(
-                ?folder,
-                free_bytes,
-                "the disk is full; new keys and longer values are rejected"
-            ),
+            DiskState::Full => {
+                tracing::error!(?folder, free_bytes, "the disk is full; new keys and longer values are rejected")
+            }
         }
     }
 
@@ -120,9 +118,7 @@ impl Space {
         if let Some(disk) = SIMULATED_DISK.get() {
             return Some((disk.volume)());
         }
-        let volume = rustix::fs::statvfs(folder_of(&self.database))
-            .ok()
-            .filter(|volume| volume.f_blocks > 0)?;
+        let volume = rustix::fs::statvfs(folder_of(&self.database)).ok().filter(|volume| volume.f_blocks > 0)?;
         let total = volume.f_blocks.saturating_mul(volume.f_frsize);
         Some((total, volume.f_bavail.saturating_mul(volume.f_frsize)))
     }
@@ -137,11 +133,7 @@ impl Space {
         }
         let room = free.saturating_add(held);
         let is_resized = self.reserve.resize(held, target.min(room));
-        let reserved = if is_resized {
-            target.min(room)
-        } else {
-            self.reserve.bytes()
-        };
+        let reserved = if is_resized { target.min(room) } else { self.reserve.bytes() };
         Some(Usage {
             total,
             // A quota may withhold what the file system reports as free.
@@ -159,8 +151,7 @@ impl Space {
 
     /// Whether space is so scarce that commits bypass the commit log.
     pub(crate) fn is_tight(&self) -> bool {
-        self.usage
-            .is_some_and(|usage| usage.total < SMALL_VOLUME_BYTES || usage.free < TIGHT_BYTES.max(usage.target))
+        self.usage.is_some_and(|usage| usage.total < SMALL_VOLUME_BYTES || usage.free < TIGHT_BYTES.max(usage.target))
     }
 
     /// While space is tight: the size of a segment that there is always room to evacuate.
@@ -170,15 +161,12 @@ impl Space {
 
     /// Whether growth is rejected.
     pub(crate) fn is_full(&self) -> bool {
-        self.status
-            .borrow()
-            .is_some_and(|status| status.state == DiskState::Full)
+        self.status.borrow().is_some_and(|status| status.state == DiskState::Full)
     }
 
     /// Whether more than a quarter of the reserve is spent.
     pub(crate) fn is_critical(&self) -> bool {
-        self.usage
-            .is_some_and(|usage| usage.room() < usage.target - usage.target / 4)
+        self.usage.is_some_and(|usage| usage.room() < usage.target - usage.target / 4)
     }
 
     /// Whether half of the reserve is spent, so that the [budget] rejects more than growth.
@@ -227,12 +215,7 @@ mod tests {
         let now = Instant::now();
         space.measured_at = Some(now);
         for (free, is_reused) in [(AMPLE_BYTES, false), (2 * AMPLE_BYTES, true)] {
-            space.usage = Some(Usage {
-                total: 1 << 40,
-                free,
-                reserved: 1 << 20,
-                target: 1 << 20,
-            });
+            space.usage = Some(Usage { total: 1 << 40, free, reserved: 1 << 20, target: 1 << 20 });
             assert_eq!(space.is_current(now), is_reused);
             assert!(!space.is_current(now + AMPLE_FOR));
         }

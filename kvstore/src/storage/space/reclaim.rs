@@ -82,15 +82,12 @@ impl Writer {
             (false, true) => 32,
             (false, false) => 3,
         };
-        self.heap
-            .most_wasteful(self.shared.view.as_ref(), copied_per_freed, space.room())
+        self.heap.most_wasteful(self.shared.view.as_ref(), copied_per_freed, space.room())
     }
 
     fn evacuate(&mut self, segment: u64) -> Result<(), CommitError> {
         self.begin().map_err(|error| not_written(error.into()))?;
-        self.commit_to_heap_with(self.node, &[], |writer| {
-            writer.heap.evacuate(segment, writer.shared.view.as_ref())
-        })?;
+        self.commit_to_heap_with(self.node, &[], |writer| writer.heap.evacuate(segment, writer.shared.view.as_ref()))?;
         // The next heap checkpoint deletes the file.
         self.flush_log()
     }

@@ -26,11 +26,7 @@ impl Reserve {
     pub(crate) fn beside(database: &Path) -> Self {
         let mut path = database.as_os_str().to_owned();
         path.push("-reserve");
-        Self {
-            path: path.into(),
-            next_release_bytes: FIRST_RELEASE_BYTES,
-            has_failed: false,
-        }
+        Self { path: path.into(), next_release_bytes: FIRST_RELEASE_BYTES, has_failed: false }
     }
 
     /// The space that it holds.
@@ -84,12 +80,7 @@ impl Reserve {
 }
 
 fn open(path: &Path) -> io::Result<File> {
-    File::options()
-        .write(true)
-        .create(true)
-        .truncate(false)
-        .mode(0o600)
-        .open(path)
+    File::options().write(true).create(true).truncate(false).mode(0o600).open(path)
 }
 
 /// Extends a file of this `length` by `bytes`, without writing them where the file system can do that.
@@ -114,10 +105,7 @@ mod tests {
     fn a_sparse_copy_is_allocated_again_and_released_in_growing_steps() {
         let dir = tempfile::tempdir().unwrap();
         let database = dir.path().join("kv.db");
-        File::create(dir.path().join("kv.db-reserve"))
-            .unwrap()
-            .set_len(1 << 20)
-            .unwrap();
+        File::create(dir.path().join("kv.db-reserve")).unwrap().set_len(1 << 20).unwrap();
         let mut reserve = Reserve::beside(&database);
         reserve.empty_if_sparse();
         assert_eq!(reserve.bytes(), 0);

@@ -62,12 +62,7 @@ mod tests {
             (1_000, 21, true, DiskState::Low),
             (1_000_000, 3_000, false, DiskState::Ok),
         ] {
-            let usage = Usage {
-                total: total_mib << 20,
-                free: free_mib << 20,
-                reserved: 32 << 20,
-                target: 32 << 20,
-            };
+            let usage = Usage { total: total_mib << 20, free: free_mib << 20, reserved: 32 << 20, target: 32 << 20 };
             assert_eq!(usage.state(was_full), state, "{free_mib} of {total_mib} MiB");
         }
     }

@@ -26,10 +26,7 @@ async fn a_document_for_another_node_changes_nothing() {
     one(&store, &Key::data("a"), accept(1, "1")).await;
     let mut foreign = adoption(2, Stage::Settled, &[Key::data("a")]);
     foreign.document.origin = Epoch(99);
-    for (offered, why) in [
-        (foreign, AdoptionError::OtherCluster),
-        (removal(2), AdoptionError::Stranger),
-    ] {
+    for (offered, why) in [(foreign, AdoptionError::OtherCluster), (removal(2), AdoptionError::Stranger)] {
         let state = store.ring(Some(offered)).await.unwrap();
         assert_eq!((state.rejected, state.placement.number()), (Some(why), 1));
         assert_eq!(value(&held(&store, &Key::data("a")).await), Some("1"));
@@ -61,16 +58,11 @@ async fn a_document_that_cannot_be_stored_is_not_taken() {
     let bench = Bench::new();
     let store = bench.open().await;
     one(&store, &Key::ring("2"), accept(1, "1")).await;
-    store
-        .sql("CREATE TRIGGER no BEFORE UPDATE OF place ON node BEGIN SELECT raise(FAIL, 'no'); END")
-        .await;
+    store.sql("CREATE TRIGGER no BEFORE UPDATE OF place ON node BEGIN SELECT raise(FAIL, 'no'); END").await;
     let failed = store.ring(Some(adoption(2, Stage::Copying, &[]))).await;
     assert!(matches!(failed, Err(StoreError::Failed { .. })), "{failed:?}");
     let state = store.ring(None).await.unwrap();
-    assert_eq!(
-        (state.status.epoch, state.records, state.has_proposal),
-        (Some(EPOCH), 1, true)
-    );
+    assert_eq!((state.status.epoch, state.records, state.has_proposal), (Some(EPOCH), 1, true));
     store.sql("DROP TRIGGER no").await;
     assert_eq!(adopt(&store, adoption(2, Stage::Copying, &[])).await.records, 0);
 }
@@ -86,10 +78,7 @@ async fn the_rings_own_keys_belong_to_one_document() {
     assert!(!has_proposal().await, "neither a lock nor a promise is one");
     one(&store, &first.successor_key(), accept(2, "2")).await;
     assert!(has_proposal().await);
-    assert_eq!(
-        listed(&store, keys_with("r")).await,
-        [first.driver_key(), first.successor_key()]
-    );
+    assert_eq!(listed(&store, keys_with("r")).await, [first.driver_key(), first.successor_key()]);
 
     let second = adoption(2, Stage::Copying, &[]);
     let state = adopt(&store, second.clone()).await;
@@ -103,19 +92,14 @@ async fn the_rings_own_keys_belong_to_one_document() {
 async fn bar_and_floor_reject_ballots_and_move_the_clock_only_within_the_skew_bound() {
     let bench = Bench::new();
     let store = bench.open().await;
-    let ahead = |ms: u64| Ballot {
-        time: HlcTime::from_unix_ms(store.clock().now_unix_ms() + ms),
-        incarnation: u64::MAX,
-    };
+    let ahead =
+        |ms: u64| Ballot { time: HlcTime::from_unix_ms(store.clock().now_unix_ms() + ms), incarnation: u64::MAX };
     let mut offered = adoption(2, Stage::Settled, &[]);
     let (bar, floor) = (ahead(400), ahead(3_600_000));
     offered.document.bar = bar;
     adopt(&store, offered).await;
     let prepare = Request::Prepare { ballot: ballot(5) };
-    assert_eq!(
-        one(&store, &Key::data("a"), prepare).await,
-        Reply::Refused { higher: bar }
-    );
+    assert_eq!(one(&store, &Key::data("a"), prepare).await, Reply::Refused { higher: bar });
     assert_eq!(store.clock().last(), bar.time);
 
     let mut offered = adoption(3, Stage::Settled, &[]);
@@ -135,23 +119,14 @@ async fn copies_are_stored_but_neither_reported_nor_cached() {
     let replies = store.decide(epoch(2), copies).await.unwrap();
     assert_eq!(replies, vec![Reply::Installed; 501]);
     assert_eq!(store.metrics.cache_items.get(), 0);
-    let feed = async |after| {
-        store
-            .changes(epoch(2), incarnation, after, 10, Duration::ZERO)
-            .await
-            .unwrap()
-    };
+    let feed = async |after| store.changes(epoch(2), incarnation, after, 10, Duration::ZERO).await.unwrap();
     let page = feed(0).await;
     assert_eq!((page.lost, page.commit, page.changes.len()), (false, 501, 0));
     one(&store, &Key::data("7"), accept(2, "2")).await;
     one(&store, &Key::data("7"), copy(3, "3")).await;
     let page = feed(501).await;
     assert_eq!((page.commit, page.changes.len(), page.changes[0].commit), (503, 1, 502));
-    assert_eq!(
-        value(&held(&store, &Key::data("7")).await),
-        Some("3"),
-        "not the cached record"
-    );
+    assert_eq!(value(&held(&store, &Key::data("7")).await), Some("3"), "not the cached record");
     assert!(value(&held(&store, &Key::data("large")).await) == Some(&large));
 }
 
@@ -167,11 +142,7 @@ async fn a_node_that_leaves_becomes_a_new_one() {
     assert_eq!(store.clock().incarnation(), after.incarnation);
     let page = store.changes(epoch(3), before.incarnation, 0, 10, Duration::ZERO).await;
     assert!(page.unwrap().lost);
-    assert_eq!(
-        state.placement.stale_partitions(),
-        0,
-        "an empty node has nothing to sweep"
-    );
+    assert_eq!(state.placement.stale_partitions(), 0, "an empty node has nothing to sweep");
 }
 
 #[tokio::test]
@@ -180,15 +151,9 @@ async fn adopt_ring_is_rejected_once_there_is_a_document() {
     let store = bench.open().await;
     adopt(&store, adoption(2, Stage::Copying, &[])).await;
     store.close().await;
-    let options = StoreOptions {
-        adopt_ring: true,
-        ..bench.options()
-    };
+    let options = StoreOptions { adopt_ring: true, ..bench.options() };
     let error = Store::open(&bench.path(), options).unwrap_err().to_string();
-    assert!(
-        error.contains("ADOPT_RING is 1") && error.contains("document 2 as node a"),
-        "{error}"
-    );
+    assert!(error.contains("ADOPT_RING is 1") && error.contains("document 2 as node a"), "{error}");
     assert_eq!(bench.open_unadmitted().progress().epoch, Some(epoch(2)));
 }
 
@@ -196,10 +161,7 @@ async fn adopt_ring_is_rejected_once_there_is_a_document() {
 async fn an_unreadable_place_stops_the_start() {
     for (damage, why) in [
         ("UPDATE node SET place = substr(place, 1, 40)", "EOF"),
-        (
-            "UPDATE node SET place = json_remove(place, '$.name')",
-            "missing field `name`",
-        ),
+        ("UPDATE node SET place = json_remove(place, '$.name')", "missing field `name`"),
         ("UPDATE node SET place = json_remove(place, '$.stale[0]')", "incomplete"),
         ("UPDATE node SET epoch = NULL", "epoch"),
     ] {

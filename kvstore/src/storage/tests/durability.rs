@@ -59,10 +59,7 @@ async fn a_restart_keeps_everything() {
     let store = bench.open().await;
     everything_is_there(&store).await;
     assert_eq!(store.progress().incarnation, incarnation);
-    assert!(
-        store.clock().last() >= HlcTime::from_bits(50),
-        "above all it has seen, dropped or not"
-    );
+    assert!(store.clock().last() >= HlcTime::from_bits(50), "above all it has seen, dropped or not");
     assert_eq!((store.metrics.records.get(), store.metrics.hints.get()), (3, 1));
 }
 
@@ -84,10 +81,7 @@ async fn a_torn_log_loses_whole_commits_only() {
     let store = bench.open().await;
     for number in 1..=20u64 {
         let text = number.to_string();
-        let pair = vec![
-            (Key::data("a"), accept(number, &text)),
-            (Key::data("b"), accept(number, &text)),
-        ];
+        let pair = vec![(Key::data("a"), accept(number, &text)), (Key::data("b"), accept(number, &text))];
         store.decide(EPOCH, pair).await.unwrap();
     }
     let copy = bench.dir.path().join("torn.db");
@@ -113,8 +107,5 @@ async fn a_torn_log_loses_whole_commits_only() {
         }
         crash_copy(&bench.path(), &copy);
     }
-    assert!(
-        seen.len() > 10 && seen.is_sorted_by(|later, earlier| later >= earlier),
-        "{seen:?}"
-    );
+    assert!(seen.len() > 10 && seen.is_sorted_by(|later, earlier| later >= earlier), "{seen:?}");
 }

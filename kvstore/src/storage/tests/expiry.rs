@@ -7,11 +7,7 @@ use super::*;
 fn query(now_ms: u64) -> ExpiredQuery {
     let mut own = Partitions::default();
     own.insert_all_but(&Partitions::default());
-    ExpiredQuery {
-        now_ms,
-        own,
-        limit: 1_000,
-    }
+    ExpiredQuery { now_ms, own, limit: 1_000 }
 }
 
 /// The names that a store reports without waiting. Its clock goes on during the call, so later expiries should be far away.
@@ -85,10 +81,7 @@ async fn a_waiting_caller_gets_a_value_that_is_committed_meanwhile() {
     let store = bench.open().await;
     one(&store, &Key::data("far"), ending(1, 1 << 40)).await;
     let key = Key::lock("soon");
-    let (keys, _) = tokio::join!(
-        store.expired(EPOCH, query(0), TIMEOUT),
-        one(&store, &key, ending(1, 200))
-    );
+    let (keys, _) = tokio::join!(store.expired(EPOCH, query(0), TIMEOUT), one(&store, &key, ending(1, 200)));
     assert_eq!(keys.unwrap(), [key]);
 }
 
@@ -100,8 +93,5 @@ async fn the_stop_ends_all_waits_and_another_ring_gets_nothing() {
     assert!(matches!(rejected, Err(StoreError::Ring(_))), "{rejected:?}");
     let wait = || store.expired(EPOCH, query(0), 2 * TIMEOUT);
     let all = async { tokio::join!(wait(), wait(), async { store.end_waits() }) };
-    assert_eq!(
-        tokio::time::timeout(TIMEOUT, all).await.unwrap(),
-        (Ok(vec![]), Ok(vec![]), ())
-    );
+    assert_eq!(tokio::time::timeout(TIMEOUT, all).await.unwrap(), (Ok(vec![]), Ok(vec![]), ()));
 }

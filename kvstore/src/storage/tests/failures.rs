@@ -20,15 +20,8 @@ async fn failing_disk(break_it: &'static str, repair_it: &'static str) {
         assert!(matches!(reply, Reply::Failed { .. }), "{reply:?}");
     }
     assert!(store.trouble().is_some());
-    let command = Command::Put {
-        value: large.as_str().into(),
-        ttl_ms: None,
-        fence: None,
-    };
-    assert!(matches!(
-        store.change(Key::data("c"), command, RequestId(1)).await,
-        Err(StoreError::Failed { .. })
-    ));
+    let command = Command::Put { value: large.as_str().into(), ttl_ms: None, fence: None };
+    assert!(matches!(store.change(Key::data("c"), command, RequestId(1)).await, Err(StoreError::Failed { .. })));
     // Reads work, and nothing was half applied in the cache, the database or the numbers.
     let a = held(&store, &key).await;
     assert_eq!((value(&a), a.promised), (Some("1"), ballot(1)));
@@ -38,10 +31,7 @@ async fn failing_disk(break_it: &'static str, repair_it: &'static str) {
     assert!(store.trouble().is_some(), "until a commit succeeds");
     store.probe().await.unwrap();
     assert_eq!(store.trouble(), None);
-    assert_eq!(
-        one(&store, &Key::data("b"), accept(3, &large)).await,
-        Reply::Accepted { reserved: false }
-    );
+    assert_eq!(one(&store, &Key::data("b"), accept(3, &large)).await, Reply::Accepted { reserved: false });
     assert_eq!(store.progress().commit, before.commit + 1);
 }
 
@@ -87,10 +77,7 @@ async fn a_full_disk_under_the_heap_fails_the_batch_and_nothing_else() {
     let store = bench.open_at(&copy).await;
     assert_eq!(value(&held(&store, &a).await), Some(large.as_str()));
     assert_eq!(value(&held(&store, &b).await), Some("3"));
-    assert_eq!(
-        one(&store, &b, accept(4, &large)).await,
-        Reply::Accepted { reserved: false }
-    );
+    assert_eq!(one(&store, &b, accept(4, &large)).await, Reply::Accepted { reserved: false });
 }
 
 /// Data written to a file whose sync failed may be lost, even if the next sync succeeds.
@@ -104,17 +91,11 @@ async fn after_a_failed_sync_the_store_begins_with_what_is_on_the_disk() {
     // This file accepts writes, but cannot be synced.
     std::os::unix::fs::symlink("/dev/null", format!("{}-segment-2", bench.path().display())).unwrap();
     let reply = one(&store, &b, accept(2, &large)).await;
-    assert!(
-        matches!(&reply, Reply::Failed { reason } if reason.contains("segment-2")),
-        "{reply:?}"
-    );
+    assert!(matches!(&reply, Reply::Failed { reason } if reason.contains("segment-2")), "{reply:?}");
     for (key, expected) in [(&a, Some(large.as_str())), (&b, None)] {
         assert_eq!(value(&held(&store, key).await), expected);
     }
-    assert_eq!(
-        one(&store, &b, accept(3, &large)).await,
-        Reply::Accepted { reserved: false }
-    );
+    assert_eq!(one(&store, &b, accept(3, &large)).await, Reply::Accepted { reserved: false });
     store.close().await;
     let store = bench.open().await;
     assert_eq!(value(&held(&store, &b).await), Some(large.as_str()));
@@ -167,10 +148,7 @@ async fn a_commit_that_fails_at_its_end_changes_nothing() {
     store.probe().await.unwrap();
     assert_eq!(held(&store, &Key::data("a")).await.state, None);
     assert_eq!(store.progress().commit, 0);
-    assert_eq!(
-        one(&store, &Key::data("a"), accept(1, "1")).await,
-        Reply::Accepted { reserved: false }
-    );
+    assert_eq!(one(&store, &Key::data("a"), accept(1, "1")).await, Reply::Accepted { reserved: false });
 }
 
 /// It is unknown whether the checkpoint was committed. No file is changed until that is known, however often the commit is retried.
@@ -198,10 +176,7 @@ async fn a_checkpoint_that_fails_at_its_end_leaves_nothing_behind() {
     let repair = rusqlite::Connection::open(bench.path()).unwrap();
     repair.execute_batch("DROP TRIGGER fail").unwrap();
     drop(repair);
-    assert_eq!(
-        one(&store, &a, accept(10, &large)).await,
-        Reply::Accepted { reserved: false }
-    );
+    assert_eq!(one(&store, &a, accept(10, &large)).await, Reply::Accepted { reserved: false });
     store.close().await;
     let store = bench.open().await;
     assert_eq!(held(&store, &a).await.accepted, ballot(10));
@@ -214,10 +189,7 @@ async fn the_writer_survives_a_panic() {
     one(&store, &Key::data("a"), accept(1, "1")).await;
     let outcome: Result<(), _> = store.submit(|responder| Job::Panic { responder }).await;
     assert!(matches!(outcome, Err(StoreError::Unknown { .. })), "{outcome:?}");
-    assert_eq!(
-        one(&store, &Key::data("a"), accept(2, "2")).await,
-        Reply::Accepted { reserved: false }
-    );
+    assert_eq!(one(&store, &Key::data("a"), accept(2, "2")).await, Reply::Accepted { reserved: false });
     assert_eq!(value(&held(&store, &Key::data("a")).await), Some("2"));
     assert_eq!(store.progress().commit, 2);
 }
@@ -257,11 +229,7 @@ async fn what_checkpoints_copied_before_a_failed_sync_is_copied_again() {
         let held = held(&store, &key(number)).await;
         assert_eq!(value(&held), Some(number.to_string().as_str()));
     }
-    let all = List::Keys {
-        prefix: Key::data("").as_text().to_owned(),
-        after: None,
-        reverse: false,
-    };
+    let all = List::Keys { prefix: Key::data("").as_text().to_owned(), after: None, reverse: false };
     assert_eq!(store.page(all, 1_000).await.unwrap().records.len(), 399);
 }
 
@@ -289,10 +257,7 @@ async fn lists_and_changes_fail_and_reads_go_on_while_the_database_cannot_be_ope
     store.probe().await.unwrap();
     assert_eq!(store.trouble(), None);
     store.page(list(), 10).await.unwrap();
-    assert_eq!(
-        one(&store, &a, accept(2, "2")).await,
-        Reply::Accepted { reserved: false }
-    );
+    assert_eq!(one(&store, &a, accept(2, "2")).await, Reply::Accepted { reserved: false });
 }
 
 #[tokio::test]
@@ -303,9 +268,7 @@ async fn shutdown_drains_the_queue() {
         .map(|number| {
             let store = store.clone();
             tokio::spawn(async move {
-                store
-                    .decide(EPOCH, vec![(Key::data(&number.to_string()), accept(number, "1"))])
-                    .await
+                store.decide(EPOCH, vec![(Key::data(&number.to_string()), accept(number, "1"))]).await
             })
         })
         .collect();
@@ -344,10 +307,7 @@ async fn small_commits_do_not_hide_that_no_segment_can_be_created() {
     obstacles.iter().try_for_each(std::fs::remove_dir).unwrap();
     store.probe().await.unwrap();
     assert_eq!((store.trouble(), files()), (None, before));
-    assert_eq!(
-        one(&store, &a, accept(3, &large)).await,
-        Reply::Accepted { reserved: false }
-    );
+    assert_eq!(one(&store, &a, accept(3, &large)).await, Reply::Accepted { reserved: false });
     store.close().await;
     assert_eq!(held(&bench.open().await, &a).await.accepted, ballot(3));
 }

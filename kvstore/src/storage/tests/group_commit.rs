@@ -34,14 +34,8 @@ async fn a_request_without_a_change_costs_no_commit() {
     let key = Key::data("a");
     one(&store, &key, accept(5, "1")).await;
     let before = store.metrics.transactions.get();
-    assert_eq!(
-        one(&store, &key, accept(5, "1")).await,
-        Reply::Accepted { reserved: false }
-    );
-    assert_eq!(
-        one(&store, &key, accept(4, "1")).await,
-        Reply::Refused { higher: ballot(5) }
-    );
+    assert_eq!(one(&store, &key, accept(5, "1")).await, Reply::Accepted { reserved: false });
+    assert_eq!(one(&store, &key, accept(4, "1")).await, Reply::Refused { higher: ballot(5) });
     store.node(NodeRequest::Status, EPOCH).await.unwrap();
     assert_eq!(store.metrics.transactions.get(), before);
 }
@@ -67,10 +61,7 @@ async fn queued_requests_are_committed_together() {
 async fn readers_under_load_read_their_writes_and_never_go_back() {
     let mut bench = Bench::new();
     // The cache is so small that records are evicted and read again all the time.
-    bench.cache = CacheLimits {
-        items: 3,
-        bytes: 1 << 20,
-    };
+    bench.cache = CacheLimits { items: 3, bytes: 1 << 20 };
     let store = bench.open().await;
     let mut tasks = tokio::task::JoinSet::new();
     for writer in 0..4u64 {
@@ -82,10 +73,7 @@ async fn readers_under_load_read_their_writes_and_never_go_back() {
                     one(&store, &key, accept(number, &number.to_string())).await,
                     Reply::Accepted { reserved: false }
                 );
-                assert!(
-                    held(&store, &key).await.accepted >= ballot(number),
-                    "did not read its own write"
-                );
+                assert!(held(&store, &key).await.accepted >= ballot(number), "did not read its own write");
             }
         });
     }
@@ -98,14 +86,8 @@ async fn readers_under_load_read_their_writes_and_never_go_back() {
             while newest.iter().any(|ballot| *ballot < self::ballot(150)) {
                 assert!(Instant::now() < deadline, "the writers did not get there");
                 for (found, newest) in read(&store, &keys).await.into_iter().zip(&mut newest) {
-                    let Reply::Holds(found) = found else {
-                        panic!("{found:?}")
-                    };
-                    assert!(
-                        found.accepted >= *newest,
-                        "went back from {newest} to {}",
-                        found.accepted
-                    );
+                    let Reply::Holds(found) = found else { panic!("{found:?}") };
+                    assert!(found.accepted >= *newest, "went back from {newest} to {}", found.accepted);
                     *newest = found.accepted;
                 }
                 tokio::task::yield_now().await;

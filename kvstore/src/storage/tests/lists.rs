@@ -31,10 +31,7 @@ async fn only_ended_records_are_listed_in_commit_order() {
         (Key::data("tombstone"), tombstone(3)),
     ];
     store.decide(EPOCH, requests).await.unwrap();
-    let ended = |after_commit, expired_at_ms| List::Ended {
-        after_commit,
-        expired_at_ms,
-    };
+    let ended = |after_commit, expired_at_ms| List::Ended { after_commit, expired_at_ms };
     let (found, end, _) = names(&store, ended(0, 5), 10).await;
     assert_eq!((found.join(", ").as_str(), end), ("at 5, promise, tombstone", true));
     let (found, end, last) = names(&store, ended(0, 6), 2).await;
@@ -53,24 +50,13 @@ async fn a_walk_goes_on_until_it_finds_something() {
     let far_away = 1_000_000;
     let requests = (0..ROWS).map(|number| (Key::data(&format!("{number:05}")), ending(1, far_away)));
     store.decide(EPOCH, requests.collect()).await.unwrap();
-    store
-        .decide(EPOCH, vec![(Key::data("last"), tombstone(1))])
-        .await
-        .unwrap();
-    let ended = List::Ended {
-        after_commit: 0,
-        expired_at_ms: 5,
-    };
+    store.decide(EPOCH, vec![(Key::data("last"), tombstone(1))]).await.unwrap();
+    let ended = List::Ended { after_commit: 0, expired_at_ms: 5 };
     assert_eq!(names(&store, ended, 10).await.0, ["last"]);
-    let ended = List::Ended {
-        after_commit: store.progress().commit,
-        expired_at_ms: 5,
-    };
+    let ended = List::Ended { after_commit: store.progress().commit, expired_at_ms: 5 };
     assert_eq!(names(&store, ended, 10).await, (vec![], true, 0));
 
-    let leaves: HashSet<usize> = [9_998, 9_999]
-        .map(|number| leaf_of(&Key::data(&format!("{number:05}"))))
-        .into();
+    let leaves: HashSet<usize> = [9_998, 9_999].map(|number| leaf_of(&Key::data(&format!("{number:05}")))).into();
     let expected: Vec<String> = (0..ROWS)
         .map(|number| format!("{number:05}"))
         .filter(|name| leaves.contains(&leaf_of(&Key::data(name))))
@@ -78,10 +64,7 @@ async fn a_walk_goes_on_until_it_finds_something() {
     let leaves: Vec<u32> = leaves.into_iter().map(|leaf| leaf.try_into().unwrap()).collect();
     let (mut found, mut after) = (Vec::new(), None);
     loop {
-        let list = List::Leaves {
-            leaves: leaves.clone(),
-            after: after.clone(),
-        };
+        let list = List::Leaves { leaves: leaves.clone(), after: after.clone() };
         let page = store.page(list, 1).await.unwrap();
         for record in &page.records {
             assert_eq!((record.held.accepted, &record.held.state), (ballot(1), &None));
@@ -94,10 +77,7 @@ async fn a_walk_goes_on_until_it_finds_something() {
         }
     }
     assert_eq!(found, expected);
-    let none = List::Leaves {
-        leaves: vec![],
-        after: None,
-    };
+    let none = List::Leaves { leaves: vec![], after: None };
     assert_eq!(names(&store, none, 1).await, (vec![], true, 0));
 }
 
@@ -109,10 +89,7 @@ async fn more_expired_values_than_a_step_visits_are_all_listed() {
     let requests = (0..ROWS).map(|number| (Key::data(&format!("{number:05}")), ending(1, ROWS - number)));
     store.decide(EPOCH, requests.collect()).await.unwrap();
     one(&store, &Key::data("00000"), tombstone(2)).await;
-    let ended = |after_commit| List::Ended {
-        after_commit,
-        expired_at_ms: ROWS,
-    };
+    let ended = |after_commit| List::Ended { after_commit, expired_at_ms: ROWS };
     let (mut found, end, last) = names(&store, ended(0), 10_000).await;
     assert!(!end);
     found.extend(names(&store, ended(last), 10_000).await.0);
@@ -134,10 +111,7 @@ async fn lists_are_found_by_their_indexes() {
     };
     for (sql, search) in [
         (HINTS_SQL, "INDEX hints (hint_commit>?)"),
-        (
-            WALK_SQL,
-            "COVERING INDEX expiring (ends_at_ms>? AND (ends_at_ms,key)<(?,?))",
-        ),
+        (WALK_SQL, "COVERING INDEX expiring (ends_at_ms>? AND (ends_at_ms,key)<(?,?))"),
         (NEXT_SQL, "COVERING INDEX expiring (ends_at_ms>?)"),
     ] {
         let plan = plan_of(sql);
@@ -145,26 +119,15 @@ async fn lists_are_found_by_their_indexes() {
     }
     let plan = plan_of(ENDED_SQL);
     let (tombstones, values) = plan.split_once("RIGHT").unwrap();
-    assert!(
-        tombstones.contains("INDEX ended") && !tombstones.contains("TEMP"),
-        "{plan}"
-    );
+    assert!(tombstones.contains("INDEX ended") && !tombstones.contains("TEMP"), "{plan}");
     assert!(values.contains("INDEX expiring"), "{plan}");
 }
 
 async fn reported(store: &Store, after: u64, limit: usize) -> (Vec<(u64, String)>, u64, bool) {
     let incarnation = store.progress().incarnation;
-    let page = store
-        .changes(EPOCH, incarnation, after, limit, Duration::ZERO)
-        .await
-        .unwrap();
+    let page = store.changes(EPOCH, incarnation, after, limit, Duration::ZERO).await.unwrap();
     let changes = page.changes.iter();
-    let changes = changes.map(|change| {
-        (
-            change.commit,
-            change.state.value.as_deref().unwrap_or_default().to_owned(),
-        )
-    });
+    let changes = changes.map(|change| (change.commit, change.state.value.as_deref().unwrap_or_default().to_owned()));
     (changes.collect(), page.commit, page.lost)
 }
 
@@ -187,20 +150,12 @@ async fn the_feed_reports_every_accepted_state_once_and_in_order() {
     assert_eq!(reported(&store, 0, 2).await, (all[..2].to_vec(), 3, false));
     assert_eq!(reported(&store, 3, 2).await, (all[2..].to_vec(), 5, false));
     assert_eq!(reported(&store, 5, 2).await, (vec![], 5, false));
-    assert_eq!(
-        reported(&store, 6, 2).await,
-        (vec![], 5, true),
-        "there is no such commit"
-    );
+    assert_eq!(reported(&store, 6, 2).await, (vec![], 5, true), "there is no such commit");
     let other = store.progress().incarnation.wrapping_add(1);
     assert!(store.changes(EPOCH, other, 0, 10, Duration::ZERO).await.unwrap().lost);
     store.close().await;
     let store = bench.open().await;
-    assert_eq!(
-        reported(&store, 4, 2).await,
-        (vec![], 5, true),
-        "the feed began with the restart"
-    );
+    assert_eq!(reported(&store, 4, 2).await, (vec![], 5, true), "the feed began with the restart");
     assert_eq!(reported(&store, 5, 2).await, (vec![], 5, false));
 }
 
@@ -227,20 +182,12 @@ async fn a_long_poll_gets_all_changes() {
         let page = store.changes(EPOCH, incarnation, after, 7, TIMEOUT).await.unwrap();
         assert!(!page.lost && page.commit > after);
         after = page.commit;
-        seen.extend(
-            page.changes
-                .into_iter()
-                .map(|change| (change.commit, change.key, change.accepted)),
-        );
+        seen.extend(page.changes.into_iter().map(|change| (change.commit, change.key, change.accepted)));
     }
     assert!(seen.is_sorted_by(|(earlier, ..), (later, ..)| earlier < later));
     for writer in 0..WRITERS {
         let key = Key::data(&writer.to_string());
-        let of_key: Vec<Ballot> = seen
-            .iter()
-            .filter(|(_, of, _)| *of == key)
-            .map(|(.., at)| *at)
-            .collect();
+        let of_key: Vec<Ballot> = seen.iter().filter(|(_, of, _)| *of == key).map(|(.., at)| *at).collect();
         assert_eq!(of_key, (1..=WRITES).map(ballot).collect::<Vec<_>>());
     }
     while let Some(done) = writers.join_next().await {
@@ -252,12 +199,7 @@ async fn a_long_poll_gets_all_changes() {
         tokio::spawn(async move { store.changes(EPOCH, incarnation, after, 7, TIMEOUT).await.unwrap() })
     };
     let waits = waiting(after);
-    let refill = NodeRequest::Refill {
-        incarnation,
-        if_commit_below: None,
-        generation: 2,
-        above: ballot(100),
-    };
+    let refill = NodeRequest::Refill { incarnation, if_commit_below: None, generation: 2, above: ballot(100) };
     store.node(refill, EPOCH).await.unwrap();
     let page = waits.await.unwrap();
     assert!(page.lost && page.incarnation == store.progress().incarnation);
@@ -281,20 +223,9 @@ async fn a_long_poll_gets_all_changes() {
 async fn a_row_without_a_record_fails_one_walk_and_is_then_gone() {
     let bench = Bench::new();
     let store = bench.open().await;
-    store
-        .sql("INSERT INTO keys (key, ended_commit) VALUES ('dbad', 1)")
-        .await;
-    store
-        .decide(
-            EPOCH,
-            vec![(Key::data("a"), tombstone(1)), (Key::data("c"), tombstone(1))],
-        )
-        .await
-        .unwrap();
-    let ended = List::Ended {
-        after_commit: 0,
-        expired_at_ms: 0,
-    };
+    store.sql("INSERT INTO keys (key, ended_commit) VALUES ('dbad', 1)").await;
+    store.decide(EPOCH, vec![(Key::data("a"), tombstone(1)), (Key::data("c"), tombstone(1))]).await.unwrap();
+    let ended = List::Ended { after_commit: 0, expired_at_ms: 0 };
     assert!(store.page(ended.clone(), 10).await.is_err());
     store.probe().await.unwrap();
     assert_eq!(names(&store, ended, 10).await.0, ["a", "c"]);

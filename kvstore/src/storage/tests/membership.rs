@@ -8,12 +8,7 @@ use register::repair::merkle::MerkleTree;
 use super::*;
 
 fn peer(name: &str, commit: u64) -> Peer {
-    Peer {
-        name: name.into(),
-        generation: 1,
-        incarnation: 4,
-        commit,
-    }
+    Peer { name: name.into(), generation: 1, incarnation: 4, commit }
 }
 
 #[tokio::test]
@@ -21,20 +16,13 @@ async fn the_membership_state_is_found_after_a_restart_and_after_a_crash() {
     let bench = Bench::new();
     let store = bench.open_unadmitted();
     let (_, blank) = store.node(NodeRequest::Status, EPOCH).await.unwrap();
-    assert_eq!(
-        (blank.standing, blank.generation, blank.epoch),
-        (Standing::Blank, 0, None)
-    );
+    assert_eq!((blank.standing, blank.generation, blank.epoch), (Standing::Blank, 0, None));
     admit(&store).await;
     one(&store, &Key::data("a"), accept(5, "1")).await;
     let peers = vec![peer("b", 3), peer("c", 9)];
     store.node(NodeRequest::Remember { peers }, EPOCH).await.unwrap();
-    let refill = NodeRequest::Refill {
-        incarnation: blank.incarnation,
-        if_commit_below: None,
-        generation: 2,
-        above: ballot(20),
-    };
+    let refill =
+        NodeRequest::Refill { incarnation: blank.incarnation, if_commit_below: None, generation: 2, above: ballot(20) };
     let (done, filling) = store.node(refill.clone(), EPOCH).await.unwrap();
     assert!(done && filling.incarnation != blank.incarnation);
     assert_eq!(filling.standing, Standing::Filling { above: ballot(20) });
@@ -53,20 +41,10 @@ async fn the_membership_state_is_found_after_a_restart_and_after_a_crash() {
         let store = Store::open(&path, bench.options()).unwrap();
         let found = store.node(NodeRequest::Status, EPOCH).await.unwrap().1;
         assert_eq!(found, filling.clone().after_restart());
-        assert_eq!(
-            found.standing,
-            Standing::Blank,
-            "its disk may be a copy from the middle of the filling"
-        );
+        assert_eq!(found.standing, Standing::Blank, "its disk may be a copy from the middle of the filling");
         assert_eq!(store.clock().incarnation(), filling.incarnation);
-        let vote = |incarnation, at| NodeRequest::Vote {
-            incarnation,
-            above: ballot(at),
-        };
-        assert!(
-            !store.node(vote(filling.incarnation, 20), EPOCH).await.unwrap().0,
-            "late"
-        );
+        let vote = |incarnation, at| NodeRequest::Vote { incarnation, above: ballot(at) };
+        assert!(!store.node(vote(filling.incarnation, 20), EPOCH).await.unwrap().0, "late");
         let refill = NodeRequest::Refill {
             incarnation: filling.incarnation,
             if_commit_below: None,
@@ -78,11 +56,7 @@ async fn the_membership_state_is_found_after_a_restart_and_after_a_crash() {
         assert!(store.node(vote(again.incarnation, 30), EPOCH).await.unwrap().0);
         store.close().await;
         let store = Store::open(&path, bench.options()).unwrap();
-        assert_eq!(
-            store.progress().standing,
-            Standing::Returned,
-            "its disk may be an old copy"
-        );
+        assert_eq!(store.progress().standing, Standing::Returned, "its disk may be an old copy");
         admit(&store).await;
         assert_eq!(store.metrics.records.get(), 0, "what was not filled is dropped");
     }
@@ -97,18 +71,10 @@ async fn changes_of_its_own_do_not_make_an_old_disk_look_newer() {
     for round in 0..2 {
         // The second round starts without an admission since the first.
         let store = bench.open_unadmitted();
-        let put = Command::Put {
-            value: "1".into(),
-            ttl_ms: None,
-            fence: None,
-        };
+        let put = Command::Put { value: "1".into(), ttl_ms: None, fence: None };
         store.change(Key::data("b"), put, RequestId(1)).await.unwrap();
         let (_, status) = store.node(NodeRequest::Status, EPOCH).await.unwrap();
-        assert_eq!(
-            (status.standing, status.commit),
-            (Standing::Returned, 1),
-            "round {round}"
-        );
+        assert_eq!((status.standing, status.commit), (Standing::Returned, 1), "round {round}");
         assert_eq!(store.progress().commit, 1);
         let suspected = NodeRequest::Refill {
             incarnation: status.incarnation,
@@ -131,11 +97,7 @@ async fn coordinators_are_served_as_the_standing_allows_and_the_nodes_own_api_al
     let bench = Bench::new();
     let store = bench.open_unadmitted();
     let (a, b) = (Key::data("a"), Key::data("b"));
-    let put = |text: &str| Command::Put {
-        value: text.into(),
-        ttl_ms: None,
-        fence: None,
-    };
+    let put = |text: &str| Command::Put { value: text.into(), ttl_ms: None, fence: None };
     let is_failed = |replies: &[Reply]| replies.iter().all(|reply| matches!(reply, Reply::Failed { .. }));
     let send = async |requests: Vec<Request>| {
         let requests = requests.into_iter().map(|request| (a.clone(), request)).collect();
@@ -158,15 +120,8 @@ async fn coordinators_are_served_as_the_standing_allows_and_the_nodes_own_api_al
     store.node(refill, EPOCH).await.unwrap();
     assert!(is_failed(&read(&store, std::slice::from_ref(&a)).await));
     assert!(is_failed(&send(vec![Request::Read, accept(12, "2")]).await));
-    assert_eq!(
-        value_of_record(&store, &a).await.as_deref(),
-        Some("1"),
-        "its own API shows it"
-    );
-    let install = Request::Install {
-        ballot: ballot(11),
-        state: state("3", ballot(11)),
-    };
+    assert_eq!(value_of_record(&store, &a).await.as_deref(), Some("1"), "its own API shows it");
+    let install = Request::Install { ballot: ballot(11), state: state("3", ballot(11)) };
     assert_eq!(send(vec![install, Request::Read]).await[0], Reply::Installed);
     assert_eq!(held(&store, &a).await.accepted, ballot(11));
     assert_eq!(send(vec![accept(12, "4")]).await, [Reply::Accepted { reserved: false }]);
@@ -199,16 +154,9 @@ async fn records_are_dropped_according_to_the_rules() {
     let raise = NodeRequest::Raise { floor: ballot(10) };
     let (_, status) = store.node(raise.clone(), EPOCH).await.unwrap();
     assert_eq!((status.floor, counts()), (ballot(10), (4, 1)));
-    assert_eq!(
-        held(&store, &promise).await.floor,
-        ballot(10),
-        "gone, and the floor says so"
-    );
+    assert_eq!(held(&store, &promise).await.floor, ballot(10), "gone, and the floor says so");
     assert_eq!(held(&store, &high).await.promised, ballot(30));
-    assert_eq!(
-        one(&store, &promise, accept(9, "1")).await,
-        Reply::Refused { higher: ballot(10) }
-    );
+    assert_eq!(one(&store, &promise, accept(9, "1")).await, Reply::Refused { higher: ballot(10) });
     let transactions = store.metrics.transactions.get();
     assert_eq!(store.node(NodeRequest::Status, EPOCH).await.unwrap().1, status);
     assert_eq!(store.metrics.transactions.get(), transactions, "a query is no commit");
@@ -220,10 +168,7 @@ async fn records_are_dropped_according_to_the_rules() {
         above: ballot(10),
     };
     let (_, status) = store.node(refill, EPOCH).await.unwrap();
-    let vote = NodeRequest::Vote {
-        incarnation: status.incarnation,
-        above: ballot(10),
-    };
+    let vote = NodeRequest::Vote { incarnation: status.incarnation, above: ballot(10) };
     store.node(vote, EPOCH).await.unwrap();
     assert_eq!(counts(), (1, 0));
     for gone in [old, hinted, high] {
@@ -251,10 +196,7 @@ async fn a_full_disk_leaves_the_membership_state_unchanged() {
         above: ballot(10),
     };
     for request in [refill, NodeRequest::Raise { floor: ballot(9) }] {
-        assert!(matches!(
-            store.node(request, EPOCH).await,
-            Err(StoreError::Failed { .. })
-        ));
+        assert!(matches!(store.node(request, EPOCH).await, Err(StoreError::Failed { .. })));
         assert_eq!(store.node(NodeRequest::Status, EPOCH).await.unwrap().1, before);
         assert_eq!(store.progress().standing, Standing::Voting);
         let found = held(&store, &key).await;
@@ -273,10 +215,7 @@ async fn the_number_of_remembered_peers_is_bounded() {
     store.node(remember(0..MAX_PEERS), EPOCH).await.unwrap();
     let rejected = store.node(remember(MAX_PEERS..MAX_PEERS + 1), EPOCH).await;
     assert!(matches!(rejected, Err(StoreError::Failed { reason }) if reason.contains("256")));
-    assert_eq!(
-        store.node(remember(0..1), EPOCH).await.unwrap().1.peers.len(),
-        MAX_PEERS
-    );
+    assert_eq!(store.node(remember(0..1), EPOCH).await.unwrap().1.peers.len(), MAX_PEERS);
 }
 
 #[tokio::test]
@@ -290,11 +229,7 @@ async fn a_node_keeps_to_its_ring_until_configured_to_forget_it() {
     }
     assert_eq!(store.progress().epoch, None, "and keeps none");
     admit(&store).await;
-    let own = RingError {
-        own: EPOCH,
-        sender: other,
-        document: None,
-    };
+    let own = RingError { own: EPOCH, sender: other, document: None };
     assert_eq!(store.compare_ring(other), Err(own));
     assert_eq!(store.node(NodeRequest::Status, other).await, Err(StoreError::Ring(own)));
     let text = own.to_string();
@@ -343,10 +278,7 @@ async fn no_read_is_served_under_a_standing_of_another_moment() {
     const ROUNDS: u64 = 40;
     let mut bench = Bench::new();
     // The cache is so small that most reads go to the database.
-    bench.cache = CacheLimits {
-        items: 2,
-        bytes: 1 << 20,
-    };
+    bench.cache = CacheLimits { items: 2, bytes: 1 << 20 };
     let store = bench.open().await;
     let keys: Vec<Key> = (0..8).map(|number| Key::data(&number.to_string())).collect();
     // States accepted up to this ballot were dropped or must not be returned. Readers check against it.
@@ -391,10 +323,7 @@ async fn no_read_is_served_under_a_standing_of_another_moment() {
         assert!(done);
         *bar.lock().unwrap() = above;
         tokio::task::yield_now().await;
-        let vote = NodeRequest::Vote {
-            incarnation: status.incarnation,
-            above,
-        };
+        let vote = NodeRequest::Vote { incarnation: status.incarnation, above };
         assert!(store.node(vote, EPOCH).await.unwrap().0);
     }
     done.store(true, Ordering::SeqCst);

@@ -23,9 +23,7 @@ fn schema_of(path: &Path) -> (i32, String) {
     let sql = "SELECT user_version, (SELECT group_concat(name || ' ' || type) FROM pragma_table_info('node'))
         || (SELECT group_concat(sql ORDER BY name) FROM sqlite_schema WHERE type = 'index') FROM pragma_user_version";
     let connection = Connection::open(path).unwrap();
-    connection
-        .query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?)))
-        .unwrap()
+    connection.query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?))).unwrap()
 }
 
 #[tokio::test]
@@ -39,17 +37,10 @@ async fn released_files_keep_their_records_and_take_a_document() {
 
     let store = bench.open_at(&path).await;
     let state = store.ring(None).await.unwrap();
-    assert_eq!(
-        (state.status.incarnation, state.status.epoch),
-        (incarnation, Some(Epoch(origin)))
-    );
+    assert_eq!((state.status.incarnation, state.status.epoch), (incarnation, Some(Epoch(origin))));
     assert_eq!((state.placement.number(), state.records), (1, records));
     let keys = listed(&store, keys_with("")).await;
-    assert!(
-        records > 100 && keys.len() as u64 == records,
-        "{} of {records}",
-        keys.len()
-    );
+    assert!(records > 100 && keys.len() as u64 == records, "{} of {records}", keys.len());
     let hashes = store.hashes(None);
     let mut offered = adoption(2, Stage::Copying, &[]);
     offered.document.origin = Epoch(origin);
@@ -84,10 +75,7 @@ async fn expiries_in_the_table_and_in_the_commit_log_are_indexed() {
         crash_copy(&bench.path(), &old);
         let migrated = bench.open_at(&old).await;
         assert_eq!(expiry::expired(&migrated, 3).await, ["in log", "in table"]);
-        let ended = List::Ended {
-            after_commit: 0,
-            expired_at_ms: 0,
-        };
+        let ended = List::Ended { after_commit: 0, expired_at_ms: 0 };
         assert_eq!(listed(&migrated, ended).await, [Key::data("deleted")]);
         migrated.close().await;
         let new = Bench::new();

@@ -46,13 +46,7 @@ struct Bench {
 
 impl Bench {
     fn new() -> Self {
-        Self {
-            dir: tempfile::tempdir().unwrap(),
-            cache: CacheLimits {
-                items: 100,
-                bytes: 1 << 20,
-            },
-        }
+        Self { dir: tempfile::tempdir().unwrap(), cache: CacheLimits { items: 100, bytes: 1 << 20 } }
     }
 
     fn path(&self) -> PathBuf {
@@ -127,27 +121,17 @@ async fn listed(store: &Store, list: List) -> Vec<Key> {
 }
 
 fn keys_with(prefix: &str) -> List {
-    List::Keys {
-        prefix: prefix.to_owned(),
-        after: None,
-        reverse: false,
-    }
+    List::Keys { prefix: prefix.to_owned(), after: None, reverse: false }
 }
 
 async fn admit(store: &Store) {
     let incarnation = store.progress().incarnation;
-    let (done, status) = store
-        .node(NodeRequest::Admit { incarnation, commit: 0 }, own_epoch(store))
-        .await
-        .unwrap();
+    let (done, status) = store.node(NodeRequest::Admit { incarnation, commit: 0 }, own_epoch(store)).await.unwrap();
     assert!(done && status.standing == Standing::Voting, "{status:?}");
 }
 
 fn ballot(time: u64) -> Ballot {
-    Ballot {
-        time: HlcTime::from_bits(time),
-        incarnation: 9,
-    }
+    Ballot { time: HlcTime::from_bits(time), incarnation: 9 }
 }
 
 fn state(value: &str, at: Ballot) -> State {
@@ -162,13 +146,7 @@ fn state(value: &str, at: Ballot) -> State {
 
 fn accept(time: u64, value: &str) -> Request {
     let ballot = ballot(time);
-    Request::Accept {
-        ballot,
-        state: state(value, ballot),
-        blind: true,
-        reserve: None,
-        hint_for: None,
-    }
+    Request::Accept { ballot, state: state(value, ballot), blind: true, reserve: None, hint_for: None }
 }
 
 fn tombstone(time: u64) -> Request {
@@ -190,22 +168,11 @@ fn ending(time: u64, expires_at_ms: u64) -> Request {
 fn hint(time: u64, value: &str) -> Request {
     let ballot = ballot(time);
     let hint_for = Some("http://home:9000".into());
-    Request::Accept {
-        ballot,
-        state: state(value, ballot),
-        blind: true,
-        reserve: None,
-        hint_for,
-    }
+    Request::Accept { ballot, state: state(value, ballot), blind: true, reserve: None, hint_for }
 }
 
 async fn one(store: &Store, key: &Key, request: Request) -> Reply {
-    store
-        .decide(own_epoch(store), vec![(key.clone(), request)])
-        .await
-        .unwrap()
-        .pop()
-        .unwrap()
+    store.decide(own_epoch(store), vec![(key.clone(), request)]).await.unwrap().pop().unwrap()
 }
 
 /// The responses to a coordinator that reads these keys in full.

@@ -46,15 +46,8 @@ struct NextDocument {
 fn next_documents() -> impl Strategy<Value = NextDocument> {
     let stages = prop::sample::select(vec![Stage::Settled, Stage::Settled, Stage::Copying, Stage::Joint]);
     let taken = proptest::collection::vec(0..RING_KEY, 0..5);
-    (stages, taken, prop::bool::weighted(0.9), 1u64..8, 1u64..8).prop_map(|(stage, taken, is_member, bar, floor)| {
-        NextDocument {
-            stage,
-            taken,
-            is_member,
-            bar,
-            floor,
-        }
-    })
+    (stages, taken, prop::bool::weighted(0.9), 1u64..8, 1u64..8)
+        .prop_map(|(stage, taken, is_member, bar, floor)| NextDocument { stage, taken, is_member, bar, floor })
 }
 
 fn request_kinds() -> impl Strategy<Value = RequestKind> {
@@ -76,10 +69,7 @@ const LARGE: usize = 40_000;
 fn requests() -> impl Strategy<Value = Request> {
     // Most ballots are later than the stored ones, so that most changes succeed.
     let times = prop_oneof![1u64..12, 1u64..90];
-    let install = |time: u64| Request::Install {
-        ballot: ballot(time),
-        state: state(&time.to_string(), ballot(time)),
-    };
+    let install = |time: u64| Request::Install { ballot: ballot(time), state: state(&time.to_string(), ballot(time)) };
     let ending = |(time, ends_at_ms): (u64, Option<u64>)| {
         let mut request = accept(time, &time.to_string());
         if let Request::Accept { state, .. } = &mut request {
@@ -123,11 +113,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 const RING_KEY: u8 = 6;
 
 fn name(key: u8) -> Key {
-    if key == RING_KEY {
-        Key::ring("own")
-    } else {
-        Key::data(&key.to_string())
-    }
+    if key == RING_KEY { Key::ring("own") } else { Key::data(&key.to_string()) }
 }
 
 /// The expected state of the store.
@@ -149,11 +135,7 @@ impl Model {
     fn adoption(&self, next: &NextDocument) -> Adoption {
         let number = self.place.as_ref().map_or(1, |place| place.document.number) + 1;
         let taken: Vec<_> = next.taken.iter().copied().map(name).collect();
-        let mut offered = if next.is_member {
-            adoption(number, next.stage, &taken)
-        } else {
-            removal(number)
-        };
+        let mut offered = if next.is_member { adoption(number, next.stage, &taken) } else { removal(number) };
         (offered.document.bar, offered.document.floor) = (ballot(next.bar), ballot(next.floor));
         offered
     }
@@ -161,8 +143,7 @@ impl Model {
     /// Takes a document. `fresh` is the new incarnation, if the node needs one.
     fn adopt(&mut self, offered: &Adoption, fresh: u64) -> Result<(), reconfiguration::AdoptionError> {
         let adopted = reconfiguration::adopt(&self.status, self.place.as_ref(), offered, fresh)?.unwrap();
-        self.records
-            .retain(|key, _| *key != RING_KEY && !adopted.place.is_stale(&name(*key)));
+        self.records.retain(|key, _| *key != RING_KEY && !adopted.place.is_stale(&name(*key)));
         self.take_status(adopted.status);
         self.place = Some(adopted.place);
         Ok(())
@@ -189,10 +170,7 @@ impl Model {
         if self.place.as_ref().is_some_and(|place| place.is_stale(&name(key))) {
             return Placement::stale_reply();
         }
-        let rules = self
-            .place
-            .as_ref()
-            .map_or_else(RingRules::default, |place| place.document.rules());
+        let rules = self.place.as_ref().map_or_else(RingRules::default, |place| place.document.rules());
         let record = self.records.get(&key).map(|(record, _)| record);
         let before = record.map(|record| record.accepted).unwrap_or_default();
         let decision = rules.decide(self.status.standing, record, self.status.floor, request);
@@ -222,21 +200,9 @@ impl Model {
         };
         match *kind {
             RequestKind::Status => NodeRequest::Status,
-            RequestKind::Admit { right } => NodeRequest::Admit {
-                incarnation: incarnation(right),
-                commit: 0,
-            },
-            RequestKind::Remember {
-                name,
-                generation,
-                commit,
-            } => NodeRequest::Remember {
-                peers: vec![Peer {
-                    name: name.to_string().into(),
-                    generation,
-                    incarnation: generation,
-                    commit,
-                }],
+            RequestKind::Admit { right } => NodeRequest::Admit { incarnation: incarnation(right), commit: 0 },
+            RequestKind::Remember { name, generation, commit } => NodeRequest::Remember {
+                peers: vec![Peer { name: name.to_string().into(), generation, incarnation: generation, commit }],
             },
             RequestKind::Refill { above, if_commit_below } => NodeRequest::Refill {
                 incarnation: self.status.incarnation,
@@ -245,10 +211,7 @@ impl Model {
                 above: ballot(above),
             },
             RequestKind::Raise { floor } => NodeRequest::Raise { floor: ballot(floor) },
-            RequestKind::Vote { right } => NodeRequest::Vote {
-                incarnation: incarnation(right),
-                above,
-            },
+            RequestKind::Vote { right } => NodeRequest::Vote { incarnation: incarnation(right), above },
         }
     }
 
@@ -258,8 +221,7 @@ impl Model {
         if let Some(status) = decision.status {
             self.take_status(status);
         }
-        self.records
-            .retain(|_, (record, _)| !decision.drop.drops(record.accepted, record.promised));
+        self.records.retain(|_, (record, _)| !decision.drop.drops(record.accepted, record.promised));
         assert!(decision.done || decision.drop == DropRecords::None);
         decision.done
     }
@@ -272,10 +234,7 @@ impl Model {
 
     /// The expected content of a list: keys with their commits.
     fn listed(&self, wanted: impl Fn(u8, &register::Record) -> bool) -> Vec<(Key, u64)> {
-        let records = self
-            .records
-            .iter()
-            .filter(|(key, (record, _))| **key != RING_KEY && wanted(**key, record));
+        let records = self.records.iter().filter(|(key, (record, _))| **key != RING_KEY && wanted(**key, record));
         records.map(|(key, (_, commit))| (name(*key), *commit)).collect()
     }
 
@@ -300,38 +259,16 @@ impl Model {
         };
         let leaves = [0, 2, RING_KEY].map(|key| u32::try_from(leaf_of(&name(key))).unwrap());
         let lists = [
-            (
-                List::Hints { after_commit: 0 },
-                self.listed(|_, record| record.hint_for.is_some()),
-                true,
-            ),
-            (
-                List::Ended {
-                    after_commit: 0,
-                    expired_at_ms: 5,
-                },
-                self.listed(ended),
-                true,
-            ),
-            (
-                List::Leaves {
-                    leaves: leaves.to_vec(),
-                    after: None,
-                },
-                self.listed(|key, _| key == 0 || key == 2),
-                false,
-            ),
+            (List::Hints { after_commit: 0 }, self.listed(|_, record| record.hint_for.is_some()), true),
+            (List::Ended { after_commit: 0, expired_at_ms: 5 }, self.listed(ended), true),
+            (List::Leaves { leaves: leaves.to_vec(), after: None }, self.listed(|key, _| key == 0 || key == 2), false),
         ];
         for (list, mut expected, by_commit) in lists {
             if by_commit {
                 expected.sort_by_key(|(_, commit)| *commit);
             }
             let page = store.page(list, 100).await.unwrap();
-            let found: Vec<_> = page
-                .records
-                .into_iter()
-                .map(|record| (record.key, record.commit))
-                .collect();
+            let found: Vec<_> = page.records.into_iter().map(|record| (record.key, record.commit)).collect();
             prop_assert_eq!(found, expected);
             prop_assert_eq!((page.commit, page.standing), (status.commit, status.standing));
         }
@@ -344,21 +281,13 @@ impl Model {
             prop_assert_eq!(in_pages(store, reverse).await, expected);
         }
 
-        let reported = store
-            .changes(self.epoch(), status.incarnation, self.feed_after, 100, Duration::ZERO)
-            .await
-            .unwrap();
+        let reported =
+            store.changes(self.epoch(), status.incarnation, self.feed_after, 100, Duration::ZERO).await.unwrap();
         prop_assert_eq!((reported.lost, reported.commit), (false, status.commit));
-        let reported: Vec<_> = reported
-            .changes
-            .into_iter()
-            .map(|change| (change.commit, change.key, change.accepted))
-            .collect();
-        let expected: Vec<_> = self
-            .feed
-            .iter()
-            .map(|(commit, key, accepted)| (*commit, name(*key), *accepted))
-            .collect();
+        let reported: Vec<_> =
+            reported.changes.into_iter().map(|change| (change.commit, change.key, change.accepted)).collect();
+        let expected: Vec<_> =
+            self.feed.iter().map(|(commit, key, accepted)| (*commit, name(*key), *accepted)).collect();
         prop_assert_eq!(reported, expected);
 
         let own = Vec::from_iter(self.records.contains_key(&RING_KEY).then(|| name(RING_KEY)));
@@ -385,10 +314,7 @@ async fn in_pages(store: &Store, reverse: bool) -> Vec<(Key, u64)> {
         let prefix = Key::DATA.to_string();
         let list = List::Keys { prefix, after, reverse };
         let page = store.page(list, 2).await.unwrap();
-        assert!(
-            page.records.len() <= 2 && (page.end || page.records.len() == 2),
-            "{page:?}"
-        );
+        assert!(page.records.len() <= 2 && (page.end || page.records.len() == 2), "{page:?}");
         found.extend(page.records.into_iter().map(|record| (record.key, record.commit)));
         if page.end {
             return found;

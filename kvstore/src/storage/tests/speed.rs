@@ -73,10 +73,7 @@ async fn speed_of_opening() {
     let hashes = store.hashes(None);
     println!("{} roots in {:?}", hashes.len(), started.elapsed());
     let started = Instant::now();
-    let list = List::Leaves {
-        leaves: vec![],
-        after: None,
-    };
+    let list = List::Leaves { leaves: vec![], after: None };
     assert!(store.page(list, 1).await.unwrap().end);
     println!("a walk over all leaves: {:?}", started.elapsed());
 }
@@ -114,9 +111,7 @@ async fn speed_of_reads() {
                 for _ in 0..READS {
                     let keys: Vec<Key> = (0..READ_KEYS).map(|_| key(random.random_range(0..READ_FROM))).collect();
                     let replies = read(&store, &keys).await;
-                    let odd = replies
-                        .iter()
-                        .find(|reply| !matches!(reply, Reply::Holds(held) if held.state.is_some()));
+                    let odd = replies.iter().find(|reply| !matches!(reply, Reply::Holds(held) if held.state.is_some()));
                     assert!(odd.is_none(), "{odd:?}");
                 }
             });
@@ -124,10 +119,7 @@ async fn speed_of_reads() {
         readers.join_all().await;
         let count = READERS * (READS * READ_KEYS) as u64;
         let used = (cpu_time() - cpu) / u32::try_from(count).unwrap();
-        println!(
-            "{:.0} records per second, {used:?} of processor time each, read {from}",
-            per_second(count, started)
-        );
+        println!("{:.0} records per second, {used:?} of processor time each, read {from}", per_second(count, started));
     }
 }
 

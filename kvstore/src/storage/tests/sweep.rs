@@ -11,11 +11,7 @@ async fn fill(store: &Store) -> (Vec<Key>, Vec<Key>) {
     let keys: Vec<_> = (10..70).map(|number| Key::data(&number.to_string())).collect();
     let value = "x".repeat(200);
     for (number, key) in keys.iter().enumerate() {
-        let request = if number % 4 == 0 {
-            hint(1, &value)
-        } else {
-            accept(1, &value)
-        };
+        let request = if number % 4 == 0 { hint(1, &value) } else { accept(1, &value) };
         one(store, key, request).await;
     }
     keys.into_iter().partition(|key| !partition_of(key).is_multiple_of(3))
@@ -24,12 +20,7 @@ async fn fill(store: &Store) -> (Vec<Key>, Vec<Key>) {
 /// Checks everything that shows records.
 async fn assert_shows_only(store: &Store, kept: &[Key], taken: &[Key]) {
     assert_eq!(listed(store, keys_with("d")).await, kept);
-    let range = ScanRange {
-        prefix: "d".to_owned(),
-        after: None,
-        reverse: true,
-        tell: Partitions::default(),
-    };
+    let range = ScanRange { prefix: "d".to_owned(), after: None, reverse: true, tell: Partitions::default() };
     let page = store.scan(range, kept.len().max(1)).await.unwrap();
     assert_eq!((page.count as usize, page.end), (kept.len(), true));
     let mut tree = MerkleTree::default();
@@ -39,10 +30,7 @@ async fn assert_shows_only(store: &Store, kept: &[Key], taken: &[Key]) {
     assert_eq!(store.hashes(None), tree.roots());
     for key in kept.iter().chain(taken) {
         let partition = partition_of(key);
-        assert_eq!(
-            store.hashes(Some(&[partition.try_into().unwrap()])),
-            tree.leaves(partition)
-        );
+        assert_eq!(store.hashes(Some(&[partition.try_into().unwrap()])), tree.leaves(partition));
         assert_eq!(store.record(key).await.unwrap().is_some(), kept.contains(key));
     }
 }
@@ -70,10 +58,7 @@ async fn stale_records_count_as_nothing_at_every_step_and_after_a_crash_there() 
         if request.is_read() {
             replies.extend(store.read(epoch(2), &[(taken[0].clone(), request)]).await.unwrap());
         }
-        assert!(
-            replies.iter().all(|reply| *reply == Placement::stale_reply()),
-            "{replies:?}"
-        );
+        assert!(replies.iter().all(|reply| *reply == Placement::stale_reply()), "{replies:?}");
     }
     for step in 0.. {
         assert_shows_only(&store, &kept, &taken).await;

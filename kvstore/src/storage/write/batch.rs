@@ -86,11 +86,7 @@ impl<'a> Batch<'a> {
         }
         let change = change_of(&mut self.keys, self.view, key);
         let (record, floor) = (change.now.as_ref().map(|stored| &stored.record), self.node.floor);
-        let standing = if from == Origin::Local {
-            Standing::Voting
-        } else {
-            self.node.standing
-        };
+        let standing = if from == Origin::Local { Standing::Voting } else { self.node.standing };
         let rules = with_bar(self.placement.rules(), self.node.bar);
         let decision = match (change.damage(), from) {
             (Some(above), _) => rules.decide_damaged(standing, above, floor, request),
@@ -108,14 +104,9 @@ impl<'a> Batch<'a> {
             // A client of the node's own API chooses its timestamp, and may use it again with the right fence.
             _ if matches!((from, &decision.reply), (Origin::Local, Reply::Fenced { .. })) => {}
             acceptor::Change::Put(new) => {
-                let disk = self
-                    .budget
-                    .as_mut()
-                    .map_or(Ok(()), |budget| budget.spend(key, request, record, &new));
+                let disk = self.budget.as_mut().map_or(Ok(()), |budget| budget.spend(key, request, record, &new));
                 if let Err(full) = disk.and_then(|()| self.record_budget.spend(key, request, record, &new)) {
-                    return Reply::Failed {
-                        reason: full.to_string(),
-                    };
+                    return Reply::Failed { reason: full.to_string() };
                 }
                 self.node.commit += 1;
                 let before = accepted(change.now.as_deref());
@@ -161,13 +152,7 @@ impl<'a> Batch<'a> {
             let Some(state) = applied.next else {
                 return Ok(applied.answer);
             };
-            let accept = Request::Accept {
-                ballot,
-                state,
-                blind: false,
-                reserve: None,
-                hint_for: None,
-            };
+            let accept = Request::Accept { ballot, state, blind: false, reserve: None, hint_for: None };
             match self.decide(Origin::Local, key, &accept) {
                 Reply::Accepted { .. } => return Ok(applied.answer),
                 Reply::Refused { higher } => ballot = clock.ballot_above(higher)?,
@@ -180,9 +165,7 @@ impl<'a> Batch<'a> {
                 }
             }
         }
-        Err(StoreError::Failed {
-            reason: "no ballot was high enough".to_owned(),
-        })
+        Err(StoreError::Failed { reason: "no ballot was high enough".to_owned() })
     }
 }
 
@@ -191,16 +174,10 @@ fn copy(node: &NodeRow, record: Option<&Record>, incarnation: u64, request: &Req
     if let Request::Copy { ballot, state } = request
         && let Some(change) = decide_copy(&node.status(&[]), record, incarnation, *ballot, state)
     {
-        return Decision {
-            reply: Reply::Installed,
-            change,
-        };
+        return Decision { reply: Reply::Installed, change };
     }
     let reason = Failure::NotRefilled.reason().to_owned();
-    Decision {
-        reply: Reply::Failed { reason },
-        change: acceptor::Change::Nothing,
-    }
+    Decision { reply: Reply::Failed { reason }, change: acceptor::Change::Nothing }
 }
 
 /// The record of a key: from this batch, from recent commits, or from the heap.

@@ -39,17 +39,12 @@ impl Writer {
             if has_damage && self.shared.view.is_damaged(key) {
                 self.shared.tree.outdate(key);
             }
-            node.key_sum
-                .change(key.as_text(), change.was.exists(), change.now.is_some());
+            node.key_sum.change(key.as_text(), change.was.exists(), change.now.is_some());
             node.records = node.records - u64::from(change.was.exists()) + u64::from(change.now.is_some());
             node.hints = node.hints.saturating_sub(change.was_hint.into()) + u64::from(is_hint(change.now.as_deref()));
             node.clock = node.clock.max(newest(change.now.as_deref()));
         }
-        let fits = if self.shared.space.is_tight() {
-            Ok(None)
-        } else {
-            self.log.encode(&node, &key_changes)
-        };
+        let fits = if self.shared.space.is_tight() { Ok(None) } else { self.log.encode(&node, &key_changes) };
         match fits.map_err(|error| CommitError::Nothing(format!("cannot apply a commit: {error}")))? {
             Some(log_slots) => self.commit_to_log(node, &key_changes, log_slots)?,
             None => self.commit_to_heap(node, &key_changes)?,
@@ -126,16 +121,12 @@ impl Writer {
         self.node = node;
         let changed = key_changes.iter().map(|(key, change)| (key.clone(), change.to_cache()));
         let note = |unapplied: &mut Unapplied| {
-            let changes = key_changes
-                .iter()
-                .map(|(key, change)| (key.clone(), change.now.clone(), change.was));
+            let changes = key_changes.iter().map(|(key, change)| (key.clone(), change.now.clone(), change.was));
             unapplied.committed(node, pace.begins, &share, changes);
         };
         self.shared.view.publish(changed, note, &heap_changes);
         if pace.begins {
-            self.shared
-                .metrics
-                .set_heap(self.heap.bytes(), self.shared.view.live_bytes());
+            self.shared.metrics.set_heap(self.heap.bytes(), self.shared.view.live_bytes());
         }
         Ok(())
     }
@@ -163,10 +154,7 @@ impl Writer {
             writer.apply(&unapplied.all(key_changes))?;
             let changed = key_changes.iter().map(|(key, change)| {
                 let before = unapplied.records().get(key);
-                (
-                    key.clone(),
-                    UnappliedRecord::over(before, change.now.clone(), change.was),
-                )
+                (key.clone(), UnappliedRecord::over(before, change.now.clone(), change.was))
             });
             writer.apply(&changed.collect::<Vec<_>>())?;
             also(writer)?;
@@ -175,12 +163,8 @@ impl Writer {
         })?;
         self.node = node;
         let changed = key_changes.iter().map(|(key, change)| (key.clone(), change.to_cache()));
-        self.shared
-            .view
-            .publish(changed, |unapplied| *unapplied = Unapplied::none(node), &heap_changes);
-        self.shared
-            .metrics
-            .set_heap(self.heap.bytes(), self.shared.view.live_bytes());
+        self.shared.view.publish(changed, |unapplied| *unapplied = Unapplied::none(node), &heap_changes);
+        self.shared.metrics.set_heap(self.heap.bytes(), self.shared.view.live_bytes());
         Ok(())
     }
 
@@ -227,9 +211,7 @@ impl Writer {
             // If a checkpoint has failed meanwhile, the transaction may have read outdated pages.
             self.check_writable()?;
             if self.shared.space.is_tight() && !self.checkpoints.is_busy() {
-                self.database_file
-                    .extend(&self.shared.path, &self.connection)
-                    .map_err(not_written)?;
+                self.database_file.extend(&self.shared.path, &self.connection).map_err(not_written)?;
             }
             self.commit_open().map(|()| done)
         });
@@ -306,10 +288,7 @@ impl Writer {
     pub(crate) fn commit_open(&mut self) -> Result<(), CommitError> {
         let started = Instant::now();
         let committed = self.end("COMMIT");
-        self.shared
-            .metrics
-            .commit_seconds
-            .observe(started.elapsed().as_secs_f64());
+        self.shared.metrics.commit_seconds.observe(started.elapsed().as_secs_f64());
         self.classify_commit(committed)
     }
 
@@ -352,7 +331,5 @@ impl Writer {
 
 /// The latest time in a record's ballots.
 fn newest(stored: Option<&Stored>) -> HlcTime {
-    stored.map_or(HlcTime::ZERO, |stored| {
-        stored.record.accepted.time.max(stored.record.promised.time)
-    })
+    stored.map_or(HlcTime::ZERO, |stored| stored.record.accepted.time.max(stored.record.promised.time))
 }

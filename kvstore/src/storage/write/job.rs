@@ -36,18 +36,9 @@ pub(crate) type SegmentsToScrub = Vec<(Weak<Segment>, u64, SegmentHash)>;
 #[derive(Debug)]
 pub(crate) enum Job {
     /// Decide protocol requests in order.
-    Decide {
-        requests: Vec<(Key, Request)>,
-        from: Origin,
-        responder: oneshot::Sender<Result<Vec<Reply>, StoreError>>,
-    },
+    Decide { requests: Vec<(Key, Request)>, from: Origin, responder: oneshot::Sender<Result<Vec<Reply>, StoreError>> },
     /// Change a key with a ballot of the node's own.
-    Change {
-        key: Key,
-        command: Command,
-        request: RequestId,
-        responder: oneshot::Sender<Result<Answer, StoreError>>,
-    },
+    Change { key: Key, command: Command, request: RequestId, responder: oneshot::Sender<Result<Answer, StoreError>> },
     /// Decide a request about the node itself, from a coordinator of this ring.
     Node {
         request: NodeRequest,
@@ -56,68 +47,38 @@ pub(crate) enum Job {
         responder: oneshot::Sender<Result<Option<(bool, NodeStatus)>, StoreError>>,
     },
     /// Store the bar of another node's refill.
-    Bar {
-        bar: Ballot,
-        epoch: Epoch,
-        responder: oneshot::Sender<Result<NodeStatus, StoreError>>,
-    },
+    Bar { bar: Ballot, epoch: Epoch, responder: oneshot::Sender<Result<NodeStatus, StoreError>> },
     /// Adopt a ring document, if one is given, and return the state of the ring.
-    Ring {
-        adoption: Option<Box<Adoption>>,
-        responder: oneshot::Sender<Result<RingState, StoreError>>,
-    },
+    Ring { adoption: Option<Box<Adoption>>, responder: oneshot::Sender<Result<RingState, StoreError>> },
     /// Store the node's identity, and return whether the assignment fits.
-    Identity {
-        assignment: Assignment,
-        responder: oneshot::Sender<Result<bool, StoreError>>,
-    },
+    Identity { assignment: Assignment, responder: oneshot::Sender<Result<bool, StoreError>> },
     /// Continue with an empty database, and return whether the request fits.
-    SetAside {
-        request: SetAside,
-        responder: oneshot::Sender<Result<bool, StoreError>>,
-    },
+    SetAside { request: SetAside, responder: oneshot::Sender<Result<bool, StoreError>> },
     /// Mark keys as damaged, for a coordinator of this ring.
-    Abstain {
-        request: Abstain,
-        epoch: Epoch,
-        responder: oneshot::Sender<Result<(), StoreError>>,
-    },
+    Abstain { request: Abstain, epoch: Epoch, responder: oneshot::Sender<Result<(), StoreError>> },
     /// Begin a pass of the scrub.
-    Scrub {
-        responder: oneshot::Sender<Result<SegmentsToScrub, StoreError>>,
-    },
+    Scrub { responder: oneshot::Sender<Result<SegmentsToScrub, StoreError>> },
     /// Do one step of the sweep, and return the next one. Only a sender that has just verified table `keys` may end it.
-    Sweep {
-        may_end: bool,
-        responder: oneshot::Sender<Result<SweepStep, StoreError>>,
-    },
+    Sweep { may_end: bool, responder: oneshot::Sender<Result<SweepStep, StoreError>> },
     /// Try a commit, to learn whether the disk works again.
-    Probe {
-        responder: oneshot::Sender<Result<(), StoreError>>,
-    },
+    Probe { responder: oneshot::Sender<Result<(), StoreError>> },
     /// Measure the disk, repair damage, and reclaim garbage if space is tight.
     CheckSpace,
     /// Take no further jobs, finish the queue, and end.
     Stop,
     /// Run SQL statements; for tests.
     #[cfg(test)]
-    Sql {
-        sql: &'static str,
-        responder: oneshot::Sender<Result<(), StoreError>>,
-    },
+    Sql { sql: &'static str, responder: oneshot::Sender<Result<(), StoreError>> },
     /// Panic; for tests.
     #[cfg(test)]
-    Panic {
-        responder: oneshot::Sender<Result<(), StoreError>>,
-    },
+    Panic { responder: oneshot::Sender<Result<(), StoreError>> },
 }
 
 impl Job {
     /// Fails the job without running it, because nothing can be written.
     pub(crate) fn reject(self) {
-        let error = || StoreError::Failed {
-            reason: "the disk has failed, and its data has not been reloaded yet".to_owned(),
-        };
+        let error =
+            || StoreError::Failed { reason: "the disk has failed, and its data has not been reloaded yet".to_owned() };
         match self {
             Self::Decide { responder, .. } => drop(responder.send(Err(error()))),
             Self::Change { responder, .. } => drop(responder.send(Err(error()))),
@@ -165,11 +126,7 @@ impl CommitError {
 #[expect(clippy::needless_pass_by_value, reason = "the shape `map_err` takes")]
 pub(crate) fn not_written(error: HeapError) -> CommitError {
     let reason = format!("cannot write the database: {error}");
-    if error.is_out_of_space() {
-        CommitError::NoSpace(reason)
-    } else {
-        CommitError::Nothing(reason)
-    }
+    if error.is_out_of_space() { CommitError::NoSpace(reason) } else { CommitError::Nothing(reason) }
 }
 
 impl From<CommitError> for StoreError {
@@ -201,10 +158,7 @@ impl PendingReply {
     pub(crate) fn fail(self, error: &CommitError) {
         match (self, error) {
             (Self::Decide(replies, responder), CommitError::Nothing(reason) | CommitError::NoSpace(reason)) => {
-                let failed = replies
-                    .iter()
-                    .map(|_| Reply::Failed { reason: reason.clone() })
-                    .collect();
+                let failed = replies.iter().map(|_| Reply::Failed { reason: reason.clone() }).collect();
                 drop(responder.send(Ok(failed)));
             }
             (Self::Decide(_, responder), CommitError::Unknown(reason)) => {

@@ -73,9 +73,7 @@ impl Files {
             Self::Closed(shared, recovered) => (shared, recovered),
         };
         shared.health.reset();
-        let rebuilt = recovered
-            .as_ref()
-            .map_or(Ok(()), |recovered| recovered.rebuild(&shared.path));
+        let rebuilt = recovered.as_ref().map_or(Ok(()), |recovered| recovered.rebuild(&shared.path));
         let is_rebuilt = recovered.take_if(|_| rebuilt.is_ok()).is_some();
         match rebuilt.and_then(|()| reopen(&shared)) {
             Ok(opened) => {
@@ -96,10 +94,8 @@ impl Files {
                     && !files::has_read_error(&shared.path)
                 {
                     shared.metrics.damage_found.inc();
-                    recovered = Some(Box::new(RecoveredState::on_disk(
-                        &shared.path,
-                        shared.view.unapplied().node.commit,
-                    )));
+                    recovered =
+                        Some(Box::new(RecoveredState::on_disk(&shared.path, shared.view.unapplied().node.commit)));
                 }
                 Self::Closed(shared, recovered)
             }
@@ -115,22 +111,14 @@ impl Shared {
             checkpoints,
             readers,
             identity,
-            loaded:
-                Loaded {
-                    found,
-                    node,
-                    peers,
-                    placement,
-                    was_log_damaged,
-                },
+            loaded: Loaded { found, node, peers, placement, was_log_damaged },
         } = opened;
         self.clock.set_incarnation(node.incarnation);
         self.identity.set(identity);
         self.kept_folders.send_replace(files::kept_folders(&self.path));
         self.metrics.damage_found.inc_by(was_log_damaged.into());
         self.tree.reset(found.tree);
-        self.view
-            .reset(Unapplied::none(node), found.index, Arc::clone(&placement));
+        self.view.reset(Unapplied::none(node), found.index, Arc::clone(&placement));
         self.feed.reset(node.incarnation, node.commit);
         // Only now, because the clock's lead is what keeps coordinators from using the old records.
         if self.set_aside.take().is_some_and(|former| former != node.incarnation) {

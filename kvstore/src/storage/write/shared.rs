@@ -47,8 +47,7 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub(crate) fn update_damage_metrics(&self) {
-        self.metrics
-            .set_damaged(self.view.damaged_count(), self.kept_folders.borrow().len());
+        self.metrics.set_damaged(self.view.damaged_count(), self.kept_folders.borrow().len());
     }
 
     /// Updates the metrics and wakes the sweep, after a placement was stored or loaded.

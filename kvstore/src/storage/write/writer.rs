@@ -172,12 +172,7 @@ impl Writer {
         let mut sweeps = Vec::new();
         for job in jobs.drain(..) {
             match job {
-                Job::Node {
-                    request,
-                    amendment,
-                    epoch,
-                    responder,
-                } => {
+                Job::Node { request, amendment, epoch, responder } => {
                     self.process_keys(&mut of_keys, request_count);
                     drop(responder.send(self.decide_node(&request, amendment, epoch)));
                 }
@@ -189,11 +184,7 @@ impl Writer {
                     self.process_keys(&mut of_keys, request_count);
                     drop(responder.send(self.decide_identity(assignment)));
                 }
-                Job::Abstain {
-                    request,
-                    epoch,
-                    responder,
-                } => {
+                Job::Abstain { request, epoch, responder } => {
                     self.process_keys(&mut of_keys, request_count);
                     let compared = self.placement.compare(self.node.epoch, epoch).map_err(StoreError::from);
                     drop(responder.send(compared.and_then(|()| self.abstain(request))));
@@ -210,9 +201,7 @@ impl Writer {
                 Job::Sql { sql, responder } => {
                     self.process_keys(&mut of_keys, request_count);
                     let result = self.connection.execute_batch(sql);
-                    drop(responder.send(result.map_err(|error| StoreError::Failed {
-                        reason: error.to_string(),
-                    })));
+                    drop(responder.send(result.map_err(|error| StoreError::Failed { reason: error.to_string() })));
                 }
                 #[cfg(test)]
                 Job::Panic { responder } => panic!("on purpose, {responder:?} dropped"),
@@ -234,10 +223,7 @@ impl Writer {
             self.node,
             &self.shared.view,
             &self.placement,
-            self.shared
-                .space
-                .budget()
-                .map(|budget| budget.with_standing(self.node.standing)),
+            self.shared.space.budget().map(|budget| budget.with_standing(self.node.standing)),
             self.shared
                 .memory
                 .with_standing(self.node.standing)
@@ -249,11 +235,7 @@ impl Writer {
         let mut probes = Vec::new();
         for job in jobs.drain(..) {
             match job {
-                Job::Decide {
-                    requests,
-                    from,
-                    responder,
-                } => {
+                Job::Decide { requests, from, responder } => {
                     // The node may have taken another document while the job was queued.
                     if let Origin::Coordinator(sender) | Origin::Refill { epoch: sender, .. } = from
                         && let Err(error) = self.placement.compare(self.node.epoch, sender)
@@ -261,18 +243,10 @@ impl Writer {
                         drop(responder.send(Err(error.into())));
                         continue;
                     }
-                    let replies = requests
-                        .iter()
-                        .map(|(key, request)| batch.decide(from, key, request))
-                        .collect();
+                    let replies = requests.iter().map(|(key, request)| batch.decide(from, key, request)).collect();
                     waiting.push(PendingReply::Decide(replies, responder));
                 }
-                Job::Change {
-                    key,
-                    command,
-                    request,
-                    responder,
-                } => {
+                Job::Change { key, command, request, responder } => {
                     let result = batch.change(&self.shared.clock, &key, &command, request);
                     waiting.push(PendingReply::Change(result, responder));
                 }
@@ -283,11 +257,7 @@ impl Writer {
         }
         self.overdraft = batch.overdraft();
         let (node, changes) = batch.into_changes();
-        let segments = if probes.is_empty() {
-            Ok(())
-        } else {
-            self.probe_segments()
-        };
+        let segments = if probes.is_empty() { Ok(()) } else { self.probe_segments() };
         let mut result = Ok(());
         if !changes.key_changes.is_empty() {
             self.shared.metrics.batch_requests.observe(request_count);
@@ -300,9 +270,7 @@ impl Writer {
         }
         self.roll_back();
         for responder in probes {
-            let failed = |error: &CommitError| StoreError::Failed {
-                reason: error.reason().to_owned(),
-            };
+            let failed = |error: &CommitError| StoreError::Failed { reason: error.reason().to_owned() };
             let outcome = result.as_ref().and(segments.as_ref()).map_err(failed).copied();
             drop(responder.send(outcome));
         }

@@ -206,11 +206,7 @@ fn headers<'a>(lines: &[&'a [u8]]) -> Option<Vec<(String, &'a [u8])>> {
 }
 
 fn values<'a>(headers: &[(String, &'a [u8])], name: &str) -> Vec<&'a [u8]> {
-    headers
-        .iter()
-        .filter(|(found, _)| found == name)
-        .map(|(_, value)| *value)
-        .collect()
+    headers.iter().filter(|(found, _)| found == name).map(|(_, value)| *value).collect()
 }
 
 /// The headers of a whole head; `None` if a line of it breaks the grammar. Empty lines in front are ignored (RFC 9112,

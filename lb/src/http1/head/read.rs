@@ -146,17 +146,7 @@ mod tests {
     fn lengths_are_digits_only() {
         assert_eq!(length(b"0"), Some(0));
         assert_eq!(length(b"999999999999999999"), Some(999_999_999_999_999_999));
-        for bad in [
-            "",
-            "+1",
-            "-1",
-            "1 ",
-            "0x1",
-            "1,1",
-            "1.0",
-            "9999999999999999999",
-            "\u{b2}",
-        ] {
+        for bad in ["", "+1", "-1", "1 ", "0x1", "1,1", "1.0", "9999999999999999999", "\u{b2}"] {
             assert_eq!(length(bad.as_bytes()), None, "{bad:?}");
         }
     }
@@ -172,11 +162,7 @@ mod tests {
     #[test]
     fn trailers_are_forwarded_without_forbidden_fields() {
         let mut out = Vec::new();
-        trailers(
-            &mut out,
-            b"X-Sum: 1\r\nContent-Length: 5\r\nTransfer-Encoding: x\r\n\r\n",
-        )
-        .unwrap();
+        trailers(&mut out, b"X-Sum: 1\r\nContent-Length: 5\r\nTransfer-Encoding: x\r\n\r\n").unwrap();
         assert_eq!(out, b"X-Sum: 1\r\n\r\n");
         assert!(trailers(&mut out, b" folded: 1\r\n\r\n").is_err());
     }

@@ -156,9 +156,7 @@ pub(crate) fn read(
     let target = head.path.unwrap_or_default();
     entry.client = origin.peer;
     entry.method.extend_from_slice(method.as_bytes());
-    entry
-        .path
-        .extend_from_slice(without_callback_token(path(target)).as_bytes());
+    entry.path.extend_from_slice(without_callback_token(path(target)).as_bytes());
     entry.is_http10 = head.version == Some(0);
     if !lines_end_with_crlf(&input[..length]) {
         return Err(ProxyError::Malformed("a line does not end with CRLF"));
@@ -209,11 +207,7 @@ fn absolute(target: &str) -> Option<(&str, &str)> {
 fn is_authority(text: &[u8]) -> bool {
     let (host, port) = match text {
         [b'[', rest @ ..] => match rest.iter().position(|byte| *byte == b']') {
-            Some(end)
-                if rest[..end]
-                    .iter()
-                    .all(|byte| byte.is_ascii_hexdigit() || matches!(byte, b':' | b'.')) =>
-            {
+            Some(end) if rest[..end].iter().all(|byte| byte.is_ascii_hexdigit() || matches!(byte, b':' | b'.')) => {
                 (&rest[..end], &rest[end + 1..])
             }
             _ => return false,
@@ -364,21 +358,14 @@ impl<'b> Writer<'_, 'b> {
                 return Err(ProxyError::Malformed("Transfer-Encoding is not allowed in HTTP/1.0"));
             }
             Lengths { chunked: true, .. } => Framing::Chunked,
-            Lengths {
-                content_length: Some(length),
-                ..
-            } => Framing::Length(length),
+            Lengths { content_length: Some(length), .. } => Framing::Length(length),
             Lengths { .. } => Framing::None,
         };
         self.host(hosts, host, has_forwarded_host)?;
         page.is_forwarded |= self.is_http10 || has_forwarded_for;
         self.check_origin(&page, self.host.or(host), upgrade.is_some(), &mut request, origin)?;
         if !has_proto {
-            header(
-                self.out,
-                "x-forwarded-proto",
-                if origin.is_tls { b"https" } else { b"http" },
-            );
+            header(self.out, "x-forwarded-proto", if origin.is_tls { b"https" } else { b"http" });
         }
         self.forwarded_for(headers, has_forwarded_for, origin);
         if let Some(proof) = origin.proxy_proof {
@@ -410,11 +397,7 @@ impl<'b> Writer<'_, 'b> {
             None => credential::cookie(forwarded)
                 .map_or(Credential::None, |cookie| Credential::Cookie(cookie.to_owned().into())),
         };
-        let _ = write!(
-            self.out,
-            "{CLIENT_HEADER}: {proof} {}\r\n",
-            self.entry.client.to_canonical()
-        );
+        let _ = write!(self.out, "{CLIENT_HEADER}: {proof} {}\r\n", self.entry.client.to_canonical());
     }
 
     fn host(&mut self, hosts: usize, host: Option<&'b [u8]>, has_forwarded_host: bool) -> Result<(), ProxyError> {
@@ -502,9 +485,7 @@ impl<'b> Writer<'_, 'b> {
             return Ok(());
         }
         if self.options.close || request.framing != Framing::None {
-            return Err(ProxyError::Unsupported(
-                "Upgrade together with Connection: close or a body",
-            ));
+            return Err(ProxyError::Unsupported("Upgrade together with Connection: close or a body"));
         }
         request.upgrade = true;
         self.out.extend_from_slice(b"connection: upgrade\r\n");

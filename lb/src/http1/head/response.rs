@@ -114,10 +114,8 @@ fn frame(response: &mut Response, lengths: &Lengths, request: &Request, out: &mu
     let bodiless = request.method == Method::Head || matches!(response.status, 100..=199 | 204 | 304);
     if bodiless {
         // The response may state the length that the body would have had.
-        if let (Some(length), true) = (
-            lengths.content_length,
-            request.method == Method::Head || response.status == 304,
-        ) {
+        if let (Some(length), true) = (lengths.content_length, request.method == Method::Head || response.status == 304)
+        {
             write_content_length(out, length);
         }
     } else {
@@ -142,8 +140,7 @@ fn frame(response: &mut Response, lengths: &Lengths, request: &Request, out: &mu
 }
 
 fn is_cors_header(name: &str) -> bool {
-    name.get(..15)
-        .is_some_and(|begin| begin.eq_ignore_ascii_case("access-control-"))
+    name.get(..15).is_some_and(|begin| begin.eq_ignore_ascii_case("access-control-"))
 }
 
 fn write_content_length(out: &mut Vec<u8>, length: u64) {
@@ -153,8 +150,7 @@ fn write_content_length(out: &mut Vec<u8>, length: u64) {
 }
 
 fn is_event_stream(kind: &[u8]) -> bool {
-    kind.get(..17)
-        .is_some_and(|kind| kind.eq_ignore_ascii_case(b"text/event-stream"))
+    kind.get(..17).is_some_and(|kind| kind.eq_ignore_ascii_case(b"text/event-stream"))
 }
 
 #[cfg(test)]
@@ -187,30 +183,16 @@ mod tests {
         let get = request(Method::Get, false);
         let framing = |head: &str, request: &Request| {
             let (response, _) = read_all(head, request).unwrap();
-            (
-                response.framing,
-                response.client_framing,
-                response.reusable,
-                response.keep_alive,
-            )
+            (response.framing, response.client_framing, response.reusable, response.keep_alive)
         };
         let length = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n";
         let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
         let neither = "HTTP/1.1 200 OK\r\n\r\n";
-        assert_eq!(
-            framing(length, &get),
-            (Framing::Length(5), Framing::Length(5), true, true)
-        );
+        assert_eq!(framing(length, &get), (Framing::Length(5), Framing::Length(5), true, true));
         assert_eq!(framing(chunked, &get), (Framing::Chunked, Framing::Chunked, true, true));
-        assert_eq!(
-            framing(neither, &get),
-            (Framing::UntilClose, Framing::Chunked, false, true)
-        );
+        assert_eq!(framing(neither, &get), (Framing::UntilClose, Framing::Chunked, false, true));
         let old = request(Method::Get, true);
-        assert_eq!(
-            framing(chunked, &old),
-            (Framing::Chunked, Framing::UntilClose, true, false)
-        );
+        assert_eq!(framing(chunked, &old), (Framing::Chunked, Framing::UntilClose, true, false));
         assert_eq!(framing(neither, &old).1, Framing::UntilClose);
         let (head, out) = read_all(length, &request(Method::Head, false)).unwrap();
         assert_eq!(head.framing, Framing::None);

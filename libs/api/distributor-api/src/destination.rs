@@ -127,11 +127,7 @@ pub struct DestinationChange {
     #[serde(default, deserialize_with = "object_or_null")]
     pub transform_config: Option<TransformConfig>,
     /// `null` ends the checks.
-    #[serde(
-        default,
-        deserialize_with = "removable_object",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(default, deserialize_with = "removable_object", skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<HealthCheck>")]
     pub health_check: Option<Option<HealthCheckChange>>,
     #[schemars(with = "Option<Lines>")]
@@ -148,11 +144,7 @@ pub struct DestinationChange {
     #[schemars(length(max = expr::LENGTH_MAX), example = &"data.weight > 5")]
     pub filter: Option<Option<String>>,
     /// `null` removes the limit.
-    #[serde(
-        default,
-        deserialize_with = "removable_object",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(default, deserialize_with = "removable_object", skip_serializing_if = "Option::is_none")]
     pub rate_limit: Option<Option<RateLimit>>,
     /// Whether an event of an order waits until the earlier ones of that order have ended. The default is false.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -223,11 +215,7 @@ pub struct HealthCheck {
 impl HealthCheck {
     /// The defaults for this URL.
     pub fn new(endpoint: String) -> Self {
-        Self {
-            endpoint,
-            interval_seconds: default_interval_sec(),
-            timeout_seconds: default_timeout_sec(),
-        }
+        Self { endpoint, interval_seconds: default_interval_sec(), timeout_seconds: default_timeout_sec() }
     }
 }
 

@@ -47,10 +47,7 @@ impl RateLimitChange {
         let (requests, window_seconds) = stored.map(|limit| (limit.requests, limit.window_seconds)).unzip();
         Some(RateLimit {
             requests: self.requests.or(requests)?,
-            window_seconds: self
-                .window_seconds
-                .or(window_seconds)
-                .unwrap_or_else(default_window_sec),
+            window_seconds: self.window_seconds.or(window_seconds).unwrap_or_else(default_window_sec),
         })
     }
 }

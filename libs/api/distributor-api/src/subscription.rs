@@ -117,11 +117,10 @@ pub struct Subscription {
 impl Subscription {
     /// `subscription_type`, or its default.
     pub fn kind(&self) -> SubscriptionType {
-        self.subscription_type
-            .unwrap_or(match self.delivery_preferences.schedule {
-                Some(_) => SubscriptionType::Scheduled,
-                None => SubscriptionType::RealTime,
-            })
+        self.subscription_type.unwrap_or(match self.delivery_preferences.schedule {
+            Some(_) => SubscriptionType::Scheduled,
+            None => SubscriptionType::RealTime,
+        })
     }
 
     pub fn is_paused(&self) -> bool {

@@ -23,11 +23,7 @@ pub struct Report {
 impl Report {
     #[must_use]
     pub fn new(errors: Vec<Finding>, warnings: Vec<Finding>) -> Self {
-        Self {
-            valid: errors.is_empty(),
-            errors,
-            warnings,
-        }
+        Self { valid: errors.is_empty(), errors, warnings }
     }
 }
 

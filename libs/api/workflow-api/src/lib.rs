@@ -3,10 +3,7 @@
 //! `docs/workflow-openapi.json` is derived from them, and their doc comments are its descriptions. Users' own JSON is an
 //! [`expr::Json`], which keeps the digits of numbers.
 
-#![allow(
-    missing_docs,
-    reason = "a comment that repeats a field's name would only clutter the API document"
-)]
+#![allow(missing_docs, reason = "a comment that repeats a field's name would only clutter the API document")]
 
 pub mod approvals;
 pub mod attempts;

@@ -73,10 +73,7 @@ impl Reference {
         let step = self.step.as_ref().map(|step| format!(" (step {step:?})"));
         Finding {
             step: self.step.clone(),
-            ..finding(
-                &self.field,
-                format!("{}: {issue}{}", self.field, step.unwrap_or_default()),
-            )
+            ..finding(&self.field, format!("{}: {issue}{}", self.field, step.unwrap_or_default()))
         }
     }
 }
@@ -255,10 +252,7 @@ impl Kind {
 impl Definition {
     /// Warnings about the fixed times that a workflow cannot wait for if it starts at `now`.
     pub fn time_warnings(&self, now: Timestamp) -> impl Iterator<Item = Finding> {
-        let is_over = self
-            .schedule
-            .as_ref()
-            .is_some_and(|schedule| schedule.times.next(now).is_none());
+        let is_over = self.schedule.as_ref().is_some_and(|schedule| schedule.times.next(now).is_none());
         let over = is_over.then(|| finding("schedule.cron", "schedule.cron has no time in the future".to_owned()));
         let waits = self.steps.iter().enumerate().filter_map(move |(number, step)| {
             let Kind::Wait(Time::At { fixed: Some(at), .. }) = &step.kind else {

@@ -13,11 +13,7 @@ const TIME_MAX_MS: f64 = 366.0 * 86_400_000.0;
 ///
 /// # Errors
 /// The value and what was expected, if it is no duration or is too long.
-#[expect(
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "the range is checked"
-)]
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the range is checked")]
 pub fn signed(json: &Json) -> Result<Option<Duration>, String> {
     let ms = match json {
         Json::String(text) => expr::duration_ms(text),

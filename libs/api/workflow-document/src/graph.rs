@@ -13,10 +13,7 @@ impl Graph {
     /// Sorts steps, given the steps that each one depends on. Also returns the cycles, each of which it cuts at its first step.
     pub(crate) fn new(depends_on: &[Vec<usize>]) -> (Self, Vec<Vec<usize>>) {
         let count = depends_on.len();
-        let mut graph = Self {
-            sorted: Vec::with_capacity(count),
-            ancestors: vec![Vec::new(); count],
-        };
+        let mut graph = Self { sorted: Vec::with_capacity(count), ancestors: vec![Vec::new(); count] };
         let mut is_sorted = vec![false; count];
         let mut cycles = Vec::new();
         while let Some(first_left) = is_sorted.iter().position(|is_sorted| !is_sorted) {
@@ -43,10 +40,7 @@ impl Graph {
 
     /// One step alone.
     pub(crate) fn single() -> Self {
-        Self {
-            sorted: vec![0],
-            ancestors: vec![vec![false]],
-        }
+        Self { sorted: vec![0], ancestors: vec![vec![false]] }
     }
 
     /// Whether `step` depends on `other`, directly or through other steps.

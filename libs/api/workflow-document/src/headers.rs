@@ -31,19 +31,8 @@ const OF_TRANSPORT: &[&str] = &[
 ];
 const TRANSPORT_PREFIXES: &[&str] = &["proxy-", "x-forwarded-"];
 /// Parts of the names of headers that carry credentials.
-const CREDENTIAL_WORDS: &[&str] = &[
-    "auth",
-    "bearer",
-    "cookie",
-    "credential",
-    "jwt",
-    "key",
-    "pass",
-    "secret",
-    "session",
-    "signature",
-    "token",
-];
+const CREDENTIAL_WORDS: &[&str] =
+    &["auth", "bearer", "cookie", "credential", "jwt", "key", "pass", "secret", "session", "signature", "token"];
 
 /// Why a step cannot send a header of this name, if it cannot.
 pub(crate) fn why_forbidden(name: &str) -> Option<&'static str> {

@@ -82,13 +82,7 @@ impl Inputs {
 
 impl Shape {
     pub(crate) fn of(kind: InputType) -> Self {
-        Self {
-            kind,
-            is_required: true,
-            default: None,
-            properties: None,
-            items: None,
-        }
+        Self { kind, is_required: true, default: None, properties: None, items: None }
     }
 
     /// Checks a value that stands in `field`, and fills in its defaults.
@@ -235,10 +229,7 @@ impl Checked {
             Json::Number(_) => "a number",
             Json::Bool(_) => "a boolean",
         };
-        self.warn(
-            "input",
-            &format!("is {kind}, not an object, so every input.NAME is missing"),
-        );
+        self.warn("input", &format!("is {kind}, not an object, so every input.NAME is missing"));
     }
 
     /// Warns if the input lacks `path`, but has a similar field that no expression reads.
@@ -266,10 +257,7 @@ impl Checked {
         if !read.iter().any(is_read) {
             let field = shortened(&format!("{}.{similar}", parent.join(".")));
             let missing = quoted(&segments[..=depth].join("."));
-            self.warn(
-                &field,
-                &format!("is given, but the document reads {missing}, which is missing"),
-            );
+            self.warn(&field, &format!("is given, but the document reads {missing}, which is missing"));
         }
     }
 }

@@ -3,16 +3,8 @@
 use expr::Json;
 
 /// The fields that belong to a `for_each` as a whole, and not to the step that it repeats.
-const OF_WHOLE: [&str; 8] = [
-    "for_each",
-    "max_parallel",
-    "output",
-    "depends_on",
-    "join",
-    "condition",
-    "optional",
-    "on_failure",
-];
+const OF_WHOLE: [&str; 8] =
+    ["for_each", "max_parallel", "output", "depends_on", "join", "condition", "optional", "on_failure"];
 
 /// The steps that each item of the step with this index runs, as a document.
 #[must_use]

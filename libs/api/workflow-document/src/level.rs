@@ -21,17 +21,8 @@ const THIRD_PREFIX: &str = "3:";
 
 pub(crate) const SECOND_OF_SCHEDULE: &[&str] = &["cron", "timezone", "input", "missed", "overlap"];
 
-const FIRST_OF_DOCUMENT: &[&str] = &[
-    "workflow",
-    "id",
-    "name",
-    "version",
-    "description",
-    "timeout",
-    "trigger",
-    "steps",
-    "input",
-];
+const FIRST_OF_DOCUMENT: &[&str] =
+    &["workflow", "id", "name", "version", "description", "timeout", "trigger", "steps", "input"];
 const FIRST_OF_STEP: &[&str] = &[
     "id",
     "type",

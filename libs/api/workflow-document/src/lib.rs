@@ -9,10 +9,7 @@
 //! - `schema`: the JSON Schema for editors
 //! - `item`: the document of an item of a `for_each`
 
-#![allow(
-    missing_docs,
-    reason = "fields have the names that docs/workflows/workflows.md explains"
-)]
+#![allow(missing_docs, reason = "fields have the names that docs/workflows/workflows.md explains")]
 
 pub mod definition;
 pub mod duration;

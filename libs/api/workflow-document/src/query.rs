@@ -12,8 +12,6 @@ pub fn nesting_warning(parameters: &Json) -> Option<String> {
             _ => return None,
         };
         let name = format!("{name:.64}");
-        Some(format!(
-            "has {kind} in {name:?}, which a GET sends as JSON text; {advice}, or confirm it with |tojson"
-        ))
+        Some(format!("has {kind} in {name:?}, which a GET sends as JSON text; {advice}, or confirm it with |tojson"))
     })
 }

@@ -52,10 +52,7 @@ fn schema() -> Value {
 fn fields_of_other_types(step_type: StepType) -> Value {
     let all = StepType::ALL.iter().flat_map(|other| other.fields());
     let foreign: BTreeSet<_> = all.filter(|name| !step_type.fields().contains(name)).collect();
-    let forbidden: Map<_, _> = foreign
-        .into_iter()
-        .map(|name| ((*name).to_owned(), false.into()))
-        .collect();
+    let forbidden: Map<_, _> = foreign.into_iter().map(|name| ((*name).to_owned(), false.into())).collect();
     let required: &[&str] = if step_type == StepType::ALL[0] { &[] } else { &["type"] };
     json!({
         "if": { "properties": { "type": { "const": step_type.name() } }, "required": required },
@@ -90,10 +87,7 @@ fn examples_match_the_schema_and_mistakes_do_not() {
     let validator = jsonschema::validator_for(&schema()).unwrap();
     let errors = |text: &str| -> Vec<String> {
         let document = crate::read(text).unwrap().json.to_value();
-        validator
-            .iter_errors(&document)
-            .map(|error| error.to_string())
-            .collect()
+        validator.iter_errors(&document).map(|error| error.to_string()).collect()
     };
     let files = std::fs::read_dir(in_repository("workflow/examples")).unwrap();
     let examples = files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap());

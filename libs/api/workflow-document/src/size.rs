@@ -15,10 +15,7 @@ const VALUE_BYTES: usize = 48;
 /// Checks the nesting depth of JSON, and its length with every digit of its numbers.
 pub fn check_size(field: &str, json: &Json, max_bytes: usize) -> Result<()> {
     if json.depth() > DEPTH_MAX {
-        return Err(Error::invalid(
-            field,
-            format!("it is nested more than {DEPTH_MAX} deep"),
-        ));
+        return Err(Error::invalid(field, format!("it is nested more than {DEPTH_MAX} deep")));
     }
     if json.to_string().len() > max_bytes {
         return Err(Error::invalid(field, format!("it has more than {max_bytes} bytes")));

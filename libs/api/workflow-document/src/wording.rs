@@ -43,13 +43,7 @@ pub(crate) fn padded(text: &str) -> String {
 
 /// A finding outside the steps, without a position.
 pub(crate) fn finding(field: &str, message: String) -> Finding {
-    Finding {
-        field: field.to_owned(),
-        step: None,
-        message,
-        line: None,
-        column: None,
-    }
+    Finding { field: field.to_owned(), step: None, message, line: None, column: None }
 }
 
 /// The error of a request that has `all` these mistakes. Its message is `message`, which begins with `field`.

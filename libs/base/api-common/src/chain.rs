@@ -68,8 +68,7 @@ impl Chain {
             return Ok(Self::default());
         };
         let text = String::from_utf8_lossy(&value.as_bytes()[..value.len().min(TEXT_MAX_BYTES + 1)]);
-        text.parse()
-            .map_err(|error| Error::invalid("DroneDispatch-Chain", format!("{text:?}; {error}")))
+        text.parse().map_err(|error| Error::invalid("DroneDispatch-Chain", format!("{text:?}; {error}")))
     }
 
     /// Sets the header of an outgoing request, replacing any value that it has.
@@ -88,10 +87,7 @@ impl Chain {
         if self.webhooks >= WEBHOOKS_MAX {
             return Err(ChainTooLong::Webhooks);
         }
-        Ok(Self {
-            webhooks: self.webhooks + 1,
-            ..self.clone()
-        })
+        Ok(Self { webhooks: self.webhooks + 1, ..self.clone() })
     }
 
     /// The chain of a workflow that this chain starts. `id` is the workflow's UUID, and `definition` the id of its document.
@@ -104,12 +100,7 @@ impl Chain {
         }
         let mut definitions = self.definitions.clone();
         definitions.push(short_hash(definition));
-        Ok(Self {
-            webhooks: 0,
-            origin: self.origin().unwrap_or(id).to_owned(),
-            last: id.to_owned(),
-            definitions,
-        })
+        Ok(Self { webhooks: 0, origin: self.origin().unwrap_or(id).to_owned(), last: id.to_owned(), definitions })
     }
 
     /// The id of the last workflow, if it has this definition.
@@ -122,11 +113,7 @@ impl Chain {
     /// The chain of the workflow `id`, which takes the place of the last one. It is no longer than this chain.
     #[must_use]
     pub fn replacing_last(&self, id: &str) -> Self {
-        Self {
-            webhooks: 0,
-            last: id.to_owned(),
-            ..self.clone()
-        }
+        Self { webhooks: 0, last: id.to_owned(), ..self.clone() }
     }
 
     /// The id of the first workflow.
@@ -189,12 +176,7 @@ impl FromStr for Chain {
         if !is_complete {
             return Err(InvalidChain);
         }
-        Ok(Self {
-            webhooks,
-            origin: origin.unwrap_or_default().to_owned(),
-            last: last.to_owned(),
-            definitions,
-        })
+        Ok(Self { webhooks, origin: origin.unwrap_or_default().to_owned(), last: last.to_owned(), definitions })
     }
 }
 
@@ -255,18 +237,7 @@ mod tests {
     #[test]
     fn a_damaged_header_is_rejected_by_name() {
         let too_deep = format!("0.x.y{}", ".0a1b2c3d".repeat(WORKFLOWS_MAX + 1));
-        for text in [
-            "",
-            "x",
-            "-1",
-            "256",
-            "1.",
-            "1.x",
-            "1..y.0a1b2c3d",
-            "1.x.y.0a",
-            "1 ",
-            &too_deep,
-        ] {
+        for text in ["", "x", "-1", "256", "1.", "1.x", "1..y.0a1b2c3d", "1.x.y.0a", "1 ", &too_deep] {
             let headers = HeaderMap::from_iter([(HEADER, HeaderValue::from_str(text).unwrap())]);
             let error = Chain::from_headers(&headers).unwrap_err().to_string();
             assert!(error.starts_with("DroneDispatch-Chain: "), "{text:?}: {error}");

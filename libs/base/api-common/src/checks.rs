@@ -39,10 +39,7 @@ pub fn is_line(text: &str, max: usize) -> bool {
 /// [`Error::invalid`]
 pub fn check_json(field: &str, json: &Value, max_bytes: usize) -> Result<()> {
     if depth(json) > DEPTH_MAX {
-        return Err(Error::invalid(
-            field,
-            format!("it is nested more than {DEPTH_MAX} deep"),
-        ));
+        return Err(Error::invalid(field, format!("it is nested more than {DEPTH_MAX} deep")));
     }
     if json.to_string().len() > max_bytes {
         return Err(Error::invalid(field, format!("it has more than {max_bytes} bytes")));
@@ -104,10 +101,7 @@ pub fn check_key(key: Option<&str>) -> Result<()> {
 pub fn take_key(headers: &HeaderMap, option: &mut Option<String>) -> Result<()> {
     check_key(option.as_deref())?;
     if let Some(key) = headers.get(IDEMPOTENCY_KEY) {
-        let key = key
-            .to_str()
-            .ok()
-            .filter(|key| key.bytes().all(|byte| byte.is_ascii_graphic()));
+        let key = key.to_str().ok().filter(|key| key.bytes().all(|byte| byte.is_ascii_graphic()));
         let key = key.ok_or_else(|| Error::invalid("Idempotency-Key", "expected ASCII characters without spaces"))?;
         *option = Some(key.to_owned());
     }

@@ -1,8 +1,5 @@
 //! The bodies of error responses. The distributor and the workflow service send [`CodedErrorBody`], all others [`ErrorBody`].
-#![expect(
-    missing_docs,
-    reason = "doc comments become the API's descriptions, and some names say it all"
-)]
+#![expect(missing_docs, reason = "doc comments become the API's descriptions, and some names say it all")]
 
 use std::fmt;
 

@@ -44,11 +44,6 @@ impl Pagination {
     #[must_use]
     pub fn new(total_count: u64, limit: u64, offset: u64, shown: usize) -> Self {
         let has_more = offset.saturating_add(shown as u64) < total_count;
-        Self {
-            total_count,
-            limit,
-            offset,
-            has_more,
-        }
+        Self { total_count, limit, offset, has_more }
     }
 }

@@ -107,11 +107,7 @@ mod tests {
         let read = serde_json::from_str::<Body>;
         let body = read(r#"{"one":{"x":1},"maybe":null,"many":[{},{"x":3}]}"#).unwrap();
         assert_eq!((body.one.x, body.maybe.is_none(), body.many[1].x), (1, true, 3));
-        for wrong in [
-            r#"{"one":[1]}"#,
-            r#"{"one":{},"maybe":[1]}"#,
-            r#"{"one":{},"many":[[1]]}"#,
-        ] {
+        for wrong in [r#"{"one":[1]}"#, r#"{"one":{},"maybe":[1]}"#, r#"{"one":{},"many":[[1]]}"#] {
             let error = read(wrong).unwrap_err().to_string();
             assert!(error.contains("expected an object"), "{error}");
         }

@@ -34,10 +34,7 @@ impl InProcess {
     /// A bus that works until `shutdown` is cancelled.
     #[must_use]
     pub fn with_shutdown(shutdown: CancellationToken) -> Arc<Self> {
-        Arc::new(Self {
-            queues: Arc::default(),
-            shutdown,
-        })
+        Arc::new(Self { queues: Arc::default(), shutdown })
     }
 
     /// Ends all subscriptions and refuses further messages. Cancels the token the bus was made with.
@@ -54,11 +51,7 @@ impl Bus for InProcess {
             return Err(PublishError::Unavailable("the bus has been shut down".into()));
         }
         let mut span = crate::sending(topic, "in_process");
-        let message = Message {
-            body,
-            context: span.context().clone(),
-            deliveries: 0,
-        };
+        let message = Message { body, context: span.context().clone(), deliveries: 0 };
         match topic.fanout {
             Fanout::Work => self
                 .queues
@@ -170,13 +163,7 @@ impl Queue {
             QueueKind::Dead => DEAD_QUEUE_MAX,
             QueueKind::Broadcast => BROADCAST_QUEUE_MAX,
         };
-        Self {
-            topic: topic.clone(),
-            role,
-            limit,
-            messages: Mutex::default(),
-            ready: Semaphore::new(0),
-        }
+        Self { topic: topic.clone(), role, limit, messages: Mutex::default(), ready: Semaphore::new(0) }
     }
 
     /// Appends a message. A full work queue refuses it, and other queues drop their oldest message.
@@ -206,15 +193,9 @@ impl Queue {
 
     /// Waits for a message. Cancel safe: nothing is awaited once the permit is held.
     async fn pop(&self) -> Message {
-        let permit = self
-            .ready
-            .acquire()
-            .await
-            .expect("the semaphore of a queue is never closed");
+        let permit = self.ready.acquire().await.expect("the semaphore of a queue is never closed");
         permit.forget();
-        let mut message = lock(&self.messages)
-            .pop_front()
-            .expect("there is a message for every permit");
+        let mut message = lock(&self.messages).pop_front().expect("there is a message for every permit");
         message.deliveries = message.deliveries.saturating_add(1);
         message
     }
@@ -229,10 +210,8 @@ struct InProcessSubscription {
 
 impl InProcessSubscription {
     async fn take(&self) -> Delivery {
-        let slot = Arc::clone(&self.slots)
-            .acquire_owned()
-            .await
-            .expect("the semaphore of a subscription is never closed");
+        let slot =
+            Arc::clone(&self.slots).acquire_owned().await.expect("the semaphore of a subscription is never closed");
         let message = self.queue.pop().await;
         let (body, redelivered) = (message.body.clone(), message.deliveries > 1);
         let context = message.context.clone();

@@ -62,18 +62,12 @@ pub(crate) const DEAD_SUFFIX: &str = ".dead";
 impl Topic {
     /// The work queue `name`.
     pub fn work(name: impl Into<String>) -> Self {
-        Self {
-            name: name.into(),
-            fanout: Fanout::Work,
-        }
+        Self { name: name.into(), fanout: Fanout::Work }
     }
 
     /// The broadcast `name`.
     pub fn broadcast(name: impl Into<String>) -> Self {
-        Self {
-            name: name.into(),
-            fanout: Fanout::Broadcast,
-        }
+        Self { name: name.into(), fanout: Fanout::Broadcast }
     }
 
     /// The topic of this topic's dead letters: the work queue `<name>.dead`. A dead-letter queue returns itself.
@@ -232,12 +226,7 @@ impl Drop for Unanswered {
 
 impl Delivery {
     pub(crate) fn new(body: Bytes, redelivered: bool, context: trace::Context, acker: Box<dyn Acker>) -> Self {
-        Self {
-            body,
-            redelivered,
-            context,
-            unanswered: Unanswered(Some(acker)),
-        }
+        Self { body, redelivered, context, unanswered: Unanswered(Some(acker)) }
     }
 
     /// The message was processed and can be removed.

@@ -93,9 +93,7 @@ pub(crate) fn name_error(topic: &Topic) -> Option<String> {
         ));
     }
     if name.starts_with("amq.") {
-        return Some(format!(
-            "the topic name {name:?} starts with \"amq.\", which is reserved by the broker"
-        ));
+        return Some(format!("the topic name {name:?} starts with \"amq.\", which is reserved by the broker"));
     }
     None
 }
@@ -103,17 +101,10 @@ pub(crate) fn name_error(topic: &Topic) -> Option<String> {
 /// Checks a message before it is sent to a broker.
 pub(crate) fn check(topic: &Topic, size: usize) -> Result<(), PublishError> {
     if size > MESSAGE_MAX_BYTES {
-        return Err(PublishError::TooLarge {
-            topic: topic.name.clone(),
-            size,
-            limit: MESSAGE_MAX_BYTES,
-        });
+        return Err(PublishError::TooLarge { topic: topic.name.clone(), size, limit: MESSAGE_MAX_BYTES });
     }
     match name_error(topic) {
-        Some(reason) => Err(PublishError::NotConfirmed {
-            topic: topic.name.clone(),
-            reason,
-        }),
+        Some(reason) => Err(PublishError::NotConfirmed { topic: topic.name.clone(), reason }),
         None => Ok(()),
     }
 }

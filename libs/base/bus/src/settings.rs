@@ -26,13 +26,7 @@ pub struct BrokerArgs {
     pub rabbit_user: Option<String>,
 
     /// RabbitMQ password (not percent-encoded), unless the URL has one; by default `guest`
-    #[arg(
-        long,
-        env = "RABBIT_PASS",
-        value_name = "PASSWORD",
-        hide_env_values = true,
-        help_heading = "Message bus"
-    )]
+    #[arg(long, env = "RABBIT_PASS", value_name = "PASSWORD", hide_env_values = true, help_heading = "Message bus")]
     pub rabbit_pass: Option<String>,
 
     /// Type of the work and dead-letter queues; must be the same for all programs. Prefer `classic` for one broker
@@ -49,9 +43,7 @@ pub struct BrokerArgs {
 
 impl std::fmt::Debug for BrokerArgs {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("BrokerArgs")
-            .field("rabbit_user", &self.rabbit_user)
-            .finish_non_exhaustive()
+        f.debug_struct("BrokerArgs").field("rabbit_user", &self.rabbit_user).finish_non_exhaustive()
     }
 }
 
@@ -59,11 +51,7 @@ impl BrokerArgs {
     /// Adds the user and the password to each of `urls` that lacks them. The URLs name brokers or a management API.
     #[must_use]
     pub fn complete(&self, urls: &str) -> String {
-        split(urls)
-            .into_iter()
-            .map(|url| self.complete_one(url))
-            .collect::<Vec<_>>()
-            .join(",")
+        split(urls).into_iter().map(|url| self.complete_one(url)).collect::<Vec<_>>().join(",")
     }
 
     fn complete_one(&self, url: &str) -> String {
@@ -95,11 +83,7 @@ mod tests {
 
     fn login(user: Option<&str>, pass: Option<&str>) -> BrokerArgs {
         let (rabbit_user, rabbit_pass) = (user.map(str::to_owned), pass.map(str::to_owned));
-        BrokerArgs {
-            rabbit_user,
-            rabbit_pass,
-            ..BrokerArgs::default()
-        }
+        BrokerArgs { rabbit_user, rabbit_pass, ..BrokerArgs::default() }
     }
 
     #[test]

@@ -96,12 +96,9 @@ impl Broker {
         let directory = std::env::temp_dir().join(format!("bus-broker-{id}"));
         fs::create_dir_all(&directory).map_err(|error| format!("cannot create {}: {error}", directory.display()))?;
         // RabbitMQ reads these files instead of the configuration of the system's own broker.
-        for (name, content) in [
-            ("plugins", "[].\n"),
-            ("rabbitmq.conf", ""),
-            ("advanced.config", "[].\n"),
-            ("env.conf", ""),
-        ] {
+        for (name, content) in
+            [("plugins", "[].\n"), ("rabbitmq.conf", ""), ("advanced.config", "[].\n"), ("env.conf", "")]
+        {
             let path = directory.join(name);
             fs::write(&path, content).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
         }
@@ -122,10 +119,7 @@ impl Broker {
         if self.running.is_some() {
             return Ok(());
         }
-        let mut shell = self
-            .command()
-            .spawn()
-            .map_err(|error| format!("cannot start sh: {error}"))?;
+        let mut shell = self.command().spawn().map_err(|error| format!("cannot start sh: {error}"))?;
         let orders = shell.stdin.take().ok_or("the shell has no standard input")?;
         let watchdog = self.running.insert(Watchdog { shell, orders });
         let deadline = Instant::now() + START_DEADLINE;
@@ -134,10 +128,7 @@ impl Broker {
             if !matches!(watchdog.shell.try_wait(), Ok(None)) || Instant::now() > deadline {
                 let log = fs::read_to_string(self.directory.join("server.log")).unwrap_or_default();
                 self.kill();
-                return Err(format!(
-                    "RabbitMQ did not start within {} s; it said:\n{log}",
-                    START_DEADLINE.as_secs()
-                ));
+                return Err(format!("RabbitMQ did not start within {} s; it said:\n{log}", START_DEADLINE.as_secs()));
             }
             thread::sleep(POLL_EVERY);
         }
@@ -193,10 +184,7 @@ impl Broker {
             .env("HOME", &self.directory)
             .env("ERL_EPMD_PORT", self.ports.epmd.to_string())
             .env("ERL_EPMD_ADDRESS", "127.0.0.1")
-            .env(
-                "RABBITMQ_NODENAME",
-                format!("bus-{}-{}@localhost", std::process::id(), self.ports.amqp),
-            )
+            .env("RABBITMQ_NODENAME", format!("bus-{}-{}@localhost", std::process::id(), self.ports.amqp))
             .env("RABBITMQ_NODE_IP_ADDRESS", "127.0.0.1")
             .env("RABBITMQ_NODE_PORT", self.ports.amqp.to_string())
             .env("RABBITMQ_DIST_PORT", self.ports.distribution.to_string())
@@ -237,22 +225,14 @@ impl Drop for Broker {
 }
 
 fn server_path() -> Option<PathBuf> {
-    SERVER_PATHS
-        .into_iter()
-        .map(Path::new)
-        .find(|path| path.exists())
-        .map(Path::to_path_buf)
+    SERVER_PATHS.into_iter().map(Path::new).find(|path| path.exists()).map(Path::to_path_buf)
 }
 
 /// Free ports. All of them stay open until the last one is chosen, so that they differ.
 fn free_ports() -> std::io::Result<Ports> {
     let listeners = [free_port()?, free_port()?, free_port()?];
     let port = |listener: &TcpListener| listener.local_addr().map(|address| address.port());
-    Ok(Ports {
-        amqp: port(&listeners[0])?,
-        distribution: port(&listeners[1])?,
-        epmd: port(&listeners[2])?,
-    })
+    Ok(Ports { amqp: port(&listeners[0])?, distribution: port(&listeners[1])?, epmd: port(&listeners[2])? })
 }
 
 /// Opens a port below the range from which the system assigns ports. The broker needs seconds to bind its ports and is

@@ -22,11 +22,7 @@ impl Backoff {
     /// Delays that start at `first` and never exceed `max`.
     #[must_use]
     pub const fn new(first: Duration, max: Duration) -> Self {
-        Self {
-            first,
-            max,
-            failures: 0,
-        }
+        Self { first, max, failures: 0 }
     }
 
     /// Counts a failure, and returns the delay before the next attempt.
@@ -56,10 +52,7 @@ mod tests {
     fn delays_double_up_to_the_limit_and_reset() {
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_millis(500));
         for _ in 0..2 {
-            assert_eq!(
-                [(); 5].map(|()| backoff.next_delay().as_millis()),
-                [100, 200, 400, 500, 500]
-            );
+            assert_eq!([(); 5].map(|()| backoff.next_delay().as_millis()), [100, 200, 400, 500, 500]);
             assert_eq!(backoff.failures(), 5);
             backoff.reset();
         }

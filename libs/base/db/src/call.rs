@@ -78,12 +78,7 @@ pub(crate) struct Call {
 impl Call {
     pub(crate) fn new(work: Work) -> (Self, oneshot::Receiver<Outcome>) {
         let (caller, outcome) = oneshot::channel();
-        let call = Self {
-            work,
-            last_run: LastRun::None,
-            actions: Vec::new(),
-            caller,
-        };
+        let call = Self { work, last_run: LastRun::None, actions: Vec::new(), caller };
         (call, outcome)
     }
 
@@ -117,9 +112,7 @@ impl Call {
                 }
                 Ok(result)
             }
-            (LastRun::None, Ok(())) => Err(DbError::Unexpected(
-                "the transaction ended without being run".to_owned(),
-            )),
+            (LastRun::None, Ok(())) => Err(DbError::Unexpected("the transaction ended without being run".to_owned())),
         };
         // A caller that has given up needs no result.
         let _ = self.caller.send(outcome);

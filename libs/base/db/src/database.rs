@@ -38,10 +38,7 @@ pub(crate) enum Engine {
 
 impl Database {
     fn new(engine: Engine) -> Self {
-        Self {
-            engine,
-            results: Arc::default(),
-        }
+        Self { engine, results: Arc::default() }
     }
 
     /// Opens an SQLite file, and creates it if it is missing. Only one process may use it.

@@ -31,12 +31,7 @@ impl Row {
 }
 
 fn decode<T: DeserializeOwned>(columns: &[String], values: Cow<'_, [Value]>) -> Result<T, DbError> {
-    let row = RowDecoder {
-        columns,
-        values,
-        fields: &[],
-        next_field: 0,
-    };
+    let row = RowDecoder { columns, values, fields: &[], next_field: 0 };
     T::deserialize(row).map_err(|error| cannot_read(type_name::<T>(), &error))
 }
 
@@ -90,9 +85,7 @@ impl RowDecoder<'_> {
     fn scalar<T>(mut self, read: impl FnOnce(ValueDecoder) -> Result<T, Error>) -> Result<T, Error> {
         if self.columns.len() != 1 {
             let columns = self.columns;
-            return Err(Error::custom(format_args!(
-                "the columns {columns:?} need a struct without `flatten`"
-            )));
+            return Err(Error::custom(format_args!("the columns {columns:?} need a struct without `flatten`")));
         }
         read(self.take(0)).map_err(|error| self.in_column(0, &error))
     }

@@ -162,10 +162,7 @@ impl Serializer for Encoder {
     }
 
     fn serialize_struct(self, _: &'static str, fields: usize) -> Result<Fields, Error> {
-        Ok(Fields {
-            names: Vec::with_capacity(fields),
-            values: Vec::with_capacity(fields),
-        })
+        Ok(Fields { names: Vec::with_capacity(fields), values: Vec::with_capacity(fields) })
     }
 
     /// This makes timestamps numbers.

@@ -61,9 +61,6 @@ impl From<DbError> for error::Error {
 /// For transactions whose caller handles only [`DbError`].
 impl From<error::Error> for DbError {
     fn from(error: error::Error) -> Self {
-        error
-            .cause_as()
-            .cloned()
-            .unwrap_or_else(|| Self::Unexpected(error.to_string()))
+        error.cause_as().cloned().unwrap_or_else(|| Self::Unexpected(error.to_string()))
     }
 }

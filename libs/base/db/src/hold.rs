@@ -36,11 +36,9 @@ impl Database {
     /// The database failed, or a result or another hold did not end within ten seconds.
     pub async fn hold_results(&self, limit: Duration) -> Result<Hold, DbError> {
         let limit = limit.min(HOLD_MAX);
-        let local = timeout(WAIT_MAX, Arc::clone(&self.results).write_owned())
-            .await
-            .map_err(|_| {
-                DbError::Unavailable("timed out waiting for a result to be recorded, or for another backup".to_owned())
-            })?;
+        let local = timeout(WAIT_MAX, Arc::clone(&self.results).write_owned()).await.map_err(|_| {
+            DbError::Unavailable("timed out waiting for a result to be recorded, or for another backup".to_owned())
+        })?;
         let shared = match self.engine.clone() {
             Engine::Sqlite(_) => None,
             Engine::Postgres(server) => Some(blocking(move || server.lock_results(limit)).await?),

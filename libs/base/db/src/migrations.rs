@@ -132,11 +132,8 @@ fn statements(mut rest: &str) -> Vec<String> {
     let (mut all, mut statement) = (Vec::new(), String::new());
     while let Some(next) = rest.chars().next() {
         // The length of what begins here with `open` bytes and ends with `close`.
-        let through = |open: usize, close: &str| {
-            rest[open..]
-                .find(close)
-                .map_or(rest.len(), |at| open + at + close.len())
-        };
+        let through =
+            |open: usize, close: &str| rest[open..].find(close).map_or(rest.len(), |at| open + at + close.len());
         let (length, replacement) = match next {
             '-' if rest.starts_with("--") => (through(2, "\n"), Some("\n")),
             '/' if rest.starts_with("/*") => (through(2, "*/"), Some(" ")),
@@ -162,9 +159,6 @@ mod tests {
     #[test]
     fn comments_and_quotes_do_not_end_a_statement() {
         let sql = "-- it's a table; é\nCREATE TABLE \"a;b\" (c /* ; ' */ TEXT);\nSELECT 'it''s; -- no', 2 - 1; -- end;";
-        assert_eq!(
-            statements(sql),
-            ["\nCREATE TABLE \"a;b\" (c   TEXT)", "\nSELECT 'it''s; -- no', 2 - 1"]
-        );
+        assert_eq!(statements(sql), ["\nCREATE TABLE \"a;b\" (c   TEXT)", "\nSELECT 'it''s; -- no', 2 - 1"]);
     }
 }

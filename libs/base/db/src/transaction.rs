@@ -110,9 +110,7 @@ impl dyn Transaction + '_ {
         sql: &str,
         lists: &[impl AsRef<[Value]>],
     ) -> Result<Vec<Vec<T>>, DbError> {
-        lists
-            .iter()
-            .try_for_each(|values| self.prefetch(sql, values.as_ref()))?;
+        lists.iter().try_for_each(|values| self.prefetch(sql, values.as_ref()))?;
         lists.iter().map(|values| self.query_as(sql, values.as_ref())).collect()
     }
 

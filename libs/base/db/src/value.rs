@@ -123,9 +123,7 @@ impl Row {
     pub fn by_name<T: Column>(&self, name: &str) -> Result<T, DbError> {
         let index = self.columns.iter().position(|column| column == name);
         let value = index.map(|index| &self.values[index]);
-        value
-            .and_then(T::read)
-            .ok_or_else(|| DbError::Unexpected(format!("column `{name}` is {value:?}")))
+        value.and_then(T::read).ok_or_else(|| DbError::Unexpected(format!("column `{name}` is {value:?}")))
     }
 
     /// The value of a column, counted from 0.
@@ -134,8 +132,6 @@ impl Row {
     /// There is no such column, or it has another type.
     pub fn get<T: Column>(&self, column: usize) -> Result<T, DbError> {
         let value = self.values.get(column);
-        value
-            .and_then(T::read)
-            .ok_or_else(|| DbError::Unexpected(format!("column {column} is {value:?}")))
+        value.and_then(T::read).ok_or_else(|| DbError::Unexpected(format!("column {column} is {value:?}")))
     }
 }

@@ -55,31 +55,19 @@ pub struct Error {
 
 impl Error {
     fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self {
-            kind,
-            outcome: Outcome::Unchanged,
-            message: message.into(),
-            field: None,
-            cause: None,
-        }
+        Self { kind, outcome: Outcome::Unchanged, message: message.into(), field: None, cause: None }
     }
 
     /// `field` is the path of the value in the request. `issue` says what is wrong and what is expected.
     pub fn invalid(field: impl Into<String>, issue: impl Into<String>) -> Self {
         let field = field.into();
         let error = Self::new(ErrorKind::Invalid, format!("{field}: {}", issue.into()));
-        Self {
-            field: Some(field),
-            ..error
-        }
+        Self { field: Some(field), ..error }
     }
 
     /// [`ErrorKind::Forbidden`]
     pub fn forbidden(field: impl Into<String>, message: impl Into<String>) -> Self {
-        Self {
-            field: Some(field.into()),
-            ..Self::new(ErrorKind::Forbidden, message)
-        }
+        Self { field: Some(field.into()), ..Self::new(ErrorKind::Forbidden, message) }
     }
 
     /// [`ErrorKind::NotFound`]
@@ -111,10 +99,7 @@ impl Error {
 
     /// Like [`Error::unavailable`], but the request may have taken effect.
     pub fn outcome_unknown(message: impl Into<String>) -> Self {
-        Self {
-            outcome: Outcome::Unknown,
-            ..Self::unavailable(message)
-        }
+        Self { outcome: Outcome::Unknown, ..Self::unavailable(message) }
     }
 
     /// Adds the cause, which is logged and never sent.
@@ -128,10 +113,9 @@ impl Error {
     #[must_use]
     pub fn map_field(self, rename: impl FnOnce(&str) -> String) -> Self {
         match (self.kind, self.field()) {
-            (ErrorKind::Invalid, Some(field)) => Self {
-                cause: self.cause.clone(),
-                ..Self::invalid(rename(field), self.issue())
-            },
+            (ErrorKind::Invalid, Some(field)) => {
+                Self { cause: self.cause.clone(), ..Self::invalid(rename(field), self.issue()) }
+            }
             _ => self,
         }
     }

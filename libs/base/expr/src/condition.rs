@@ -81,11 +81,7 @@ impl Condition {
 
 fn parse(text: &str) -> Result<Node, NoExpression> {
     Node::parse(text).map_err(|error| {
-        if text.contains("${") {
-            NoExpression(format!("{error}; write a condition without ${{ and }}"))
-        } else {
-            error
-        }
+        if text.contains("${") { NoExpression(format!("{error}; write a condition without ${{ and }}")) } else { error }
     })
 }
 
@@ -106,10 +102,7 @@ mod tests {
             ("data.missing.deeper > -5", false),
             ("data.none < 0", true),
             ("data.text|float > 13", false),
-            (
-                "data.missing is not defined and data.text is string and 'a|b is c' != 'it''s'",
-                true,
-            ),
+            ("data.missing is not defined and data.text is string and 'a|b is c' != 'it''s'", true),
             ("data.weight / 0 > 1", false),
             ("'x' * 1000000000 == ''", false),
         ] {
@@ -124,18 +117,12 @@ mod tests {
 
     #[test]
     fn a_smaller_budget_stops_the_evaluation_early() {
-        let (condition, values) = (
-            Condition::stored("range(20000)|list|length > 0"),
-            Values::new(&json!({})),
-        );
+        let (condition, values) = (Condition::stored("range(20000)|list|length > 0"), Values::new(&json!({})));
         let needed = condition.evaluate(&values).work;
         assert_eq!(condition.evaluate_within(&values, needed).result, Ok(true));
         assert!(condition.evaluate_within(&values, needed - 1).result.is_err());
         let stopped = condition.evaluate_within(&values, 1_000);
-        assert!(
-            stopped.result.is_err() && (1_000..needed / 10).contains(&stopped.work),
-            "{stopped:?}"
-        );
+        assert!(stopped.result.is_err() && (1_000..needed / 10).contains(&stopped.work), "{stopped:?}");
     }
 
     #[test]
@@ -153,9 +140,7 @@ mod tests {
             (&"1 + ".repeat(2_000), "bytes"),
             (&"(".repeat(4_000), "syntax"),
         ] {
-            let error = Condition::new(text, &["type", "data", "steps.a"])
-                .unwrap_err()
-                .to_string();
+            let error = Condition::new(text, &["type", "data", "steps.a"]).unwrap_err().to_string();
             assert!(error.contains(why), "{text:.40}: {error}");
         }
     }

@@ -38,9 +38,7 @@ pub(crate) enum Operator {
 
 /// minijinja runs its operators only inside expressions, so there is one for each, in the order of [`Operator`].
 static OPERATORS: LazyLock<[Expression<'static, 'static>; 10]> = LazyLock::new(|| {
-    let sources = [
-        "a + b", "a - b", "a * b", "a / b", "a // b", "a % b", "a ** b", "a ~ b", "-a", "a[b:c:d]",
-    ];
+    let sources = ["a + b", "a - b", "a * b", "a / b", "a // b", "a % b", "a ** b", "a ~ b", "-a", "a[b:c:d]"];
     sources.map(|source| LANGUAGE.compile_expression(source).expect("the sources are valid"))
 });
 

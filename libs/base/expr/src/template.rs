@@ -76,9 +76,7 @@ impl Template {
 
     /// The data that [`render`](Self::render) relies on with these values.
     pub fn reads(&self, values: &Values) -> Evaluated<Vec<Read>> {
-        Evaluator::run(values, |evaluator| {
-            evaluator.record_reads(|evaluator| self.0.as_ref()?.render(evaluator, 0))
-        })
+        Evaluator::run(values, |evaluator| evaluator.record_reads(|evaluator| self.0.as_ref()?.render(evaluator, 0)))
     }
 
     /// Fills in the values. It fails if an expression does, if all together need too much time, or if the inserted values exceed
@@ -159,12 +157,7 @@ impl Part {
     }
 
     fn of_text(text: &str) -> Result<Self, NoExpression> {
-        let unclosed = || {
-            NoExpression(format!(
-                "{:?} has a ${{ without its }}",
-                shorten::to_chars(text, SHOWN_MAX)
-            ))
-        };
+        let unclosed = || NoExpression(format!("{:?} has a ${{ without its }}", shorten::to_chars(text, SHOWN_MAX)));
         let (mut pieces, mut rest) = (Vec::new(), text);
         while let Some((plain, begun)) = rest.split_once("${") {
             let end = expression_end(begun).ok_or_else(unclosed)?;
@@ -276,11 +269,7 @@ mod tests {
             (json!("${ {'}': data.n}['}'] }"), json!(5)),
             (json!("$5 and {x}"), json!("$5 and {x}")),
         ] {
-            assert_eq!(
-                Template::new(&template, &["data"]).unwrap().fill(&values),
-                Ok(filled),
-                "{template}"
-            );
+            assert_eq!(Template::new(&template, &["data"]).unwrap().fill(&values), Ok(filled), "{template}");
         }
         let path = Template::new(&json!("deliveries/${data.name}"), &["data"]).unwrap();
         let path = path.fill_text(&values, |text| text.to_uppercase());
@@ -291,17 +280,8 @@ mod tests {
         let many = Template::new(&json!(vec!["${data}"; 10_000]), &["data"]).unwrap();
         assert!(many.fill(&long).unwrap_err().to_string().contains("bytes"));
         let text = Template::new(&json!("${data}".repeat(10)), &["data"]).unwrap();
-        assert!(
-            text.fill_text(&long, str::to_owned)
-                .unwrap_err()
-                .to_string()
-                .contains("bytes")
-        );
-        for (template, why) in [
-            ("${data.n", "without its"),
-            ("${date.n}", "\"date\""),
-            ("${}", "syntax"),
-        ] {
+        assert!(text.fill_text(&long, str::to_owned).unwrap_err().to_string().contains("bytes"));
+        for (template, why) in [("${data.n", "without its"), ("${date.n}", "\"date\""), ("${}", "syntax")] {
             let error = Template::new(&json!([template]), &["data"]).unwrap_err().to_string();
             assert!(error.contains(why), "{template}: {error}");
         }

@@ -35,9 +35,7 @@ impl Values {
     /// Builds an object from values that are already converted, without copying them.
     #[must_use]
     pub fn object<T: Into<String>>(fields: impl IntoIterator<Item = (T, Self)>) -> Self {
-        let fields = fields
-            .into_iter()
-            .map(|(name, value)| (Value::from(name.into()), value.0));
+        let fields = fields.into_iter().map(|(name, value)| (Value::from(name.into()), value.0));
         // `from_pairs` compiles a sort for each type of iterator.
         Self(Value::from_pairs(fields.collect::<Vec<_>>()))
     }
@@ -102,11 +100,7 @@ fn convert(json: &Json, depth: usize) -> Value {
 
 /// A value that fails the expression that reads it.
 fn unreadable(reason: &str) -> Value {
-    Error::new(
-        ErrorKind::InvalidOperation,
-        format!("the data cannot be read: {reason}"),
-    )
-    .into()
+    Error::new(ErrorKind::InvalidOperation, format!("the data cannot be read: {reason}")).into()
 }
 
 #[cfg(test)]

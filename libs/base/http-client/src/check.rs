@@ -48,9 +48,7 @@ impl NewConnection<'_> {
     /// # Errors
     /// No response has arrived.
     pub async fn get(&mut self, path: &str) -> io::Result<Response<Vec<u8>>> {
-        let request = Request::get(path)
-            .header(HOST, self.authority())
-            .header(FOR_HEADER, ANY);
+        let request = Request::get(path).header(HOST, self.authority()).header(FOR_HEADER, ANY);
         let request = request.body(Empty::new()).map_err(io::Error::other)?;
         let mut stream = self.take_stream().await?;
         let (response, stays_open) = exchange(&mut stream, request).await.map_err(io::Error::other)?;

@@ -41,11 +41,7 @@ pub(crate) struct Connector {
 #[derive(Debug, Clone)]
 pub(crate) enum Peers {
     /// The operator. Every address is allowed, and errors say which TLS settings to check.
-    Configured {
-        tls: Tls,
-        is_foreign: bool,
-        check: Option<Arc<dyn ConnectionCheck>>,
-    },
+    Configured { tls: Tls, is_foreign: bool, check: Option<Arc<dyn ConnectionCheck>> },
     /// Users. The program's certificate is not presented, and errors do not mention it.
     Restricted { rules: Arc<Rules>, tls: Arc<ClientConfig> },
     /// The operator, and all requests go through this HTTP proxy.
@@ -68,12 +64,8 @@ impl Connector {
                         secure(socket).await
                     })
                 };
-                let mut connection = NewConnection {
-                    origin: &uri,
-                    peer,
-                    stream: Some(secure(socket).await?),
-                    reopen: &reopen,
-                };
+                let mut connection =
+                    NewConnection { origin: &uri, peer, stream: Some(secure(socket).await?), reopen: &reopen };
                 if let Some(check) = check {
                     // It ends before the request's own timeout, which would leave open whether the request was sent.
                     let limit = (self.request_timeout / 10 * 9).saturating_sub(began.elapsed());
@@ -92,10 +84,8 @@ impl Connector {
             Peers::Restricted { rules, tls } => {
                 // Checked for each connection, so that a redirect is checked too.
                 let (_, reach) = rules.target(&uri.to_string()).map_err(io::Error::other)?;
-                let mut tcp = self.tcp(HttpConnector::new_with_resolver(Resolver::Restricted(
-                    Arc::clone(rules),
-                    reach,
-                )));
+                let mut tcp =
+                    self.tcp(HttpConnector::new_with_resolver(Resolver::Restricted(Arc::clone(rules), reach)));
                 let socket = tcp.call(uri.clone()).await.map_err(io::Error::other)?.into_inner();
                 let stream = if is_https {
                     let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
@@ -108,16 +98,11 @@ impl Connector {
                 Watched::new(stream, false)
             }
         };
-        Ok(Socket {
-            io: TokioIo::new(stream),
-            is_proxied: matches!(self.peers, Peers::Proxied(_)),
-        })
+        Ok(Socket { io: TokioIo::new(stream), is_proxied: matches!(self.peers, Peers::Proxied(_)) })
     }
 
     async fn resolve_and_connect(&self, uri: &Uri) -> io::Result<TcpStream> {
-        let limit = (self.request_timeout / 2)
-            .min(ALL_NAMESERVERS_TIMEOUT)
-            .max(self.timeout);
+        let limit = (self.request_timeout / 2).min(ALL_NAMESERVERS_TIMEOUT).max(self.timeout);
         let fallback = match self.peers {
             Peers::Configured { is_foreign: false, .. } => Fallback::LastGood,
             _ => Fallback::Recent,

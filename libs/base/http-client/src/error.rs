@@ -46,9 +46,7 @@ impl ConnectFailure {
 
     fn of(error: &Error) -> Option<Self> {
         let Error::Connect(text) = error else { return None };
-        [Self::WrongPeer, Self::Handshake]
-            .into_iter()
-            .find(|kind| text.starts_with(kind.prefix()))
+        [Self::WrongPeer, Self::Handshake].into_iter().find(|kind| text.starts_with(kind.prefix()))
     }
 }
 
@@ -107,16 +105,8 @@ mod tests {
     fn connect_failures_keep_their_sentences_and_kinds() {
         let kinds = |error: &Error| (error.is_wrong_peer(), error.is_handshake());
         for (error, sentence, expected) in [
-            (
-                Error::wrong_peer("gateway", "kvfront"),
-                "wrong peer: it is a gateway; expected a kvfront",
-                (true, false),
-            ),
-            (
-                ConnectFailure::Handshake.error(&"wrong peer"),
-                "no TLS handshake: wrong peer",
-                (false, true),
-            ),
+            (Error::wrong_peer("gateway", "kvfront"), "wrong peer: it is a gateway; expected a kvfront", (true, false)),
+            (ConnectFailure::Handshake.error(&"wrong peer"), "no TLS handshake: wrong peer", (false, true)),
             (Error::Connect("refused".to_owned()), "refused", (false, false)),
         ] {
             assert_eq!((error.to_string().as_str(), kinds(&error)), (sentence, expected));

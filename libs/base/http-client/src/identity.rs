@@ -32,9 +32,7 @@ pub async fn confirm(authority: &str, addr: SocketAddr, shown: Option<&str>) -> 
     if let Some(known) = known.filter(|known| shown != Some(known))
         && !leads_to(authority, addr).await
     {
-        let shown = shown.map_or("names no cluster".to_owned(), |shown| {
-            format!("has the cluster {shown:.80?}")
-        });
+        let shown = shown.map_or("names no cluster".to_owned(), |shown| format!("has the cluster {shown:.80?}"));
         return Err(io::Error::other(format!(
             "DNS no longer leads {authority} to {addr}, and the server there {shown}; expected {known:.80?}"
         )));

@@ -110,10 +110,7 @@ impl Options {
     /// For addresses that people type, which may lead to a proxy that redirects.
     #[must_use]
     pub const fn with_redirects(self) -> Self {
-        Self {
-            max_redirects: 10,
-            ..self
-        }
+        Self { max_redirects: 10, ..self }
     }
 }
 
@@ -139,27 +136,17 @@ impl Client {
     /// Like [`Self::new`], but a connection is used only after it has passed `check`.
     #[must_use]
     pub fn with_check(credentials: &Credentials, options: Options, check: Arc<dyn ConnectionCheck>) -> Self {
-        Self {
-            is_checked: true,
-            ..Self::configured(credentials, options, Some(check))
-        }
+        Self { is_checked: true, ..Self::configured(credentials, options, Some(check)) }
     }
 
     /// Names the services, separated by commas, that all requests are meant for. See [`Error::is_wrong_peer`].
     #[must_use]
     pub fn meant_for(self, services: &'static str) -> Self {
-        Self {
-            addressees: Some(services),
-            ..self
-        }
+        Self { addressees: Some(services), ..self }
     }
 
     fn configured(credentials: &Credentials, options: Options, check: Option<Arc<dyn ConnectionCheck>>) -> Self {
-        let peers = Peers::Configured {
-            check,
-            tls: credentials.tls.clone(),
-            is_foreign: options.is_foreign,
-        };
+        let peers = Peers::Configured { check, tls: credentials.tls.clone(), is_foreign: options.is_foreign };
         Self {
             authorization: credentials.authorization.clone().filter(|_| !options.is_foreign),
             ..Self::for_peers(peers, IDLE_TIMEOUT, options)
@@ -170,14 +157,8 @@ impl Client {
     #[must_use]
     pub fn with_policy(rules: Arc<Rules>, tls: rustls::ClientConfig, options: Options) -> Self {
         let policy = Some(Arc::clone(&rules));
-        let peers = Peers::Restricted {
-            rules,
-            tls: Arc::new(tls),
-        };
-        Self {
-            policy,
-            ..Self::for_peers(peers, RESTRICTED_IDLE_TIMEOUT, options)
-        }
+        let peers = Peers::Restricted { rules, tls: Arc::new(tls) };
+        Self { policy, ..Self::for_peers(peers, RESTRICTED_IDLE_TIMEOUT, options) }
     }
 
     /// For the one `http://` server at `url`, through the proxy that `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY` select for it, if any.
@@ -207,11 +188,7 @@ impl Client {
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(idle_timeout)
             .pool_max_idle_per_host(options.max_idle_connections)
-            .build(Connector {
-                peers,
-                timeout: options.connect_timeout,
-                request_timeout: options.timeout,
-            });
+            .build(Connector { peers, timeout: options.connect_timeout, request_timeout: options.timeout });
         Self {
             pool,
             authorization: None,
@@ -240,11 +217,7 @@ mod tests {
         let url = Url::parse(&format!("http://{addr}/spans")).unwrap();
         let options = Options::new(Duration::from_secs(60), Duration::from_secs(60));
         for (exempt, expected) in [("", format!("{url} Basic YTpi")), ("127.0.0.1", "/spans -".to_owned())] {
-            let proxies = Matcher::builder()
-                .http(format!("http://a:b@{addr}"))
-                .no(exempt)
-                .build_strict()
-                .unwrap();
+            let proxies = Matcher::builder().http(format!("http://a:b@{addr}")).no(exempt).build_strict().unwrap();
             let response = Client::with_proxy(&proxies, &url, options).get(&url).send().await;
             assert_eq!(response.unwrap().bytes().await.unwrap(), expected.as_bytes());
         }
@@ -278,10 +251,7 @@ mod tests {
             let client = Client::new(&Credentials::default(), options).meant_for("gateway");
             for _ in 0..3 {
                 let error = client.get(&url).send().await.err();
-                assert_eq!(
-                    error.is_some_and(|error| error.is_wrong_peer()),
-                    service == Some("kvstore")
-                );
+                assert_eq!(error.is_some_and(|error| error.is_wrong_peer()), service == Some("kvstore"));
                 tokio::time::pause();
                 tokio::time::sleep(request::DOUBTFUL_LIFETIME).await;
                 tokio::time::resume();

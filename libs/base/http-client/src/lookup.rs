@@ -101,21 +101,13 @@ impl Lookups {
     ) -> io::Result<Vec<SocketAddr>> {
         let mut entry = self.start_or_join(name, query);
         let last_good = entry.last_good.clone().filter(|_| fallback == Fallback::LastGood);
-        let wait = last_good
-            .as_ref()
-            .map_or(limit, |_| limit.min(REFRESH_WAIT.saturating_sub(entry.began.elapsed())));
+        let wait = last_good.as_ref().map_or(limit, |_| limit.min(REFRESH_WAIT.saturating_sub(entry.began.elapsed())));
         // After a slow lookup, waiting would most likely only use up the caller's time.
-        if entry
-            .recent()
-            .is_none_or(|last| last.took <= wait || last.addrs.is_err() && last_good.is_none())
-        {
+        if entry.recent().is_none_or(|last| last.took <= wait || last.addrs.is_err() && last_good.is_none()) {
             drop(timeout(wait, entry.newest.wait_for(Option::is_some)).await);
         }
         let late = || io::Error::new(io::ErrorKind::TimedOut, format!("no DNS response within {limit:?}"));
-        let found = entry
-            .recent()
-            .ok_or_else(late)
-            .and_then(|last| last.addrs.map_err(io::Error::other));
+        let found = entry.recent().ok_or_else(late).and_then(|last| last.addrs.map_err(io::Error::other));
         found.or_else(|error| last_good.ok_or(error))
     }
 
@@ -148,12 +140,7 @@ impl Lookups {
             let (took, at) = (began.elapsed(), Instant::now());
             result.send_replace(Some(Finished { addrs, took, at }));
         });
-        let entry = Entry {
-            newest,
-            began,
-            previous,
-            last_good,
-        };
+        let entry = Entry { newest, began, previous, last_good };
         entries.insert(name, entry.clone());
         entry
     }

@@ -69,10 +69,7 @@ impl Rules {
     /// For addresses that the operator has chosen, and not users: every address may be reached.
     #[must_use]
     pub fn everything() -> Self {
-        Self {
-            allow_nets: vec![IpNet::V4(Ipv4Net::default()), IpNet::V6(Ipv6Net::default())],
-            allow_hosts: Vec::new(),
-        }
+        Self { allow_nets: vec![IpNet::V4(Ipv4Net::default()), IpNet::V6(Ipv6Net::default())], allow_hosts: Vec::new() }
     }
 
     /// Checks a URL without connecting: its form, and its address if the host is an IP literal.
@@ -104,11 +101,8 @@ impl Rules {
         match url.host() {
             Some(Host::Ipv4(address)) => Ok(vec![(address, port).into()]),
             Some(Host::Ipv6(address)) => Ok(vec![(address, port).into()]),
-            _ => (self.resolve(reach, host, port).await).map_err(|error| {
-                behind(&error)
-                    .cloned()
-                    .unwrap_or_else(|| Error::Connect(error.to_string()))
-            }),
+            _ => (self.resolve(reach, host, port).await)
+                .map_err(|error| behind(&error).cloned().unwrap_or_else(|| Error::Connect(error.to_string()))),
         }
     }
 
@@ -143,11 +137,7 @@ impl Rules {
         }
         let host = url.host().ok_or_else(|| unusable("it has no host"))?;
         let server = format!("{host}:{}", url.port_or_known_default().unwrap_or_default());
-        let reach = if self
-            .allow_hosts
-            .iter()
-            .any(|allowed| allowed.eq_ignore_ascii_case(&server))
-        {
+        let reach = if self.allow_hosts.iter().any(|allowed| allowed.eq_ignore_ascii_case(&server)) {
             Reach::Trusted
         } else {
             reach
@@ -237,13 +227,7 @@ mod tests {
         ] {
             assert!(is_refused(&rules, &format!("https://{host}/hook")), "{host}");
         }
-        for host in [
-            "8.8.8.8",
-            "172.32.0.1",
-            "[2a00:1450::1]",
-            "[64:ff9b::808:808]",
-            "shop.example",
-        ] {
+        for host in ["8.8.8.8", "172.32.0.1", "[2a00:1450::1]", "[64:ff9b::808:808]", "shop.example"] {
             assert!(!is_refused(&rules, &format!("https://{host}/hook")), "{host}");
         }
     }
@@ -254,11 +238,7 @@ mod tests {
             allow_nets: vec!["127.0.0.0/8".parse().unwrap()],
             allow_hosts: vec!["workflow:8400".to_owned(), "10.0.0.7:80".to_owned()],
         };
-        for url in [
-            "http://127.0.0.1:8500/",
-            "http://[::ffff:127.0.0.1]/",
-            "http://10.0.0.7/",
-        ] {
+        for url in ["http://127.0.0.1:8500/", "http://[::ffff:127.0.0.1]/", "http://10.0.0.7/"] {
             assert!(!is_refused(&rules, url), "{url}");
         }
         assert_eq!(rules.target("http://Workflow:8400/").unwrap().1, Reach::Trusted);

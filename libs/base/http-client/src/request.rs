@@ -79,11 +79,7 @@ impl<'a> Request<'a> {
             Some(rules) => rules.target(url).map(|(url, _)| url),
             None => Url::parse(url).map_err(invalid),
         };
-        let authorization = url
-            .as_ref()
-            .ok()
-            .and_then(basic)
-            .or_else(|| client.authorization.clone());
+        let authorization = url.as_ref().ok().and_then(basic).or_else(|| client.authorization.clone());
         Self {
             client,
             method,
@@ -142,15 +138,8 @@ impl<'a> Request<'a> {
             let deadline = Instant::now() + timeout;
             let silence = self.client.options.is_streaming.then_some(timeout);
             let shows_causes = self.client.policy.is_none();
-            let answer = timeout_at(deadline, self.exchange())
-                .await
-                .map_err(|_| Error::Timeout)??;
-            Ok(Response {
-                answer,
-                deadline,
-                silence,
-                shows_causes,
-            })
+            let answer = timeout_at(deadline, self.exchange()).await.map_err(|_| Error::Timeout)??;
+            Ok(Response { answer, deadline, silence, shows_causes })
         })
     }
 
@@ -158,19 +147,12 @@ impl<'a> Request<'a> {
         let (mut url, mut redirects) = (self.url?, 0);
         loop {
             let mut request = http::Request::new(Full::new(self.body.clone()));
-            let without_user = format!(
-                "{}://{}",
-                url.scheme(),
-                &url[Position::BeforeHost..Position::AfterQuery]
-            );
+            let without_user = format!("{}://{}", url.scheme(), &url[Position::BeforeHost..Position::AfterQuery]);
             *request.uri_mut() = without_user.try_into().map_err(invalid)?;
             *request.method_mut() = self.method.clone();
             *request.headers_mut() = self.headers.clone();
             if let Some(value) = &self.client.proxy_authorization {
-                request
-                    .headers_mut()
-                    .entry(PROXY_AUTHORIZATION)
-                    .or_insert_with(|| value.clone());
+                request.headers_mut().entry(PROXY_AUTHORIZATION).or_insert_with(|| value.clone());
             }
             let connection = capture_connection(&mut request);
             let answer = self.client.pool.request(request).await.map_err(|error| {

@@ -54,18 +54,12 @@ impl Response {
     /// # Errors
     /// The time runs out, or the connection breaks.
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, Error> {
-        let frame = timeout_at(self.deadline, self.answer.frame())
-            .await
-            .map_err(|_| Error::Timeout)?;
+        let frame = timeout_at(self.deadline, self.answer.frame()).await.map_err(|_| Error::Timeout)?;
         if let Some(silence) = self.silence {
             self.deadline = Instant::now() + silence;
         }
         let text = |error: hyper::Error| {
-            if self.shows_causes {
-                with_causes(&error)
-            } else {
-                error.to_string()
-            }
+            if self.shows_causes { with_causes(&error) } else { error.to_string() }
         };
         let frame = frame.transpose().map_err(text).map_err(Error::Broken)?;
         // Any other frame holds trailers, which come last.
@@ -94,9 +88,7 @@ impl Response {
     pub async fn bytes(self) -> Result<Vec<u8>, Error> {
         let body = self.beginning(BODY_MAX_BYTES + 1).await?;
         if body.len() > BODY_MAX_BYTES {
-            return Err(Error::Broken(format!(
-                "the response has more than {BODY_MAX_BYTES} bytes"
-            )));
+            return Err(Error::Broken(format!("the response has more than {BODY_MAX_BYTES} bytes")));
         }
         Ok(body)
     }

@@ -58,15 +58,11 @@ impl AsyncRead for Watched {
 
 impl AsyncWrite for Watched {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream)
-            .poll_write(cx, buf)
-            .map_err(|error| self.explain(error))
+        Pin::new(&mut self.stream).poll_write(cx, buf).map_err(|error| self.explain(error))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream)
-            .poll_flush(cx)
-            .map_err(|error| self.explain(error))
+        Pin::new(&mut self.stream).poll_flush(cx).map_err(|error| self.explain(error))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -67,34 +67,18 @@ async fn text(client: &Client, url: String) -> Result<String, Error> {
 }
 
 fn with_tls(tls: Tls) -> Client {
-    Client::new(
-        &Credentials {
-            authorization: None,
-            tls,
-        },
-        OPTIONS,
-    )
+    Client::new(&Credentials { authorization: None, tls }, OPTIONS)
 }
 
 fn with_policy(allowed: SocketAddr, ca: Option<&PemFile>) -> Client {
-    let rules = Rules {
-        allow_nets: Vec::new(),
-        allow_hosts: vec![allowed.to_string()],
-    };
-    Client::with_policy(
-        Arc::new(rules),
-        tls::client_config(ca).unwrap(),
-        OPTIONS.with_redirects(),
-    )
+    let rules = Rules { allow_nets: Vec::new(), allow_hosts: vec![allowed.to_string()] };
+    Client::with_policy(Arc::new(rules), tls::client_config(ca).unwrap(), OPTIONS.with_redirects())
 }
 
 #[tokio::test]
 async fn the_key_goes_only_to_our_own_origin() {
     let (own, other) = (serve().await, serve().await);
-    let credentials = Credentials {
-        authorization: bearer("k").ok(),
-        tls: Tls::default(),
-    };
+    let credentials = Credentials { authorization: bearer("k").ok(), tls: Tls::default() };
     let client = Client::new(&credentials, OPTIONS.with_redirects());
     for (url, key) in [
         (format!("http://{own}/to?/key"), "Bearer k"),
@@ -103,13 +87,7 @@ async fn the_key_goes_only_to_our_own_origin() {
     ] {
         assert_eq!(text(&client, url).await.unwrap(), key);
     }
-    let foreign = Client::new(
-        &credentials,
-        Options {
-            is_foreign: true,
-            ..OPTIONS
-        },
-    );
+    let foreign = Client::new(&credentials, Options { is_foreign: true, ..OPTIONS });
     assert_eq!(text(&foreign, format!("http://{own}/key")).await.unwrap(), "");
     let response = foreign.get(format!("http://{own}/to?/key")).send().await.unwrap();
     assert_eq!(response.status(), 307, "redirects are followed only on request");
@@ -158,17 +136,8 @@ async fn tls_needs_trust_and_failed_handshakes_are_recognised() {
         PemFile::new(name, &folder.path().join(name))
     };
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    let (cert, key) = (
-        file("CERT", own.cert.pem()),
-        file("KEY", own.signing_key.serialize_pem()),
-    );
-    let member = Tls::mutual(Files {
-        cert: cert.clone(),
-        key,
-        ca: cert.clone(),
-        crl: None,
-    })
-    .unwrap();
+    let (cert, key) = (file("CERT", own.cert.pem()), file("KEY", own.signing_key.serialize_pem()));
+    let member = Tls::mutual(Files { cert: cert.clone(), key, ca: cert.clone(), crl: None }).unwrap();
     let entrance = Entrance::new(None, member.clone()).unwrap();
     let public = serve_raw(OK, move |socket| {
         let entrance = entrance.clone();
@@ -180,10 +149,7 @@ async fn tls_needs_trust_and_failed_handshakes_are_recognised() {
         async move { Ok(server.accept(socket).await?.0) }
     });
     let (public, mutual) = (public.await, mutual.await);
-    let (stranger, trusting) = (
-        with_tls(Tls::default()),
-        with_tls(Tls::trusting(cert.clone(), None).unwrap()),
-    );
+    let (stranger, trusting) = (with_tls(Tls::default()), with_tls(Tls::trusting(cert.clone(), None).unwrap()));
 
     for (client, url) in [
         (&with_tls(member), format!("http://{mutual}/")),
@@ -201,8 +167,5 @@ async fn tls_needs_trust_and_failed_handshakes_are_recognised() {
         assert!(error.is_handshake() && error.to_string().contains(reason), "{error:?}");
     }
     let untrusted = text(&with_policy(public, None), format!("https://{public}/")).await;
-    assert_eq!(
-        untrusted,
-        Err(Error::Connect("invalid peer certificate: UnknownIssuer".to_owned()))
-    );
+    assert_eq!(untrusted, Err(Error::Connect("invalid peer certificate: UnknownIssuer".to_owned())));
 }

@@ -62,20 +62,11 @@ impl Queue {
     fn new(db: Database) -> Self {
         let (begun, waits_ms) = mpsc::unbounded_channel();
         let (clock, wake) = (Clock::system(), Arc::new(Notify::new()));
-        let handler = Nothing {
-            clock: clock.clone(),
-            begun,
-        };
+        let handler = Nothing { clock: clock.clone(), begun };
         let worker = Worker::new(db.clone(), Arc::new(handler), clock.clone(), Arc::clone(&wake));
         let tasks = Tasks::new(Shutdown::new());
         tasks.spawn("jobs", Duration::MAX, |beat, shutdown| worker.run(beat, shutdown));
-        Self {
-            db,
-            clock,
-            wake,
-            tasks,
-            waits_ms,
-        }
+        Self { db, clock, wake, tasks, waits_ms }
     }
 
     /// Adds a job in a transaction of its own.
@@ -93,12 +84,8 @@ impl Queue {
         let added = Arc::new(AtomicU64::new(0));
         let mut callers = Vec::new();
         for _ in 0..CALLERS {
-            let (db, clock, wake, added) = (
-                self.db.clone(),
-                self.clock.clone(),
-                Arc::clone(&self.wake),
-                Arc::clone(&added),
-            );
+            let (db, clock, wake, added) =
+                (self.db.clone(), self.clock.clone(), Arc::clone(&self.wake), Arc::clone(&added));
             callers.push(tokio::spawn(async move {
                 while begun.elapsed() < SPAN {
                     let (number, now) = (added.fetch_add(1, Ordering::Relaxed), clock.now());

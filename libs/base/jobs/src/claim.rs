@@ -57,10 +57,7 @@ pub fn claim(
     oldest_first: bool,
     free: &dyn Fn(&str) -> usize,
 ) -> Result<Claimed, DbError> {
-    let room = |lane: &str| Room {
-        jobs: free(lane),
-        retries: usize::MAX,
-    };
+    let room = |lane: &str| Room { jobs: free(lane), retries: usize::MAX };
     claim_within(tx, name, now.millis(), places, oldest_first, &room, &|_| Ok(false))
 }
 
@@ -168,8 +165,7 @@ impl Claimed {
         );
         let jobs = tx.query_as(&sql, values)?;
         let count = jobs.len();
-        self.jobs
-            .extend(jobs.into_iter().map(|job| just_claimed(job, is_trial, now)));
+        self.jobs.extend(jobs.into_iter().map(|job| just_claimed(job, is_trial, now)));
         Ok(count)
     }
 
@@ -203,10 +199,7 @@ fn just_claimed(job: Job, is_trial: bool, now: i64) -> Job {
 
 /// Requeues the running jobs that were claimed under `name`.
 pub(crate) fn return_jobs(tx: &mut dyn Transaction, name: &str) -> Result<(), DbError> {
-    tx.send(
-        "UPDATE jobs SET state = 'waiting', worker = NULL WHERE worker = $1 AND state = 'running'",
-        params![name],
-    )
+    tx.send("UPDATE jobs SET state = 'waiting', worker = NULL WHERE worker = $1 AND state = 'running'", params![name])
 }
 
 /// SQLite seeks on all three columns only for `>=`, and only if the numbers are expressions. Otherwise it scans the lane.

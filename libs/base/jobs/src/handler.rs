@@ -39,8 +39,7 @@ pub trait Handler: Send + Sync + 'static {
         result: Option<&Self::Result>,
         now: i64,
     ) -> Result<(Settled, Next), SettleError> {
-        self.record(tx, job, result, now)
-            .map(|settled| (settled, Next::default()))
+        self.record(tx, job, result, now).map(|settled| (settled, Next::default()))
     }
 
     /// Ends a job that keeps crashing the process or panicking, or whose result cannot be recorded. Its effect may have happened.

@@ -61,20 +61,12 @@ enum Guard<'a> {
 }
 
 async fn lock(lock: &RwLock<()>, is_exclusive: bool) -> Guard<'_> {
-    if is_exclusive {
-        Guard::Exclusive(lock.write().await)
-    } else {
-        Guard::Shared(lock.read().await)
-    }
+    if is_exclusive { Guard::Exclusive(lock.write().await) } else { Guard::Shared(lock.read().await) }
 }
 
 impl Isolation {
     pub(crate) fn new() -> Self {
-        Self {
-            runs: RwLock::default(),
-            steps: RwLock::default(),
-            suspects: Semaphore::new(SUSPECTS_MAX),
-        }
+        Self { runs: RwLock::default(), steps: RwLock::default(), suspects: Semaphore::new(SUSPECTS_MAX) }
     }
 
     /// Waits until `job` may run.

@@ -47,11 +47,7 @@ pub(crate) struct Room {
 
 impl Room {
     pub(crate) fn for_jobs(self, are_retries: bool) -> usize {
-        if are_retries {
-            self.jobs.min(self.retries)
-        } else {
-            self.jobs
-        }
+        if are_retries { self.jobs.min(self.retries) } else { self.jobs }
     }
 
     pub(crate) fn take(&mut self, jobs: usize, are_retries: bool) {
@@ -66,37 +62,25 @@ impl Lanes {
     /// Creates the state for a worker with no running jobs.
     #[must_use]
     pub fn new(limits: Places) -> Self {
-        Self {
-            lanes: HashMap::new(),
-            limits,
-        }
+        Self { lanes: HashMap::new(), limits }
     }
 
     /// How many more jobs the lane may start.
     #[must_use]
     pub fn free(&self, lane: &str) -> usize {
-        self.lanes
-            .get(lane)
-            .map_or(self.limits.first, |lane| lane.places.saturating_sub(lane.running))
+        self.lanes.get(lane).map_or(self.limits.first, |lane| lane.places.saturating_sub(lane.running))
     }
 
     /// A job of the lane starts.
     pub fn begin(&mut self, lane: &str) {
-        let new = Lane {
-            places: self.limits.first,
-            running: 0,
-            retries: 0,
-        };
+        let new = Lane { places: self.limits.first, running: 0, retries: 0 };
         self.lanes.entry(lane.to_owned()).or_insert(new).running += 1;
     }
 
     pub(crate) fn room(&self, lane: &str) -> Room {
         let state = self.lanes.get(lane);
         let (places, retries) = state.map_or((self.limits.first, 0), |lane| (lane.places, lane.retries));
-        Room {
-            jobs: self.free(lane),
-            retries: places.saturating_sub(1).max(1).saturating_sub(retries),
-        }
+        Room { jobs: self.free(lane), retries: places.saturating_sub(1).max(1).saturating_sub(retries) }
     }
 
     /// Like [`begin`](Self::begin), and counts a retry.

@@ -123,14 +123,9 @@ mod tests {
     #[tokio::test]
     async fn a_lane_is_forgotten_only_after_its_pause_and_without_waiting_jobs() {
         let dir = tempfile::tempdir().unwrap();
-        let db = Database::sqlite(&dir.path().join("jobs.db"), Migrations(&[TABLES]))
-            .await
-            .unwrap();
+        let db = Database::sqlite(&dir.path().join("jobs.db"), Migrations(&[TABLES])).await.unwrap();
         let kept = db.write::<_, DbError>(|tx| {
-            tx.send(
-                "INSERT INTO lanes VALUES ('idle', 1, 5), ('paused', 1, 20), ('used', 1, 5)",
-                &[],
-            )?;
+            tx.send("INSERT INTO lanes VALUES ('idle', 1, 5), ('paused', 1, 20), ('used', 1, 5)", &[])?;
             let job = NewJob {
                 id: "job",
                 kind: "send",

@@ -96,10 +96,7 @@ pub fn replay(tx: &mut dyn Transaction, id: &str, now: impl Time, expires_at: im
 /// # Errors
 /// Those of the database.
 pub fn cancel(tx: &mut dyn Transaction, id: &str) -> Result<bool, DbError> {
-    Ok(tx.execute(
-        "DELETE FROM jobs WHERE id = $1 AND state = 'waiting' AND begun_at IS NULL",
-        params![id],
-    )? > 0)
+    Ok(tx.execute("DELETE FROM jobs WHERE id = $1 AND state = 'waiting' AND begun_at IS NULL", params![id])? > 0)
 }
 
 /// Makes the waiting jobs of a lane due at once, and ends its pause. For use after a repair.
@@ -141,10 +138,7 @@ pub fn release(tx: &mut dyn Transaction, id: &str, due_at: impl Time, expires_at
 /// # Errors
 /// Those of the database.
 pub fn set_expiry(tx: &mut dyn Transaction, id: &str, expires_at: impl Time) -> Result<(), DbError> {
-    tx.send(
-        "UPDATE jobs SET expires_at = $2 WHERE id = $1",
-        params![id, expires_at.millis()],
-    )
+    tx.send("UPDATE jobs SET expires_at = $2 WHERE id = $1", params![id, expires_at.millis()])
 }
 
 /// Deletes a job in any state. If it is running, it cannot record a result any more. False if it is unknown.

@@ -52,9 +52,6 @@ pub fn extend(
 pub fn replay_all(tx: &mut dyn Transaction, ids: &[&str], now: i64, expires_at: i64) -> Result<Vec<String>, DbError> {
     let update = "UPDATE jobs SET state = 'waiting', due_at = $2, expires_at = $3, failures = 0, pause_ms = 0, is_retry = 0, error = NULL
          WHERE id = $1 AND state = 'dead' RETURNING id";
-    let lists: Vec<[Value; 3]> = ids
-        .iter()
-        .map(|&id| [id.into(), now.into(), expires_at.into()])
-        .collect();
+    let lists: Vec<[Value; 3]> = ids.iter().map(|&id| [id.into(), now.into(), expires_at.into()]).collect();
     Ok(tx.query_each::<String>(update, &lists)?.concat())
 }

@@ -87,16 +87,9 @@ impl<R> Ending<R> {
         let settled = match self {
             Self::Record(result) => return handler.record_with_next(tx, job, result.as_ref(), now),
             Self::Strike => {
-                let failed = Outcome::Failed {
-                    error: PANICKED.to_owned(),
-                    repeats_max: None,
-                    pause: None,
-                };
+                let failed = Outcome::Failed { error: PANICKED.to_owned(), repeats_max: None, pause: None };
                 let settled = settle_with_lane(tx, job, &failed, LaneHealth::Unknown, now)?;
-                tx.send(
-                    "UPDATE jobs SET strikes = $2 WHERE id = $1",
-                    params![job.id, job.strikes + 1],
-                )?;
+                tx.send("UPDATE jobs SET strikes = $2 WHERE id = $1", params![job.id, job.strikes + 1])?;
                 settled
             }
             Self::Abandon(reason) => handler.abandon(tx, job, reason, now)?,

@@ -80,9 +80,7 @@ impl Outcome {
     pub fn lane_health(&self) -> LaneHealth {
         match self {
             Self::Done | Self::Failed { .. } => LaneHealth::Up,
-            Self::Unavailable { retry_after, .. } => LaneHealth::Down {
-                retry_after: *retry_after,
-            },
+            Self::Unavailable { retry_after, .. } => LaneHealth::Down { retry_after: *retry_after },
             Self::Later(_) | Self::Dead { .. } => LaneHealth::Unknown,
         }
     }
@@ -117,11 +115,9 @@ pub fn settle_with_lane(
         Outcome::Done => (Settled::Done, now),
         Outcome::Later(at) => again(*at),
         Outcome::Unavailable { retry_after, .. } => again(now + pause.max(asked(*retry_after))),
-        Outcome::Failed {
-            repeats_max,
-            pause: own,
-            ..
-        } if repeats_max.is_none_or(|max| job.failures < max) => again(now + own.map_or(pause, millis)),
+        Outcome::Failed { repeats_max, pause: own, .. } if repeats_max.is_none_or(|max| job.failures < max) => {
+            again(now + own.map_or(pause, millis))
+        }
         Outcome::Failed { .. } | Outcome::Dead { .. } => (Settled::Dead, now),
     };
     let was_running = if settled == Settled::Done {
@@ -136,17 +132,9 @@ pub fn settle_with_lane(
         }
         lane_rows.is_some()
     } else {
-        let state = if settled == Settled::Dead {
-            JobState::Dead
-        } else {
-            JobState::Waiting
-        };
+        let state = if settled == Settled::Dead { JobState::Dead } else { JobState::Waiting };
         let failed = matches!(outcome, Outcome::Failed { .. });
-        let pause_ms = if matches!(outcome, Outcome::Later(_)) {
-            0
-        } else {
-            doubled
-        };
+        let pause_ms = if matches!(outcome, Outcome::Later(_)) { 0 } else { doubled };
         let error = outcome.error();
         tx.execute(
             "UPDATE jobs SET state = $3, due_at = $4, failures = failures + $5, pause_ms = $6, error = $7, is_retry = $8,

@@ -41,12 +41,7 @@ pub(crate) struct Crew {
 
 impl Crew {
     pub(crate) fn new(db: Database) -> Self {
-        Self {
-            db,
-            name: format!("{:016x}", rand::random::<u64>()),
-            last_round: None,
-            others: HashMap::new(),
-        }
+        Self { db, name: format!("{:016x}", rand::random::<u64>()), last_round: None, others: HashMap::new() }
     }
 
     /// This worker's name, which is the prefix of its claim names.
@@ -93,8 +88,7 @@ impl Crew {
             self.others.clear();
         }
         self.last_round = Some(now);
-        self.others
-            .retain(|name, _| beats.iter().any(|worker| worker.name == *name));
+        self.others.retain(|name, _| beats.iter().any(|worker| worker.name == *name));
         for WorkerRow { name, beat } in beats {
             let seen = self.others.entry(name.clone()).or_insert((beat, now));
             if seen.0 != beat {

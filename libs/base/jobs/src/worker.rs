@@ -91,10 +91,7 @@ impl<H: Handler> Worker<H> {
     /// The same worker with other limits for each lane.
     #[must_use]
     pub fn with_places(self, places: Places) -> Self {
-        Self {
-            lanes: Arc::new(Mutex::new(Lanes::new(places))),
-            ..self
-        }
+        Self { lanes: Arc::new(Mutex::new(Lanes::new(places))), ..self }
     }
 
     /// Runs jobs until shutdown.
@@ -154,28 +151,16 @@ impl<H: Handler> Worker<H> {
         let places = PLACES.saturating_sub(running.len());
         let claimed = self.claim(format!("{}/{claims}", crew.name()), places, claims).await?;
         for job in claimed.jobs {
-            running.spawn(
-                self.clone()
-                    .run_jobs(self.place(job), crew.name().to_owned(), shutdown.clone()),
-            );
+            running.spawn(self.clone().run_jobs(self.place(job), crew.name().to_owned(), shutdown.clone()));
         }
-        let most = if self.db.is_shared() {
-            LOOK_EVERY_SHARED
-        } else {
-            LOOK_EVERY
-        };
-        let until_next = claimed.next_at.map_or(most, |at| {
-            Duration::from_millis(u64::try_from(at - self.clock.now()).unwrap_or(0))
-        });
+        let most = if self.db.is_shared() { LOOK_EVERY_SHARED } else { LOOK_EVERY };
+        let until_next =
+            claimed.next_at.map_or(most, |at| Duration::from_millis(u64::try_from(at - self.clock.now()).unwrap_or(0)));
         Ok(until_next.min(most))
     }
 
     async fn claim(&self, name: String, places: usize, claims: u64) -> Result<Claimed, DbError> {
-        let (lanes, handler, now) = (
-            Arc::clone(&self.lanes),
-            Arc::clone(&self.handler),
-            self.clock.timestamp(),
-        );
+        let (lanes, handler, now) = (Arc::clone(&self.lanes), Arc::clone(&self.handler), self.clock.timestamp());
         let oldest_first = claims % OLDEST_FIRST_EVERY == OLDEST_FIRST_EVERY - 1;
         self.db
             .write(move |tx| {
@@ -189,11 +174,7 @@ impl<H: Handler> Worker<H> {
 
     fn place(&self, job: Job) -> Place {
         lock(&self.lanes).begin_job(&job);
-        Place {
-            lanes: Arc::clone(&self.lanes),
-            job: Arc::new(job),
-            is_lane_up: true,
-        }
+        Place { lanes: Arc::clone(&self.lanes), job: Arc::new(job), is_lane_up: true }
     }
 
     /// Runs a job, then its follow-up job, and so on.

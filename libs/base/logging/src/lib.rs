@@ -62,20 +62,14 @@ where
     let _ = match args.log_format {
         LogFormat::Json => builder
             .json()
-            .event_format(WithRequestIds {
-                line: format::format().json().flatten_event(true),
-                kind: LogFormat::Json,
-            })
+            .event_format(WithRequestIds { line: format::format().json().flatten_event(true), kind: LogFormat::Json })
             .try_init(),
         LogFormat::Text => {
             let ansi = std::io::stderr().is_terminal();
             builder
                 .with_ansi(ansi)
                 .fmt_fields(VisibleFields)
-                .event_format(WithRequestIds {
-                    line: format::format().with_ansi(ansi),
-                    kind: LogFormat::Text,
-                })
+                .event_format(WithRequestIds { line: format::format().with_ansi(ansi), kind: LogFormat::Text })
                 .try_init()
         }
     };
@@ -137,10 +131,7 @@ where
 
 fn ids(context: &trace::Context) -> [Option<(&'static str, String)>; 2] {
     let request = context.request_id.as_deref();
-    [
-        request.map(|id| ("request_id", id.to_owned())),
-        context.span.map(|span| ("trace_id", span.trace_id.to_string())),
-    ]
+    [request.map(|id| ("request_id", id.to_owned())), context.span.map(|span| ("trace_id", span.trace_id.to_string()))]
 }
 
 fn filter(text: &str) -> Result<EnvFilter, SettingError> {
@@ -154,9 +145,7 @@ fn filter(text: &str) -> Result<EnvFilter, SettingError> {
     // The filter would treat a single word that is not a level as a module, so a misspelt level would silence
     // everything. Text with brackets, which may contain commas, is left to the filter.
     if !text.contains('[')
-        && let Some(word) = text
-            .split(',')
-            .find(|part| !part.contains('=') && part.parse::<LevelFilter>().is_err())
+        && let Some(word) = text.split(',').find(|part| !part.contains('=') && part.parse::<LevelFilter>().is_err())
     {
         return Err(refused(format!("{word:?} is not a log level")));
     }
@@ -175,31 +164,19 @@ mod tests {
 
     #[test]
     fn levels_and_filters_are_taken_and_misspelt_levels_are_not() {
-        for good in [
-            "info",
-            "WARN",
-            "off",
-            "info,kvfront=debug",
-            "warn,bus=trace",
-            "[request]=debug",
-        ] {
+        for good in ["info", "WARN", "off", "info,kvfront=debug", "warn,bus=trace", "[request]=debug"] {
             assert!(filter(good).is_ok(), "{good}");
         }
         for bad in ["verbose", "info,kvfront", "kvfront=loud=very", "a=b=c"] {
             let error = filter(bad).expect_err(bad).to_string();
-            assert!(
-                error.contains("LOG (--log)") && error.contains("info,kvfront=debug"),
-                "{error}"
-            );
+            assert!(error.contains("LOG (--log)") && error.contains("info,kvfront=debug"), "{error}");
         }
     }
 
     fn logged(kind: LogFormat) -> Vec<String> {
         let lines = trace::testing::Log::default();
         let out = lines.clone();
-        let builder = tracing_subscriber::fmt()
-            .with_writer(move || out.clone())
-            .with_ansi(false);
+        let builder = tracing_subscriber::fmt().with_writer(move || out.clone()).with_ansi(false);
         let subscriber: Box<dyn Subscriber + Send + Sync> = match kind {
             LogFormat::Json => {
                 let line = format::format().json().flatten_event(true);
@@ -227,14 +204,9 @@ mod tests {
         let expected = "assigned delivery=\"d1\" request_id=id\"7 trace_id=0af7651916cd43dd8448eb211c80319c";
         assert!(text[0].ends_with(expected), "{text:?}");
         assert!(text[1].ends_with("nobody's"), "{text:?}");
-        let json: Vec<serde_json::Value> = logged(LogFormat::Json)
-            .iter()
-            .map(|line| serde_json::from_str(line).expect(line))
-            .collect();
-        assert_eq!(
-            (&json[0]["message"], &json[0]["delivery"]),
-            (&"assigned".into(), &"d1".into())
-        );
+        let json: Vec<serde_json::Value> =
+            logged(LogFormat::Json).iter().map(|line| serde_json::from_str(line).expect(line)).collect();
+        assert_eq!((&json[0]["message"], &json[0]["delivery"]), (&"assigned".into(), &"d1".into()));
         assert_eq!(json[0]["request_id"], "id\"7");
         assert_eq!(json[0]["trace_id"], "0af7651916cd43dd8448eb211c80319c");
         assert!(json[1].get("trace_id").is_none() && json[1]["level"] == "INFO");

@@ -47,9 +47,7 @@ impl Queue {
     /// Prints a message, and waits briefly for the reader. It overtakes the log lines of a reader that has fallen behind.
     pub fn print(&self, message: &str) {
         self.wait_until_empty();
-        self.push(format!("{message}\n").into(), MAX_BYTES + RESERVE_BYTES, |state| {
-            &mut state.messages
-        });
+        self.push(format!("{message}\n").into(), MAX_BYTES + RESERVE_BYTES, |state| &mut state.messages);
         self.wait_until_empty();
     }
 
@@ -140,11 +138,7 @@ mod tests {
         queue.print("fatal");
         assert!(queue.dropped() > 0);
         let kept = usize::try_from(LINES - queue.dropped()).unwrap();
-        let read: Vec<_> = BufReader::new(reader)
-            .lines()
-            .take(kept + 1)
-            .map(Result::unwrap)
-            .collect();
+        let read: Vec<_> = BufReader::new(reader).lines().take(kept + 1).map(Result::unwrap).collect();
         assert_eq!(read.iter().filter(|read| **read == line).count(), kept);
         assert!(read[..kept].iter().any(|read| read == "fatal"));
     }

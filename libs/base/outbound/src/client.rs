@@ -111,10 +111,7 @@ impl Outbound {
 
     fn with_tls(rules: Arc<Rules>, tls: ClientConfig) -> Self {
         // Each request has its own timeout.
-        let options = Options {
-            max_idle_connections: IDLE_PER_SERVER,
-            ..Options::new(CONNECT_TIMEOUT, Duration::MAX)
-        };
+        let options = Options { max_idle_connections: IDLE_PER_SERVER, ..Options::new(CONNECT_TIMEOUT, Duration::MAX) };
         let client = Client::with_policy(Arc::clone(&rules), tls.clone(), options);
         let tls = Arc::new(tls);
         Self { rules, tls, client }
@@ -207,12 +204,7 @@ impl Outbound {
             Err(error) => BodyEnd::Interrupted(format!("the response was interrupted: {error}")),
         };
         body.truncate(request.reply_max_bytes);
-        let reply = Reply {
-            status,
-            headers,
-            body: body.into(),
-            took: begun.elapsed(),
-        };
+        let reply = Reply { status, headers, body: body.into(), took: begun.elapsed() };
         Ok((reply, end))
     }
 }

@@ -91,11 +91,7 @@ impl Meaning {
             500.. => (Effect::NotDone, Class::ServerError),
             _ => (Effect::NotDone, Class::Rejected),
         };
-        Self {
-            effect,
-            class,
-            may_hide_effect: status.as_u16() >= 500 && !is_unreached,
-        }
+        Self { effect, class, may_hide_effect: status.as_u16() >= 500 && !is_unreached }
     }
 }
 

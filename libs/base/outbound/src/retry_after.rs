@@ -73,9 +73,6 @@ mod tests {
     #[test]
     fn a_date_counts_from_the_servers_clock() {
         let slow_clock = Some("Tue, 01 Dec 2026 08:00:00 GMT");
-        assert_eq!(
-            wait("Tue, 01 Dec 2026 08:00:20 GMT", slow_clock),
-            Some(Duration::from_secs(20))
-        );
+        assert_eq!(wait("Tue, 01 Dec 2026 08:00:20 GMT", slow_clock), Some(Duration::from_secs(20)));
     }
 }

@@ -31,9 +31,7 @@ pub fn sign(secrets: &[String], id: &str, timestamp: &str, body: &str) -> String
 pub fn is_signed(secret: &str, id: &str, timestamp: &str, body: &str, signatures: &str) -> bool {
     let Some(key) = key(secret) else { return false };
     signatures.split(' ').any(|signature| {
-        let tag = signature
-            .strip_prefix(VERSION)
-            .and_then(|tag| BASE64_STANDARD.decode(tag).ok());
+        let tag = signature.strip_prefix(VERSION).and_then(|tag| BASE64_STANDARD.decode(tag).ok());
         tag.is_some_and(|tag| hmac::verify(&key, signed(id, timestamp, body).as_bytes(), &tag).is_ok())
     })
 }
@@ -64,10 +62,7 @@ mod tests {
         assert!(is_signed(secret, id, "1614265330", body, &several));
         assert!(!is_signed(secret, id, "1614265331", body, &several));
         assert!(!is_signed("whsec_AAAA", id, "1614265330", body, &several));
-        let with_empty_key = hmac::sign(
-            &hmac::Key::new(hmac::HMAC_SHA256, b""),
-            signed(id, "0", body).as_bytes(),
-        );
+        let with_empty_key = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, b""), signed(id, "0", body).as_bytes());
         let forged = format!("v1,{}", BASE64_STANDARD.encode(with_empty_key));
         assert!(!is_signed("my-secret", id, "0", body, &forged) && !is_signed("", id, "0", body, &forged));
     }

@@ -12,14 +12,8 @@ use jiff::tz::TimeZone;
 /// The fields of a pattern without seconds and years.
 const USUAL_FIELDS: usize = 5;
 /// The name of each field but the year, and how many values it has.
-const FIELDS: [(&str, u16); 6] = [
-    ("second", 60),
-    ("minute", 60),
-    ("hour", 24),
-    ("day", 31),
-    ("month", 12),
-    ("weekday", 7),
-];
+const FIELDS: [(&str, u16); 6] =
+    [("second", 60), ("minute", 60), ("hour", 24), ("day", 31), ("month", 12), ("weekday", 7)];
 
 /// A text is no cron pattern. The message has the text and what is expected.
 #[derive(Debug, thiserror::Error)]
@@ -97,9 +91,7 @@ impl Schedule {
             doubts.push(format!("has {count} fields, so the first means seconds, not minutes"));
         }
         for (field, (name, values)) in fields.zip(&FIELDS[usize::from(!has_seconds)..]) {
-            let mut steps = field
-                .split(',')
-                .filter_map(|part| part.split_once('/')?.1.parse::<u16>().ok());
+            let mut steps = field.split(',').filter_map(|part| part.split_once('/')?.1.parse::<u16>().ok());
             if let Some(step) = steps.find(|step| step > values) {
                 doubts.push(format!(
                     "has the step {step} in the {name} field, which has only {values} values, so only the first one matches"
@@ -109,9 +101,7 @@ impl Schedule {
         let days = &self.cron.pattern;
         if !(days.is_dom_wildcard() || days.is_dow_wildcard() || days.matches_dom_and_dow()) {
             let advice = "to require both, put + before the weekday, as in 0 7 1-7 * +MON";
-            doubts.push(format!(
-                "has both a day and a weekday, so it matches whenever either does; {advice}"
-            ));
+            doubts.push(format!("has both a day and a weekday, so it matches whenever either does; {advice}"));
         }
         doubts
     }
@@ -202,15 +192,9 @@ mod tests {
         }
         let first_monday = read("0 7 1-7 * +MON").unwrap().next(at("2026-01-06T00:00:00Z"));
         assert_eq!(first_monday, Some(at("2026-02-02T07:00:00Z")));
-        for pattern in [
-            "*/15 * * * *",
-            "*/60 */24 * * *",
-            "@daily",
-            "@weekly",
-            "0 7 ? * MON",
-            "0 7 1 * *",
-            "0 7 1-7 * +MON",
-        ] {
+        for pattern in
+            ["*/15 * * * *", "*/60 */24 * * *", "@daily", "@weekly", "0 7 ? * MON", "0 7 1 * *", "0 7 1-7 * +MON"]
+        {
             assert!(read(pattern).unwrap().doubts().is_empty(), "{pattern}");
         }
     }

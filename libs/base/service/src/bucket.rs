@@ -19,10 +19,7 @@ impl Limit {
     #[must_use]
     pub fn new(rate_per_sec: f64, burst: f64) -> Option<Self> {
         let burst = if burst > 0.0 { burst } else { rate_per_sec };
-        (rate_per_sec > 0.0).then_some(Self {
-            rate_per_sec,
-            burst: burst.max(1.0),
-        })
+        (rate_per_sec > 0.0).then_some(Self { rate_per_sec, burst: burst.max(1.0) })
     }
 
     /// The number of requests in a full bucket.
@@ -43,10 +40,7 @@ impl Bucket {
     /// A full one.
     #[must_use]
     pub fn full(limit: Limit, now: Instant) -> Self {
-        Self {
-            tokens: limit.burst,
-            at: now,
-        }
+        Self { tokens: limit.burst, at: now }
     }
 
     /// Adds the tokens since the last refill. A clock that went backwards adds none.

@@ -22,9 +22,7 @@ impl FileBudget {
     #[must_use]
     pub fn of_process() -> Self {
         let limit = raise_limit().and_then(|limit| usize::try_from(limit).ok());
-        Self {
-            limit: limit.unwrap_or(usize::MAX),
-        }
+        Self { limit: limit.unwrap_or(usize::MAX) }
     }
 
     fn kept(self) -> usize {
@@ -83,22 +81,16 @@ mod tests {
             (21_504, (20_480, 19_456, 16_384)),
         ] {
             let files = FileBudget { limit };
-            assert_eq!(
-                (files.for_connections(), files.for_streams(), files.for_proxy(4_096)),
-                expected
-            );
+            assert_eq!((files.for_connections(), files.for_streams(), files.for_proxy(4_096)), expected);
         }
     }
 
     #[test]
     fn the_highest_descriptors_go_only_to_a_ports_first_connections() {
         let files = FileBudget { limit: 1_024 };
-        for (number, open, expected) in [
-            (682, 600, (true, true)),
-            (683, 600, (false, true)),
-            (854, 600, (false, false)),
-            (854, 41, (true, false)),
-        ] {
+        for (number, open, expected) in
+            [(682, 600, (true, true)), (683, 600, (false, true)), (854, 600, (false, false)), (854, 41, (true, false))]
+        {
             assert_eq!((files.admits(&number, open), files.tolerates(&number)), expected);
         }
     }

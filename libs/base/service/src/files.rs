@@ -21,12 +21,7 @@ const REWRITTEN_AT_ONCE: usize = 1024 * 1024;
 /// The file exists, or what else the system says.
 pub fn create_private(path: &Path) -> io::Result<()> {
     let mut options = File::options();
-    options
-        .write(true)
-        .create_new(true)
-        .mode(PRIVATE_FILE)
-        .open(path)
-        .map(drop)
+    options.write(true).create_new(true).mode(PRIVATE_FILE).open(path).map(drop)
 }
 
 /// Writes a new file that only its owner can read. After a crash it is there as a whole or not at all. If it replaces a
@@ -103,12 +98,7 @@ pub fn lock_beside(path: &Path) -> io::Result<Option<File>> {
     let mut lock_path = path.as_os_str().to_owned();
     lock_path.push(".lock");
     let mut options = File::options();
-    let lock = options
-        .write(true)
-        .create(true)
-        .truncate(false)
-        .mode(PRIVATE_FILE)
-        .open(lock_path)?;
+    let lock = options.write(true).create(true).truncate(false).mode(PRIVATE_FILE).open(lock_path)?;
     match lock.try_lock() {
         Ok(()) => Ok(Some(lock)),
         Err(TryLockError::WouldBlock) => Ok(None),

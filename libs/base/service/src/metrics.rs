@@ -10,9 +10,8 @@ use prometheus_client::registry::{Metric, Registry};
 pub use prometheus_client;
 
 /// Bounds of latency histograms, in seconds: 100 µs to 10 s, about four per decade.
-pub const LATENCY_BOUNDS_SEC: [f64; 16] = [
-    0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0,
-];
+pub const LATENCY_BOUNDS_SEC: [f64; 16] =
+    [0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0];
 
 /// The media type of [`Metrics::render`].
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -31,19 +30,13 @@ impl Metrics {
     /// Registers a metric as `name` and returns it. The service's prefix and, for counters, `_total` are added
     /// automatically.
     pub fn register<M: Metric + Clone>(&self, name: &str, help: &str, metric: M) -> M {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .register(name, help, metric.clone());
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).register(name, help, metric.clone());
         metric
     }
 
     /// Registers metrics that are computed for each scrape.
     pub(crate) fn collect(&self, collector: Box<dyn Collector>) {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .register_collector(collector);
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).register_collector(collector);
     }
 
     /// Registers a latency histogram in seconds.
@@ -78,10 +71,6 @@ mod tests {
         let metrics = Metrics::new("drone-sim");
         let ticks = metrics.register("ticks", "Ticks done", Counter::<u64>::default());
         ticks.inc();
-        assert!(
-            metrics.render().contains("drone_sim_ticks_total 1"),
-            "{}",
-            metrics.render()
-        );
+        assert!(metrics.render().contains("drone_sim_ticks_total 1"), "{}", metrics.render());
     }
 }

@@ -46,12 +46,7 @@ pub async fn bind(service: &str, addr: SocketAddr, remedy: &str) -> Result<TcpLi
         let (service, remedy) = (service.to_owned(), remedy.to_owned());
         match source.kind() {
             ErrorKind::AddrInUse => BindError::Taken { service, addr, remedy },
-            _ => BindError::Other {
-                service,
-                addr,
-                remedy,
-                source,
-            },
+            _ => BindError::Other { service, addr, remedy, source },
         }
     })
 }
@@ -111,9 +106,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_taken_port_names_port_service_and_remedy() {
-        let first = bind("first", "127.0.0.1:0".parse().unwrap(), "use --listen")
-            .await
-            .unwrap();
+        let first = bind("first", "127.0.0.1:0".parse().unwrap(), "use --listen").await.unwrap();
         let addr = first.local_addr().unwrap();
         let error = bind("lb", addr, "use --port-base").await.unwrap_err().to_string();
         for part in [addr.port().to_string().as_str(), "lb", "--port-base"] {

@@ -112,10 +112,7 @@ impl Known {
 
     fn is(&self, origin: &Origin<'_>) -> bool {
         self.host.as_bytes().eq_ignore_ascii_case(origin.host)
-            && self
-                .scheme
-                .as_ref()
-                .is_none_or(|own| own.as_bytes().eq_ignore_ascii_case(origin.scheme))
+            && self.scheme.as_ref().is_none_or(|own| own.as_bytes().eq_ignore_ascii_case(origin.scheme))
             && (self.port.is_none() || self.port == origin.port)
     }
 }
@@ -148,10 +145,7 @@ impl Published {
 
 impl From<SocketAddr> for Published {
     fn from(addr: SocketAddr) -> Self {
-        Self {
-            ip: addr.ip(),
-            ports: addr.port()..=addr.port(),
-        }
+        Self { ip: addr.ip(), ports: addr.port()..=addr.port() }
     }
 }
 
@@ -313,10 +307,7 @@ pub fn permitted(origin: &[u8], headers: Option<&[u8]>, is_private: bool, mut ad
         add("access-control-allow-private-network", b"true");
     }
     add("access-control-max-age", PREFLIGHT_KEPT_SEC.as_bytes());
-    add(
-        "vary",
-        b"Origin, Access-Control-Request-Headers, Access-Control-Request-Private-Network",
-    );
+    add("vary", b"Origin, Access-Control-Request-Headers, Access-Control-Request-Private-Network");
 }
 
 /// The origin of a page, as browsers send it.
@@ -359,16 +350,8 @@ fn host_and_port(text: &[u8]) -> Option<(&[u8], Option<u16>)> {
         Some((b':', host)) => (host, std::str::from_utf8(&text[host.len() + 1..]).ok()?),
         _ => (text, ""),
     };
-    let is_whole = if host.starts_with(b"[") {
-        host.ends_with(b"]")
-    } else {
-        !host.contains(&b':')
-    };
-    let port = if port.is_empty() {
-        None
-    } else {
-        Some(port.parse().ok()?)
-    };
+    let is_whole = if host.starts_with(b"[") { host.ends_with(b"]") } else { !host.contains(&b':') };
+    let port = if port.is_empty() { None } else { Some(port.parse().ok()?) };
     is_whole.then_some((host.strip_suffix(b".").unwrap_or(host), port))
 }
 
@@ -383,15 +366,9 @@ fn is_loopback_host(host: &[u8]) -> bool {
     if ends_with(host, b"localhost") {
         return host.len() == b"localhost".len() || ends_with(host, b".localhost");
     }
-    let bare = host
-        .strip_prefix(b"[")
-        .and_then(|host| host.strip_suffix(b"]"))
-        .unwrap_or(host);
-    let ip = std::str::from_utf8(bare)
-        .ok()
-        .and_then(|bare| bare.parse::<IpAddr>().ok());
-    ip.map(|ip| ip.to_canonical())
-        .is_some_and(|ip| ip.is_loopback() || ip.is_unspecified())
+    let bare = host.strip_prefix(b"[").and_then(|host| host.strip_suffix(b"]")).unwrap_or(host);
+    let ip = std::str::from_utf8(bare).ok().and_then(|bare| bare.parse::<IpAddr>().ok());
+    ip.map(|ip| ip.to_canonical()).is_some_and(|ip| ip.is_loopback() || ip.is_unspecified())
 }
 
 /// Whether anybody could have registered this name: it is not an address, not a single word such as a container's name,
@@ -498,21 +475,11 @@ mod tests {
             // Over the network without TLS, own and foreign pages look alike.
             ("192.168.1.5:8080", "http://fleet.example", ""),
         ] {
-            assert_eq!(
-                status(door("").check(&change(host, origin, site))),
-                200,
-                "{host} {origin} {site}"
-            );
+            assert_eq!(status(door("").check(&change(host, origin, site))), 200, "{host} {origin} {site}");
         }
-        let reading = Asked {
-            changes: false,
-            ..change("127.0.0.1:8080", "https://evil.example", "cross-site")
-        };
+        let reading = Asked { changes: false, ..change("127.0.0.1:8080", "https://evil.example", "cross-site") };
         assert_eq!(door("").check(&reading), Ok(Reader::Nobody), "a link leads here");
-        let behind_nginx = Asked {
-            is_forwarded: true,
-            ..change("127.0.0.1:8080", "http://fleet.example", "")
-        };
+        let behind_nginx = Asked { is_forwarded: true, ..change("127.0.0.1:8080", "http://fleet.example", "") };
         assert_eq!(door("").check(&behind_nginx), Ok(Reader::Nobody));
     }
 
@@ -562,18 +529,10 @@ mod tests {
     #[test]
     fn a_rebound_name_reads_nothing() {
         let get = |host: &str| {
-            let asked = Asked {
-                changes: false,
-                ..change(host, "", "")
-            };
+            let asked = Asked { changes: false, ..change(host, "", "") };
             status(door("").check(&asked))
         };
-        for host in [
-            "evil.example:8080",
-            "EVIL.example.:8080",
-            "127.0.0.1.evil.example:8080",
-            "a.b:8080",
-        ] {
+        for host in ["evil.example:8080", "EVIL.example.:8080", "127.0.0.1.evil.example:8080", "a.b:8080"] {
             assert_eq!(get(host), 421, "{host}");
         }
         for host in [
@@ -596,10 +555,7 @@ mod tests {
         ] {
             assert_eq!(get(host), 200, "{host}");
         }
-        let elsewhere = Asked {
-            is_local: false,
-            ..change("evil.example:8080", "", "")
-        };
+        let elsewhere = Asked { is_local: false, ..change("evil.example:8080", "", "") };
         assert_eq!(status(door("").check(&elsewhere)), 200, "from another machine");
         let at_80 = OriginCheck::new(&DoorArgs::default(), 80);
         assert_eq!(status(at_80.check(&change("evil.example", "", ""))), 421);
@@ -608,11 +564,7 @@ mod tests {
     #[test]
     fn a_preflight_is_granted_to_whom_a_change_would_be() {
         let ask = |origin| {
-            let asked = Asked {
-                changes: false,
-                is_preflight: true,
-                ..change("127.0.0.1:8080", origin, "cross-site")
-            };
+            let asked = Asked { changes: false, is_preflight: true, ..change("127.0.0.1:8080", origin, "cross-site") };
             door("").check(&asked)
         };
         assert_eq!(ask("http://localhost:3000"), Ok(Reader::Page));
@@ -635,19 +587,13 @@ mod tests {
                 hosts: Vec::new(),
                 published: Some(Published::parse(published).unwrap()),
             };
-            OriginCheck {
-                bridge,
-                ..OriginCheck::new(&args, PORT)
-            }
+            OriginCheck { bridge, ..OriginCheck::new(&args, PORT) }
         };
         let container = with("127.0.0.1:9001-9003");
         assert!(container.is_local(bridge.unwrap()) && !container.is_local(Ipv4Addr::new(172, 18, 0, 7).into()));
         assert_eq!(status(container.check(&change("evil.example:9002", "", ""))), 421);
         assert_eq!(status(container.check(&change("evil.example:9004", "", ""))), 200);
-        assert_eq!(
-            status(with("0.0.0.0:9002").check(&change("fleet.example:9002", "", ""))),
-            200
-        );
+        assert_eq!(status(with("0.0.0.0:9002").check(&change("fleet.example:9002", "", ""))), 200);
         assert!(Published::parse("[::1]:80").unwrap().ip.is_loopback());
         assert!(Published::parse("8080").is_err() && Published::parse("localhost:8080").is_err());
     }

@@ -68,9 +68,7 @@ where
     Fut: Future<Output = anyhow::Result<()>>,
 {
     let config: C = settings::parse();
-    let Some(addr) = config.listen() else {
-        settings::exit_with("this program does not listen")
-    };
+    let Some(addr) = config.listen() else { settings::exit_with("this program does not listen") };
     if config.common().check_health {
         return match check_health(addr, config.door()) {
             Ok(()) => ExitCode::SUCCESS,
@@ -163,14 +161,8 @@ fn fail(message: &str) -> ExitCode {
 
 /// Sends `GET /ready` to the server on this machine that has the same settings.
 fn check_health(listen: SocketAddr, door: Option<&DoorArgs>) -> anyhow::Result<()> {
-    let tls = door
-        .map(|door| door.security.tls.load())
-        .transpose()?
-        .unwrap_or_default();
-    let credentials = Credentials {
-        authorization: None,
-        tls: tls.to_itself(),
-    };
+    let tls = door.map(|door| door.security.tls.load()).transpose()?.unwrap_or_default();
+    let credentials = Credentials { authorization: None, tls: tls.to_itself() };
     let client = Client::new(&credentials, Options::new(HEALTH_TIMEOUT, HEALTH_TIMEOUT));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {

@@ -74,29 +74,16 @@ impl Tasks {
     /// Creates an empty set of loops that stop with `shutdown`.
     #[must_use]
     pub fn new(shutdown: Shutdown) -> Self {
-        Self {
-            shutdown,
-            tracker: TaskTracker::new(),
-            failure_log: Arc::new(Once::new()),
-            checks: Arc::default(),
-        }
+        Self { shutdown, tracker: TaskTracker::new(), failure_log: Arc::new(Once::new()), checks: Arc::default() }
     }
 
     /// Adds a check. It is not ready before its first success, nor when `max_silence` has passed without one.
     #[must_use]
     pub fn check(&self, name: &'static str, max_silence: Duration) -> Heartbeat {
-        let check = Check {
-            max_silence,
-            is_required: true,
-            last_success: None,
-            last_error: None,
-            expires_at_sec: None,
-        };
+        let check =
+            Check { max_silence, is_required: true, last_success: None, last_error: None, expires_at_sec: None };
         lock(&self.checks).insert(name, check);
-        Heartbeat {
-            name,
-            checks: Arc::clone(&self.checks),
-        }
+        Heartbeat { name, checks: Arc::clone(&self.checks) }
     }
 
     /// Starts a named loop with a check of the same name. The loop must end by itself when its shutdown signal is
@@ -114,12 +101,8 @@ impl Tasks {
     /// Takes a boxed loop, so that the code of a task is compiled once and not for each loop.
     fn watch(&self, name: &'static str, heartbeat: Heartbeat, work: Pin<Box<dyn Future<Output = ()> + Send>>) {
         // Not in `new`, which needs no runtime.
-        self.failure_log.call_once(|| {
-            drop(tokio::spawn(failure_log::run(
-                Arc::downgrade(&self.checks),
-                self.shutdown.clone(),
-            )))
-        });
+        self.failure_log
+            .call_once(|| drop(tokio::spawn(failure_log::run(Arc::downgrade(&self.checks), self.shutdown.clone()))));
         let task = tokio::spawn(work);
         self.tracker.spawn(async move {
             if let Err(error) = task.await {
@@ -168,10 +151,7 @@ impl Heartbeat {
         self.update(|check| {
             check.is_required = true;
             check.last_success = None;
-            check.last_error = Some(CheckError {
-                code: "panicked",
-                message: "the loop panicked".to_owned(),
-            });
+            check.last_error = Some(CheckError { code: "panicked", message: "the loop panicked".to_owned() });
         });
     }
 
@@ -213,11 +193,7 @@ mod tests {
         let beat = tasks.check("kv", Duration::from_secs(5));
         assert_eq!(code(), "starting");
         beat.ok();
-        assert_eq!(
-            CodedReadiness::of(&tasks).json(true),
-            tasks.readiness().json(true),
-            "no code"
-        );
+        assert_eq!(CodedReadiness::of(&tasks).json(true), tasks.readiness().json(true), "no code");
         tokio::time::advance(Duration::from_secs(6)).await;
         assert_eq!(code(), "stalled");
         fail_check(&beat, "disk_hanging", String::new());

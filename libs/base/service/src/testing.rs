@@ -1,10 +1,6 @@
 //! Programs under test, which can be killed and started again.
 
-#![expect(
-    clippy::expect_used,
-    clippy::print_stdout,
-    reason = "a panic here is a test's report"
-)]
+#![expect(clippy::expect_used, clippy::print_stdout, reason = "a panic here is a test's report")]
 
 use std::process::Stdio;
 use std::time::Duration;

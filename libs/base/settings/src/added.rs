@@ -36,13 +36,9 @@ pub(crate) fn read_from<A: Parser>(line: impl IntoIterator<Item = impl Into<OsSt
     let mut own = vec![words.next().unwrap_or_default()];
     while let Some(word) = words.next() {
         let text = word.to_string_lossy();
-        let (name, value) = text
-            .split_once('=')
-            .map_or((&*text, None), |(name, value)| (name, Some(value)));
+        let (name, value) = text.split_once('=').map_or((&*text, None), |(name, value)| (name, Some(value)));
         if let Some(flag) = name.strip_prefix("--").and_then(|long| find_arg(&command, long)) {
-            let next = (value.is_none() && takes_next_word(flag))
-                .then(|| words.next())
-                .flatten();
+            let next = (value.is_none() && takes_next_word(flag)).then(|| words.next()).flatten();
             own.push(word);
             own.extend(next);
         }

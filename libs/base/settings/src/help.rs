@@ -31,19 +31,16 @@ pub fn lay_out(command: Command, groups: &[CommandGroup]) -> Command {
 
 /// `built` is the same command with what clap adds: global flags, `help` and the full name.
 fn lay_out_tree(command: Command, built: &Command, groups: &[CommandGroup]) -> Command {
-    let command = command
-        .mut_args(shorten)
-        .mut_subcommands(|sub| match built.find_subcommand(sub.get_name()) {
-            Some(built) => lay_out_tree(sub, built, groups),
-            None => sub,
-        });
+    let command = command.mut_args(shorten).mut_subcommands(|sub| match built.find_subcommand(sub.get_name()) {
+        Some(built) => lay_out_tree(sub, built, groups),
+        None => sub,
+    });
     group_subcommands(list_flag_names(command, built), built, groups)
 }
 
 /// The heading under which `-h` shows only this flag's name.
 fn collapsed_heading(arg: &Arg) -> Option<&str> {
-    arg.get_help_heading()
-        .filter(|_| arg.get_long().is_some() && !arg.is_required_set() && !arg.is_hide_set())
+    arg.get_help_heading().filter(|_| arg.get_long().is_some() && !arg.is_required_set() && !arg.is_hide_set())
 }
 
 fn shorten(arg: Arg) -> Arg {
@@ -107,8 +104,5 @@ fn group_subcommands(mut command: Command, built: &Command, groups: &[CommandGro
     }
     // With its subcommands hidden, the command's own usage would lack `<COMMAND>`.
     let usage = built.clone().render_usage();
-    command.help_template(format!(
-        "{{about-with-newline}}\n{}\n\n{sections}{{all-args}}{{after-help}}",
-        usage.ansi()
-    ))
+    command.help_template(format!("{{about-with-newline}}\n{}\n\n{sections}{{all-args}}{{after-help}}", usage.ansi()))
 }

@@ -78,13 +78,7 @@ pub enum LogFormat {
 #[derive(Debug, Clone, Args)]
 pub struct CommonArgs {
     /// Log level (error, warn, info, debug, trace), or a filter such as `info,kvfront=debug`
-    #[arg(
-        long,
-        env = "LOG",
-        default_value = "info",
-        value_name = "FILTER",
-        help_heading = "Logging and runtime"
-    )]
+    #[arg(long, env = "LOG", default_value = "info", value_name = "FILTER", help_heading = "Logging and runtime")]
     pub log: String,
 
     /// Log format
@@ -99,12 +93,7 @@ pub struct CommonArgs {
     pub log_format: LogFormat,
 
     /// Threads that serve requests; by default one per CPU, in kvfront one less, and in kvstore half as many
-    #[arg(
-        long,
-        env = "WORKER_THREADS",
-        value_name = "THREADS",
-        help_heading = "Logging and runtime"
-    )]
+    #[arg(long, env = "WORKER_THREADS", value_name = "THREADS", help_heading = "Logging and runtime")]
     pub worker_threads: Option<NonZeroUsize>,
 
     /// Check whether the program running on this address is ready, and exit with 0 or 1 (for container health checks).
@@ -146,11 +135,7 @@ pub fn try_parse_from<C: Parser>(
 /// Prints `message` and exits with status 2, which means wrong usage.
 pub fn exit_with(message: &str) -> ! {
     // `eprintln!` would panic on a closed pipe.
-    let _ = writeln!(
-        io::stderr(),
-        "{}",
-        crate::wrap::for_stderr(&format!("error: {message}"))
-    );
+    let _ = writeln!(io::stderr(), "{}", crate::wrap::for_stderr(&format!("error: {message}")));
     std::process::exit(2)
 }
 
@@ -198,10 +183,7 @@ fn called<'a>(mut command: &'a Command, args: &[OsString]) -> &'a Command {
             command = below;
         } else if let Some(name) = word.strip_prefix("--") {
             // A flag may stand before the subcommand, with its value in the next word.
-            if command
-                .get_arguments()
-                .any(|arg| arg.get_long() == Some(name) && takes_next_word(arg))
-            {
+            if command.get_arguments().any(|arg| arg.get_long() == Some(name) && takes_next_word(arg)) {
                 words.next();
             }
         } else {
@@ -248,10 +230,7 @@ fn explain(error: &clap::Error, command: &Command, args: &[OsString]) -> String 
         return in_one_line(&error.to_string(), similar(error, called));
     };
     let long = arg.get_long().unwrap_or_default();
-    let name = arg.get_env().map_or_else(
-        || format!("--{long}"),
-        |env| format!("{} (--{long})", env.to_string_lossy()),
-    );
+    let name = arg.get_env().map_or_else(|| format!("--{long}"), |env| format!("{} (--{long})", env.to_string_lossy()));
     let about = arg.get_help().map(|help| format!("; help: {help}")).unwrap_or_default();
     match error.kind() {
         ErrorKind::MissingRequiredArgument => return format!("{name} must be set{about}"),
@@ -300,10 +279,7 @@ fn rejected_word(error: &clap::Error) -> Option<&str> {
 
 /// The name in `--name <VALUE>`.
 fn long_name(flag: &str) -> &str {
-    flag.trim_start_matches("--")
-        .split([' ', '=', '['])
-        .next()
-        .unwrap_or_default()
+    flag.trim_start_matches("--").split([' ', '=', '[']).next().unwrap_or_default()
 }
 
 /// clap's message in one line, without the usage. Its suggestions, or otherwise ours, follow after semicolons.
@@ -315,9 +291,7 @@ fn in_one_line(message: &str, similar: Option<String>) -> String {
         .min()
         .unwrap_or(message.len());
     let parts = message[..end].split("\n  tip: ");
-    let mut parts: Vec<String> = parts
-        .map(|part| part.split_whitespace().collect::<Vec<_>>().join(" "))
-        .collect();
+    let mut parts: Vec<String> = parts.map(|part| part.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
     if parts.len() == 1 {
         parts.extend(similar.map(|name| format!("'{name}' is similar")));
     }
@@ -328,10 +302,9 @@ fn in_one_line(message: &str, similar: Option<String>) -> String {
 fn similar(error: &clap::Error, command: &Command) -> Option<String> {
     let names: Vec<String> = match error.kind() {
         ErrorKind::InvalidSubcommand => command.get_subcommands().map(|sub| sub.get_name().to_owned()).collect(),
-        ErrorKind::UnknownArgument => command
-            .get_arguments()
-            .filter_map(|arg| Some(format!("--{}", arg.get_long()?)))
-            .collect(),
+        ErrorKind::UnknownArgument => {
+            command.get_arguments().filter_map(|arg| Some(format!("--{}", arg.get_long()?))).collect()
+        }
         _ => return None,
     };
     let typed = rejected_word(error)?;
@@ -351,13 +324,7 @@ fn find_arg<'a>(command: &'a Command, long: &str) -> Option<&'a clap::Arg> {
 /// # Errors
 /// What was expected, for the user.
 pub fn non_negative(text: &str) -> Result<f64, String> {
-    finite(text).and_then(|n| {
-        if n >= 0.0 {
-            Ok(n)
-        } else {
-            Err("a number of at least 0 is expected".to_owned())
-        }
-    })
+    finite(text).and_then(|n| if n >= 0.0 { Ok(n) } else { Err("a number of at least 0 is expected".to_owned()) })
 }
 
 /// Value parser: a finite number above 0.
@@ -365,13 +332,7 @@ pub fn non_negative(text: &str) -> Result<f64, String> {
 /// # Errors
 /// What was expected, for the user.
 pub fn positive(text: &str) -> Result<f64, String> {
-    finite(text).and_then(|n| {
-        if n > 0.0 {
-            Ok(n)
-        } else {
-            Err("a number above 0 is expected".to_owned())
-        }
-    })
+    finite(text).and_then(|n| if n > 0.0 { Ok(n) } else { Err("a number above 0 is expected".to_owned()) })
 }
 
 /// Value parser: a number from 0 to 100.
@@ -380,11 +341,7 @@ pub fn positive(text: &str) -> Result<f64, String> {
 /// What was expected, for the user.
 pub fn percent(text: &str) -> Result<f64, String> {
     finite(text).and_then(|n| {
-        if (0.0..=100.0).contains(&n) {
-            Ok(n)
-        } else {
-            Err("a percentage from 0 to 100 is expected".to_owned())
-        }
+        if (0.0..=100.0).contains(&n) { Ok(n) } else { Err("a percentage from 0 to 100 is expected".to_owned()) }
     })
 }
 
@@ -404,11 +361,7 @@ impl Default for Share {
 /// What was expected, for the user.
 pub fn share(text: &str) -> Result<Share, String> {
     finite(text).and_then(|n| {
-        if (0.0..=1.0).contains(&n) {
-            Ok(Share(n))
-        } else {
-            Err("a number from 0 to 1 is expected".to_owned())
-        }
+        if (0.0..=1.0).contains(&n) { Ok(Share(n)) } else { Err("a number from 0 to 1 is expected".to_owned()) }
     })
 }
 
@@ -471,16 +424,8 @@ mod tests {
 
     #[test]
     fn a_bad_value_names_variable_flag_value_and_expectation() {
-        let error = try_parse_from::<Config>(["test", "--max-pickup-km", "far"])
-            .unwrap_err()
-            .to_string();
-        for part in [
-            "TEST_MAX_PICKUP_KM",
-            "--max-pickup-km",
-            "\"far\"",
-            "finite number",
-            "Farthest pick-up, km",
-        ] {
+        let error = try_parse_from::<Config>(["test", "--max-pickup-km", "far"]).unwrap_err().to_string();
+        for part in ["TEST_MAX_PICKUP_KM", "--max-pickup-km", "\"far\"", "finite number", "Farthest pick-up, km"] {
             assert!(error.contains(part), "{error:?} should contain {part:?}");
         }
         assert_eq!(error.lines().count(), 1, "{error}");
@@ -489,15 +434,8 @@ mod tests {
     #[test]
     fn flags_may_stand_before_the_called_subcommand() {
         let url = clap::Arg::new("url").long("url");
-        let command = Command::new("test")
-            .arg(url)
-            .subcommands([Command::new("list"), Command::new("show")]);
-        for line in [
-            "test show",
-            "test --url list show",
-            "test --url=list show",
-            "test --json show list",
-        ] {
+        let command = Command::new("test").arg(url).subcommands([Command::new("list"), Command::new("show")]);
+        for line in ["test show", "test --url list show", "test --url=list show", "test --json show list"] {
             let args: Vec<OsString> = line.split(' ').map(Into::into).collect();
             assert_eq!(called(&command, &args).get_name(), "show", "{line}");
         }
@@ -541,9 +479,7 @@ mod tests {
 
     #[test]
     fn a_bad_choice_lists_the_choices() {
-        let error = try_parse_from::<Config>(["test", "--log-format", "xml"])
-            .unwrap_err()
-            .to_string();
+        let error = try_parse_from::<Config>(["test", "--log-format", "xml"]).unwrap_err().to_string();
         assert!(error.contains("LOG_FORMAT") && error.contains("text, json"), "{error}");
     }
 
@@ -553,20 +489,11 @@ mod tests {
             (vec!["test", "--max-pickup", "1"], "--max-pickup-km"),
             (vec!["test", "--max-pickup-km"], "got nothing"),
             (vec!["test", "--max-pickup-km="], "got nothing"),
-            (
-                vec!["test", "--max-pickup-km", "1", "--max-pickup-km", "2"],
-                "more than once",
-            ),
+            (vec!["test", "--max-pickup-km", "1", "--max-pickup-km", "2"], "more than once"),
             (vec!["test", "surplus"], "surplus"),
-            (
-                vec!["test", "--max-pickp-km", "1"],
-                "' found; a similar argument exists: '--max-pickup-km'",
-            ),
+            (vec!["test", "--max-pickp-km", "1"], "' found; a similar argument exists: '--max-pickup-km'"),
             (vec!["test", "--ulr", "1"], "' found; '--url' is similar"),
-            (
-                vec!["test", "--key", "http://u:secret@h"],
-                "got a value that cannot be used; help: What opens",
-            ),
+            (vec!["test", "--key", "http://u:secret@h"], "got a value that cannot be used; help: What opens"),
             (vec!["test", "http://u:secret@h"], "http://u:***@h"),
         ] {
             let error = try_parse_from::<Config>(&args).unwrap_err().to_string();
@@ -588,10 +515,7 @@ mod tests {
 
     #[test]
     fn an_empty_variable_counts_as_not_set() {
-        passes_with(
-            "defaults_hold",
-            &[("TEST_MAX_PICKUP_KM", ""), ("LOG_FORMAT", ""), ("LOG", "")],
-        );
+        passes_with("defaults_hold", &[("TEST_MAX_PICKUP_KM", ""), ("LOG_FORMAT", ""), ("LOG", "")]);
     }
 
     #[test]
@@ -603,10 +527,7 @@ mod tests {
         passes_with("a_file_holds_the_secret", &[("TEST_KEY_FILE", path), ("TEST_KEY", "")]);
         passes_with("two_ways_are_refused", &[("TEST_KEY_FILE", path), ("TEST_KEY", "no")]);
         passes_with("an_unreadable_file_is_named", &[("TEST_KEY_FILE", "/none/key")]);
-        passes_with(
-            "help_shows_no_secret",
-            &[("TEST_KEY", "secret"), ("TEST_URL", "http://u:secret@h")],
-        );
+        passes_with("help_shows_no_secret", &[("TEST_KEY", "secret"), ("TEST_URL", "http://u:secret@h")]);
     }
 
     #[test]
@@ -621,20 +542,14 @@ mod tests {
     #[ignore = "another test runs it, in an environment of its own"]
     fn two_ways_are_refused() {
         let error = try_parse_from::<Config>(["test"]).unwrap_err().to_string();
-        assert!(
-            error.contains("TEST_KEY_FILE") && error.contains("TEST_KEY is set"),
-            "{error}"
-        );
+        assert!(error.contains("TEST_KEY_FILE") && error.contains("TEST_KEY is set"), "{error}");
     }
 
     #[test]
     #[ignore = "another test runs it, in an environment of its own"]
     fn an_unreadable_file_is_named() {
         let error = try_parse_from::<Config>(["test"]).unwrap_err().to_string();
-        assert!(
-            error.contains("TEST_KEY_FILE: got \"/none/key\" (No such file"),
-            "{error}"
-        );
+        assert!(error.contains("TEST_KEY_FILE: got \"/none/key\" (No such file"), "{error}");
         assert_eq!(try_parse_from::<Config>(["test", "--key=1"]).unwrap().key, Some(true));
         let help = try_parse_from::<Config>(["test", "--help"]).unwrap_err().to_string();
         assert!(help.contains("TEST_KEY_FILE names a file that holds it"), "{help}");
@@ -644,10 +559,7 @@ mod tests {
     #[ignore = "another test runs it, in an environment of its own"]
     fn help_shows_no_secret() {
         let help = try_parse_from::<Config>(["test", "--help"]).unwrap_err().to_string();
-        assert!(
-            help.contains("[env: TEST_KEY]") && help.contains("[env: TEST_URL]"),
-            "{help}"
-        );
+        assert!(help.contains("[env: TEST_KEY]") && help.contains("[env: TEST_URL]"), "{help}");
         assert!(!help.contains("secret"), "{help}");
         let error = try_parse_from::<Config>(["test"]).unwrap_err().to_string();
         assert!(error.contains("TEST_KEY") && !error.contains("secret"), "{error}");

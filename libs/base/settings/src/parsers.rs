@@ -34,12 +34,7 @@ pub fn positive_sec(text: &str) -> Result<f64, String> {
 /// because a reverse proxy may add one.
 #[must_use]
 pub fn server_url(url: &str) -> &str {
-    let path = url
-        .split(['?', '#'])
-        .next()
-        .unwrap_or(url)
-        .trim_end()
-        .trim_end_matches('/');
+    let path = url.split(['?', '#']).next().unwrap_or(url).trim_end().trim_end_matches('/');
     let server = PRINTED_PATHS.iter().find_map(|printed| path.strip_suffix(printed));
     // In `http://dashboard`, the word is the host.
     server.filter(|server| !server.ends_with(":/")).unwrap_or(url)
@@ -51,13 +46,7 @@ mod tests {
 
     #[test]
     fn durations_are_seconds_or_have_units() {
-        for (text, sec) in [
-            ("0.1", 0.1),
-            ("1e30", 1e30),
-            ("1m", 60.0),
-            ("1h30m", 5_400.0),
-            ("250ms", 0.25),
-        ] {
+        for (text, sec) in [("0.1", 0.1), ("1e30", 1e30), ("1m", 60.0), ("1h30m", 5_400.0), ("250ms", 0.25)] {
             assert_eq!(positive_sec(text), Ok(sec), "{text}");
         }
         assert_eq!(non_negative_sec("0s"), Ok(0.0));
@@ -68,22 +57,12 @@ mod tests {
 
     #[test]
     fn printed_addresses_lead_to_their_server() {
-        for path in [
-            "/deliveries",
-            "/deliveries/",
-            "/dashboard#steps?lesson=a",
-            "/kv/zones_config",
-        ] {
+        for path in ["/deliveries", "/deliveries/", "/dashboard#steps?lesson=a", "/kv/zones_config"] {
             for server in ["http://a:8080", "https://a/proxy"] {
                 assert_eq!(server_url(&format!("{server}{path}")), server);
             }
         }
-        for url in [
-            "http://a:8080/",
-            "http://a/my-deliveries",
-            "http://dashboard",
-            "http://a?b",
-        ] {
+        for url in ["http://a:8080/", "http://a/my-deliveries", "http://dashboard", "http://a?b"] {
             assert_eq!(server_url(url), url);
         }
     }

@@ -115,11 +115,7 @@ fn read(arg: &Arg, variable: &str) -> Result<String, SettingError> {
     }
     secret_in(Path::new(&path), variable == RANDOM_BYTES_VARIABLE).map_err(|why| {
         let holds = arg.get_help().map(ToString::to_string).unwrap_or_default();
-        SettingError::new(
-            variable,
-            format!("{path:?} ({why})"),
-            format!("a file that holds this: {holds}"),
-        )
+        SettingError::new(variable, format!("{path:?} ({why})"), format!("a file that holds this: {holds}"))
     })
 }
 
@@ -204,9 +200,7 @@ fn password(url: &str) -> Option<(&str, &str)> {
 /// The path as it may be logged. The token at the end of a workflow's callback URL is its only credential, so it is left out.
 #[must_use]
 pub fn without_callback_token(path: &str) -> &str {
-    let call_and_token = path
-        .strip_prefix("/api/v1/workflows/callbacks/")
-        .and_then(|rest| rest.split_once('/'));
+    let call_and_token = path.strip_prefix("/api/v1/workflows/callbacks/").and_then(|rest| rest.split_once('/'));
     call_and_token.map_or(path, |(_, token)| &path[..path.len() - token.len()])
 }
 
@@ -217,34 +211,15 @@ mod tests {
     #[test]
     fn passwords_in_urls_are_hidden() {
         for (text, shown) in [
-            (
-                "amqp://drone:secret@rabbitmq:5672/%2f",
-                "amqp://drone:***@rabbitmq:5672/%2f",
-            ),
+            ("amqp://drone:secret@rabbitmq:5672/%2f", "amqp://drone:***@rabbitmq:5672/%2f"),
             ("amqp://drone:se/c?r#e@t@rabbitmq", "amqp://drone:***@rabbitmq"),
-            (
-                "a=http://u:secret@a,http://v:secret@b/x c@d",
-                "a=http://u:***@a,http://v:***@b/x c@d",
-            ),
-            (
-                r#"{"url":"http://u:secret@a","to":"b@c"}"#,
-                r#"{"url":"http://u:***@a","to":"b@c"}"#,
-            ),
+            ("a=http://u:secret@a,http://v:secret@b/x c@d", "a=http://u:***@a,http://v:***@b/x c@d"),
+            (r#"{"url":"http://u:secret@a","to":"b@c"}"#, r#"{"url":"http://u:***@a","to":"b@c"}"#),
         ] {
             assert_eq!(hide_passwords(text), shown);
         }
-        for plain in [
-            "http://lb:8080/a?b=c@d",
-            "http://h/a:b@c",
-            "http://ann@lb",
-            "idem:ann@example.com",
-            "://",
-            "",
-        ] {
-            assert!(
-                matches!(hide_passwords(plain), Cow::Borrowed(text) if text == plain),
-                "{plain}"
-            );
+        for plain in ["http://lb:8080/a?b=c@d", "http://h/a:b@c", "http://ann@lb", "idem:ann@example.com", "://", ""] {
+            assert!(matches!(hide_passwords(plain), Cow::Borrowed(text) if text == plain), "{plain}");
         }
     }
 
@@ -260,11 +235,7 @@ mod tests {
             (b"\xff", Err("stream did not contain valid UTF-8")),
         ] {
             std::fs::write(&path, bytes).unwrap();
-            assert_eq!(
-                secret_in(&path, false).as_deref().map_err(String::as_str),
-                secret,
-                "{bytes:?}"
-            );
+            assert_eq!(secret_in(&path, false).as_deref().map_err(String::as_str), secret, "{bytes:?}");
         }
         std::fs::write(&path, vec![b'x'; 65_537]).unwrap();
         assert!(secret_in(&path, false).unwrap_err().contains("65536 bytes"));

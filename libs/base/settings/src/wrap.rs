@@ -44,10 +44,7 @@ mod tests {
     #[test]
     fn lines_break_between_words() {
         assert_eq!(wrapped("error: così è too long", 13), "error: così è\n  too long");
-        assert_eq!(
-            wrapped("see /a/very/long/path now", 8),
-            "see\n  /a/very/long/path\n  now"
-        );
+        assert_eq!(wrapped("see /a/very/long/path now", 8), "see\n  /a/very/long/path\n  now");
         assert_eq!(wrapped("a:\n  b  c\n", 8), "a:\n  b  c\n");
     }
 }

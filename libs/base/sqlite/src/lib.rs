@@ -104,25 +104,13 @@ mod tests {
         rewrite_log(&path).expect("no log is no error");
         let writer = connect(&path, flags, 8).unwrap();
         make_durable(&writer).unwrap();
-        let sync: i64 = writer
-            .pragma_query_value(None, "synchronous", |row| row.get(0))
-            .unwrap();
+        let sync: i64 = writer.pragma_query_value(None, "synchronous", |row| row.get(0)).unwrap();
         assert_eq!(sync, 2, "FULL");
-        writer
-            .execute_batch("CREATE TABLE t (x); INSERT INTO t VALUES (7)")
-            .unwrap();
+        writer.execute_batch("CREATE TABLE t (x); INSERT INTO t VALUES (7)").unwrap();
         drop(writer);
-        assert!(
-            std::fs::metadata(log_of(&path)).unwrap().len() > 0,
-            "a checkpoint was made"
-        );
+        assert!(std::fs::metadata(log_of(&path)).unwrap().len() > 0, "a checkpoint was made");
         rewrite_log(&path).unwrap();
         let reader = connect(&path, OpenFlags::SQLITE_OPEN_READ_ONLY, 8).unwrap();
-        assert_eq!(
-            reader
-                .query_row("SELECT x FROM t", [], |row| row.get::<_, i64>(0))
-                .unwrap(),
-            7
-        );
+        assert_eq!(reader.query_row("SELECT x FROM t", [], |row| row.get::<_, i64>(0)).unwrap(), 7);
     }
 }

@@ -41,10 +41,6 @@ impl ClosedPort {
                 break peer;
             }
         };
-        Ok(Self {
-            addr,
-            url: format!("http://{addr}"),
-            _connection: (socket, peer),
-        })
+        Ok(Self { addr, url: format!("http://{addr}"), _connection: (socket, peer) })
     }
 }

@@ -33,10 +33,7 @@ impl Link {
     /// Limits each direction to a rate above zero.
     pub fn limit(&self, bytes_per_sec: u32) {
         for direction in [&self.there, &self.back] {
-            *direction.schedule() = Some(Schedule {
-                bytes_per_sec,
-                free_at: Instant::now(),
-            });
+            *direction.schedule() = Some(Schedule { bytes_per_sec, free_at: Instant::now() });
         }
     }
 }
@@ -81,22 +78,11 @@ pub struct Wire {
 
 impl Wire {
     /// Everything passes without delay.
-    pub const WHOLE: Self = Self {
-        there: true,
-        back: true,
-        delay: Duration::ZERO,
-    };
+    pub const WHOLE: Self = Self { there: true, back: true, delay: Duration::ZERO };
     /// Nothing passes.
-    pub const CUT: Self = Self {
-        there: false,
-        back: false,
-        ..Self::WHOLE
-    };
+    pub const CUT: Self = Self { there: false, back: false, ..Self::WHOLE };
     /// Requests arrive, answers do not.
-    pub const NO_ANSWERS: Self = Self {
-        back: false,
-        ..Self::WHOLE
-    };
+    pub const NO_ANSWERS: Self = Self { back: false, ..Self::WHOLE };
 
     /// Everything passes, with this delay.
     pub const fn slow(delay: Duration) -> Self {
@@ -126,17 +112,8 @@ impl Proxy {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let addr = listener.local_addr().expect("it is bound");
         let (wire, target) = (watch::Sender::new(Wire::WHOLE), watch::Sender::new((target, 0)));
-        let ends = Ends {
-            link: link.clone(),
-            wire: wire.subscribe(),
-            target: target.subscribe(),
-        };
-        Self {
-            addr,
-            wire,
-            target,
-            accepting: tokio::spawn(accept(listener, ends)),
-        }
+        let ends = Ends { link: link.clone(), wire: wire.subscribe(), target: target.subscribe() };
+        Self { addr, wire, target, accepting: tokio::spawn(accept(listener, ends)) }
     }
 
     /// Applies to existing and new connections.
@@ -229,12 +206,8 @@ async fn pump(
 
 /// Waits until this direction is open, and then for the configured delay.
 async fn passes(wire: &watch::Receiver<Wire>, open: impl Fn(&Wire) -> bool) -> io::Result<()> {
-    let delay = wire
-        .clone()
-        .wait_for(|wire| open(wire))
-        .await
-        .map_err(|_| io::Error::other("the proxy is gone"))?
-        .delay;
+    let delay =
+        wire.clone().wait_for(|wire| open(wire)).await.map_err(|_| io::Error::other("the proxy is gone"))?.delay;
     if !delay.is_zero() {
         tokio::time::sleep(delay).await;
     }

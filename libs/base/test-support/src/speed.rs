@@ -21,8 +21,5 @@ pub fn check(holds: bool, otherwise: &str) {
 /// Checks a limit on latency.
 #[track_caller]
 pub fn check_time(what: &str, took: Duration, limit: Duration) {
-    check(
-        took <= limit,
-        &format!("{what}: took {took:?}; expected at most {limit:?}"),
-    );
+    check(took <= limit, &format!("{what}: took {took:?}; expected at most {limit:?}"));
 }

@@ -41,11 +41,7 @@ pub struct Wait {
 impl Wait {
     /// Starts the timeout.
     pub fn up_to(timeout: Duration) -> Self {
-        Self {
-            started: Instant::now(),
-            timeout,
-            interval: DEFAULT_INTERVAL,
-        }
+        Self { started: Instant::now(), timeout, interval: DEFAULT_INTERVAL }
     }
 
     /// Sets the time between two polls.

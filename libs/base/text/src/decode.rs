@@ -21,16 +21,8 @@ const MARK: &[u8] = b"\xEF\xBB\xBF";
 
 /// Known files that are not text: their first bytes, what they are, and what to do.
 const NO_TEXT: [(&[u8], &str, &str); 8] = [
-    (
-        b"PK\x03\x04",
-        "a ZIP archive or an Excel workbook (.xlsx)",
-        "unpack it, or save the sheet as CSV",
-    ),
-    (
-        b"\xD0\xCF\x11\xE0",
-        "an old Excel workbook (.xls)",
-        "save the sheet as CSV",
-    ),
+    (b"PK\x03\x04", "a ZIP archive or an Excel workbook (.xlsx)", "unpack it, or save the sheet as CSV"),
+    (b"\xD0\xCF\x11\xE0", "an old Excel workbook (.xls)", "save the sheet as CSV"),
     (b"\x28\xB5\x2F\xFD", "compressed by zstd", "unpack it first (zstd -d)"),
     (b"\xFD7zXZ\0", "compressed by xz", "unpack it first (xz -d)"),
     (b"BZh", "compressed by bzip2", "unpack it first (bzip2 -d)"),
@@ -60,14 +52,8 @@ fn detect_encoding(head: &[u8]) -> Result<Encoding, TextError> {
     }
     Ok(match head {
         [0xEF, 0xBB, 0xBF, ..] => Encoding::Plain(MARK.len()),
-        [0xFF, 0xFE, ..] => Encoding::Utf16 {
-            mark: 2,
-            is_big_endian: false,
-        },
-        [0xFE, 0xFF, ..] => Encoding::Utf16 {
-            mark: 2,
-            is_big_endian: true,
-        },
+        [0xFF, 0xFE, ..] => Encoding::Utf16 { mark: 2, is_big_endian: false },
+        [0xFE, 0xFF, ..] => Encoding::Utf16 { mark: 2, is_big_endian: true },
         [0x1F, 0x8B, ..] => Encoding::Gzip,
         _ => match unmarked_utf16(&head[..head.len().min(HEAD_BYTES)]) {
             Some(is_big_endian) => Encoding::Utf16 { mark: 0, is_big_endian },
@@ -129,11 +115,7 @@ fn open<'a>(mut input: Box<dyn Read + Send + 'a>, may_unpack: bool) -> io::Resul
             open(Box::new(GzipReader(MultiGzDecoder::new(packed))), false)?
         }
         Encoding::Gzip => {
-            return Err(TextError::NoText {
-                what: "compressed twice",
-                fix: "unpack it first (gzip -d)",
-            }
-            .into());
+            return Err(TextError::NoText { what: "compressed twice", fix: "unpack it first (gzip -d)" }.into());
         }
     })
 }
@@ -187,9 +169,9 @@ pub fn plain(bytes: &[u8], max_bytes: usize) -> Result<Cow<'_, [u8]>, TextError>
 /// Like [`plain`]. For invalid bytes, the error has their line.
 pub fn decode(bytes: &[u8], max_bytes: usize) -> Result<Cow<'_, str>, TextError> {
     match plain(bytes, max_bytes)? {
-        Cow::Borrowed(text) => std::str::from_utf8(text)
-            .map(Cow::Borrowed)
-            .map_err(|error| not_utf8(text, error.valid_up_to())),
+        Cow::Borrowed(text) => {
+            std::str::from_utf8(text).map(Cow::Borrowed).map_err(|error| not_utf8(text, error.valid_up_to()))
+        }
         Cow::Owned(text) => String::from_utf8(text)
             .map(Cow::Owned)
             .map_err(|error| not_utf8(error.as_bytes(), error.utf8_error().valid_up_to())),
@@ -205,8 +187,5 @@ fn not_utf8(bytes: &[u8], valid_up_to: usize) -> TextError {
     let mut lines = Lines::new(before, usize::MAX);
     // Reading from memory cannot fail.
     while matches!(lines.next_line(), Ok(Some(_))) {}
-    TextError::NotUtf8 {
-        line: lines.number() + u64::from(begin == valid_up_to),
-        found: shown(line),
-    }
+    TextError::NotUtf8 { line: lines.number() + u64::from(begin == valid_up_to), found: shown(line) }
 }

@@ -63,18 +63,7 @@ mod tests {
     #[test]
     fn short_long_and_iso_forms_are_read() {
         for (seconds, texts) in [
-            (
-                5_400.0,
-                &[
-                    "5400",
-                    "90min",
-                    "1.5h",
-                    "1h30m",
-                    " 1h 30m ",
-                    "1 hour, 30 minutes",
-                    "PT1H30M",
-                ][..],
-            ),
+            (5_400.0, &["5400", "90min", "1.5h", "1h30m", " 1h 30m ", "1 hour, 30 minutes", "PT1H30M"][..]),
             (93_600.0, &["P1DT2H", "1d2h", "26h"]),
             (129_600.0, &["1.5d"]),
             (1_209_600.0, &["2w", "P2W"]),
@@ -89,9 +78,7 @@ mod tests {
         for text in ["P1M", "P1Y", "P1M2DT3H", "2 months", "1y"] {
             assert_eq!(duration_ms(text), Err(NoDuration::Calendar), "{text}");
         }
-        for text in [
-            "", "soon", "P", "PT", "5M", "1h30", "30m1h", "1h-30m", "1:30", "inf", "NaN",
-        ] {
+        for text in ["", "soon", "P", "PT", "5M", "1h30", "30m1h", "1h-30m", "1:30", "inf", "NaN"] {
             assert_eq!(duration_ms(text), Err(NoDuration::Malformed), "{text}");
         }
     }

@@ -55,8 +55,6 @@ impl From<TextError> for io::Error {
 impl From<io::Error> for TextError {
     /// For reads from memory, which fail only with errors of this crate.
     fn from(error: io::Error) -> Self {
-        error
-            .downcast()
-            .unwrap_or_else(|error| Self::BrokenGzip(error.to_string()))
+        error.downcast().unwrap_or_else(|error| Self::BrokenGzip(error.to_string()))
     }
 }

@@ -55,12 +55,7 @@ impl Splitter {
     /// A splitter that buffers at most `max_bytes`.
     #[must_use]
     pub const fn new(max_bytes: usize) -> Self {
-        Self {
-            max_bytes,
-            bytes: Vec::new(),
-            taken: 0,
-            searched: 0,
-        }
+        Self { max_bytes, bytes: Vec::new(), taken: 0, searched: 0 }
     }
 
     /// Adds a chunk. Take all complete events first, or they count towards the limit.
@@ -127,11 +122,8 @@ mod tests {
     #[test]
     fn fields_are_the_same_for_any_chunks() {
         let text = "id: 1-80\nevent: position\ndata: {}\n\n: comment\n\nid: 1-81\r\nevent:change\r\ndata: {\"key\":\"a: b\"}\r\n\r\nid: 2";
-        let expected = [
-            ["1-80", "position", "{}"].map(Some),
-            [None; 3],
-            ["1-81", "change", "{\"key\":\"a: b\"}"].map(Some),
-        ];
+        let expected =
+            [["1-80", "position", "{}"].map(Some), [None; 3], ["1-81", "change", "{\"key\":\"a: b\"}"].map(Some)];
         for len in 1..text.len() {
             let texts = split(text, &[len]);
             let events = texts.iter().map(|text| Event::parse(text));

@@ -8,11 +8,7 @@ use crate::error::{TextError, shown};
 /// Replaces all line ends by LF, for parsers that know no other.
 #[must_use]
 pub fn with_line_feeds(text: &str) -> Cow<'_, str> {
-    if text.contains('\r') {
-        text.replace("\r\n", "\n").replace('\r', "\n").into()
-    } else {
-        text.into()
-    }
+    if text.contains('\r') { text.replace("\r\n", "\n").replace('\r', "\n").into() } else { text.into() }
 }
 
 /// A line without its end.
@@ -32,10 +28,7 @@ impl<'a> Line<'a> {
     /// # Errors
     /// When it is not UTF-8.
     pub fn text(&self) -> Result<&'a str, TextError> {
-        std::str::from_utf8(self.bytes).map_err(|_| TextError::NotUtf8 {
-            line: self.number,
-            found: shown(self.bytes),
-        })
+        std::str::from_utf8(self.bytes).map_err(|_| TextError::NotUtf8 { line: self.number, found: shown(self.bytes) })
     }
 }
 
@@ -54,13 +47,7 @@ pub struct Lines<R> {
 impl<R: BufRead> Lines<R> {
     /// Lines of at most `max_bytes`.
     pub fn new(input: R, max_bytes: usize) -> Self {
-        Self {
-            input,
-            max_bytes,
-            line: Vec::new(),
-            number: 0,
-            after_cr: false,
-        }
+        Self { input, max_bytes, line: Vec::new(), number: 0, after_cr: false }
     }
 
     /// The number of lines read so far.
@@ -107,10 +94,6 @@ impl<R: BufRead> Lines<R> {
         }
         self.number += 1;
         let bytes = self.line.strip_prefix("\u{FEFF}".as_bytes()).unwrap_or(&self.line);
-        Ok(Some(Line {
-            number: self.number,
-            bytes,
-            is_cut,
-        }))
+        Ok(Some(Line { number: self.number, bytes, is_cut }))
     }
 }

@@ -43,10 +43,7 @@ fn every_form_is_the_same_text() {
         ("UTF-16 LE", utf16(text, u16::to_le_bytes)),
         ("UTF-16 BE", utf16(text, u16::to_be_bytes)),
         ("gzip", gzip(text.as_bytes())),
-        (
-            "gzip in two parts",
-            [gzip(&text.as_bytes()[..9]), gzip(&text.as_bytes()[9..])].concat(),
-        ),
+        ("gzip in two parts", [gzip(&text.as_bytes()[..9]), gzip(&text.as_bytes()[9..])].concat()),
         ("gzip of UTF-16", gzip(&utf16(&marked, u16::to_le_bytes))),
     ];
     for (name, bytes) in forms {
@@ -70,18 +67,12 @@ fn what_is_no_text_says_what_it_is() {
         (cut, "gzip data that cannot be unpacked"),
         (&half, "an incomplete character"),
         (b"\xFF\xFE\0\xD8a\0", "an incomplete character"),
-        (
-            b"one\r\ntwo\rCaf\xE9 Roma\nfour",
-            "line 3: \"Caf\u{FFFD} Roma\" is not UTF-8",
-        ),
+        (b"one\r\ntwo\rCaf\xE9 Roma\nfour", "line 3: \"Caf\u{FFFD} Roma\" is not UTF-8"),
         (b"one\n\xE9", "line 2: "),
         (b"\xE9", "line 1: "),
     ] {
         let error = decode(bytes, MAX).unwrap_err().to_string();
-        assert!(
-            error.contains(named) && (error.contains("expected")),
-            "{named}: {error}"
-        );
+        assert!(error.contains(named) && (error.contains("expected")), "{named}: {error}");
     }
     // Bytes of a code page are left unchanged for the caller.
     assert_eq!(*plain(b"1;Caf\xE9", MAX).unwrap(), *b"1;Caf\xE9");
@@ -107,10 +98,7 @@ fn all(lines: &mut Lines<impl std::io::BufRead>) -> Vec<(u64, String, bool)> {
 fn lines_end_in_every_way_and_are_no_longer_than_asked() {
     let text = "one\r\ntwo\r\r\u{FEFF}four\n\nsix is too long\nend";
     let expected = ["one", "two", "", "four", "", "six is t", "end"];
-    let expected: Vec<_> = (1..)
-        .zip(expected)
-        .map(|(number, line)| (number, line.to_owned(), number == 6))
-        .collect();
+    let expected: Vec<_> = (1..).zip(expected).map(|(number, line)| (number, line.to_owned(), number == 6)).collect();
     assert_eq!(all(&mut Lines::new(text.as_bytes(), 8)), expected);
     assert_eq!(crate::with_line_feeds("a\r\nb\r\rc\n"), "a\nb\n\nc\n");
     let slow = std::io::BufReader::with_capacity(1, text.as_bytes());

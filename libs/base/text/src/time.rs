@@ -42,9 +42,8 @@ pub fn rfc3339(text: &[u8]) -> Option<(u64, usize)> {
 /// Parses a text such as `21/Nov/2025:05:59:25 +0000` as Unix milliseconds. Nothing may follow.
 #[must_use]
 pub fn common_log(text: &[u8]) -> Option<u64> {
-    const MONTHS: [&[u8]; 12] = [
-        b"Jan", b"Feb", b"Mar", b"Apr", b"May", b"Jun", b"Jul", b"Aug", b"Sep", b"Oct", b"Nov", b"Dec",
-    ];
+    const MONTHS: [&[u8]; 12] =
+        [b"Jan", b"Feb", b"Mar", b"Apr", b"May", b"Jun", b"Jul", b"Aug", b"Sep", b"Oct", b"Nov", b"Dec"];
     if text.len() != 26 || text[2] != b'/' || text[6] != b'/' || text[11] != b':' || text[20] != b' ' {
         return None;
     }
@@ -80,18 +79,15 @@ fn offset_ms(text: &[u8], at: usize, has_colon: bool) -> Option<i64> {
         b'-' => -1,
         _ => return None,
     };
-    let (hours, minutes) = (
-        number(text, at + 1, 2)?,
-        number(text, at + 3 + usize::from(has_colon), 2)?,
-    );
+    let (hours, minutes) = (number(text, at + 1, 2)?, number(text, at + 3 + usize::from(has_colon), 2)?);
     (hours < 24 && minutes < 60).then_some(sign * (hours * 60 + minutes) * 60_000)
 }
 
 /// Parses `len` digits at `at`.
 fn number(text: &[u8], at: usize, len: usize) -> Option<i64> {
-    text.get(at..at + len)?.iter().try_fold(0, |number, byte| {
-        byte.is_ascii_digit().then(|| number * 10 + i64::from(byte - b'0'))
-    })
+    text.get(at..at + len)?
+        .iter()
+        .try_fold(0, |number, byte| byte.is_ascii_digit().then(|| number * 10 + i64::from(byte - b'0')))
 }
 
 /// Converts a date from 1970 on to days since 1970-01-01.
@@ -108,11 +104,7 @@ pub fn civil(days: u64) -> (u64, u64, u64) {
     let (cycles, days) = (days / DAYS_PER_400_YEARS, days % DAYS_PER_400_YEARS);
     let date = EPOCH.saturating_add(SignedDuration::from_hours(days.cast_signed() * 24));
     let year = cycles * 400 + u64::from(date.year().unsigned_abs());
-    (
-        year,
-        date.month().unsigned_abs().into(),
-        date.day().unsigned_abs().into(),
-    )
+    (year, date.month().unsigned_abs().into(), date.day().unsigned_abs().into())
 }
 
 /// [`crate::duration::duration_ms`] for a text of any length, without the reason of a failure.
@@ -128,10 +120,7 @@ mod tests {
     #[test]
     fn known_times() {
         assert_eq!(rfc3339(b"2025-11-21T05:59:25.250Z x"), Some((1_763_704_765_250, 24)));
-        assert_eq!(
-            rfc3339(b"2025-11-21T06:59:25.123456789+01:00"),
-            Some((1_763_704_765_123, 35))
-        );
+        assert_eq!(rfc3339(b"2025-11-21T06:59:25.123456789+01:00"), Some((1_763_704_765_123, 35)));
         assert_eq!(rfc3339(b"2025-11-21T06:59:25+0100 lb"), Some((1_763_704_765_000, 24)));
         assert_eq!(rfc3339(b"1970-01-01T00:00:00Z"), Some((0, 20)));
         assert_eq!(common_log(b"21/Nov/2025:05:59:25 +0000"), Some(1_763_704_765_000));
@@ -155,12 +144,7 @@ mod tests {
         ] {
             assert_eq!(rfc3339(text.as_bytes()), None, "{text}");
         }
-        for text in [
-            "",
-            "21/Nov/2025:05:59:25",
-            "21/Nox/2025:05:59:25 +0000",
-            "21/Nov/2025:05:59:25 *0000",
-        ] {
+        for text in ["", "21/Nov/2025:05:59:25", "21/Nox/2025:05:59:25 +0000", "21/Nov/2025:05:59:25 *0000"] {
             assert_eq!(common_log(text.as_bytes()), None, "{text}");
         }
     }

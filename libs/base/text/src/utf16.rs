@@ -20,13 +20,7 @@ pub(crate) struct Utf16<R> {
 
 impl<R: Read> Utf16<R> {
     pub(crate) fn new(input: R, is_big_endian: bool) -> Self {
-        Self {
-            input,
-            is_big_endian,
-            raw: Vec::new(),
-            text: String::new(),
-            given: 0,
-        }
+        Self { input, is_big_endian, raw: Vec::new(), text: String::new(), given: 0 }
     }
 
     /// Converts the next piece. Returns false at the end.
@@ -36,19 +30,11 @@ impl<R: Read> Utf16<R> {
         let read = self.input.read(&mut self.raw[kept..]);
         self.raw.truncate(kept + *read.as_ref().unwrap_or(&0));
         if read? == 0 {
-            return if kept == 0 {
-                Ok(false)
-            } else {
-                Err(TextError::HalfCharacter.into())
-            };
+            return if kept == 0 { Ok(false) } else { Err(TextError::HalfCharacter.into()) };
         }
         let unit = |pair: &[u8]| {
             let pair = [pair[0], pair[1]];
-            if self.is_big_endian {
-                u16::from_be_bytes(pair)
-            } else {
-                u16::from_le_bytes(pair)
-            }
+            if self.is_big_endian { u16::from_be_bytes(pair) } else { u16::from_le_bytes(pair) }
         };
         let mut whole = self.raw.len() & !1;
         // A character may be cut between its two units.

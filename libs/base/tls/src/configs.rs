@@ -185,10 +185,7 @@ fn client_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
     builder.with_safe_default_protocol_versions().expect(HAS_VERSIONS)
 }
 
-#[expect(
-    deprecated,
-    reason = "ring knows no post-quantum algorithms; aws-lc-rs would need a second C library"
-)]
+#[expect(deprecated, reason = "ring knows no post-quantum algorithms; aws-lc-rs would need a second C library")]
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }

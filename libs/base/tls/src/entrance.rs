@@ -64,9 +64,7 @@ impl Entrance {
         handshake(async move {
             let own_address = ServerName::from(socket.local_addr()?.ip().to_canonical());
             let start = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
-            let server = self
-                .choose(&start.client_hello(), own_address)
-                .ok_or(io::ErrorKind::Unsupported)?;
+            let server = self.choose(&start.client_hello(), own_address).ok_or(io::ErrorKind::Unsupported)?;
             start.into_stream(Arc::clone(&server.config)).await
         })
     }
@@ -79,16 +77,7 @@ impl Entrance {
         };
         let is_ours = hello.alpn().into_iter().flatten().any(|name| name == INTERNAL_PROTOCOL);
         // Clients send no SNI when their URL has an IP address.
-        let name = hello
-            .server_name()
-            .and_then(|name| ServerName::try_from(name).ok())
-            .unwrap_or(own_address);
-        Some(
-            if is_ours || internal.is_valid_for(&name) && !public.is_valid_for(&name) {
-                internal
-            } else {
-                public
-            },
-        )
+        let name = hello.server_name().and_then(|name| ServerName::try_from(name).ok()).unwrap_or(own_address);
+        Some(if is_ours || internal.is_valid_for(&name) && !public.is_valid_for(&name) { internal } else { public })
     }
 }

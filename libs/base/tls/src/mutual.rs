@@ -48,10 +48,7 @@ impl Tls {
     pub fn mutual(Files { cert, key, ca, crl }: Files) -> Result<Self, FileError> {
         let files = [&cert, &key, &ca].into_iter().chain(&crl).cloned().collect();
         let member = Reloading::new(files, move || Member::read(&cert, &key, &ca, crl.as_ref()))?;
-        Ok(Self {
-            member: Some(Arc::new(member)),
-            ..Self::default()
-        })
+        Ok(Self { member: Some(Arc::new(member)), ..Self::default() })
     }
 
     /// For a program without a certificate that also trusts the authorities in `ca`.
@@ -61,19 +58,13 @@ impl Tls {
     pub fn trusting(ca: PemFile, crl: Option<PemFile>) -> Result<Self, FileError> {
         let files = [&ca].into_iter().chain(&crl).cloned().collect();
         let client = Reloading::new(files, move || checking_client(&ca, crl.as_ref()))?;
-        Ok(Self {
-            client: Some(Arc::new(client)),
-            ..Self::default()
-        })
+        Ok(Self { client: Some(Arc::new(client)), ..Self::default() })
     }
 
     /// For calls to the program's own port. They expect its own name, because its certificate need not name the loopback address.
     #[must_use]
     pub fn to_itself(&self) -> Self {
-        Self {
-            calls_itself: true,
-            ..self.clone()
-        }
+        Self { calls_itself: true, ..self.clone() }
     }
 
     /// Whether connections between services use TLS.
@@ -219,10 +210,7 @@ impl ClientCertificate {
             if Arc::ptr_eq(&member, &verified_by) && verified_at.elapsed() < VERIFY_EVERY {
                 continue;
             }
-            if let Err(error) = member
-                .clients
-                .verify_client_cert(&self.own, &self.intermediates, UnixTime::now())
-            {
+            if let Err(error) = member.clients.verify_client_cert(&self.own, &self.intermediates, UnixTime::now()) {
                 return tracing::info!(%error, "closing the connection of a client");
             }
             (verified_by, verified_at) = (member, Instant::now());

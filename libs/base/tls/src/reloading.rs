@@ -146,10 +146,7 @@ mod tests {
 
         fn issue(&self, params: &CertificateParams, authority: &Authority) {
             let key = KeyPair::generate().unwrap();
-            self.write(
-                "CERT",
-                &(params.signed_by(&key, authority).unwrap().pem() + &authority.pem()),
-            );
+            self.write("CERT", &(params.signed_by(&key, authority).unwrap().pem() + &authority.pem()));
             self.write("KEY", &key.serialize_pem());
         }
 
@@ -160,10 +157,7 @@ mod tests {
 
         fn member(&self) -> Reloading<Member> {
             let files = ["CERT", "KEY", "CA"].map(|name| self.file(name));
-            Reloading::new(files.to_vec(), move || {
-                Member::read(&files[0], &files[1], &files[2], None)
-            })
-            .unwrap()
+            Reloading::new(files.to_vec(), move || Member::read(&files[0], &files[1], &files[2], None)).unwrap()
         }
     }
 
@@ -188,10 +182,7 @@ mod tests {
     #[track_caller]
     fn assert_kept<T: Reloadable>(reloading: &Reloading<T>, year: i32, reason: &str) {
         let (is_replaced, error) = reload(reloading, year);
-        assert!(
-            !is_replaced && error.starts_with("CERT") && error.contains(reason),
-            "{is_replaced} {error}"
-        );
+        assert!(!is_replaced && error.starts_with("CERT") && error.contains(reason), "{is_replaced} {error}");
     }
 
     #[test]
@@ -201,21 +192,14 @@ mod tests {
         for (years, issuer, reason) in [
             ([2020, 2025], &ca, "the certificate has expired at 2025-01-01T00:00:00Z"),
             ([2020, 2050], &authority("old", [2000, 2025]), "its issuer has expired"),
-            (
-                [2035, 2050],
-                &ca,
-                "the certificate is not valid before 2035-01-01T00:00:00Z",
-            ),
+            ([2035, 2050], &ca, "the certificate is not valid before 2035-01-01T00:00:00Z"),
         ] {
             folder.issue(&params("new", years), issuer);
             assert_kept(&server, 2030, reason);
             assert_kept(&member, 2030, reason);
         }
         let replaced = (true, String::new());
-        assert_eq!(
-            [reload(&server, 2035), reload(&member, 2035)],
-            [replaced.clone(), replaced]
-        );
+        assert_eq!([reload(&server, 2035), reload(&member, 2035)], [replaced.clone(), replaced]);
     }
 
     #[test]
@@ -255,22 +239,9 @@ mod tests {
     #[test]
     fn an_authority_that_ends_first_determines_the_expiry() {
         let (folder, _) = good_files();
-        let warning = || {
-            folder
-                .member()
-                .current()
-                .validity()
-                .unwrap()
-                .expiry()
-                .unwrap()
-                .warning
-                .to_string()
-        };
+        let warning = || folder.member().current().validity().unwrap().expiry().unwrap().warning.to_string();
         assert!(warning().contains("the certificate expires at 2040"), "{}", warning());
-        folder.write(
-            "CA",
-            &(authority("unrelated", [2000, 2030]).pem() + &authority("ca", [2000, 2035]).pem()),
-        );
+        folder.write("CA", &(authority("unrelated", [2000, 2030]).pem() + &authority("ca", [2000, 2035]).pem()));
         assert!(warning().contains("its CA expires at 2035"), "{}", warning());
     }
 }

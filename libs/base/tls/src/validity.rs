@@ -55,11 +55,7 @@ struct Period {
 impl Period {
     fn of(subject: &'static str, certificate: &Certificate) -> Self {
         let validity = certificate.tbs_certificate().validity();
-        Self {
-            subject,
-            start: validity.not_before.to_date_time(),
-            end: validity.not_after.to_date_time(),
-        }
+        Self { subject, start: validity.not_before.to_date_time(), end: validity.not_after.to_date_time() }
     }
 
     /// The one that ends last among the `candidates` that have the name of the certificate's issuer.
@@ -67,9 +63,7 @@ impl Period {
         let others = candidates.iter().filter_map(|other| Certificate::from_der(other).ok());
         let issuers =
             others.filter(|other| other.tbs_certificate().subject() == certificate.tbs_certificate().issuer());
-        issuers
-            .map(|issuer| Self::of(subject, &issuer))
-            .max_by_key(|period| period.end)
+        issuers.map(|issuer| Self::of(subject, &issuer)).max_by_key(|period| period.end)
     }
 }
 
@@ -81,13 +75,7 @@ impl Validity {
             periods.push(Period::of("the certificate", &own));
             periods.extend(Period::of_issuer("the certificate of its issuer", &own, &chain[1..]));
         }
-        Self {
-            file: file.clone(),
-            chain: chain.to_vec(),
-            periods,
-            authority: None,
-            flaw: None,
-        }
+        Self { file: file.clone(), chain: chain.to_vec(), periods, authority: None, flaw: None }
     }
 
     /// Notes the dates of its authority, for [`Self::expiry`].
@@ -128,10 +116,7 @@ impl Validity {
             |time: Duration, period: &Period| time.max(period.start.unix_duration()).min(period.end.unix_duration());
         let time = UnixTime::since_unix_epoch(self.periods.iter().fold(now, clamp));
         if let Err(error) = verify(&self.chain[0], &self.chain[1..], time) {
-            self.flaw = Some(
-                self.file
-                    .error(format!("peers that trust the same authority would reject it: {error}")),
-            );
+            self.flaw = Some(self.file.error(format!("peers that trust the same authority would reject it: {error}")));
         }
         self
     }

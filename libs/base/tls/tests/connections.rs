@@ -40,10 +40,7 @@ impl Authority {
 
     /// Writes the files of `program`, with a certificate for `name`. That is also its serial number.
     fn issue(&self, program: &str, name: &str) -> Files {
-        let (mut params, key) = (
-            CertificateParams::new([name.to_owned()]).unwrap(),
-            KeyPair::generate().unwrap(),
-        );
+        let (mut params, key) = (CertificateParams::new([name.to_owned()]).unwrap(), KeyPair::generate().unwrap());
         params.serial_number = Some(name.as_bytes().to_vec().into());
         Files {
             cert: self.write(program, &params.signed_by(&key, &self.0).unwrap().pem()),
@@ -106,10 +103,7 @@ async fn both_sides_need_a_certificate_of_the_authority() {
     assert_rejected(call(&client, &theirs.member("server"), "server").await, "UnknownIssuer");
     let anonymous = Tls::trusting(ours.ca(), None).unwrap();
     assert_rejected(call(&anonymous, &server, "server").await, "no certificates");
-    let stranger = Tls::mutual(Files {
-        ca: ours.ca(),
-        ..theirs.issue("client", "client")
-    });
+    let stranger = Tls::mutual(Files { ca: ours.ca(), ..theirs.issue("client", "client") });
     assert_rejected(call(&stranger.unwrap(), &server, "server").await, "UnknownIssuer");
 }
 

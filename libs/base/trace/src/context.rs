@@ -35,11 +35,7 @@ impl Context {
         let is_id = |id: &&str| {
             (1..=REQUEST_ID_MAX_BYTES).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic())
         };
-        Self {
-            span,
-            state: state.map(Arc::from),
-            request_id: request_id.filter(is_id).map(Arc::from),
-        }
+        Self { span, state: state.map(Arc::from), request_id: request_id.filter(is_id).map(Arc::from) }
     }
 
     /// The same context with another span of the trace.
@@ -56,9 +52,7 @@ impl Context {
 
     /// The context as names and values of headers.
     pub fn headers(&self) -> impl Iterator<Item = (&'static str, String)> {
-        let span = self
-            .span
-            .map(|span| (TRACEPARENT, span.traceparent().as_str().to_owned()));
+        let span = self.span.map(|span| (TRACEPARENT, span.traceparent().as_str().to_owned()));
         let state = self.span.and(self.state.as_deref());
         let state = state.map(|state| (TRACESTATE, state.to_owned()));
         let id = self.request_id.as_deref().map(|id| (REQUEST_ID, id.to_owned()));

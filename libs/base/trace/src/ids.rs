@@ -201,10 +201,7 @@ mod tests {
         assert!(flags.sampled && flags.traceparent().as_str() == GOOD);
         assert!(!parse(&GOOD.replace("-01", "-fe")).unwrap().sampled);
         // Later versions: the same beginning, with additions after a dash.
-        for later in [
-            GOOD.replace("00-0a", "01-0a"),
-            GOOD.replace("00-0a", "cc-0a") + "-what.the/future holds",
-        ] {
+        for later in [GOOD.replace("00-0a", "01-0a"), GOOD.replace("00-0a", "cc-0a") + "-what.the/future holds"] {
             assert_eq!(parse(&later).unwrap().traceparent().as_str(), GOOD, "{later}");
         }
     }
@@ -226,14 +223,8 @@ mod tests {
             (GOOD.replace("-b7", "_b7"), ParseError::Digit(35)),
             (GOOD.replace("-01", "_01"), ParseError::Digit(52)),
             (GOOD.replace("00-0a", "00_0a"), ParseError::Digit(2)),
-            (
-                GOOD.replace("0af7651916cd43dd8448eb211c80319c", &zeroes),
-                ParseError::Zero("trace id"),
-            ),
-            (
-                GOOD.replace("b7ad6b7169203331", &zeroes[..16]),
-                ParseError::Zero("parent id"),
-            ),
+            (GOOD.replace("0af7651916cd43dd8448eb211c80319c", &zeroes), ParseError::Zero("trace id")),
+            (GOOD.replace("b7ad6b7169203331", &zeroes[..16]), ParseError::Zero("parent id")),
         ] {
             assert_eq!(parse(&bad), Err(why), "{bad:?}");
         }

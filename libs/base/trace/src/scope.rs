@@ -30,10 +30,7 @@ impl Scope {
     /// A scope.
     #[must_use]
     pub fn new(context: Context, tracer: &Tracer) -> Self {
-        Self {
-            context,
-            tracer: tracer.clone(),
-        }
+        Self { context, tracer: tracer.clone() }
     }
 
     /// Begins a span in this scope's trace, if there is one.

@@ -91,10 +91,7 @@ pub struct Span {
 impl fmt::Debug for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let recorded = self.recorded.as_ref().map(|(data, _)| data);
-        f.debug_struct("Span")
-            .field("context", &self.context)
-            .field("recorded", &recorded)
-            .finish()
+        f.debug_struct("Span").field("context", &self.context).field("recorded", &recorded).finish()
     }
 }
 
@@ -102,17 +99,11 @@ impl Span {
     /// Creates a span that is not recorded.
     #[must_use]
     pub fn unrecorded(context: Context) -> Self {
-        Self {
-            context,
-            recorded: None,
-        }
+        Self { context, recorded: None }
     }
 
     pub(crate) fn recorded(context: Context, data: SpanData, sink: Arc<dyn Sink>) -> Self {
-        Self {
-            context,
-            recorded: Some((Box::new(data), sink)),
-        }
+        Self { context, recorded: Some((Box::new(data), sink)) }
     }
 
     /// The context for its children.

@@ -66,8 +66,5 @@ pub fn listen(subscriber: impl Into<Dispatch>) -> Listening {
     // is wanted, and keeps that answer for good. This may be the thread of another test, which has no subscriber. With
     // two subscribers, it asks both.
     let second = Dispatch::new(NoSubscriber::new());
-    Listening {
-        _guard: guard,
-        _second: second,
-    }
+    Listening { _guard: guard, _second: second }
 }

@@ -47,11 +47,7 @@ impl Tracer {
             reason = "a share of 2^63, which need not be exact"
         )]
         let sampled_below = (ratio.clamp(0.0, 1.0) * ALL as f64) as u64;
-        Self(Some(Arc::new(Inner {
-            sink: sink.into(),
-            random,
-            sampled_below,
-        })))
+        Self(Some(Arc::new(Inner { sink: sink.into(), random, sampled_below })))
     }
 
     /// Whether this tracer may record spans.
@@ -110,18 +106,11 @@ impl Inner {
         let id = u128::from((self.random)()) << 64 | u128::from(low);
         // Zero, which happens once in 2^128 cases, is replaced by 1.
         let trace_id = TraceId::new(id.max(1)).expect("at least 1");
-        SpanContext {
-            trace_id,
-            span_id: self.span_id(),
-            sampled: low & (u64::MAX >> 1) < self.sampled_below,
-        }
+        SpanContext { trace_id, span_id: self.span_id(), sampled: low & (u64::MAX >> 1) < self.sampled_below }
     }
 
     fn child(&self, parent: SpanContext) -> SpanContext {
-        SpanContext {
-            span_id: self.span_id(),
-            ..parent
-        }
+        SpanContext { span_id: self.span_id(), ..parent }
     }
 
     fn span_id(&self) -> SpanId {
@@ -141,9 +130,7 @@ mod tests {
     fn random() -> Random {
         let state = AtomicU64::new(7);
         Arc::new(move || {
-            let mut z = state
-                .fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed)
-                .wrapping_add(0x9e37_79b9_7f4a_7c15);
+            let mut z = state.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed).wrapping_add(0x9e37_79b9_7f4a_7c15);
             z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
             z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
             z ^ (z >> 31)
@@ -166,9 +153,7 @@ mod tests {
         first.set_with("text", || "worked out".to_owned());
         drop(first);
         let spans = kept.lock().clone();
-        let [second, first] = spans.as_slice() else {
-            panic!("{spans:?}")
-        };
+        let [second, first] = spans.as_slice() else { panic!("{spans:?}") };
         assert_eq!((first.parent, second.parent), (None, Some(first.context.span_id)));
         assert_eq!(first.context.trace_id, second.context.trace_id);
         assert_ne!(first.context.span_id, second.context.span_id);
@@ -188,11 +173,7 @@ mod tests {
         let sampled = unsampled.at(unsampled.span.map(|span| SpanContext { sampled: true, ..span }));
         let recorded = tracer.begin(sampled.clone(), Kind::Server, "recorded");
         assert!(recorded.is_recorded() && recorded.context().span != sampled.span);
-        assert!(
-            !tracer
-                .follow(Context::default(), Kind::Server, "no trace")
-                .is_recorded()
-        );
+        assert!(!tracer.follow(Context::default(), Kind::Server, "no trace").is_recorded());
         recorded.discard();
         drop((begun, below));
         assert!(kept.lock().is_empty());
@@ -201,18 +182,10 @@ mod tests {
     #[test]
     fn a_tracer_that_is_off_passes_on_what_came() {
         let (on, _) = tracer(1.0);
-        let came = on
-            .begin(Context::default(), Kind::Server, "elsewhere")
-            .context()
-            .clone();
+        let came = on.begin(Context::default(), Kind::Server, "elsewhere").context().clone();
         let span = Tracer::off().begin(came.clone(), Kind::Server, "here");
         assert!(!span.is_recorded() && *span.context() == came);
-        assert!(
-            Tracer::off()
-                .begin(Context::default(), Kind::Server, "here")
-                .context()
-                .is_empty()
-        );
+        assert!(Tracer::off().begin(Context::default(), Kind::Server, "here").context().is_empty());
     }
 
     #[test]

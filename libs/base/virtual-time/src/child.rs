@@ -39,10 +39,7 @@ pub fn simulate(test: impl AsyncFnOnce() + Send + 'static) {
 /// An environment variable, if it is set. Panics if it is invalid.
 pub fn variable<T: FromStr>(name: &str, expected: &str) -> Option<T> {
     let text = env::var(name).ok()?;
-    Some(
-        text.parse()
-            .unwrap_or_else(|_| panic!("{name}: got {text:?}; expected {expected}")),
-    )
+    Some(text.parse().unwrap_or_else(|_| panic!("{name}: got {text:?}; expected {expected}")))
 }
 
 /// Runs one test with any seeds.
@@ -61,10 +58,7 @@ impl Runner {
             open_files >= MIN_OPEN_FILES,
             "ulimit -Hn: got {open_files}; expected at least {MIN_OPEN_FILES} open files"
         );
-        let test_name = thread::current()
-            .name()
-            .expect("a test's thread has its name")
-            .to_owned();
+        let test_name = thread::current().name().expect("a test's thread has its name").to_owned();
         Self { test_name }
     }
 
@@ -119,10 +113,7 @@ fn run_here(seed: u64, test: impl AsyncFnOnce(u64) + Send + 'static) -> ! {
     }));
     if let Some(LogFilter(filter)) = variable("LOG", "a level, or a filter such as kvfront=debug") {
         let timer: fn(&mut Writer<'_>) -> fmt::Result = |line| line.write_str(&stamp());
-        let lines = tracing_subscriber::fmt::layer()
-            .with_ansi(false)
-            .with_timer(timer)
-            .with_writer(std::io::stderr);
+        let lines = tracing_subscriber::fmt::layer().with_ansi(false).with_timer(timer).with_writer(std::io::stderr);
         tracing_subscriber::registry().with(lines).with(filter).init();
     }
     // Only a new thread has not drawn the keys of its hash maps yet.
@@ -163,9 +154,7 @@ impl FromStr for LogFilter {
         // A misspelt level would pass as the name of a crate.
         let has_level = |part: &str| part.contains('=') || part.parse::<LevelFilter>().is_ok();
         let targets = text.parse().ok().filter(|_| text.split(',').all(has_level));
-        targets
-            .map(Self)
-            .ok_or("expected a level, or a filter such as kvfront=debug")
+        targets.map(Self).ok_or("expected a level, or a filter such as kvfront=debug")
     }
 }
 

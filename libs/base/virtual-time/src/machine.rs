@@ -41,10 +41,7 @@ impl Machine {
         note(format_args!("isolate {self:?}"));
         kernel(|kernel| {
             let others = (1..kernel.machines.len() as u8).map(Self);
-            kernel
-                .network
-                .cuts
-                .extend(others.flat_map(|other| [(self, other), (other, self)]));
+            kernel.network.cuts.extend(others.flat_map(|other| [(self, other), (other, self)]));
         });
     }
 

@@ -158,13 +158,7 @@ impl Network {
     fn new_pair(&mut self, ends: [(Machine, SocketAddrV4); 2]) -> SocketId {
         self.sockets.extend(ends.map(|(machine, address)| {
             let address = Some(address);
-            (
-                machine,
-                Socket {
-                    address,
-                    ..Socket::default()
-                },
-            )
+            (machine, Socket { address, ..Socket::default() })
         }));
         SocketId(self.sockets.len() - 2)
     }
@@ -178,11 +172,7 @@ impl Network {
                 address.set_port(port);
             }
         }
-        if self.listeners.contains_key(&address) {
-            Err(libc::EADDRINUSE)
-        } else {
-            Ok(address)
-        }
+        if self.listeners.contains_key(&address) { Err(libc::EADDRINUSE) } else { Ok(address) }
     }
 
     pub fn listen(&mut self, machine: Machine, address: SocketAddrV4) -> SocketId {
@@ -282,11 +272,7 @@ impl Network {
     fn transmit(&mut self, id: SocketId, packet: Packet) {
         let ((from, to), now) = (self.machines(id), self.now);
         (now, id, &packet).hash(&mut self.traffic);
-        let bytes = if let Packet::Data(data) = &packet {
-            data.len() as u64
-        } else {
-            0
-        };
+        let bytes = if let Packet::Data(data) = &packet { data.len() as u64 } else { 0 };
         let link = self.link(from);
         link.sent_bytes += bytes;
         let mut due = now;

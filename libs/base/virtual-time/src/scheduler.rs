@@ -32,11 +32,7 @@ fn as_process<T>(pid: Pid, action: impl FnOnce() -> T) -> T {
 
 /// Starts a process. It ends with `main`.
 pub fn spawn(pid: Pid, main: impl Future<Output = ()> + 'static) {
-    let build = || {
-        Builder::new_current_thread()
-            .enable_all()
-            .build_local(LocalOptions::default())
-    };
+    let build = || Builder::new_current_thread().enable_all().build_local(LocalOptions::default());
     let runtime = as_process(pid, build).expect("a runtime");
     runtime.spawn_local(async move {
         main.await;
@@ -74,10 +70,7 @@ pub fn listen(port: u16) -> TcpListener {
     socket.set_nonblocking(true).unwrap();
     kernel(|kernel| {
         let machine = kernel.process().machine;
-        kernel.sockets.insert(
-            socket.as_raw_fd(),
-            kernel.network.listen(machine, machine.address(port)),
-        );
+        kernel.sockets.insert(socket.as_raw_fd(), kernel.network.listen(machine, machine.address(port)));
     });
     TcpListener::from_std(socket.into()).unwrap()
 }
@@ -86,18 +79,12 @@ pub fn listen(port: u16) -> TcpListener {
 pub fn run_until_end_of(test: Pid) {
     while is_running(test) {
         let pid = kernel(next_turn);
-        RUNTIMES
-            .with_borrow(|runtimes| Rc::clone(&runtimes[&pid]))
-            .block_on(poll_fn(|context| {
-                kernel(|kernel| {
-                    kernel.turn.waker = Some(context.waker().clone());
-                    if kernel.turn.is_over {
-                        Poll::Ready(())
-                    } else {
-                        Poll::Pending
-                    }
-                })
-            }));
+        RUNTIMES.with_borrow(|runtimes| Rc::clone(&runtimes[&pid])).block_on(poll_fn(|context| {
+            kernel(|kernel| {
+                kernel.turn.waker = Some(context.waker().clone());
+                if kernel.turn.is_over { Poll::Ready(()) } else { Poll::Pending }
+            })
+        }));
         if !is_running(pid) {
             kill(pid);
         }

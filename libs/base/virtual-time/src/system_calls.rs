@@ -56,10 +56,7 @@ unsafe extern "C" fn epoll_wait(epoll: c_int, events: *mut epoll_event, capacity
     };
     for (at, &token) in tokens.iter().enumerate() {
         // A needless event only leads to EAGAIN.
-        events.add(at).write(epoll_event {
-            events: (libc::EPOLLIN | libc::EPOLLOUT) as u32,
-            u64: token,
-        });
+        events.add(at).write(epoll_event { events: (libc::EPOLLIN | libc::EPOLLOUT) as u32, u64: token });
     }
     tokens.len() as c_int
 }
@@ -87,10 +84,7 @@ unsafe fn read_address(address: *const sockaddr_in) -> CallResult<SocketAddrV4> 
     if c_int::from((*address).sin_family) != libc::AF_INET {
         return Err(libc::EAFNOSUPPORT);
     }
-    let (ip, port) = (
-        u32::from_be((*address).sin_addr.s_addr),
-        u16::from_be((*address).sin_port),
-    );
+    let (ip, port) = (u32::from_be((*address).sin_addr.s_addr), u16::from_be((*address).sin_port));
     Ok(SocketAddrV4::new(ip.into(), port))
 }
 
@@ -116,25 +110,20 @@ unsafe extern "C" fn connect(fd: c_int, address: *const sockaddr_in, length: soc
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn bind(fd: c_int, address: *const sockaddr_in, length: socklen_t) -> c_int {
-    let simulated = try_kernel(
-        |kernel| match read_address(address).and_then(|wanted| kernel.network.bind(wanted)) {
-            Ok(address) => {
-                kernel.bound.insert(fd, address);
-                0
-            }
-            Err(errno) => fail(errno),
-        },
-    );
+    let simulated = try_kernel(|kernel| match read_address(address).and_then(|wanted| kernel.network.bind(wanted)) {
+        Ok(address) => {
+            kernel.bound.insert(fd, address);
+            0
+        }
+        Err(errno) => fail(errno),
+    });
     simulated.unwrap_or_else(|| syscall(libc::SYS_bind, fd, address, length)) as c_int
 }
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn listen(fd: c_int, backlog: c_int) -> c_int {
     let simulated = try_kernel(|kernel| {
-        let (machine, address) = (
-            kernel.process().machine,
-            kernel.bound.remove(&fd).expect("a bound socket"),
-        );
+        let (machine, address) = (kernel.process().machine, kernel.bound.remove(&fd).expect("a bound socket"));
         kernel.sockets.insert(fd, kernel.network.listen(machine, address));
         0
     });
@@ -204,18 +193,14 @@ unsafe extern "C" fn recv(fd: c_int, buffer: *mut u8, length: usize, flags: c_in
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn send(fd: c_int, buffer: *const u8, length: usize, flags: c_int) -> i64 {
-    on_socket(fd, |kernel, id| {
-        kernel.send(id, &[slice::from_raw_parts(buffer, length)])
-    })
-    .unwrap_or_else(|| libc::sendto(fd, buffer.cast(), length, flags, ptr::null(), 0) as i64)
+    on_socket(fd, |kernel, id| kernel.send(id, &[slice::from_raw_parts(buffer, length)]))
+        .unwrap_or_else(|| libc::sendto(fd, buffer.cast(), length, flags, ptr::null(), 0) as i64)
 }
 
 unsafe fn send_parts(fd: c_int, parts: *const iovec, count: usize) -> Option<i64> {
     on_socket(fd, |kernel, id| {
         let parts = slice::from_raw_parts(parts, count).iter();
-        let parts: Vec<&[u8]> = parts
-            .map(|part| slice::from_raw_parts(part.iov_base.cast(), part.iov_len))
-            .collect();
+        let parts: Vec<&[u8]> = parts.map(|part| slice::from_raw_parts(part.iov_base.cast(), part.iov_len)).collect();
         kernel.send(id, &parts)
     })
 }
@@ -262,11 +247,7 @@ unsafe extern "C" fn fsync(fd: c_int) -> c_int {
     let simulated = try_kernel(|kernel| {
         let time = kernel.hardware().sync_time;
         kernel.turn.disk_time += time;
-        if kernel.hardware().fails_syncs {
-            fail(libc::EIO) as c_int
-        } else {
-            0
-        }
+        if kernel.hardware().fails_syncs { fail(libc::EIO) as c_int } else { 0 }
     });
     simulated.unwrap_or_else(|| syscall(libc::SYS_fsync, fd) as c_int)
 }

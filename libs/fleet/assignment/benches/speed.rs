@@ -18,10 +18,7 @@ const INSTANCES: u64 = 3;
 
 /// Filters, e.g. `cargo bench -p assignment -- dense`.
 fn wanted(name: &str) -> bool {
-    let mut filters = std::env::args()
-        .skip(1)
-        .filter(|argument| !argument.starts_with('-'))
-        .peekable();
+    let mut filters = std::env::args().skip(1).filter(|argument| !argument.starts_with('-')).peekable();
     filters.peek().is_none() || filters.any(|filter| name.contains(&filter))
 }
 
@@ -108,8 +105,7 @@ impl World {
         let grid = Grid::new(&points).expect("finite");
         let of = |order: &Order| {
             let near = grid.nearest(order.at.0, order.at.1).take(nearest);
-            near.map(|near| (self.drones[near.index].1, cost(near.distance())))
-                .collect()
+            near.map(|near| (self.drones[near.index].1, cost(near.distance()))).collect()
         };
         self.orders.iter().map(of).collect()
     }
@@ -162,13 +158,8 @@ fn figures(times: &mut [Duration]) -> String {
 /// Peak memory since the last call in MiB, where the system tells.
 fn peak_mib() -> String {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let peak = status.lines().find_map(|line| {
-        line.strip_prefix("VmHWM:")?
-            .split_whitespace()
-            .next()?
-            .parse::<u64>()
-            .ok()
-    });
+    let peak =
+        status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse::<u64>().ok());
     // Resets the peak to what is in use now.
     let _ = std::fs::write("/proc/self/clear_refs", "5");
     peak.map_or("?".to_owned(), |kib| (kib / 1024).to_string())
@@ -183,10 +174,7 @@ fn timed<T>(times: &mut Vec<Duration>, action: impl FnOnce() -> T) -> T {
 
 fn row(what: &str, times: &mut [Duration], summary: Option<Summary>) {
     let more = summary.map_or(String::new(), |summary| {
-        format!(
-            "  {:>6} matched {:>8} searches {:>11} edges scanned",
-            summary.matched, summary.searches, summary.work
-        )
+        format!("  {:>6} matched {:>8} searches {:>11} edges scanned", summary.matched, summary.searches, summary.work)
     });
     println!("    {what:<34}{}{more}", figures(times));
 }
@@ -211,10 +199,7 @@ fn case(name: &str, spread: Where, (drones, orders): (usize, usize), nearest: us
     if !wanted(name) {
         return;
     }
-    println!(
-        "{name}: {drones} drones, {orders} orders, {nearest} candidates each{:>8}{:>9}",
-        "min ms", "median"
-    );
+    println!("{name}: {drones} drones, {orders} orders, {nearest} candidates each{:>8}{:>9}", "min ms", "median");
     let _ = peak_mib();
     let [mut near, mut tell, mut cold] = [const { Vec::new() }; 3];
     let [mut warm_near, mut warm_tell, mut warm, mut cold_tell, mut again] = [const { Vec::new() }; 5];
@@ -242,19 +227,12 @@ fn case(name: &str, spread: Where, (drones, orders): (usize, usize), nearest: us
                 random: StdRng::seed_from_u64(0),
                 spread,
             };
-            fresh.drones = world
-                .drones
-                .iter()
-                .map(|drone| (drone.0, fresh.solver.add_column().expect("room")))
-                .collect();
+            fresh.drones =
+                world.drones.iter().map(|drone| (drone.0, fresh.solver.add_column().expect("room"))).collect();
             fresh.orders.iter_mut().for_each(|order| order.id = None);
             let candidates = fresh.candidates(nearest);
             timed(&mut cold_tell, || fresh.tell(&candidates));
-            assert_eq!(
-                timed(&mut again, || fresh.solver.solve()).cost,
-                summary.cost,
-                "warm and cold"
-            );
+            assert_eq!(timed(&mut again, || fresh.solver.solve()).cost, summary.cost, "warm and cold");
             warm_summary = Some(summary);
         }
     }
@@ -277,10 +255,7 @@ fn pricing(name: &str, spread: Where, drones: usize, orders: usize, nearest: usi
     if !wanted(name) {
         return;
     }
-    println!(
-        "{name}: {drones} drones, {orders} orders, the optimum over all pairs{:>15}{:>9}",
-        "min ms", "median"
-    );
+    println!("{name}: {drones} drones, {orders} orders, the optimum over all pairs{:>15}{:>9}", "min ms", "median");
     let [mut few_times, mut more_times] = [const { Vec::new() }; 2];
     let mut result = None;
     for seed in 0..INSTANCES {
@@ -293,9 +268,7 @@ fn pricing(name: &str, spread: Where, drones: usize, orders: usize, nearest: usi
         let priced = timed(&mut more_times, || {
             world.solver.solve_with_pricing(u64::MAX, |_, row, below, pairs| {
                 let (x, y) = world.orders[row.slot()].at;
-                let near = grid
-                    .nearest(x, y)
-                    .map(|near| (world.drones[near.index].1, cost(near.distance())));
+                let near = grid.nearest(x, y).map(|near| (world.drones[near.index].1, cost(near.distance())));
                 pairs.extend(near.take_while(|pair| pair.1 < below));
             })
         })
@@ -303,16 +276,9 @@ fn pricing(name: &str, spread: Where, drones: usize, orders: usize, nearest: usi
         result = Some((few, priced));
     }
     row("cold solve of the nearest", &mut few_times, result.map(|both| both.0));
-    row(
-        "then pricing, with the grid's work",
-        &mut more_times,
-        result.map(|both| both.1),
-    );
+    row("then pricing, with the grid's work", &mut more_times, result.map(|both| both.1));
     if let Some((few, priced)) = result {
-        println!(
-            "    cost {} with {nearest} candidates each, {} over all pairs",
-            few.cost, priced.cost
-        );
+        println!("    cost {} with {nearest} candidates each, {} over all pairs", few.cost, priced.cost);
     }
 }
 

@@ -19,10 +19,7 @@ pub(crate) fn bid(
     bids_each: usize,
     meter: &mut Meter<'_>,
 ) -> Result<(), LimitReached> {
-    let mut bidders: VecDeque<u32> = near
-        .numbers()
-        .filter(|&vertex| near.vertex(vertex).is_active())
-        .collect();
+    let mut bidders: VecDeque<u32> = near.numbers().filter(|&vertex| near.vertex(vertex).is_active()).collect();
     let mut bids = bidders.len().saturating_mul(bids_each);
     while let Some(bidder) = bidders.pop_front() {
         if bids == 0 {

@@ -117,11 +117,7 @@ impl Solution {
     pub fn verify(&self, instance: &Instance) -> Result<(), Flaw> {
         if [self.column_of.len(), self.values.len()] != [instance.rows.len(); 2]
             || self.prices.len() != instance.columns
-            || instance
-                .rows
-                .iter()
-                .flat_map(|row| &row.candidates)
-                .any(|candidate| candidate.0 >= instance.columns)
+            || instance.rows.iter().flat_map(|row| &row.candidates).any(|candidate| candidate.0 >= instance.columns)
         {
             return Err(Flaw::Shape);
         }
@@ -136,12 +132,7 @@ impl Solution {
             for &(column, cost) in &description.candidates {
                 let offer = cost + self.prices[column];
                 if offer < value {
-                    return Err(Flaw::Offer {
-                        row,
-                        value,
-                        column,
-                        offer,
-                    });
+                    return Err(Flaw::Offer { row, value, column, offer });
                 }
             }
             let Some(column) = self.column_of[row] else {
@@ -157,12 +148,7 @@ impl Solution {
             }
             let offer = cost + self.prices[column];
             if offer != value {
-                return Err(Flaw::Offer {
-                    row,
-                    value,
-                    column,
-                    offer,
-                });
+                return Err(Flaw::Offer { row, value, column, offer });
             }
             actual += cost;
         }
@@ -172,16 +158,10 @@ impl Solution {
             }
         }
         if actual != self.cost {
-            return Err(Flaw::Cost {
-                stated: self.cost,
-                actual,
-            });
+            return Err(Flaw::Cost { stated: self.cost, actual });
         }
         // This follows from the checks above, and only double-checks the arithmetic.
-        debug_assert_eq!(
-            self.cost,
-            self.values.iter().sum::<i64>() - self.prices.iter().sum::<i64>()
-        );
+        debug_assert_eq!(self.cost, self.values.iter().sum::<i64>() - self.prices.iter().sum::<i64>());
         debug_assert!(instance.columns <= VERTICES_MAX && self.prices.iter().all(|&price| price <= 2 * COST_MAX));
         Ok(())
     }

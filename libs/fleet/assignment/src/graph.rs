@@ -58,13 +58,7 @@ pub(crate) struct Vertex {
 
 impl Vertex {
     pub(crate) fn new(floor: i64) -> Self {
-        Self {
-            potential: floor,
-            floor,
-            distance: FAR,
-            mate: NONE,
-            parent: NONE,
-        }
+        Self { potential: floor, floor, distance: FAR, mate: NONE, parent: NONE }
     }
 
     /// How far its potential may still fall; what it adds to the number of an edge that leads to it.
@@ -90,10 +84,7 @@ pub(crate) struct Side {
 }
 
 impl Side {
-    #[expect(
-        clippy::cast_possible_truncation,
-        reason = "at most VERTICES_MAX vertices are ever made"
-    )]
+    #[expect(clippy::cast_possible_truncation, reason = "at most VERTICES_MAX vertices are ever made")]
     pub(crate) fn numbers(&self) -> std::ops::Range<u32> {
         0..self.vertices.len() as u32
     }

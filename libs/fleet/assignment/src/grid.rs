@@ -74,10 +74,8 @@ impl Grid {
         let (Some(left), Some(right)) = (over(|point| point.0, f64::min), over(|point| point.0, f64::max)) else {
             return Ok(Self::default());
         };
-        let (bottom, top) = (
-            over(|point| point.1, f64::min).unwrap_or(0.0),
-            over(|point| point.1, f64::max).unwrap_or(0.0),
-        );
+        let (bottom, top) =
+            (over(|point| point.1, f64::min).unwrap_or(0.0), over(|point| point.1, f64::max).unwrap_or(0.0));
         let cells_wanted = (points.len() / POINTS_PER_CELL).max(1);
         let (width, height) = (right - left, top - bottom);
         let cell = cell_side(width, height, cells_wanted);
@@ -152,16 +150,9 @@ fn cell_side(width: f64, height: f64, wanted: usize) -> f64 {
     #[expect(clippy::cast_precision_loss, reason = "about as many as wanted")]
     let wanted = wanted as f64;
     // In a thin box the cells line up along its length. Neither axis gets more than about `wanted` cells.
-    let side = (width * (height / wanted))
-        .sqrt()
-        .max(width / wanted)
-        .max(height / wanted);
+    let side = (width * (height / wanted)).sqrt().max(width / wanted).max(height / wanted);
     // All points in one place (or so near to each other that the quotient vanishes): one cell.
-    if side > 0.0 && side.is_finite() && (width.max(height) / side).is_finite() {
-        side
-    } else {
-        1.0
-    }
+    if side > 0.0 && side.is_finite() && (width.max(height) / side).is_finite() { side } else { 1.0 }
 }
 
 /// In which of `count` intervals of length `cell` from `start` on `value` lies, or the nearest one.
@@ -278,10 +269,7 @@ impl Iterator for Nearest<'_> {
                 // Strictly nearer: one exactly as near outside might have a lower index.
                 if self.is_complete || squared < self.sure {
                     self.found.pop();
-                    return Some(Near {
-                        index: index as usize,
-                        squared,
-                    });
+                    return Some(Near { index: index as usize, squared });
                 }
             } else if self.is_complete {
                 return None;

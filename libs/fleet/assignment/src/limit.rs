@@ -27,12 +27,7 @@ pub(crate) struct Meter<'a> {
 
 impl<'a> Meter<'a> {
     pub(crate) fn new(limit: u64, keep_going: &'a mut dyn FnMut(u64) -> bool) -> Self {
-        Self {
-            work: 0,
-            limit,
-            look_at: limit.min(LOOK_EVERY),
-            keep_going,
-        }
+        Self { work: 0, limit, look_at: limit.min(LOOK_EVERY), keep_going }
     }
 
     pub(crate) fn work(&self) -> u64 {

@@ -45,10 +45,7 @@ impl Solver {
         loop {
             let round = self
                 .solve_within(limit.saturating_sub(work))
-                .map_err(|stopped| Stopped {
-                    work: stopped.work + work,
-                    ..stopped
-                })?;
+                .map_err(|stopped| Stopped { work: stopped.work + work, ..stopped })?;
             work += round.work;
             searches += round.searches;
             let mut added: Vec<(RowId, Vec<(ColumnId, i64)>)> = Vec::new();
@@ -65,11 +62,7 @@ impl Solver {
                 }
             }
             if added.is_empty() {
-                return Ok(Summary {
-                    work,
-                    searches,
-                    ..round
-                });
+                return Ok(Summary { work, searches, ..round });
             }
             for (row, pairs) in added {
                 self.add_candidates(row, &pairs)?;

@@ -17,11 +17,7 @@ pub(crate) struct Queue {
 
 impl Default for Queue {
     fn default() -> Self {
-        Self {
-            buckets: [const { Vec::new() }; BUCKETS],
-            filled: 0,
-            last: 0,
-        }
+        Self { buckets: [const { Vec::new() }; BUCKETS], filled: 0, last: 0 }
     }
 }
 

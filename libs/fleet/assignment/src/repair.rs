@@ -36,10 +36,7 @@ pub(crate) fn repair(
     start: Start,
     meter: &mut Meter<'_>,
 ) {
-    let mut changed: Vec<u32> = rows
-        .numbers()
-        .filter(|&row| states[row as usize] != RowState::Feasible)
-        .collect();
+    let mut changed: Vec<u32> = rows.numbers().filter(|&row| states[row as usize] != RowState::Feasible).collect();
     if start == Start::Columns {
         for &row in &changed {
             for edge in rows.edges(row) {

@@ -100,11 +100,7 @@ impl Solver {
                 *vertex = Vertex::new(vertex.floor);
             }
         }
-        for row in self
-            .rows
-            .numbers()
-            .filter(|&row| self.row_slots.generation(row).is_some())
-        {
+        for row in self.rows.numbers().filter(|&row| self.row_slots.generation(row).is_some()) {
             self.states[row as usize] = RowState::New;
         }
         self.is_cold = true;
@@ -187,11 +183,7 @@ impl Solver {
         self.check_row(row)?;
         self.check_row_costs(0, candidates)?;
         let mut edges = self.pack(candidates);
-        let kept = self
-            .rows
-            .edges(row.vertex())
-            .iter()
-            .filter(|edge| self.marks[edge.vertex() as usize] != self.mark);
+        let kept = self.rows.edges(row.vertex()).iter().filter(|edge| self.marks[edge.vertex() as usize] != self.mark);
         edges.extend(kept);
         edges.sort_unstable();
         self.replace_edges(row.vertex(), edges);
@@ -212,11 +204,7 @@ impl Solver {
         // An unserved row stays at its floor, the new one, until `repair` has checked it against its candidates.
         let rests = vertex.mate == NONE && vertex.potential == vertex.floor;
         vertex.floor = -unserved;
-        vertex.potential = if rests {
-            vertex.floor
-        } else {
-            vertex.potential.max(vertex.floor)
-        };
+        vertex.potential = if rests { vertex.floor } else { vertex.potential.max(vertex.floor) };
         self.touch(row.vertex());
         Ok(())
     }
@@ -266,19 +254,11 @@ impl Solver {
         match self.settle_all(&mut meter, &mut searches) {
             Ok(()) => {
                 let (cost, matched) = self.totals();
-                Ok(Summary {
-                    cost,
-                    matched,
-                    work: meter.work(),
-                    searches,
-                })
+                Ok(Summary { cost, matched, work: meter.work(), searches })
             }
             Err(LimitReached) => {
                 let active = |side: &Side| side.vertices.iter().filter(|vertex| vertex.is_active()).count();
-                Err(Stopped {
-                    work: meter.work(),
-                    left: active(&self.rows) + active(&self.columns),
-                })
+                Err(Stopped { work: meter.work(), left: active(&self.rows) + active(&self.columns) })
             }
         }
     }
@@ -299,9 +279,7 @@ impl Solver {
 
     /// All matched pairs, by the rows' slots.
     pub fn pairs(&self) -> impl Iterator<Item = (RowId, ColumnId)> + '_ {
-        self.rows
-            .numbers()
-            .filter_map(|row| Some((self.row_id(row)?, self.column_id(self.rows.vertex(row).mate)?)))
+        self.rows.numbers().filter_map(|row| Some((self.row_id(row)?, self.column_id(self.rows.vertex(row).mate)?)))
     }
 
     /// The rows, by their slots.
@@ -317,16 +295,14 @@ impl Solver {
     /// A column's price at the last solve: one more identical column would save at most this much. 0 for an unknown column.
     #[must_use]
     pub fn price(&self, column: ColumnId) -> i64 {
-        self.check_column(column)
-            .map_or(0, |()| self.columns.vertex(column.vertex()).potential)
+        self.check_column(column).map_or(0, |()| self.columns.vertex(column.vertex()).potential)
     }
 
     /// A row's value at the last solve: the cost plus the price of its column, or the unserved cost if it is unmatched. A new candidate
     /// matters only if its cost plus price is below this. 0 for an unknown row.
     #[must_use]
     pub fn value(&self, row: RowId) -> i64 {
-        self.check_row(row)
-            .map_or(0, |()| -self.rows.vertex(row.vertex()).potential)
+        self.check_row(row).map_or(0, |()| -self.rows.vertex(row.vertex()).potential)
     }
 
     /// Problem, matching and duals in plain numbers, rows and columns in the order of their slots. The solution is valid only right after
@@ -339,26 +315,15 @@ impl Solver {
             number_of[column.slot()] = prices.len();
             prices.push(self.price(column));
         }
-        let mut instance = Instance {
-            columns: prices.len(),
-            rows: Vec::new(),
-        };
-        let mut solution = Solution {
-            prices,
-            cost: self.totals().0,
-            ..Solution::default()
-        };
+        let mut instance = Instance { columns: prices.len(), rows: Vec::new() };
+        let mut solution = Solution { prices, cost: self.totals().0, ..Solution::default() };
         for row in self.rows() {
             let edges = self.rows.edges(row.vertex()).iter();
             instance.rows.push(InstanceRow {
                 unserved: -self.rows.vertex(row.vertex()).floor,
-                candidates: edges
-                    .map(|edge| (number_of[edge.vertex() as usize], edge.number()))
-                    .collect(),
+                candidates: edges.map(|edge| (number_of[edge.vertex() as usize], edge.number())).collect(),
             });
-            solution
-                .column_of
-                .push(self.column_of(row).map(|column| number_of[column.slot()]));
+            solution.column_of.push(self.column_of(row).map(|column| number_of[column.slot()]));
             solution.values.push(self.value(row));
         }
         (instance, solution)
@@ -414,9 +379,7 @@ impl Solver {
     /// Makes every active vertex inactive.
     fn settle_all(&mut self, meter: &mut Meter<'_>, searches: &mut usize) -> Result<(), LimitReached> {
         let spread = self.spread();
-        let Self {
-            rows, columns, scratch, ..
-        } = self;
+        let Self { rows, columns, scratch, .. } = self;
         if self.is_cold && self.row_slots.taken() > 0 {
             self.is_cold = false;
             // The smaller side bids: there are enough partners for it, so its bidders do not outbid each other for long.
@@ -452,11 +415,7 @@ impl Solver {
         let (mut cost, mut matched) = (0, 0);
         for row in self.rows() {
             let vertex = self.rows.vertex(row.vertex());
-            let taken = self
-                .rows
-                .edges(row.vertex())
-                .iter()
-                .find(|edge| edge.vertex() == vertex.mate);
+            let taken = self.rows.edges(row.vertex()).iter().find(|edge| edge.vertex() == vertex.mate);
             cost += taken.map_or(-vertex.floor, |edge| edge.number());
             matched += usize::from(taken.is_some());
         }
@@ -472,10 +431,8 @@ impl Solver {
 
     /// Candidates as sorted edges, the cheapest of each column. Marks their columns.
     fn pack(&mut self, candidates: &[(ColumnId, i64)]) -> Vec<Packed> {
-        let mut edges: Vec<Packed> = candidates
-            .iter()
-            .map(|&(column, cost)| Packed::new(cost, column.vertex()))
-            .collect();
+        let mut edges: Vec<Packed> =
+            candidates.iter().map(|&(column, cost)| Packed::new(cost, column.vertex())).collect();
         edges.sort_unstable();
         self.mark += 1;
         edges.retain(|edge| std::mem::replace(&mut self.marks[edge.vertex() as usize], self.mark) != self.mark);
@@ -539,11 +496,7 @@ impl Solver {
     }
 
     fn check_row(&self, row: RowId) -> Result<(), Error> {
-        if self.row_slots.holds(row.vertex(), row.generation()) {
-            Ok(())
-        } else {
-            Err(Error::NoSuchRow(row))
-        }
+        if self.row_slots.holds(row.vertex(), row.generation()) { Ok(()) } else { Err(Error::NoSuchRow(row)) }
     }
 
     fn check_column(&self, column: ColumnId) -> Result<(), Error> {
@@ -583,11 +536,7 @@ fn settle_side(
 }
 
 fn check_cost(cost: i64) -> Result<(), Error> {
-    if (-COST_MAX..=COST_MAX).contains(&cost) {
-        Ok(())
-    } else {
-        Err(Error::CostOutOfRange(cost))
-    }
+    if (-COST_MAX..=COST_MAX).contains(&cost) { Ok(()) } else { Err(Error::CostOutOfRange(cost)) }
 }
 
 fn place(side: &mut Side, slot: u32, vertex: Vertex) {

@@ -121,10 +121,7 @@ pub enum Reason {
 
 impl Reason {
     pub(crate) fn at(self, place: &Place) -> Error {
-        Error {
-            place: place.clone(),
-            reason: Box::new(self),
-        }
+        Error { place: place.clone(), reason: Box::new(self) }
     }
 }
 

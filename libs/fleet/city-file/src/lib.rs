@@ -86,10 +86,5 @@ pub fn read_for_fleet(
     options: &Options,
     battery_per_km: f64,
 ) -> Result<(Import, Vec<Warning>), Error> {
-    build::city(
-        parse::files(files)?,
-        current,
-        options,
-        Detour::of_consumption(battery_per_km),
-    )
+    build::city(parse::files(files)?, current, options, Detour::of_consumption(battery_per_km))
 }

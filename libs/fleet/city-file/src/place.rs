@@ -23,19 +23,12 @@ impl Place {
     pub(crate) fn file(name: &str) -> Self {
         let skipped = name.chars().count().saturating_sub(SHOWN_MAX_CHARS);
         let end: String = name.chars().skip(skipped).collect();
-        Self {
-            file: excerpt(&end).into(),
-            ..Self::default()
-        }
+        Self { file: excerpt(&end).into(), ..Self::default() }
     }
 
     /// The entry `index` of the list `list` in the same file.
     pub(crate) fn entry(&self, list: &str, index: usize) -> Self {
-        Self {
-            file: Arc::clone(&self.file),
-            path: format!("{list}[{index}]"),
-            name: None,
-        }
+        Self { file: Arc::clone(&self.file), path: format!("{list}[{index}]"), name: None }
     }
 
     pub(crate) fn named(self, name: Option<String>) -> Self {

@@ -32,15 +32,9 @@ impl Reach {
     pub fn of(city: &ZonesConfig, energy: EnergyModel, now: f64) -> Self {
         let (samples, present) = (Shape::area_of(city).samples(), city.in_force(now));
         let reachable_percent = percent(city, energy, &samples);
-        let reachable_now_percent = if present.no_fly == city.no_fly {
-            reachable_percent
-        } else {
-            percent(&present, energy, &samples)
-        };
-        Self {
-            reachable_percent,
-            reachable_now_percent,
-        }
+        let reachable_now_percent =
+            if present.no_fly == city.no_fly { reachable_percent } else { percent(&present, energy, &samples) };
+        Self { reachable_percent, reachable_now_percent }
     }
 }
 
@@ -53,11 +47,7 @@ fn percent(city: &ZonesConfig, energy: EnergyModel, samples: &[Point]) -> f64 {
         let mut nearest = chargers.into_iter().take(TRIED_MAX);
         nearest.any(|(km, charger)| is_in_range(km) && is_in_range(city.way_km(charger, at)))
     };
-    let free: Vec<Point> = samples
-        .iter()
-        .copied()
-        .filter(|at| city.no_fly.zone_of(*at).is_none())
-        .collect();
+    let free: Vec<Point> = samples.iter().copied().filter(|at| city.no_fly.zone_of(*at).is_none()).collect();
     // The offset varies, or the same columns of the grid could be taken in each row.
     let groups = free.chunks(free.len().div_ceil(ROUTED_MAX).max(1)).enumerate();
     let reached = groups.filter(|(index, group)| is_reached(group[(index + index.isqrt()) % group.len()]));

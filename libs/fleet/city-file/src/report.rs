@@ -113,10 +113,7 @@ impl NoteKind {
     /// Whether every note of this kind is a [`Warning`].
     #[must_use]
     pub fn is_warning(self) -> bool {
-        matches!(
-            self,
-            Self::AllChargersClosed | Self::ChargerClosed | Self::NoGeometry | Self::RemoveUnused
-        )
+        matches!(self, Self::AllChargersClosed | Self::ChargerClosed | Self::NoGeometry | Self::RemoveUnused)
     }
 
     pub(crate) fn message(self) -> &'static str {
@@ -219,10 +216,7 @@ impl Notes {
         let notes = self.by_kind.values();
         notes
             .filter(|note| note.kind.is_warning() || self.escalated.contains(&note.kind))
-            .map(|note| Warning {
-                kind: note.kind,
-                message: note.message.clone(),
-            })
+            .map(|note| Warning { kind: note.kind, message: note.message.clone() })
             .collect()
     }
 
@@ -230,11 +224,7 @@ impl Notes {
         let mut notes: Vec<Note> = self.by_kind.into_values().collect();
         let is_escalated = |note: &Note| self.escalated.contains(&note.kind);
         notes.cold_sort_by_key(|note| {
-            (
-                !note.kind.is_warning(),
-                !is_escalated(note),
-                note.kind == NoteKind::PropertyIgnored,
-            )
+            (!note.kind.is_warning(), !is_escalated(note), note.kind == NoteKind::PropertyIgnored)
         });
         // Clients mark only the kinds that are always warnings.
         for note in notes.iter_mut().filter(|note| is_escalated(note)) {
@@ -248,21 +238,11 @@ impl Notes {
         use NoteKind::{
             AboveCeiling, BrokenSkipped, Excepted, Expired, FeatureIgnored, NoGeometry, NoRestriction, OutsideArea,
         };
-        let kinds = [
-            OutsideArea,
-            Expired,
-            NoRestriction,
-            Excepted,
-            AboveCeiling,
-            BrokenSkipped,
-            NoGeometry,
-            FeatureIgnored,
-        ];
+        let kinds =
+            [OutsideArea, Expired, NoRestriction, Excepted, AboveCeiling, BrokenSkipped, NoGeometry, FeatureIgnored];
         let notes = kinds.iter().filter_map(|kind| self.by_kind.get(kind));
         let lines = notes.map(|note| format!("{}: {}", note.message, note.items[0]));
-        lines
-            .reduce(|all, line| format!("{all}. {line}"))
-            .unwrap_or_else(|| "no zone is given".to_owned())
+        lines.reduce(|all, line| format!("{all}. {line}")).unwrap_or_else(|| "no zone is given".to_owned())
     }
 }
 
@@ -271,13 +251,7 @@ impl Note {
     #[must_use]
     pub fn of_lost_zones(old: &ZonesConfig, new: &ZonesConfig) -> Option<Self> {
         let mut notes = Notes::default();
-        for zone in old
-            .no_fly
-            .zones()
-            .iter()
-            .rev()
-            .filter(|zone| !new.no_fly.zones().contains(zone))
-        {
+        for zone in old.no_fly.zones().iter().rev().filter(|zone| !new.no_fly.zones().contains(zone)) {
             let name = crate::place::excerpt(zone.name.as_deref().unwrap_or("(no name)"));
             notes.add(NoteKind::Removed, format_args!("the no-fly zone \"{name}\""));
         }
@@ -311,11 +285,7 @@ impl fmt::Display for Report {
         let name = self.name.as_deref().map(crate::place::excerpt);
         let (middle, km2) = (self.bounds.center(), self.area_km2);
         writeln!(f, "city          {}", name.as_deref().unwrap_or("(no name)"))?;
-        writeln!(
-            f,
-            "area          {km2} km² around lat {:.4}, lon {:.4}",
-            middle.lat, middle.lon
-        )?;
+        writeln!(f, "area          {km2} km² around lat {:.4}, lon {:.4}", middle.lat, middle.lon)?;
         writeln!(f, "chargers      {}", self.chargers)?;
         write!(f, "no-fly zones  {}", self.no_fly_zones)?;
         if self.no_fly_zones > 0 {

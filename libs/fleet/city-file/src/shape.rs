@@ -25,10 +25,7 @@ pub(crate) struct Frame(f64);
 
 impl Frame {
     pub(crate) fn coord(self, point: Point) -> Coord {
-        Coord {
-            x: lon_near(point.lon, self.0),
-            y: point.lat,
-        }
+        Coord { x: lon_near(point.lon, self.0), y: point.lat }
     }
 
     /// The ring stays in one piece even on the far side of the globe.
@@ -53,10 +50,7 @@ impl Frame {
 
     pub(crate) fn rect_of(self, bounds: Bounds) -> Rect {
         let turn = ((self.0 - f64::midpoint(bounds.lon_min, bounds.lon_max)) / 360.0).round() * 360.0;
-        Rect::new(
-            (bounds.lon_min + turn, bounds.lat_min),
-            (bounds.lon_max + turn, bounds.lat_max),
-        )
+        Rect::new((bounds.lon_min + turn, bounds.lat_min), (bounds.lon_max + turn, bounds.lat_max))
     }
 }
 
@@ -80,24 +74,14 @@ impl Shape {
         if !city.area.is_empty() {
             return Self::new(&city.area);
         }
-        let Bounds {
-            lat_min,
-            lat_max,
-            lon_min,
-            lon_max,
-        } = city.bounds;
+        let Bounds { lat_min, lat_max, lon_min, lon_max } = city.bounds;
         let rect = Rect::new((lon_min, lat_min), (lon_max, lat_max));
         Self::of(Frame(rect.center().x), MultiPolygon(vec![rect.to_polygon()]))
     }
 
     fn of(frame: Frame, polygons: MultiPolygon) -> Self {
         // The index counts windings, so holes must run against their outline.
-        let polygons = MultiPolygon(
-            polygons
-                .into_iter()
-                .map(|part| part.orient(Direction::Default))
-                .collect(),
-        );
+        let polygons = MultiPolygon(polygons.into_iter().map(|part| part.orient(Direction::Default)).collect());
         Self {
             frame,
             rect: polygons.bounding_rect().expect("a shape has corners"),
@@ -172,10 +156,7 @@ fn km2(polygons: &MultiPolygon) -> f64 {
 pub(crate) fn grown(rect: Rect, km: f64) -> Rect {
     let y = km / KM_PER_DEGREE;
     let poleward = (rect.min().y.abs().max(rect.max().y.abs()) + y).min(89.0);
-    let margin = Coord {
-        x: y / poleward.to_radians().cos(),
-        y,
-    };
+    let margin = Coord { x: y / poleward.to_radians().cos(), y };
     Rect::new(rect.min() - margin, rect.max() + margin)
 }
 
@@ -200,12 +181,7 @@ pub(crate) fn covers(outer: Rect, inner: Rect) -> bool {
 }
 
 pub(crate) fn bounds_of_rect(rect: Rect) -> Bounds {
-    Bounds {
-        lat_min: rect.min().y,
-        lat_max: rect.max().y,
-        lon_min: rect.min().x,
-        lon_max: rect.max().x,
-    }
+    Bounds { lat_min: rect.min().y, lat_max: rect.max().y, lon_min: rect.min().x, lon_max: rect.max().x }
 }
 
 /// The rectangle around `points`, which must not be empty, with at least `km` more on each side.
@@ -216,23 +192,15 @@ pub(crate) fn box_around(points: &[Point], km: f64) -> Outline {
     let [west, east] = [rect.min().x, rect.max().x].map(|lon| lon_near(lon.clamp(middle - 89.0, middle + 89.0), 0.0));
     let (south, north) = (rect.min().y.max(-90.0), rect.max().y.min(90.0));
     let corners = [(south, west), (south, east), (north, east), (north, west)];
-    Outline {
-        vertices: corners.map(|(lat, lon)| Point::new(lat, lon)).to_vec(),
-        holes: Vec::new(),
-    }
+    Outline { vertices: corners.map(|(lat, lon)| Point::new(lat, lon)).to_vec(), holes: Vec::new() }
 }
 
 pub(crate) fn outline_of(zone: &NoFlyZone) -> Outline {
-    Outline {
-        vertices: zone.vertices.clone(),
-        holes: zone.holes.clone(),
-    }
+    Outline { vertices: zone.vertices.clone(), holes: zone.holes.clone() }
 }
 
 /// The corners of some polygons, including those of their holes.
 pub(crate) fn corner_count(outlines: &[Outline]) -> usize {
-    let rings = outlines
-        .iter()
-        .flat_map(|part| part.holes.iter().chain([&part.vertices]));
+    let rings = outlines.iter().flat_map(|part| part.holes.iter().chain([&part.vertices]));
     rings.map(Vec::len).sum()
 }

@@ -9,10 +9,7 @@ use crate::error::{Error, Reason};
 use crate::parsed::Role;
 use crate::place::Place;
 
-const TOO_LARGE: Reason = Reason::Limit {
-    what: "bytes",
-    max: BYTES_MAX,
-};
+const TOO_LARGE: Reason = Reason::Limit { what: "bytes", max: BYTES_MAX };
 
 /// Formats that are given by mistake: their first bytes, what they are, and what to do.
 const OTHER_FORMATS: [(&[u8], &str, &str); 3] = [
@@ -58,10 +55,7 @@ impl Source {
                 other => Reason::Text(other),
             }),
         };
-        Ok(Self {
-            name: name.to_owned(),
-            text: text.map_err(|reason| reason.at(&Place::file(name)))?.into_owned(),
-        })
+        Ok(Self { name: name.to_owned(), text: text.map_err(|reason| reason.at(&Place::file(name)))?.into_owned() })
     }
 
     /// The same file, declared to hold only the area, chargers or zones, so that nothing in it is guessed.
@@ -77,10 +71,7 @@ impl Source {
         let text = self.text.trim_start_matches('\u{feff}');
         let json = match text.trim_start().as_bytes().first() {
             None => Err(Reason::Empty),
-            Some(b'<') => Err(Reason::Format {
-                what: "XML, such as KML, GPX or a web page",
-                fix: CONVERT,
-            }),
+            Some(b'<') => Err(Reason::Format { what: "XML, such as KML, GPX or a web page", fix: CONVERT }),
             Some(_) => serde_json::from_str(text).map_err(|error| Reason::Syntax(with_advice(&error, text))),
         };
         json.map_err(|reason| reason.at(&Place::file(&self.name)))
@@ -89,10 +80,7 @@ impl Source {
 
 impl From<&Choices> for Source {
     fn from(choices: &Choices) -> Self {
-        Self {
-            name: "the flags".to_owned(),
-            text: serde_json::to_string(choices).expect("a flag and texts are JSON"),
-        }
+        Self { name: "the flags".to_owned(), text: serde_json::to_string(choices).expect("a flag and texts are JSON") }
     }
 }
 
@@ -125,14 +113,8 @@ pub fn bundle(files: &[Source]) -> Result<String, Error> {
 
 /// The parser's message, and the remedy if the cause is something that JavaScript allows.
 fn with_advice(error: &serde_json::Error, text: &str) -> String {
-    let line_start: usize = text
-        .split_inclusive('\n')
-        .take(error.line().saturating_sub(1))
-        .map(str::len)
-        .sum();
-    let (before, rest) = text
-        .split_at_checked(line_start + error.column().saturating_sub(1))
-        .unwrap_or_default();
+    let line_start: usize = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
+    let (before, rest) = text.split_at_checked(line_start + error.column().saturating_sub(1)).unwrap_or_default();
     let advice = match rest.chars().next().filter(|_| !error.is_eof()) {
         Some('/' | '#') => r#"; JSON has no comments, so remove it or write "comment": "TEXT""#,
         Some('}' | ']') if before.trim_end().ends_with(',') => "; remove the trailing comma before this bracket",

@@ -43,11 +43,7 @@ impl TryFrom<String> for SetId {
 
     fn try_from(text: String) -> Result<Self, BadSetId> {
         let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-        if is_plain && (1..=ID_MAX_CHARS).contains(&text.len()) {
-            Ok(Self(text))
-        } else {
-            Err(BadSetId(text))
-        }
+        if is_plain && (1..=ID_MAX_CHARS).contains(&text.len()) { Ok(Self(text)) } else { Err(BadSetId(text)) }
     }
 }
 
@@ -114,12 +110,7 @@ impl Chunks {
             pieces.push(piece.to_owned());
             rest = after;
         }
-        let chunks = Self {
-            id: SetId::new(base),
-            count: pieces.len(),
-            bytes: text.len(),
-            sha256: sha256(text),
-        };
+        let chunks = Self { id: SetId::new(base), count: pieces.len(), bytes: text.len(), sha256: sha256(text) };
         (chunks, pieces)
     }
 
@@ -187,9 +178,7 @@ impl Chunks {
             }
         }
         let is_intact = text.len() == self.bytes && sha256(&text).eq_ignore_ascii_case(&self.sha256);
-        Ok(is_intact
-            .then_some(text)
-            .ok_or_else(|| Problem::Checksum(self.id.prefix())))
+        Ok(is_intact.then_some(text).ok_or_else(|| Problem::Checksum(self.id.prefix())))
     }
 }
 

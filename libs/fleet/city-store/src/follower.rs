@@ -38,10 +38,7 @@ impl Follower {
     /// A follower that has read nothing. `default` is used if the KV turns out to have no city.
     #[must_use]
     pub fn new(default: ZonesConfig) -> Self {
-        let used = Loaded {
-            head: Arc::new(Head::whole(&default)),
-            city: Arc::new(default),
-        };
+        let used = Loaded { head: Arc::new(Head::whole(&default)), city: Arc::new(default) };
         Self {
             snapshot: Snapshot {
                 city: Arc::clone(&used.city),
@@ -127,34 +124,18 @@ impl Follower {
             // Chunks without a head: the first city is being stored.
             None => source.has_keys(ZONES_GEOMETRY_PREFIX).await?,
         };
-        Ok(if has_another_city {
-            Origin::Unknown
-        } else {
-            Origin::Default
-        })
+        Ok(if has_another_city { Origin::Unknown } else { Origin::Default })
     }
 
     async fn read_head(&self, source: &dyn Source) -> Result<Option<LoadResult>, KvError> {
         let (trusted, parsed) = (self.expected.as_ref(), &self.used);
-        load::read(
-            source,
-            ZONES_CONFIG,
-            self.head.as_ref(),
-            CachedCities { trusted, parsed },
-        )
-        .await
+        load::read(source, ZONES_CONFIG, self.head.as_ref(), CachedCities { trusted, parsed }).await
     }
 
     /// Usually the fallback is the city in use, and then its chunks do not matter.
     async fn read_fallback(&self, source: &dyn Source) -> Result<Option<LoadResult>, KvError> {
         let (trusted, parsed) = (Some(&self.used), &self.used);
-        load::read(
-            source,
-            ZONES_FALLBACK,
-            self.fallback.as_ref(),
-            CachedCities { trusted, parsed },
-        )
-        .await
+        load::read(source, ZONES_FALLBACK, self.fallback.as_ref(), CachedCities { trusted, parsed }).await
     }
 
     /// A failure does not keep the city from being used. The next refresh tries again.

@@ -95,10 +95,7 @@ impl Head {
         let (chunks, pieces) = Chunks::cut(&text, base);
         let mut value = value_of(&rest);
         value["chunks"] = value_of(&chunks);
-        Divided {
-            head: Self::new(value),
-            chunks: Some((chunks, pieces)),
-        }
+        Divided { head: Self::new(value), chunks: Some((chunks, pieces)) }
     }
 
     pub(crate) fn chunks(&self) -> Result<Option<Chunks>, Problem> {

@@ -86,9 +86,7 @@ pub(crate) async fn read(
             return Ok(Some(result));
         }
     }
-    Err(KvError::Unavailable {
-        detail: format!("{key} changed {ATTEMPTS_MAX} times while it was being read"),
-    })
+    Err(KvError::Unavailable { detail: format!("{key} changed {ATTEMPTS_MAX} times while it was being read") })
 }
 
 async fn load(
@@ -114,11 +112,6 @@ async fn load(
     if cached.parsed.head.tag == head.tag {
         return Ok(Ok(cached.parsed.clone()));
     }
-    let parsed = size.run(move || {
-        Ok(Loaded {
-            city: Arc::new(head.city(geometry.as_deref())?),
-            head: Arc::new(head),
-        })
-    });
+    let parsed = size.run(move || Ok(Loaded { city: Arc::new(head.city(geometry.as_deref())?), head: Arc::new(head) }));
     Ok(parsed.await.flatten())
 }

@@ -103,10 +103,7 @@ async fn write_chunks(kv: &Kv, chunks: &Chunks, pieces: &[String]) -> Result<(),
         // Nothing refers to the chunks yet, so the city is unchanged whatever became of this one.
         Ok(Err(KvError::Unknown { detail })) => detail,
         Ok(outcome) => return outcome,
-        Err(_) => format!(
-            "the city's chunks were not written within {} s",
-            CHUNKS_TIMEOUT.as_secs()
-        ),
+        Err(_) => format!("the city's chunks were not written within {} s", CHUNKS_TIMEOUT.as_secs()),
     };
     Err(KvError::Unavailable { detail })
 }

@@ -73,11 +73,7 @@ impl Sweeper {
         // The heads are read after the sets. So the version that a listed set is to replace is not newer than the one read here.
         let mut sets = list_sets(kv).await?;
         let (head, fallback) = (kv.read(ZONES_CONFIG).await?, kv.read(ZONES_FALLBACK).await?);
-        for used in head
-            .iter()
-            .chain(&fallback)
-            .filter_map(|found| Chunks::of_head(&found.value))
-        {
+        for used in head.iter().chain(&fallback).filter_map(|found| Chunks::of_head(&found.value)) {
             sets.retain(|set| *set != used.id);
         }
         self.unused_since.retain(|set, _| sets.contains(set));
@@ -86,11 +82,7 @@ impl Sweeper {
         let has_too_many = sets.iter().filter(|set| !is_pending(set)).count() > FORMER_MAX;
         sets.retain(|set| {
             let unused = now.duration_since(*self.unused_since.entry(set.clone()).or_insert(now));
-            if is_pending(set) {
-                unused >= WRITER_GRACE
-            } else {
-                has_too_many || unused >= READER_GRACE
-            }
+            if is_pending(set) { unused >= WRITER_GRACE } else { has_too_many || unused >= READER_GRACE }
         });
         Ok(sets)
     }
@@ -100,14 +92,8 @@ impl Sweeper {
 async fn list_sets(kv: &Kv) -> Result<Vec<SetId>, KvError> {
     let (mut sets, mut after) = (Vec::new(), None);
     for _ in 0..SETS_MAX {
-        let page = kv
-            .scan::<IgnoredAny>(ZONES_GEOMETRY_PREFIX, after.as_deref(), 1, false)
-            .await?;
-        after = match page
-            .items
-            .first()
-            .map(|item| (key_of(item), SetId::of_key(key_of(item))))
-        {
+        let page = kv.scan::<IgnoredAny>(ZONES_GEOMETRY_PREFIX, after.as_deref(), 1, false).await?;
+        after = match page.items.first().map(|item| (key_of(item), SetId::of_key(key_of(item)))) {
             Some((key, Some(set))) => {
                 let past_set = format!("{}~", set.prefix()).max(key.to_owned());
                 sets.push(set);

@@ -18,18 +18,13 @@ impl Size {
     pub(crate) fn of(city: &ZonesConfig) -> Self {
         let zones = city.no_fly.zones().iter().map(|zone| (&zone.vertices, &zone.holes));
         let outlines = city.area.iter().map(|outline| (&outline.vertices, &outline.holes));
-        let corners = zones
-            .chain(outlines)
-            .map(|(vertices, holes)| vertices.len() + holes.iter().map(Vec::len).sum::<usize>());
+        let corners =
+            zones.chain(outlines).map(|(vertices, holes)| vertices.len() + holes.iter().map(Vec::len).sum::<usize>());
         Self::of_corners(corners.sum())
     }
 
     pub(crate) fn of_corners(corners: usize) -> Self {
-        if corners <= SMALL_CORNERS_MAX {
-            Self::Small
-        } else {
-            Self::Large
-        }
+        if corners <= SMALL_CORNERS_MAX { Self::Small } else { Self::Large }
     }
 
     /// Runs `work`, on a thread for blocking work if it is large.

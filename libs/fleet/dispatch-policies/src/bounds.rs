@@ -58,11 +58,7 @@ impl Bounds {
     /// The bounds for the orders of a world with `drones` drones. `world` is its settings.
     #[must_use]
     pub fn of_world<'a>(orders: &[Order], drones: usize, world: impl Into<Conditions<'a>>) -> Self {
-        let Conditions {
-            km_per_min,
-            classes,
-            doors,
-        } = world.into();
+        let Conditions { km_per_min, classes, doors } = world.into();
         let Some(classes) = classes else {
             #[expect(clippy::cast_precision_loss, reason = "fleets are far below 2^52")]
             let fleet = km_per_min * drones as f64;
@@ -79,13 +75,8 @@ impl Bounds {
             let arrival = order.placed_min + doors.pickup_service_min + order.direct_km() / fastest(order);
             arrival.max(doors.open_from_min) + doors.delivery_service_min - order.placed_min
         });
-        let shares = orders
-            .iter()
-            .map(|order| (order.placed_min, order.direct_km() / fleet_km_per_min));
-        Self {
-            direct_min: mean(direct),
-            fast_machine_min: srpt_mean(&shares.collect::<Vec<_>>()),
-        }
+        let shares = orders.iter().map(|order| (order.placed_min, order.direct_km() / fleet_km_per_min));
+        Self { direct_min: mean(direct), fast_machine_min: srpt_mean(&shares.collect::<Vec<_>>()) }
     }
 
     /// The bounds for orders flown outside a simulated world, by drones whose speeds add up to `fleet_km_per_min`. `work` is sorted by
@@ -94,17 +85,12 @@ impl Bounds {
     pub fn of_work(work: &[Work], fleet_km_per_min: f64) -> Self {
         let direct = work.iter().map(|order| order.direct_km / order.fastest_km_per_min);
         let fast_machine_min = if fleet_km_per_min > 0.0 {
-            let shares = work
-                .iter()
-                .map(|order| (order.placed_min, order.direct_km / fleet_km_per_min));
+            let shares = work.iter().map(|order| (order.placed_min, order.direct_km / fleet_km_per_min));
             srpt_mean(&shares.collect::<Vec<_>>())
         } else {
             0.0
         };
-        Self {
-            direct_min: mean(direct),
-            fast_machine_min,
-        }
+        Self { direct_min: mean(direct), fast_machine_min }
     }
 
     /// The larger of the two.
@@ -163,11 +149,7 @@ fn srpt_mean(orders: &[(f64, f64)]) -> f64 {
 #[expect(clippy::cast_precision_loss, reason = "counts are far below 2^52")]
 pub fn mean(values: impl ExactSizeIterator<Item = f64>) -> f64 {
     let count = values.len();
-    if count == 0 {
-        0.0
-    } else {
-        values.sum::<f64>() / count as f64
-    }
+    if count == 0 { 0.0 } else { values.sum::<f64>() / count as f64 }
 }
 
 #[cfg(test)]
@@ -175,11 +157,7 @@ mod tests {
     use super::*;
 
     fn work(placed_min: f64, direct_km: f64) -> Work {
-        Work {
-            placed_min,
-            direct_km,
-            fastest_km_per_min: 1.0,
-        }
+        Work { placed_min, direct_km, fastest_km_per_min: 1.0 }
     }
 
     #[test]
@@ -187,10 +165,7 @@ mod tests {
         // One drone of 1 km/min: 10 km at 0; 2 km at 1, which goes before the rest of the first. 1 → 3, 0 → 12.
         let two = [work(0.0, 10.0), work(1.0, 2.0)];
         let bounds = Bounds::of_work(&two, 1.0);
-        assert_eq!(
-            (bounds.direct_min, bounds.fast_machine_min),
-            (6.0, f64::midpoint(12.0, 2.0))
-        );
+        assert_eq!((bounds.direct_min, bounds.fast_machine_min), (6.0, f64::midpoint(12.0, 2.0)));
         // Four drones, or one four times as fast: the second goes before again, 1 → 1.5; 0 → 3.
         let four = Bounds::of_work(&two, 4.0);
         assert_eq!((four.direct_min, four.fast_machine_min), (6.0, f64::midpoint(3.0, 0.5)));

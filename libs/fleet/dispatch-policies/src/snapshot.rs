@@ -82,10 +82,7 @@ pub trait Pairs {
 
     /// The same minutes, and the detour to the pick-up that they contain.
     fn charge(&self, order: &Order, drone: &Drone) -> Option<Charge> {
-        Some(Charge {
-            extra_min: self.extra_min(order, drone)?,
-            detour_km: 0.0,
-        })
+        Some(Charge { extra_min: self.extra_min(order, drone)?, detour_km: 0.0 })
     }
 
     /// Whether [`charge`](Self::charge) is slow, because it searches for a way. A matching then starts from

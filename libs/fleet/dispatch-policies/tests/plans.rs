@@ -8,32 +8,15 @@ use dispatch_policies::{
 use proptest::prelude::{ProptestConfig, Strategy, any, prop, prop_assert, prop_assert_eq, prop_oneof, proptest};
 
 fn order(id: u64, origin: Point, placed_min: f64) -> Order {
-    Order {
-        id,
-        origin,
-        destination: Point::new(10.0, 10.0),
-        placed_min,
-    }
+    Order { id, origin, destination: Point::new(10.0, 10.0), placed_min }
 }
 
 fn drone(id: u64, at: Point, ready_in_min: f64) -> Drone {
-    Drone {
-        id,
-        at,
-        ready_in_min,
-        km_per_min: 1.0,
-        heading: Heading::Nowhere,
-    }
+    Drone { id, at, ready_in_min, km_per_min: 1.0, heading: Heading::Nowhere }
 }
 
 fn plan(policy: &dyn Policy, orders: &[Order], drones: &[Drone], demand: &Demand) -> Plan {
-    let snapshot = Snapshot {
-        now_min: 100.0,
-        orders,
-        drones,
-        pairs: &AllFit,
-        demand,
-    };
+    let snapshot = Snapshot { now_min: 100.0, orders, drones, pairs: &AllFit, demand };
     let plan = policy.plan(&snapshot);
     assert_eq!(plan.check(&snapshot), Ok(()));
     plan
@@ -118,10 +101,7 @@ fn greedy_takes_the_oldest_first_and_the_nearest() {
     let drones = [drone(0, Point::default(), 0.0)];
     assert_eq!(plan(&Greedy, &orders, &drones, &Demand::unknown()).pickups, [(0, 0)]);
     let drones = [drone(0, Point::default(), 0.0), drone(1, Point::new(4.0, 0.0), 0.0)];
-    assert_eq!(
-        plan(&Greedy, &orders, &drones, &Demand::unknown()).pickups,
-        [(0, 1), (1, 0)]
-    );
+    assert_eq!(plan(&Greedy, &orders, &drones, &Demand::unknown()).pickups, [(0, 1), (1, 0)]);
 }
 
 /// One that is free in a minute next door is waited for.
@@ -137,10 +117,7 @@ fn matching_waits_for_a_busy_drone_that_arrives_sooner() {
 fn a_swap_must_be_worth_it() {
     let orders = [order(0, Point::new(5.0, 0.0), 99.0)];
     let swapped = |other_km: f64| {
-        let mut drones = [
-            drone(0, Point::default(), 0.0),
-            drone(1, Point::new(5.0, other_km), 0.0),
-        ];
+        let mut drones = [drone(0, Point::default(), 0.0), drone(1, Point::new(5.0, other_km), 0.0)];
         drones[0].heading = Heading::Pickup(0);
         plan(&Matching::default(), &orders, &drones, &Demand::unknown()).pickups == [(0, 1)]
     };
@@ -152,23 +129,15 @@ fn a_swap_must_be_worth_it() {
 fn large_fleets_are_matched_as_well_from_the_nearest() {
     let spread =
         |index: u32, step: f64| Point::new((f64::from(index) * step) % 20.0, (f64::from(index) * step * 1.7) % 20.0);
-    let orders: Vec<Order> = (0..100)
-        .map(|index| order(index.into(), spread(index, 3.77), 0.0))
-        .collect();
-    let drones: Vec<Drone> = (0..400)
-        .map(|index| drone(index.into(), spread(index, 2.39), f64::from(index % 3) * 2.0))
-        .collect();
+    let orders: Vec<Order> = (0..100).map(|index| order(index.into(), spread(index, 3.77), 0.0)).collect();
+    let drones: Vec<Drone> =
+        (0..400).map(|index| drone(index.into(), spread(index, 2.39), f64::from(index % 3) * 2.0)).collect();
     let cost = |candidates| {
-        let settings = MatchingSettings {
-            candidates,
-            ..MatchingSettings::default()
-        };
+        let settings = MatchingSettings { candidates, ..MatchingSettings::default() };
         let plan = plan(&Matching { settings }, &orders, &drones, &Demand::unknown());
         let pairs = plan.pickups.iter().chain(&plan.promised);
         assert_eq!(plan.pickups.len() + plan.promised.len(), orders.len());
-        pairs
-            .map(|&(order, by)| drones[by].minutes_to(orders[order].origin))
-            .sum::<f64>()
+        pairs.map(|&(order, by)| drones[by].minutes_to(orders[order].origin)).sum::<f64>()
     };
     assert!((cost(32) - cost(400)).abs() < 0.01, "{} {}", cost(32), cost(400));
 }
@@ -177,28 +146,17 @@ fn large_fleets_are_matched_as_well_from_the_nearest() {
 #[test]
 fn all_drones_of_a_depot_can_get_orders_in_one_plan() {
     let orders: Vec<Order> = (0..500_u32)
-        .map(|index| {
-            order(
-                index.into(),
-                Point::new(f64::from(index % 20), f64::from(index / 25)),
-                0.0,
-            )
-        })
+        .map(|index| order(index.into(), Point::new(f64::from(index % 20), f64::from(index / 25)), 0.0))
         .collect();
     for apart_km in [0.0, 0.002] {
         let parked = |index: u32| {
             let (depot, row, column) = (f64::from(index % 2), f64::from(index / 40), f64::from(index / 2 % 20));
             Point::new(5.0 + 300.0 * depot + row * apart_km, 5.0 + column * apart_km)
         };
-        let drones: Vec<Drone> = (0..1_000)
-            .map(|index| drone(index.into(), parked(index), 0.0))
-            .collect();
+        let drones: Vec<Drone> = (0..1_000).map(|index| drone(index.into(), parked(index), 0.0)).collect();
         let plan = plan(&Optimal::default(), &orders, &drones, &Demand::unknown());
         assert_eq!(plan.pickups.len(), orders.len(), "{apart_km} km apart");
-        assert!(
-            plan.pickups.iter().all(|&(_, by)| by % 2 == 0),
-            "the far depot is not needed"
-        );
+        assert!(plan.pickups.iter().all(|&(_, by)| by % 2 == 0), "the far depot is not needed");
     }
 }
 
@@ -225,10 +183,7 @@ impl Pairs for Walled {
 
     fn charge(&self, order: &Order, drone: &Drone) -> Option<Charge> {
         let detour_km = Self::detour_km(drone.at, order.origin);
-        Some(Charge {
-            extra_min: detour_km / drone.km_per_min,
-            detour_km,
-        })
+        Some(Charge { extra_min: detour_km / drone.km_per_min, detour_km })
     }
 }
 
@@ -262,21 +217,13 @@ proptest! {
 
 #[test]
 fn optimal_spreads_idle_drones() {
-    let drones: Vec<Drone> = (0..4)
-        .map(|id| drone(id, Point::new(9.0 + f64::from(u32::try_from(id).unwrap()), 10.0), 0.0))
-        .collect();
+    let drones: Vec<Drone> =
+        (0..4).map(|id| drone(id, Point::new(9.0 + f64::from(u32::try_from(id).unwrap()), 10.0), 0.0)).collect();
     let demand = Demand::uniform(20.0, 20, 1.0);
     let moves = plan(&Optimal::default(), &[], &drones, &demand).moves;
     assert_eq!(moves.len(), 4);
     let reach = |places: Vec<Point>| {
-        let guards: Vec<Guard> = places
-            .into_iter()
-            .map(|at| Guard {
-                at,
-                delay_km: 0.0,
-                is_movable: true,
-            })
-            .collect();
+        let guards: Vec<Guard> = places.into_iter().map(|at| Guard { at, delay_km: 0.0, is_movable: true }).collect();
         mean_reach_km(&guards, &demand).unwrap()
     };
     let before = reach(drones.iter().map(|drone| drone.at).collect());
@@ -299,9 +246,8 @@ fn optimal_starves_no_order() {
 #[test]
 fn orders_from_one_shop_get_more_drones_than_each_lists() {
     let orders: Vec<Order> = (0..150).map(|id| order(id, Point::new(0.0, 0.0), 0.0)).collect();
-    let drones: Vec<Drone> = (0..300_u32)
-        .map(|index| drone(index.into(), Point::new(0.05 * f64::from(index), 0.0), 0.0))
-        .collect();
+    let drones: Vec<Drone> =
+        (0..300_u32).map(|index| drone(index.into(), Point::new(0.05 * f64::from(index), 0.0), 0.0)).collect();
     let plan = plan(&Optimal::default(), &orders, &drones, &Demand::unknown());
     assert_eq!(plan.pickups.len(), 150);
     assert!(plan.pickups.iter().all(|&(_, by)| by < 150), "the nearest fly");

@@ -30,12 +30,7 @@ pub enum Arrivals {
 
 /// The phases of [`Arrivals::Bursty`]: calm, peak, calm, silence. Each is (minutes, rate as a multiple of the mean). This is the order
 /// generator's cycle in the simulated time of drones that run 28 times faster than real time.
-pub const CYCLE: [(f64, f64); 4] = [
-    (14.0, 4.0 / 3.0),
-    (14.0 / 3.0, 16.0 / 3.0),
-    (28.0 / 3.0, 4.0 / 3.0),
-    (28.0, 0.0),
-];
+pub const CYCLE: [(f64, f64); 4] = [(14.0, 4.0 / 3.0), (14.0 / 3.0, 16.0 / 3.0), (28.0 / 3.0, 4.0 / 3.0), (28.0, 0.0)];
 
 /// The world that policies are compared in: a square, one class of drones, no batteries, orders at random.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -93,8 +88,7 @@ impl Reference {
     /// drones uniform.
     #[must_use]
     pub fn draw(&self) -> (Vec<Order>, Vec<Point>) {
-        self.draw_where(|_| true)
-            .expect("the first place that is drawn is free")
+        self.draw_where(|_| true).expect("the first place that is drawn is free")
     }
 
     /// As [`Self::draw`], but uses only places that satisfy `is_free`. `None` if too few do. A place that is not free is drawn again.
@@ -103,16 +97,11 @@ impl Reference {
         let mut random = StdRng::seed_from_u64(self.seed);
         let point = |random: &mut StdRng| {
             let mut places = std::iter::repeat_with(|| {
-                Point::new(
-                    random.random_range(0.0..self.square_km),
-                    random.random_range(0.0..self.square_km),
-                )
+                Point::new(random.random_range(0.0..self.square_km), random.random_range(0.0..self.square_km))
             });
             places.by_ref().take(TRIES).find(|place| is_free(*place))
         };
-        let drones = (0..self.drones)
-            .map(|_| point(&mut random))
-            .collect::<Option<Vec<_>>>()?;
+        let drones = (0..self.drones).map(|_| point(&mut random)).collect::<Option<Vec<_>>>()?;
         let per_min = self.orders_per_min();
         let mut placed_min = 0.0;
         let orders = (0..)
@@ -125,12 +114,7 @@ impl Reference {
                     Arrivals::Bursty => next_bursty_arrival(placed_min, gap_min),
                     Arrivals::Burst => 0.0,
                 };
-                Some(Order {
-                    id,
-                    origin: point(&mut random)?,
-                    destination: point(&mut random)?,
-                    placed_min,
-                })
+                Some(Order { id, origin: point(&mut random)?, destination: point(&mut random)?, placed_min })
             })
             .take_while(|order| order.is_none_or(|order| order.placed_min <= self.until_min))
             .collect::<Option<Vec<_>>>()?;
@@ -178,13 +162,9 @@ mod tests {
 
     #[test]
     fn the_cycle_keeps_the_mean_rate() {
-        let (length, work) = CYCLE.iter().fold((0.0, 0.0), |(length, work), (min, rate)| {
-            (length + min, work + min * rate)
-        });
-        assert!(
-            (length - 56.0_f64).abs() < 1e-9 && (work - length).abs() < 1e-9,
-            "{length} {work}"
-        );
+        let (length, work) =
+            CYCLE.iter().fold((0.0, 0.0), |(length, work), (min, rate)| (length + min, work + min * rate));
+        assert!((length - 56.0_f64).abs() < 1e-9 && (work - length).abs() < 1e-9, "{length} {work}");
         // Half the calm phase; then its other half and 1 minute of peak; then what is left until the silence, and a minute of the next calm.
         assert!((next_bursty_arrival(0.0, 7.0 * 4.0 / 3.0) - 7.0).abs() < 1e-9);
         assert!((next_bursty_arrival(7.0, 7.0 * 4.0 / 3.0 + 16.0 / 3.0) - 15.0).abs() < 1e-9);
@@ -195,12 +175,8 @@ mod tests {
     #[test]
     fn bursty_orders_come_in_waves_and_as_many_as_steady_ones() {
         let until_min = 56.0 * 40.0;
-        let reference = Reference {
-            until_min,
-            orders: 100_000,
-            arrivals: Arrivals::Bursty,
-            ..Reference::new(18, 0.7, 5)
-        };
+        let reference =
+            Reference { until_min, orders: 100_000, arrivals: Arrivals::Bursty, ..Reference::new(18, 0.7, 5) };
         let (orders, _) = reference.draw();
         #[expect(clippy::cast_precision_loss, reason = "a few thousand orders")]
         let share = orders.len() as f64 / (reference.orders_per_min() * until_min);
@@ -208,33 +184,19 @@ mod tests {
         assert!((share - 1.0).abs() < 0.1, "{share}");
         let silent = orders.iter().filter(|order| order.placed_min % 56.0 > 28.001).count();
         assert_eq!(silent, 0);
-        let peak = orders
-            .iter()
-            .filter(|order| (14.0..14.0 + 14.0 / 3.0).contains(&(order.placed_min % 56.0)))
-            .count();
-        assert!(
-            peak * 3 > orders.len() && peak * 2 < orders.len(),
-            "{peak} of {}",
-            orders.len()
-        );
+        let peak = orders.iter().filter(|order| (14.0..14.0 + 14.0 / 3.0).contains(&(order.placed_min % 56.0))).count();
+        assert!(peak * 3 > orders.len() && peak * 2 < orders.len(), "{peak} of {}", orders.len());
         assert!(orders.is_sorted_by(|a, b| a.placed_min <= b.placed_min));
     }
 
     #[test]
     fn a_burst_arrives_at_once_and_until_min_ends_the_orders() {
-        let reference = Reference {
-            until_min: 60.0,
-            arrivals: Arrivals::Burst,
-            ..Reference::new(18, 0.7, 5)
-        };
+        let reference = Reference { until_min: 60.0, arrivals: Arrivals::Burst, ..Reference::new(18, 0.7, 5) };
         let (orders, _) = reference.draw();
         // 0.7 · 18 / (10.428 · 1.25) = 0.967 per minute.
         assert_eq!(orders.len(), 58);
         assert!(orders.iter().all(|order| order.placed_min <= 0.0));
-        let steady = Reference {
-            arrivals: Arrivals::Poisson,
-            ..reference
-        };
+        let steady = Reference { arrivals: Arrivals::Poisson, ..reference };
         assert!(steady.draw().0.last().unwrap().placed_min <= 60.0);
     }
 }

@@ -66,12 +66,7 @@ impl Times {
             return Self::default();
         };
         let rank = |percent| percentile::of_sorted(&minutes, percent).unwrap_or(max);
-        Self {
-            mean: mean(minutes.iter().copied()),
-            p50: rank(50),
-            p95: rank(95),
-            max,
-        }
+        Self { mean: mean(minutes.iter().copied()), p50: rank(50), p95: rank(95), max }
     }
 }
 

@@ -262,10 +262,7 @@ impl Alert {
             delivery_id: Some(id.clone()),
             reference: reference.map(str::to_owned),
             position,
-            ..Self::new(
-                AlertKind::ParcelLost,
-                format!("The parcel of order {id} was lost with {drone}{place}."),
-            )
+            ..Self::new(AlertKind::ParcelLost, format!("The parcel of order {id} was lost with {drone}{place}."))
         })
     }
 
@@ -281,10 +278,7 @@ impl Alert {
     #[must_use]
     pub fn acknowledged_by(self, by: &str, now: f64) -> Self {
         let by = by.to_owned();
-        Self {
-            acknowledged: Some(Acknowledgement { by, at: now }),
-            ..self.ended(now)
-        }
+        Self { acknowledged: Some(Acknowledgement { by, at: now }), ..self.ended(now) }
     }
 }
 
@@ -352,10 +346,7 @@ mod tests {
 
     #[test]
     fn the_list_limit_applies_per_kind() {
-        let at = |kind, since: u32| Alert {
-            since: Some(since.into()),
-            ..Alert::new(kind, "")
-        };
+        let at = |kind, since: u32| Alert { since: Some(since.into()), ..Alert::new(kind, "") };
         let mut alerts: Vec<_> = (0..1_000).map(|since| at(AlertKind::DroneLost, since)).collect();
         alerts.extend([at(AlertKind::CityUnusable, 5), at(AlertKind::FleetSilent, 1)]);
         let list = AlertList::new(&alerts, 2, false);

@@ -76,11 +76,7 @@ impl<'a> Turn<'a> {
     /// The sort key of `drone`, which arrived at `since`.
     #[must_use]
     pub fn of(drone: &'a Drone, since: f64) -> Self {
-        Self {
-            can_wait: can_wait(drone),
-            since,
-            drone: &drone.id,
-        }
+        Self { can_wait: can_wait(drone), since, drone: &drone.id }
     }
 
     /// The lesser key charges first.
@@ -173,13 +169,7 @@ mod tests {
     /// Drone `number` sent to charge, standing at the charge point of a zone.
     fn standing(number: u32, zone: usize, battery: f64, since: Option<f64>) -> Drone {
         let at = grid().zones[zone].charge;
-        Drone {
-            charge_since: since,
-            ..Drone::new(number, &grid())
-                .moved(at, battery, true)
-                .charge(None)
-                .unwrap()
-        }
+        Drone { charge_since: since, ..Drone::new(number, &grid()).moved(at, battery, true).charge(None).unwrap() }
     }
 
     fn queues(fleet: &[Drone], slots: u32) -> Vec<Option<u32>> {
@@ -207,20 +197,14 @@ mod tests {
     #[test]
     fn only_drones_that_need_a_slot_hold_one() {
         let full = standing(1, 0, 100.0, Some(1.0));
-        let frozen = Drone {
-            freeze_until: Some(200.0),
-            ..standing(2, 0, 40.0, Some(2.0))
-        };
+        let frozen = Drone { freeze_until: Some(200.0), ..standing(2, 0, 40.0, Some(2.0)) };
         let retiring = standing(3, 0, 40.0, Some(3.0)).retire().unwrap();
         let topping = Drone::new(6, &grid()).moved(retiring.pos, 40.0, true).top_up().unwrap();
         let needy = standing(4, 0, 40.0, Some(4.0));
         let idle = Drone::new(5, &grid()).moved(needy.pos, 40.0, true);
         let on_its_way = standing(9, 0, 40.0, None).moved(Point::new(41.9, 12.5), 40.0, false);
         let fleet = [full, frozen, retiring, topping, needy, idle, on_its_way];
-        assert_eq!(
-            queues(&fleet, 1),
-            [Some(0), None, Some(1), Some(2), Some(0), None, None]
-        );
+        assert_eq!(queues(&fleet, 1), [Some(0), None, Some(1), Some(2), Some(0), None, None]);
     }
 
     #[test]

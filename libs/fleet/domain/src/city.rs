@@ -37,13 +37,8 @@ impl City {
             let km = |place: &Point| place.distance_km(zone.charge);
             zone.charge = places.min_by(|a, b| km(a).total_cmp(&km(b))).unwrap_or(zone.charge);
         }
-        let city = ZonesConfig {
-            name: self.name,
-            area: self.area,
-            chargers: self.chargers,
-            no_fly: self.no_fly,
-            ..grid
-        };
+        let city =
+            ZonesConfig { name: self.name, area: self.area, chargers: self.chargers, no_fly: self.no_fly, ..grid };
         // Zones that come from another city bring its fence along.
         let stays = city.stays_in_area();
         let city = city.with_stay_in_area(stays);
@@ -57,12 +52,7 @@ impl City {
 pub fn bounds_of(area: &[Outline]) -> Option<Bounds> {
     let mut corners = area.iter().flat_map(|outline| &outline.vertices);
     let first = corners.next()?;
-    let mut bounds = Bounds {
-        lat_min: first.lat,
-        lat_max: first.lat,
-        lon_min: first.lon,
-        lon_max: first.lon,
-    };
+    let mut bounds = Bounds { lat_min: first.lat, lat_max: first.lat, lon_min: first.lon, lon_max: first.lon };
     for corner in corners {
         let lon = lon_near(corner.lon, first.lon);
         bounds.lat_min = bounds.lat_min.min(corner.lat);
@@ -95,16 +85,8 @@ impl ZonesConfig {
 
     /// Where drones charge: at the `chargers`, or without any at the `charge` of each cell. A charge point is known by its index here.
     pub fn charge_points(&self) -> impl ExactSizeIterator<Item = Point> + Clone + '_ {
-        let count = if self.chargers.is_empty() {
-            self.zones.len()
-        } else {
-            self.chargers.len()
-        };
-        (0..count).map(|index| {
-            self.chargers
-                .get(index)
-                .map_or_else(|| self.zones[index].charge, |charger| charger.pos)
-        })
+        let count = if self.chargers.is_empty() { self.zones.len() } else { self.chargers.len() };
+        (0..count).map(|index| self.chargers.get(index).map_or_else(|| self.zones[index].charge, |charger| charger.pos))
     }
 
     /// The charge point `index` of [`charge_points`](Self::charge_points).
@@ -119,9 +101,7 @@ impl ZonesConfig {
     /// The charge points that a no-fly zone reaches or that lie outside the fence, with their indices. Ask the city
     /// [`in_force`](Self::in_force) for those that are closed at one time.
     pub fn closed_charge_points(&self) -> impl Iterator<Item = (usize, Point)> + '_ {
-        self.charge_points()
-            .enumerate()
-            .filter(|(_, charge)| self.no_fly.closes(*charge))
+        self.charge_points().enumerate().filter(|(_, charge)| self.no_fly.closes(*charge))
     }
 
     /// The charge points that are not [closed](Self::closed_charge_points).
@@ -133,11 +113,7 @@ impl ZonesConfig {
     pub(crate) fn home_of(&self, index: usize) -> Option<Point> {
         let classes = DroneType::ALL.len();
         // A city's chargers may be out of each other's reach, so each class is spread over all of them.
-        let turn = if self.chargers.is_empty() {
-            index
-        } else {
-            index / classes + index % classes
-        };
+        let turn = if self.chargers.is_empty() { index } else { index / classes + index % classes };
         let all = self.charge_points();
         let mut in_turn = all.clone().cycle().skip(turn.checked_rem(all.len())?).take(all.len());
         let first = in_turn.clone().next();
@@ -157,10 +133,7 @@ impl ZonesConfig {
     /// The slots of the charge point `index`, where the setting `CHARGER_SLOTS` is `default`. 0 means any number.
     #[must_use]
     pub fn slots_at(&self, index: usize, default: u32) -> u32 {
-        self.chargers
-            .get(index)
-            .and_then(|charger| charger.slots)
-            .unwrap_or(default)
+        self.chargers.get(index).and_then(|charger| charger.slots).unwrap_or(default)
     }
 
     /// Whether drones may have to queue anywhere, where the setting `CHARGER_SLOTS` is `default`.
@@ -218,11 +191,7 @@ pub(crate) mod tests {
     }
 
     pub(crate) fn charger(lat: f64, lon: f64, slots: Option<u32>) -> Charger {
-        Charger {
-            name: None,
-            pos: Point::new(lat, lon),
-            slots,
-        }
+        Charger { name: None, pos: Point::new(lat, lon), slots }
     }
 
     fn over(area: Vec<Outline>, chargers: Vec<Charger>) -> Result<ZonesConfig, ZonesError> {
@@ -266,11 +235,7 @@ pub(crate) mod tests {
 
     #[test]
     fn the_grid_names_real_chargers_and_each_has_its_slots() {
-        let chargers = vec![
-            charger(46.92, 7.40, Some(2)),
-            charger(46.92, 7.50, None),
-            charger(46.901, 7.45, Some(0)),
-        ];
+        let chargers = vec![charger(46.92, 7.40, Some(2)), charger(46.92, 7.50, None), charger(46.901, 7.45, Some(0))];
         let city = bern(chargers.clone()).unwrap();
         let of_cells: Vec<Point> = city.zones.iter().map(|zone| zone.charge).collect();
         assert_eq!(of_cells, [0, 1, 0, 1].map(|index| chargers[index].pos));

@@ -76,11 +76,7 @@ mod tests {
 
     #[test]
     fn classes_by_weight() {
-        for (kg, kind) in [
-            (0.1, DroneType::Light),
-            (3.0, DroneType::Light),
-            (3.01, DroneType::Medium),
-        ] {
+        for (kg, kind) in [(0.1, DroneType::Light), (3.0, DroneType::Light), (3.01, DroneType::Medium)] {
             assert_eq!(DroneType::for_weight(kg), kind);
         }
         assert_eq!(DroneType::for_weight(7.0), DroneType::Medium);

@@ -33,26 +33,14 @@ const EXPECT_ID: &str = "a delivery's id, a string";
 type Member = (&'static str, fn(&Value) -> bool, &'static str);
 
 const TROUBLE_MEMBERS: &[Member] = &[
-    (
-        "action",
-        |value| Action::deserialize(value).is_ok(),
-        "a known action, such as `hold`",
-    ),
-    (
-        "reason",
-        |value| Reason::deserialize(value).is_ok(),
-        "a known reason, such as `low_battery`",
-    ),
+    ("action", |value| Action::deserialize(value).is_ok(), "a known action, such as `hold`"),
+    ("reason", |value| Reason::deserialize(value).is_ok(), "a known reason, such as `low_battery`"),
     ("delivery_id", is_optional_string, EXPECT_ID),
 ];
 
 const FAULTS_MEMBERS: &[Member] = &[
     ("not_moving", is_optional_bool, EXPECT_BOOL),
-    (
-        "battery_limit",
-        |value| value.is_null() || value.is_number(),
-        "a percentage, a number",
-    ),
+    ("battery_limit", |value| value.is_null() || value.is_number(), "a percentage, a number"),
     ("charge_ended", is_optional_bool, EXPECT_BOOL),
     ("old_parcel", is_optional_string, EXPECT_ID),
 ];
@@ -137,22 +125,12 @@ impl<'a> Condition<'a> {
             };
             for &(name, is_valid, expected) in members {
                 if !is_valid(&value[name]) {
-                    errors.push(TelemetryError::new(
-                        &format!("{field}.{name}"),
-                        value.get(name),
-                        expected,
-                    ));
+                    errors.push(TelemetryError::new(&format!("{field}.{name}"), value.get(name), expected));
                 }
             }
-            let unknown = object
-                .iter()
-                .find(|(name, value)| !value.is_null() && !is_known(name, members));
+            let unknown = object.iter().find(|(name, value)| !value.is_null() && !is_known(name, members));
             if let Some((name, value)) = unknown {
-                errors.push(TelemetryError::new(
-                    field,
-                    Some(&json!({ name: value })),
-                    "only known members",
-                ));
+                errors.push(TelemetryError::new(field, Some(&json!({ name: value })), "only known members"));
             }
         }
         if let Some(landed) = self.field(LANDED_FIELD).filter(|landed| !landed.is_boolean()) {
@@ -272,11 +250,7 @@ mod tests {
 
     #[test]
     fn every_written_member_is_read_back() {
-        let trouble = Trouble {
-            action: Action::Hold,
-            reason: Reason::NoRoute,
-            delivery_id: Some("d".to_owned()),
-        };
+        let trouble = Trouble { action: Action::Hold, reason: Reason::NoRoute, delivery_id: Some("d".to_owned()) };
         let faults = Faults {
             not_moving: true,
             battery_limit: Some(92.0),
@@ -307,10 +281,7 @@ mod tests {
         ] {
             let drone = drone(field, value.clone());
             let errors = drone.condition().errors();
-            assert!(
-                errors.len() == 1 && errors[0].to_string().starts_with(expected),
-                "{errors:?}"
-            );
+            assert!(errors.len() == 1 && errors[0].to_string().starts_with(expected), "{errors:?}");
             assert!(is_absent(&drone), "{drone:?}");
             assert_eq!(json!(drone.top_up().unwrap())[field], value);
             assert_eq!(drone.take("d").is_err(), field == "trouble");
@@ -322,10 +293,7 @@ mod tests {
         let carrier = drone("trouble", json!({"action": "glide", "delivery_id": "d"}));
         assert_eq!((carrier.trouble(), carrier.order_id()), (None, Some("d")));
         assert!(carrier.condition().is_interrupted());
-        let held = drone(
-            "trouble",
-            json!({"action": "hold", "reason": "no_route", "delivery_id": 7}),
-        );
+        let held = drone("trouble", json!({"action": "hold", "reason": "no_route", "delivery_id": 7}));
         assert_eq!(held.trouble(), Some(Trouble::new(Action::Hold, Reason::NoRoute)));
         let stuck = drone("faults", json!({"not_moving": true, "battery_limit": "low"}));
         assert!(stuck.faults().not_moving);
@@ -344,10 +312,7 @@ mod tests {
         for (trouble, expected) in [
             (json!("hold"), None),
             (json!({"action": "hold", "reason": "icing"}), None),
-            (
-                json!({"action": "hold", "delivery_id": "d"}),
-                Some(json!({"delivery_id": "d"})),
-            ),
+            (json!({"action": "hold", "delivery_id": "d"}), Some(json!({"delivery_id": "d"}))),
             (readable.clone(), Some(readable)),
         ] {
             let mut record = drone("trouble", trouble).with_old_parcel(Some("e")).extra;
@@ -362,9 +327,6 @@ mod tests {
         assert_eq!(faulty.with_old_parcel(Some("d")).with_old_parcel(None), faulty);
         let carrier = drone("trouble", json!({"action": "glide", "delivery_id": "d", "wind": 3}));
         let held = carrier.with_trouble(Some(&Trouble::new(Action::Hold, Reason::NoRoute)));
-        assert_eq!(
-            held.extra["trouble"],
-            json!({"action": "hold", "reason": "no_route", "wind": 3})
-        );
+        assert_eq!(held.extra["trouble"], json!({"action": "hold", "reason": "no_route", "wind": 3}));
     }
 }

@@ -61,14 +61,8 @@ pub enum DeliveryStatus {
 
 impl DeliveryStatus {
     /// All states, in lifecycle order.
-    pub const ALL: [Self; 6] = [
-        Self::Pending,
-        Self::Assigned,
-        Self::InFlight,
-        Self::Delivered,
-        Self::Cancelled,
-        Self::Failed,
-    ];
+    pub const ALL: [Self; 6] =
+        [Self::Pending, Self::Assigned, Self::InFlight, Self::Delivered, Self::Cancelled, Self::Failed];
 
     /// True while something is still to happen: pending, assigned, in flight.
     #[must_use]
@@ -339,11 +333,7 @@ impl Delivery {
             tracestate: None,
             request_id: None,
             history: Vec::new(),
-            extra: order
-                .reference
-                .iter()
-                .map(|text| ("reference".to_owned(), text.as_str().into()))
-                .collect(),
+            extra: order.reference.iter().map(|text| ("reference".to_owned(), text.as_str().into())).collect(),
         };
         pending.with_history_entry(now)
     }
@@ -369,22 +359,13 @@ impl Delivery {
     /// Replaces the outlook. This is not a transition, and adds no history entry.
     #[must_use]
     pub fn expecting(self, outlook: Outlook) -> Self {
-        Self {
-            pickup_eta: outlook.pickup_at,
-            delivery_eta: outlook.delivery_at,
-            waits_for: outlook.waits_for,
-            ..self
-        }
+        Self { pickup_eta: outlook.pickup_at, delivery_eta: outlook.delivery_at, waits_for: outlook.waits_for, ..self }
     }
 
     /// The outlook in the record.
     #[must_use]
     pub fn outlook(&self) -> Outlook {
-        Outlook {
-            pickup_at: self.pickup_eta,
-            delivery_at: self.delivery_eta,
-            waits_for: self.waits_for.clone(),
-        }
+        Outlook { pickup_at: self.pickup_eta, delivery_at: self.delivery_eta, waits_for: self.waits_for.clone() }
     }
 
     /// Where its drone flies to now; `None` while no drone has it.
@@ -428,12 +409,7 @@ impl Delivery {
         self.require_status("first_movement", "assigned", &[DeliveryStatus::Assigned])?;
         // A record from an older writer may lack a leg. It starts with the leg to the origin, like every delivery.
         let leg = Some(self.leg.unwrap_or(Leg::ToOrigin));
-        Ok(Self {
-            status: DeliveryStatus::InFlight,
-            leg,
-            ..self.clone()
-        }
-        .with_history_entry(now))
+        Ok(Self { status: DeliveryStatus::InFlight, leg, ..self.clone() }.with_history_entry(now))
     }
 
     /// In flight to the origin → in flight to the destination: the parcel is on board.
@@ -443,13 +419,8 @@ impl Delivery {
     pub fn at_origin(&self, now: f64) -> Result<Self, TransitionError> {
         self.require_status("at_origin", "in_flight", &[DeliveryStatus::InFlight])?;
         self.require_leg("pick up", "to_origin", Some(Leg::ToOrigin))?;
-        Ok(Self {
-            leg: Some(Leg::ToDestination),
-            picked_up_at: Some(now),
-            pickup_eta: None,
-            ..self.clone()
-        }
-        .with_history_entry(now))
+        Ok(Self { leg: Some(Leg::ToDestination), picked_up_at: Some(now), pickup_eta: None, ..self.clone() }
+            .with_history_entry(now))
     }
 
     /// In flight to the destination → delivered.
@@ -459,14 +430,9 @@ impl Delivery {
     pub fn arrive(&self, now: f64) -> Result<Self, TransitionError> {
         self.require_status("arrive", "in_flight", &[DeliveryStatus::InFlight])?;
         self.require_leg("arrive", "to_destination", Some(Leg::ToDestination))?;
-        Ok(Self {
-            status: DeliveryStatus::Delivered,
-            leg: None,
-            delivered_at: Some(now),
-            ..self.clone()
-        }
-        .expecting(Outlook::default())
-        .with_history_entry(now))
+        Ok(Self { status: DeliveryStatus::Delivered, leg: None, delivered_at: Some(now), ..self.clone() }
+            .expecting(Outlook::default())
+            .with_history_entry(now))
     }
 
     /// Not yet picked up → cancelled. The drone, if any, stays named in the record, so that whoever frees it knows which.
@@ -476,14 +442,9 @@ impl Delivery {
     pub fn cancel(&self, now: f64) -> Result<Self, TransitionError> {
         self.require_open("cancel")?;
         self.require_not_picked_up("cancel")?;
-        Ok(Self {
-            status: DeliveryStatus::Cancelled,
-            leg: None,
-            cancelled_at: Some(now),
-            ..self.clone()
-        }
-        .expecting(Outlook::default())
-        .with_history_entry(now))
+        Ok(Self { status: DeliveryStatus::Cancelled, leg: None, cancelled_at: Some(now), ..self.clone() }
+            .expecting(Outlook::default())
+            .with_history_entry(now))
     }
 
     /// Open → failed, with a `reason` (one of the `REASON_…` constants).
@@ -512,13 +473,8 @@ impl Delivery {
         if self.leg == Some(Leg::ToDestination) {
             return self.fail(REASON_DRONE_LOST, now);
         }
-        let next = Self {
-            status: DeliveryStatus::Pending,
-            drone_id: None,
-            leg: None,
-            assigned_at: None,
-            ..self.clone()
-        };
+        let next =
+            Self { status: DeliveryStatus::Pending, drone_id: None, leg: None, assigned_at: None, ..self.clone() };
         Ok(next.expecting(Outlook::default()).with_history_entry(now))
     }
 
@@ -568,20 +524,11 @@ impl Delivery {
         if from.contains(&self.status) {
             return Ok(());
         }
-        Err(TransitionError::Status {
-            id: self.id.clone(),
-            transition,
-            expected,
-            status: self.status,
-        })
+        Err(TransitionError::Status { id: self.id.clone(), transition, expected, status: self.status })
     }
 
     fn require_open(&self, transition: &'static str) -> Result<(), TransitionError> {
-        let open = [
-            DeliveryStatus::Pending,
-            DeliveryStatus::Assigned,
-            DeliveryStatus::InFlight,
-        ];
+        let open = [DeliveryStatus::Pending, DeliveryStatus::Assigned, DeliveryStatus::InFlight];
         self.require_status(transition, "pending, assigned or in_flight", &open)
     }
 
@@ -594,12 +541,7 @@ impl Delivery {
         if self.leg == leg {
             return Ok(());
         }
-        Err(TransitionError::Leg {
-            id: self.id.clone(),
-            transition,
-            expected,
-            leg: self.leg,
-        })
+        Err(TransitionError::Leg { id: self.id.clone(), transition, expected, leg: self.leg })
     }
 
     pub(crate) fn require_on_board(&self, transition: &'static str) -> Result<(), TransitionError> {
@@ -610,12 +552,7 @@ impl Delivery {
     fn require_not_picked_up(&self, transition: &'static str) -> Result<(), TransitionError> {
         if self.leg == Some(Leg::ToDestination) {
             let expected = "to_origin (not yet picked up)";
-            return Err(TransitionError::Leg {
-                id: self.id.clone(),
-                transition,
-                expected,
-                leg: self.leg,
-            });
+            return Err(TransitionError::Leg { id: self.id.clone(), transition, expected, leg: self.leg });
         }
         Ok(())
     }
@@ -658,24 +595,15 @@ mod tests {
         assert_eq!(json["origin_zone"], "zone 1");
         assert!(json.get("assigned_at").is_none() && json.get("reason").is_none() && json.get("priority").is_none());
         let assigned = serde_json::to_value(pending().assign("drone-1", 1_001.0).unwrap()).unwrap();
-        assert_eq!(
-            (&assigned["leg"], &assigned["drone_id"]),
-            (&json!("to_origin"), &json!("drone-1"))
-        );
+        assert_eq!((&assigned["leg"], &assigned["drone_id"]), (&json!("to_origin"), &json!("drone-1")));
         // Records written by others: no new fields, foreign ones kept.
         let old = json!({"id": "a", "status": "in_flight", "drone_id": "drone-1", "origin": {"lat": 41.9, "lon": 12.5},
             "destination": {"lat": 41.9, "lon": 12.4}, "weight": 1, "origin_zone": "zone 1", "destination_zone": "zone 0",
             "timestamp": 5, "leg": "to_origin", "note": 7});
         let read: Delivery = serde_json::from_value(old).unwrap();
         assert_eq!(serde_json::to_value(read.at_origin(6.0).unwrap()).unwrap()["note"], 7);
-        let open = OpenEntry {
-            id: "a".to_owned(),
-            timestamp: 5.0,
-        };
-        assert_eq!(
-            serde_json::to_value(open).unwrap(),
-            json!({"id": "a", "timestamp": 5.0})
-        );
+        let open = OpenEntry { id: "a".to_owned(), timestamp: 5.0 };
+        assert_eq!(serde_json::to_value(open).unwrap(), json!({"id": "a", "timestamp": 5.0}));
     }
 
     #[test]
@@ -689,10 +617,7 @@ mod tests {
         assert!(matches!(loaded.at_origin(3.5), Err(TransitionError::Leg { .. })));
         assert!(matches!(loaded.cancel(3.5), Err(TransitionError::Leg { .. })));
         let done = loaded.arrive(4.0).unwrap();
-        assert_eq!(
-            (done.status, done.leg, done.delivered_at),
-            (DeliveryStatus::Delivered, None, Some(4.0))
-        );
+        assert_eq!((done.status, done.leg, done.delivered_at), (DeliveryStatus::Delivered, None, Some(4.0)));
         assert_eq!(done.drone_id.as_deref(), Some("drone-1"));
         let seen: Vec<_> = done.history.iter().map(|entry| entry.status.name()).collect();
         assert_eq!(seen, ["pending", "assigned", "in_flight", "in_flight", "delivered"]);
@@ -708,17 +633,11 @@ mod tests {
         };
         let waiting = pending().expecting(outlook(Some(50.0), Some("no light drone free; next in 40 s")));
         let json = serde_json::to_value(&waiting).unwrap();
-        assert_eq!(
-            (&json["pickup_eta"], &json["delivery_eta"]),
-            (&json!(50.0), &json!(90.0))
-        );
+        assert_eq!((&json["pickup_eta"], &json["delivery_eta"]), (&json!(50.0), &json!(90.0)));
         assert_eq!(json["waits_for"], "no light drone free; next in 40 s");
         let assigned = waiting.assign("drone-1", 1.0).unwrap();
         assert_eq!(assigned.outlook(), Outlook::default());
-        let flying = assigned
-            .expecting(outlook(Some(50.0), None))
-            .first_movement(2.0)
-            .unwrap();
+        let flying = assigned.expecting(outlook(Some(50.0), None)).first_movement(2.0).unwrap();
         assert_eq!(flying.pickup_eta, Some(50.0));
         let loaded = flying.at_origin(3.0).unwrap();
         assert_eq!(loaded.outlook(), outlook(None, None));
@@ -732,15 +651,9 @@ mod tests {
     fn losing_the_drone_requeues_before_pick_up_and_fails_after_it() {
         let flying = pending().assign("drone-1", 1.0).unwrap().first_movement(2.0).unwrap();
         let again = flying.drone_lost(3.0).unwrap();
-        assert_eq!(
-            (again.status, &again.drone_id, again.assigned_at),
-            (DeliveryStatus::Pending, &None, None)
-        );
+        assert_eq!((again.status, &again.drone_id, again.assigned_at), (DeliveryStatus::Pending, &None, None));
         let lost = flying.at_origin(3.0).unwrap().drone_lost(4.0).unwrap();
-        assert_eq!(
-            (lost.status, lost.reason.as_deref()),
-            (DeliveryStatus::Failed, Some(REASON_DRONE_LOST))
-        );
+        assert_eq!((lost.status, lost.reason.as_deref()), (DeliveryStatus::Failed, Some(REASON_DRONE_LOST)));
         assert!(pending().drone_lost(1.0).is_err());
     }
 
@@ -750,20 +663,11 @@ mod tests {
         assert!(serde_json::to_value(&assigned).unwrap().get("swaps").is_none());
         for taken in [assigned.clone(), assigned.first_movement(2.0).unwrap()] {
             let back = taken.take_back(3.0).unwrap();
-            assert_eq!(
-                (back.status, &back.drone_id, back.leg, back.swaps),
-                (DeliveryStatus::Pending, &None, None, 1)
-            );
+            assert_eq!((back.status, &back.drone_id, back.leg, back.swaps), (DeliveryStatus::Pending, &None, None, 1));
             let again = back.assign("drone-2", 4.0).unwrap();
-            assert_eq!(
-                (again.assigned_at, again.drone_id.as_deref()),
-                (Some(1.0), Some("drone-2"))
-            );
+            assert_eq!((again.assigned_at, again.drone_id.as_deref()), (Some(1.0), Some("drone-2")));
             let twice = again.take_back(5.0).unwrap();
-            assert_eq!(
-                (twice.swaps, serde_json::to_value(&twice).unwrap()["swaps"].as_u64()),
-                (2, Some(2))
-            );
+            assert_eq!((twice.swaps, serde_json::to_value(&twice).unwrap()["swaps"].as_u64()), (2, Some(2)));
         }
         let loaded = assigned.first_movement(2.0).unwrap().at_origin(3.0).unwrap();
         assert!(matches!(loaded.take_back(4.0), Err(TransitionError::Leg { .. })));

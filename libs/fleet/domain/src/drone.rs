@@ -54,14 +54,7 @@ pub enum DroneStatus {
 
 impl DroneStatus {
     /// All states, in the order they are shown.
-    pub const ALL: [Self; 6] = [
-        Self::Inactive,
-        Self::Idle,
-        Self::Busy,
-        Self::Charging,
-        Self::Retiring,
-        Self::Lost,
-    ];
+    pub const ALL: [Self; 6] = [Self::Inactive, Self::Idle, Self::Busy, Self::Charging, Self::Retiring, Self::Lost];
 
     /// The name in JSON.
     #[must_use]
@@ -296,9 +289,7 @@ impl Drone {
     /// Where a charging or retiring drone flies to: `charge_at` when set, else the nearest charge point.
     #[must_use]
     pub fn charge_target(&self, zones: &ZonesConfig) -> Point {
-        self.charge_at
-            .or_else(|| zones.nearest_charge(self.pos).map(|(charge, _)| charge))
-            .unwrap_or(self.pos)
+        self.charge_at.or_else(|| zones.nearest_charge(self.pos).map(|(charge, _)| charge)).unwrap_or(self.pos)
     }
 
     /// Whether it stands where it is to charge.
@@ -322,32 +313,19 @@ impl Drone {
     /// The record with the parcel of this delivery as its old parcel, or without any.
     #[must_use]
     pub fn with_old_parcel(&self, delivery_id: Option<&str>) -> Self {
-        self.with_faults(&Faults {
-            old_parcel: delivery_id.map(str::to_owned),
-            ..self.faults()
-        })
+        self.with_faults(&Faults { old_parcel: delivery_id.map(str::to_owned), ..self.faults() })
     }
 
     /// The record after a move: the new position, battery (clamped to [0, 100]) and whether that is a charge point.
     #[must_use]
     pub fn moved(&self, pos: Point, battery_pct: f64, at_charge: bool) -> Self {
-        Self {
-            pos,
-            battery: battery_pct.clamp(0.0, FULL_PCT),
-            at_charge,
-            ..self.clone()
-        }
+        Self { pos, battery: battery_pct.clamp(0.0, FULL_PCT), at_charge, ..self.clone() }
     }
 
     /// The last sign of life.
     #[must_use]
     pub const fn sign(&self) -> Sign {
-        Sign {
-            pos: self.pos,
-            battery: self.battery,
-            at_charge: self.at_charge,
-            seen_at: self.seen_at,
-        }
+        Sign { pos: self.pos, battery: self.battery, at_charge: self.at_charge, seen_at: self.seen_at }
     }
 
     /// Idle, busy, charging or retiring → lost, if it has not reported since `last`. The delivery, if any, is taken from it.
@@ -355,21 +333,12 @@ impl Drone {
     /// # Errors
     /// [`DroneError::Status`] from any other status, [`DroneError::NotSilent`] when it has reported.
     pub fn lose(&self, last: &Sign) -> Result<Self, DroneError> {
-        let allowed = [
-            DroneStatus::Idle,
-            DroneStatus::Busy,
-            DroneStatus::Charging,
-            DroneStatus::Retiring,
-        ];
+        let allowed = [DroneStatus::Idle, DroneStatus::Busy, DroneStatus::Charging, DroneStatus::Retiring];
         self.require_status("lose", "idle, busy, charging or retiring", &allowed)?;
         if self.sign() != *last {
             return Err(DroneError::NotSilent { id: self.id.clone() });
         }
-        Ok(Self {
-            current_delivery: None,
-            charge_at: None,
-            ..self.with_status(DroneStatus::Lost)
-        })
+        Ok(Self { current_delivery: None, charge_at: None, ..self.with_status(DroneStatus::Lost) })
     }
 
     /// lost → idle: it has reported again.
@@ -386,15 +355,8 @@ impl Drone {
     /// # Errors
     /// [`DroneError::Status`] from any other status.
     pub fn wake(&self) -> Result<Self, DroneError> {
-        self.require_status(
-            "wake",
-            "inactive or retiring",
-            &[DroneStatus::Inactive, DroneStatus::Retiring],
-        )?;
-        Ok(Self {
-            charge_at: None,
-            ..self.with_status(DroneStatus::Idle)
-        })
+        self.require_status("wake", "inactive or retiring", &[DroneStatus::Inactive, DroneStatus::Retiring])?;
+        Ok(Self { charge_at: None, ..self.with_status(DroneStatus::Idle) })
     }
 
     /// Whether it can be given an order as far as its status goes: idle, or charging to top up.
@@ -423,11 +385,7 @@ impl Drone {
         }
         let mut busy = self.with_status(DroneStatus::Busy).without_misses();
         busy.extra.remove(DIVERSIONS_FIELD);
-        Ok(Self {
-            current_delivery: Some(delivery_id.to_owned()),
-            charge_at: None,
-            ..busy
-        })
+        Ok(Self { current_delivery: Some(delivery_id.to_owned()), charge_at: None, ..busy })
     }
 
     /// busy with `delivery_id` → idle: delivered, cancelled or undone.
@@ -443,10 +401,7 @@ impl Drone {
                 expected: delivery_id.to_owned(),
             });
         }
-        Ok(Self {
-            current_delivery: None,
-            ..self.with_status(DroneStatus::Idle)
-        })
+        Ok(Self { current_delivery: None, ..self.with_status(DroneStatus::Idle) })
     }
 
     /// idle, or charging to top up → charging because it must, at the charge point `charge_at`, or at the nearest when `None`.
@@ -457,10 +412,7 @@ impl Drone {
         if !self.is_topping_up() {
             self.require_status("charge", "idle, or charging to top up", &[DroneStatus::Idle])?;
         }
-        Ok(Self {
-            charge_at,
-            ..self.with_status(DroneStatus::Charging)
-        })
+        Ok(Self { charge_at, ..self.with_status(DroneStatus::Charging) })
     }
 
     /// idle → charging to top up, at the nearest charge point, until an order needs it.
@@ -469,11 +421,7 @@ impl Drone {
     /// [`DroneError::Status`] unless idle.
     pub fn top_up(&self) -> Result<Self, DroneError> {
         self.require_status("top up", "idle", &[DroneStatus::Idle])?;
-        Ok(Self {
-            charge_at: None,
-            top_up: true,
-            ..self.with_status(DroneStatus::Charging)
-        })
+        Ok(Self { charge_at: None, top_up: true, ..self.with_status(DroneStatus::Charging) })
     }
 
     /// charging → charging at another charge point, `charge_at`.
@@ -482,11 +430,7 @@ impl Drone {
     /// [`DroneError::Status`] unless charging.
     pub fn divert(&self, charge_at: Point) -> Result<Self, DroneError> {
         self.require_status("divert", "charging", &[DroneStatus::Charging])?;
-        Ok(Self {
-            charge_at: Some(charge_at),
-            top_up: false,
-            ..self.placed(None)
-        })
+        Ok(Self { charge_at: Some(charge_at), top_up: false, ..self.placed(None) })
     }
 
     /// charging → idle, once full. Clears the list of infeasible orders.
@@ -496,10 +440,7 @@ impl Drone {
     pub fn charged(&self, full_after_pct: f64) -> Result<Self, DroneError> {
         self.require_status("charged", "charging", &[DroneStatus::Charging])?;
         self.require_full(full_after_pct)?;
-        Ok(Self {
-            charge_at: None,
-            ..self.with_status(DroneStatus::Idle).without_misses()
-        })
+        Ok(Self { charge_at: None, ..self.with_status(DroneStatus::Idle).without_misses() })
     }
 
     /// idle or charging → retiring: leaves the active fleet, and charges first.
@@ -507,15 +448,8 @@ impl Drone {
     /// # Errors
     /// [`DroneError::Status`] from any other status.
     pub fn retire(&self) -> Result<Self, DroneError> {
-        self.require_status(
-            "retire",
-            "idle or charging",
-            &[DroneStatus::Idle, DroneStatus::Charging],
-        )?;
-        Ok(Self {
-            charge_at: None,
-            ..self.with_status(DroneStatus::Retiring)
-        })
+        self.require_status("retire", "idle or charging", &[DroneStatus::Idle, DroneStatus::Charging])?;
+        Ok(Self { charge_at: None, ..self.with_status(DroneStatus::Retiring) })
     }
 
     /// retiring → inactive, once full.
@@ -525,10 +459,7 @@ impl Drone {
     pub fn retired(&self, full_after_pct: f64) -> Result<Self, DroneError> {
         self.require_status("retired", "retiring", &[DroneStatus::Retiring])?;
         self.require_full(full_after_pct)?;
-        Ok(Self {
-            charge_at: None,
-            ..self.with_status(DroneStatus::Inactive).without_misses()
-        })
+        Ok(Self { charge_at: None, ..self.with_status(DroneStatus::Inactive).without_misses() })
     }
 
     /// Remembers that the drone, idle, was infeasible for `delivery_ids`. `None` when all of them were known already,
@@ -547,11 +478,7 @@ impl Drone {
         let excess = set.len().saturating_sub(FEAS_MISS_SET_MAX);
         set.drain(..excess);
         let feas_miss = u32::try_from(set.len()).unwrap_or(u32::MAX);
-        Some(Self {
-            feas_miss,
-            feas_miss_set: set,
-            ..self.clone()
-        })
+        Some(Self { feas_miss, feas_miss_set: set, ..self.clone() })
     }
 
     /// Any status but busy → busy with `delivery_id`, which already names this drone and has its parcel on board:
@@ -560,19 +487,10 @@ impl Drone {
     /// # Errors
     /// [`DroneError::Status`] when busy.
     pub fn resume(&self, delivery_id: &str) -> Result<Self, DroneError> {
-        let not_busy = [
-            DroneStatus::Inactive,
-            DroneStatus::Idle,
-            DroneStatus::Charging,
-            DroneStatus::Retiring,
-        ];
+        let not_busy = [DroneStatus::Inactive, DroneStatus::Idle, DroneStatus::Charging, DroneStatus::Retiring];
         self.require_status("resume", "other than busy", &not_busy)?;
         let delivery = Some(delivery_id.to_owned());
-        Ok(Self {
-            current_delivery: delivery,
-            charge_at: None,
-            ..self.with_status(DroneStatus::Busy).without_misses()
-        })
+        Ok(Self { current_delivery: delivery, charge_at: None, ..self.with_status(DroneStatus::Busy).without_misses() })
     }
 
     /// A record whose `status` and `current_delivery` contradict each other, made consistent: busy with nothing becomes idle, a delivery of
@@ -582,15 +500,8 @@ impl Drone {
         if self.is_consistent() {
             return None;
         }
-        let status = if self.status == DroneStatus::Busy {
-            DroneStatus::Idle
-        } else {
-            self.status
-        };
-        Some(Self {
-            current_delivery: None,
-            ..self.with_status(status)
-        })
+        let status = if self.status == DroneStatus::Busy { DroneStatus::Idle } else { self.status };
+        Some(Self { current_delivery: None, ..self.with_status(status) })
     }
 
     /// Whether `status` and `current_delivery` agree.
@@ -605,20 +516,11 @@ impl Drone {
             _ => self.placed(None),
         };
         next.extra.remove(WAIT_AT_FIELD);
-        Self {
-            status,
-            confirmed: None,
-            top_up: false,
-            ..next
-        }
+        Self { status, confirmed: None, top_up: false, ..next }
     }
 
     fn without_misses(self) -> Self {
-        Self {
-            feas_miss: 0,
-            feas_miss_set: Vec::new(),
-            ..self
-        }
+        Self { feas_miss: 0, feas_miss_set: Vec::new(), ..self }
     }
 
     pub(crate) fn require_status(
@@ -630,12 +532,7 @@ impl Drone {
         if from.contains(&self.status) {
             return Ok(());
         }
-        Err(DroneError::Status {
-            id: self.id.clone(),
-            change,
-            expected,
-            status: self.status,
-        })
+        Err(DroneError::Status { id: self.id.clone(), change, expected, status: self.status })
     }
 
     fn require_full(&self, full_after_pct: f64) -> Result<(), DroneError> {
@@ -706,19 +603,11 @@ mod tests {
         foreign["freeze_until"] = json!(12.5);
         let read: Drone = serde_json::from_value(foreign.clone()).unwrap();
         assert!(read.is_frozen(12.0) && !read.is_frozen(12.5));
-        assert_eq!(
-            serde_json::to_value(read.moved(read.pos, 80.0, false)).unwrap()["note"],
-            foreign["note"]
-        );
+        assert_eq!(serde_json::to_value(read.moved(read.pos, 80.0, false)).unwrap()["note"], foreign["note"]);
         // A minimal record, as older scripts write it: no bookkeeping fields.
         let bare = json!({"id": "drone-9", "type": "heavy", "status": "idle", "battery": 80,
             "pos": {"lat": 41.9, "lon": 12.5}, "speed": 0.15});
-        assert!(
-            serde_json::from_value::<Drone>(bare)
-                .unwrap()
-                .current_delivery
-                .is_none()
-        );
+        assert!(serde_json::from_value::<Drone>(bare).unwrap().current_delivery.is_none());
     }
 
     #[test]
@@ -750,16 +639,10 @@ mod tests {
 
     #[test]
     fn inconsistent_records_are_repaired() {
-        let empty = Drone {
-            status: DroneStatus::Busy,
-            ..drone()
-        };
+        let empty = Drone { status: DroneStatus::Busy, ..drone() };
         assert_eq!(empty.mended().unwrap().status, DroneStatus::Idle);
         let charging = drone().charge(None).unwrap();
-        let holding = Drone {
-            current_delivery: Some("d1".to_owned()),
-            ..charging.clone()
-        };
+        let holding = Drone { current_delivery: Some("d1".to_owned()), ..charging.clone() };
         assert_eq!(holding.mended(), Some(charging.clone()));
         assert_eq!(charging.mended(), None);
         let resumed = charging.resume("d1").unwrap();
@@ -770,22 +653,13 @@ mod tests {
     fn charging_ends_only_when_full_where_it_was_sent() {
         let zones = ZonesConfig::rome(2, 2).unwrap();
         let far = zones.zones[3].charge;
-        let charging = drone()
-            .moved(Point::new(41.9, 12.5), 20.0, false)
-            .charge(Some(far))
-            .unwrap();
+        let charging = drone().moved(Point::new(41.9, 12.5), 20.0, false).charge(Some(far)).unwrap();
         assert_eq!(charging.charge_target(&zones), far);
         assert!(matches!(charging.charged(95.0), Err(DroneError::NotCharged { .. })));
         let elsewhere = charging.moved(zones.zones[0].charge, 100.0, true);
         assert!(elsewhere.charged(95.0).is_err());
-        let waiting = charging
-            .moved(far, 95.0, true)
-            .placed(Some(Place { since: 7.0, queue: 2 }));
-        assert_eq!(
-            waiting.retire().unwrap().charge_queue,
-            Some(2),
-            "it keeps its place in the queue"
-        );
+        let waiting = charging.moved(far, 95.0, true).placed(Some(Place { since: 7.0, queue: 2 }));
+        assert_eq!(waiting.retire().unwrap().charge_queue, Some(2), "it keeps its place in the queue");
         assert_eq!(waiting.charged(95.0).unwrap().charge_since, None);
         let diverted = waiting.divert(zones.zones[0].charge).unwrap();
         assert_eq!((diverted.charge_since, diverted.charge_queue), (None, None));
@@ -795,10 +669,7 @@ mod tests {
         let there = charging.moved(far, 95.0, true).charged(95.0).unwrap();
         assert_eq!((there.status, there.charge_at), (DroneStatus::Idle, None));
         let retiring = there.retire().unwrap();
-        assert_eq!(
-            retiring.retired(95.0).unwrap().wake().unwrap().status,
-            DroneStatus::Idle
-        );
+        assert_eq!(retiring.retired(95.0).unwrap().wake().unwrap().status, DroneStatus::Idle);
     }
 
     #[test]
@@ -811,10 +682,7 @@ mod tests {
         assert!(lost.take("d2").is_err() && lost.wake().is_err() && lost.resume("d1").is_err());
         assert_eq!(lost.found().unwrap().status, DroneStatus::Idle);
         // Any write by the simulator or autopilot is a sign of life; a change of status is not.
-        let heartbeat = Drone {
-            seen_at: Some(5.0),
-            ..busy.clone()
-        };
+        let heartbeat = Drone { seen_at: Some(5.0), ..busy.clone() };
         for reported in [busy.moved(Point::new(41.9, 12.5), 90.0, false), heartbeat] {
             assert!(matches!(reported.lose(&last), Err(DroneError::NotSilent { .. })));
         }

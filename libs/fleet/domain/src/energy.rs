@@ -73,19 +73,12 @@ mod tests {
     use crate::geo::{AT_CHARGE_DEG, Point};
     use crate::zones::ZonesConfig;
 
-    const MODEL: EnergyModel = EnergyModel {
-        battery_per_km: 2.0,
-        safety_margin_pct: 5.0,
-    };
+    const MODEL: EnergyModel = EnergyModel { battery_per_km: 2.0, safety_margin_pct: 5.0 };
 
     #[test]
     fn a_mission_is_the_sum_of_three_legs() {
         let zones = ZonesConfig::rome(2, 2).unwrap();
-        let (a, b, c) = (
-            Point::new(41.90, 12.45),
-            Point::new(41.91, 12.50),
-            Point::new(41.94, 12.55),
-        );
+        let (a, b, c) = (Point::new(41.90, 12.45), Point::new(41.91, 12.50), Point::new(41.94, 12.55));
         let home = zones.nearest_charge(c).unwrap().1;
         let km = mission_km(a, b, c, &zones);
         assert!((km - (a.distance_km(b) + b.distance_km(c) + home)).abs() < 1e-12);
@@ -98,10 +91,7 @@ mod tests {
         let zones = ZonesConfig::rome(2, 2).unwrap();
         assert!(MODEL.could_ever_fly(Point::new(41.80, 12.37), Point::new(41.98, 12.60), &zones));
         assert!(!MODEL.could_ever_fly(Point::new(41.9, 12.5), Point::new(48.85, 2.35), &zones));
-        let high_drain = EnergyModel {
-            battery_per_km: 4.0,
-            safety_margin_pct: 5.0,
-        };
+        let high_drain = EnergyModel { battery_per_km: 4.0, safety_margin_pct: 5.0 };
         assert!(!high_drain.could_ever_fly(Point::new(41.80, 12.37), Point::new(41.98, 12.60), &zones));
     }
 

@@ -203,10 +203,7 @@ mod tests {
             drone_id: Some("drone-1".to_owned()),
         };
         let body = serde_json::to_value(&status).unwrap();
-        assert_eq!(
-            body,
-            json!({"type": "delivery_assigned", "delivery_id": "d", "drone_id": "drone-1"})
-        );
+        assert_eq!(body, json!({"type": "delivery_assigned", "delivery_id": "d", "drone_id": "drone-1"}));
         for kind in [
             DeliveryEvent::DeliveryAssigned,
             DeliveryEvent::DeliveryInFlight,

@@ -72,10 +72,9 @@ impl Fault<'_> {
 impl fmt::Display for Fault<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::OldParcel(id) => write!(
-                f,
-                "still has the parcel of order {id} on board: unload it, and resume the drone"
-            ),
+            Self::OldParcel(id) => {
+                write!(f, "still has the parcel of order {id} on board: unload it, and resume the drone")
+            }
             Self::NotMoving => f.write_str("reports, but does not move"),
             Self::NotCharging(pct) => write!(f, "does not charge beyond {pct:.0}%"),
         }

@@ -120,11 +120,7 @@ impl Plane {
     #[must_use]
     pub fn around(middle: Point) -> Self {
         let km_per_lat = EARTH_RADIUS_KM.to_radians();
-        Self {
-            km_per_lat,
-            km_per_lon: km_per_lat * middle.lat.to_radians().cos(),
-            lon: middle.lon,
-        }
+        Self { km_per_lat, km_per_lon: km_per_lat * middle.lat.to_radians().cos(), lon: middle.lon }
     }
 
     /// The map that is true to scale at the latitude `lat_deg`, of places far from longitude 180°. [`Plane::around`] has no such limit.
@@ -136,10 +132,7 @@ impl Plane {
     /// Where `point` is on the map: km east, km north.
     #[must_use]
     pub fn km(&self, point: Point) -> (f64, f64) {
-        (
-            lon_near(point.lon, self.lon) * self.km_per_lon,
-            point.lat * self.km_per_lat,
-        )
+        (lon_near(point.lon, self.lon) * self.km_per_lon, point.lat * self.km_per_lat)
     }
 
     /// The point at these map coordinates.
@@ -185,18 +178,13 @@ impl Bounds {
     /// The centre.
     #[must_use]
     pub fn center(&self) -> Point {
-        Point::new(
-            f64::midpoint(self.lat_min, self.lat_max),
-            lon_near(f64::midpoint(self.lon_min, self.lon_max), 0.0),
-        )
+        Point::new(f64::midpoint(self.lat_min, self.lat_max), lon_near(f64::midpoint(self.lon_min, self.lon_max), 0.0))
     }
 
     /// Whether all edges are finite and the rectangle has an area.
     #[must_use]
     pub fn is_sound(&self) -> bool {
-        [self.lat_min, self.lat_max, self.lon_min, self.lon_max]
-            .iter()
-            .all(|edge| edge.is_finite())
+        [self.lat_min, self.lat_max, self.lon_min, self.lon_max].iter().all(|edge| edge.is_finite())
             && self.lat_min < self.lat_max
             && self.lon_min < self.lon_max
     }
@@ -237,10 +225,7 @@ mod tests {
             let middle = from.move_fraction(to, 0.5);
             assert!((middle.lon.abs() - 180.0).abs() < 1e-9, "{middle:?}");
             let near = from.move_towards(to, km - 1.0);
-            assert!(
-                (near.distance_km(to) - 1.0).abs() < 0.01 && near.is_on_globe(),
-                "{near:?}"
-            );
+            assert!((near.distance_km(to) - 1.0).abs() < 0.01 && near.is_on_globe(), "{near:?}");
         }
         assert!(Point::new(0.0, 179.9999).is_at_charge(Point::new(0.0, -179.9999)));
     }
@@ -257,12 +242,7 @@ mod tests {
                 assert!(plane.point(plane.km(place)).distance_km(place) < 1e-6);
             }
         }
-        let city = Bounds {
-            lat_min: -17.0,
-            lat_max: -16.5,
-            lon_min: 179.8,
-            lon_max: 180.3,
-        };
+        let city = Bounds { lat_min: -17.0, lat_max: -16.5, lon_min: 179.8, lon_max: 180.3 };
         assert!(city.contains(west) && city.contains(east) && city.center().is_on_globe());
         assert!(!city.contains(Point::new(-16.8, 179.7)) && !city.contains(Point::new(-16.8, -179.6)));
         assert!(!city.contains(Point::new(-16.8, 540.0)));

@@ -48,12 +48,7 @@ impl JumpFilter {
     /// Checks the position `to`, reported at `now` (Unix seconds), and updates the count in `stored`. After a jump the caller keeps the
     /// stored position.
     pub fn screen(&self, stored: &mut Drone, to: Point, zones: &ZonesConfig, now: f64) -> Option<Jump> {
-        let ignored = stored
-            .extra
-            .remove(IGNORED_FIELD)
-            .as_ref()
-            .and_then(Value::as_u64)
-            .unwrap_or(0);
+        let ignored = stored.extra.remove(IGNORED_FIELD).as_ref().and_then(Value::as_u64).unwrap_or(0);
         let elapsed_sec = (now - stored.seen_at.filter(|_| stored.self_reporting)?).max(0.0);
         let km = stored.pos.distance_km(to);
         if ignored >= IGNORED_MAX || km <= PLAUSIBLE_KM + SPEED_FACTOR * self.km_per_sec * elapsed_sec {
@@ -90,29 +85,15 @@ mod tests {
     /// Which of these positions are ignored, for a drone that last reported at second 0 from a charger in Rome.
     fn ignored<const N: usize>(battery: f64, now: f64, positions: [Point; N]) -> [bool; N] {
         let zones = ZonesConfig::rome(2, 2).unwrap();
-        let mut drone = Drone {
-            battery,
-            self_reporting: true,
-            seen_at: Some(0.0),
-            ..Drone::new(1, &zones)
-        };
-        let filter = JumpFilter::new(
-            EnergyModel {
-                battery_per_km: 2.0,
-                safety_margin_pct: 5.0,
-            },
-            0.03,
-        );
+        let mut drone = Drone { battery, self_reporting: true, seen_at: Some(0.0), ..Drone::new(1, &zones) };
+        let filter = JumpFilter::new(EnergyModel { battery_per_km: 2.0, safety_margin_pct: 5.0 }, 0.03);
         positions.map(|to| filter.screen(&mut drone, to, &zones, now).is_some())
     }
 
     #[test]
     fn a_jump_counts_from_its_third_report_in_a_row() {
         assert_eq!(ignored(80.0, 1.0, [FAR, FAR, FAR]), [true, true, false]);
-        assert_eq!(
-            ignored(80.0, 1.0, [FAR, FAR, ACROSS_TOWN, FAR]),
-            [true, true, false, true]
-        );
+        assert_eq!(ignored(80.0, 1.0, [FAR, FAR, ACROSS_TOWN, FAR]), [true, true, false, true]);
     }
 
     #[test]

@@ -140,15 +140,8 @@ impl NewOrder {
     };
 
     /// The fields that [`parse`](Self::parse) reads.
-    pub const FIELDS: [&str; 7] = [
-        "origin",
-        "destination",
-        "weight",
-        "priority",
-        "deadline",
-        "not_before",
-        "reference",
-    ];
+    pub const FIELDS: [&str; 7] =
+        ["origin", "destination", "weight", "priority", "deadline", "not_before", "reference"];
 
     /// Reads an order from the JSON body of a request. Fields it does not know are ignored.
     ///
@@ -156,11 +149,7 @@ impl NewOrder {
     /// [`OrderError`] for the first field that is missing, of the wrong type or out of range.
     pub fn parse(body: &Value) -> Result<Self, OrderError> {
         if !body.is_object() {
-            return Err(OrderError {
-                field: "body",
-                problem: Problem::got(body),
-                expected: EXPECT_BODY,
-            });
+            return Err(OrderError { field: "body", problem: Problem::got(body), expected: EXPECT_BODY });
         }
         let priority = match body.get("priority") {
             None | Some(Value::Null) => None,
@@ -173,11 +162,7 @@ impl NewOrder {
         let (deadline, not_before) = (time(body, "deadline")?, time(body, "not_before")?);
         let order = Self {
             origin: point(body, "origin", ["origin", "origin.lat", "origin.lon"])?,
-            destination: point(
-                body,
-                "destination",
-                ["destination", "destination.lat", "destination.lon"],
-            )?,
+            destination: point(body, "destination", ["destination", "destination.lat", "destination.lon"])?,
             weight: number(body, "weight", "weight", EXPECT_WEIGHT)?,
             priority,
             deadline,
@@ -249,32 +234,13 @@ impl NewOrder {
         let rules = [
             ("origin.lat", self.origin.lat, lat_ok(self.origin.lat), EXPECT_LAT),
             ("origin.lon", self.origin.lon, lon_ok(self.origin.lon), EXPECT_LON),
-            (
-                "destination.lat",
-                self.destination.lat,
-                lat_ok(self.destination.lat),
-                EXPECT_LAT,
-            ),
-            (
-                "destination.lon",
-                self.destination.lon,
-                lon_ok(self.destination.lon),
-                EXPECT_LON,
-            ),
-            (
-                "weight",
-                self.weight,
-                self.weight.is_finite() && self.weight > 0.0,
-                EXPECT_WEIGHT,
-            ),
+            ("destination.lat", self.destination.lat, lat_ok(self.destination.lat), EXPECT_LAT),
+            ("destination.lon", self.destination.lon, lon_ok(self.destination.lon), EXPECT_LON),
+            ("weight", self.weight, self.weight.is_finite() && self.weight > 0.0, EXPECT_WEIGHT),
         ];
         for (field, value, fits, expected) in rules {
             if !fits {
-                return Err(OrderError {
-                    field,
-                    problem: Problem::shorten(&format!("{value}")),
-                    expected,
-                });
+                return Err(OrderError { field, problem: Problem::shorten(&format!("{value}")), expected });
             }
         }
         self.check_times()
@@ -283,11 +249,7 @@ impl NewOrder {
     fn check_times(&self) -> Result<(), OrderError> {
         for (field, time) in [("deadline", self.deadline), ("not_before", self.not_before)] {
             if let Some(time) = time.filter(|time| !DEADLINE_RANGE_SEC.contains(time)) {
-                return Err(OrderError {
-                    field,
-                    problem: Problem::shorten(&format!("{time}")),
-                    expected: EXPECT_TIME,
-                });
+                return Err(OrderError { field, problem: Problem::shorten(&format!("{time}")), expected: EXPECT_TIME });
             }
         }
         match self.not_before.zip(self.deadline) {
@@ -336,35 +298,16 @@ fn reference(body: &Value) -> Option<String> {
 }
 
 fn point(body: &Value, name: &str, [field, lat_field, lon_field]: [&'static str; 3]) -> Result<Point, OrderError> {
-    let value = body.get(name).ok_or(OrderError {
-        field,
-        problem: Problem::Missing,
-        expected: EXPECT_POINT,
-    })?;
+    let value = body.get(name).ok_or(OrderError { field, problem: Problem::Missing, expected: EXPECT_POINT })?;
     if !value.is_object() {
-        return Err(OrderError {
-            field,
-            problem: Problem::got(value),
-            expected: EXPECT_POINT,
-        });
+        return Err(OrderError { field, problem: Problem::got(value), expected: EXPECT_POINT });
     }
-    Ok(Point {
-        lat: number(value, "lat", lat_field, EXPECT_LAT)?,
-        lon: number(value, "lon", lon_field, EXPECT_LON)?,
-    })
+    Ok(Point { lat: number(value, "lat", lat_field, EXPECT_LAT)?, lon: number(value, "lon", lon_field, EXPECT_LON)? })
 }
 
 fn number(object: &Value, name: &str, field: &'static str, expected: &'static str) -> Result<f64, OrderError> {
-    let value = object.get(name).ok_or(OrderError {
-        field,
-        problem: Problem::Missing,
-        expected,
-    })?;
-    value.as_f64().ok_or_else(|| OrderError {
-        field,
-        problem: Problem::got(value),
-        expected,
-    })
+    let value = object.get(name).ok_or(OrderError { field, problem: Problem::Missing, expected })?;
+    value.as_f64().ok_or_else(|| OrderError { field, problem: Problem::got(value), expected })
 }
 
 #[cfg(test)]
@@ -433,23 +376,13 @@ mod tests {
         assert!(wrong(|b| b["priority"] = json!(10)).starts_with("priority: got 10;"));
         assert!(wrong(|b| b["priority"] = json!(1.5)).starts_with("priority: got 1.5;"));
         assert!(wrong(|b| b["priority"] = json!("urgent")).contains("\"critical\""));
-        for (deadline, shown) in [
-            (json!("soon"), "\"soon\""),
-            (json!(1_700_000_000_000_i64), "1700000000000"),
-        ] {
+        for (deadline, shown) in [(json!("soon"), "\"soon\""), (json!(1_700_000_000_000_i64), "1700000000000")] {
             let expected = format!("deadline: got {shown};");
-            assert!(
-                wrong(|b| b["deadline"] = deadline.clone()).starts_with(&expected),
-                "{expected}"
-            );
+            assert!(wrong(|b| b["deadline"] = deadline.clone()).starts_with(&expected), "{expected}");
         }
         assert!(wrong(|b| drop(b.as_object_mut().unwrap().remove("weight"))).starts_with("weight: missing;"));
         assert!(wrong(|b| *b = json!("x".repeat(500))).len() < 200);
-        let nan = NewOrder {
-            reference: None,
-            weight: f64::NAN,
-            ..NewOrder::parse(&body()).unwrap()
-        };
+        let nan = NewOrder { reference: None, weight: f64::NAN, ..NewOrder::parse(&body()).unwrap() };
         assert!(nan.check().unwrap_err().to_string().starts_with("weight: got NaN;"));
     }
 
@@ -458,40 +391,25 @@ mod tests {
         let order = NewOrder::parse(&body()).unwrap();
         assert_eq!(order.check_exchanged(&ROME), Ok(()));
         let exchanged = Point::new(order.destination.lon, order.destination.lat);
-        let wrong = NewOrder {
-            reference: None,
-            destination: exchanged,
-            ..order
-        };
+        let wrong = NewOrder { reference: None, destination: exchanged, ..order };
         assert_eq!(
             wrong.check_exchanged(&ROME).unwrap_err().to_string(),
             "destination: got lat 12.51, lon 41.91, far from the served area, and inside it with the two exchanged; expected the latitude as lat \
              and the longitude as lon"
         );
-        let paris = NewOrder {
-            reference: None,
-            origin: Point::new(48.85, 2.35),
-            ..order
-        };
+        let paris = NewOrder { reference: None, origin: Point::new(48.85, 2.35), ..order };
         assert_eq!(paris.check_exchanged(&ROME), Ok(()), "outside is no matter of this");
     }
 
     #[test]
     fn an_end_in_a_no_fly_zone_is_named() {
-        let no_fly = "41.905,12.505 41.905,12.515 41.915,12.515 41.915,12.505"
-            .parse()
-            .unwrap();
+        let no_fly = "41.905,12.505 41.905,12.515 41.915,12.515 41.915,12.505".parse().unwrap();
         let order = NewOrder::parse(&body()).unwrap();
         assert_eq!(
             order.check_no_fly(&no_fly).unwrap_err().to_string(),
             "destination: got lat 41.91, lon 12.51, inside no_fly[0]; expected a place outside the no-fly zones"
         );
-        let back = NewOrder {
-            reference: None,
-            origin: order.destination,
-            destination: order.origin,
-            ..order
-        };
+        let back = NewOrder { reference: None, origin: order.destination, destination: order.origin, ..order };
         assert_eq!(back.check_no_fly(&no_fly).unwrap_err().field, "origin");
         assert_eq!(order.check_no_fly(&"".parse().unwrap()), Ok(()));
     }
@@ -510,14 +428,7 @@ mod tests {
             let order = NewOrder::parse(&body).unwrap();
             assert_eq!((order.not_before, order.deadline), (Some(sec), Some(sec)), "{text}");
         }
-        for text in [
-            "2027-01-15T08:00:00",
-            "2027-01-15",
-            "2027-02-30T08:00Z",
-            "1970-01-01T00:00Z",
-            "1800000000",
-            "",
-        ] {
+        for text in ["2027-01-15T08:00:00", "2027-01-15", "2027-02-30T08:00Z", "1970-01-01T00:00Z", "1800000000", ""] {
             let message = wrong(|b| b["not_before"] = json!(text));
             assert!(message.starts_with(&format!("not_before: got {text:?};")), "{message}");
             assert!(message.contains("with Z or an offset"), "{message}");
@@ -526,16 +437,9 @@ mod tests {
 
     #[test]
     fn not_before_is_a_time_that_is_not_after_the_deadline() {
-        for (time, shown) in [
-            (json!("noon"), "\"noon\""),
-            (json!(60), "60"),
-            (json!(1.8e12), "1800000000000"),
-        ] {
+        for (time, shown) in [(json!("noon"), "\"noon\""), (json!(60), "60"), (json!(1.8e12), "1800000000000")] {
             let message = wrong(|b| b["not_before"] = time);
-            assert!(
-                message.starts_with(&format!("not_before: got {shown}; expected a time in Unix")),
-                "{message}"
-            );
+            assert!(message.starts_with(&format!("not_before: got {shown}; expected a time in Unix")), "{message}");
         }
         let times =
             |b: &mut Value, not_before: f64| (b["deadline"], b["not_before"]) = (json!(1.8e9), json!(not_before));
@@ -564,11 +468,7 @@ mod tests {
             NewOrder { not_before, ..order }.check_no_fly_when_due(&no_fly, now)
         };
         assert_eq!((check(1.7e9, None), check(1.805e9, Some(1.82e9))), (Ok(()), Ok(())));
-        for error in [
-            check(1.805e9, None),
-            check(1.805e9, Some(1.7e9)),
-            check(1.7e9, Some(1.805e9)),
-        ] {
+        for error in [check(1.805e9, None), check(1.805e9, Some(1.7e9)), check(1.7e9, Some(1.805e9))] {
             let message = error.unwrap_err().to_string();
             assert!(message.contains(r#"inside no_fly[1] "Air show";"#), "{message}");
         }

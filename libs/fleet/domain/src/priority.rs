@@ -88,11 +88,7 @@ fn whole(number: &Number) -> Option<u64> {
     number.as_u64().or_else(|| {
         let value = number.as_f64()?;
         let is_whole = value.fract() == 0.0 && (0.0..=f64::from(u32::MAX)).contains(&value);
-        #[expect(
-            clippy::cast_possible_truncation,
-            clippy::cast_sign_loss,
-            reason = "whole, and in the range of u32"
-        )]
+        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "whole, and in the range of u32")]
         is_whole.then_some(value as u64)
     })
 }
@@ -111,15 +107,8 @@ mod tests {
         }
         let of = |number: u8| from_value::<Priority>(json!(number));
         assert_eq!(of(0).unwrap(), Priority::default());
-        assert_eq!(
-            (of(4).unwrap(), of(PRIORITY_NUMBER_MAX).unwrap()),
-            (Priority::High, Priority::Critical)
-        );
-        assert_eq!(
-            from_value::<Priority>(json!(6.0)).unwrap(),
-            Priority::High,
-            "a whole number"
-        );
+        assert_eq!((of(4).unwrap(), of(PRIORITY_NUMBER_MAX).unwrap()), (Priority::High, Priority::Critical));
+        assert_eq!(from_value::<Priority>(json!(6.0)).unwrap(), Priority::High, "a whole number");
         for bad in [
             json!(10),
             json!(10.0),
@@ -132,10 +121,7 @@ mod tests {
             json!({}),
         ] {
             let error = from_value::<Priority>(bad.clone()).unwrap_err().to_string();
-            assert!(
-                error.contains(&bad.to_string()) && error.contains("critical"),
-                "{error}"
-            );
+            assert!(error.contains(&bad.to_string()) && error.contains("critical"), "{error}");
         }
         assert!(Priority::Low < Priority::Normal && Priority::High < Priority::Critical);
     }

@@ -36,11 +36,7 @@ impl EnergyModel {
     /// Whether `drone` may be sent to `charge`: it keeps the safety margin, or it just gets there and has no nearer choice.
     #[must_use]
     pub fn may_send(&self, drone: &Drone, charge: Point, zones: &ZonesConfig) -> bool {
-        let is_nearest = || {
-            zones
-                .nearest_charge(drone.pos)
-                .is_some_and(|(nearest, _)| nearest == charge)
-        };
+        let is_nearest = || zones.nearest_charge(drone.pos).is_some_and(|(nearest, _)| nearest == charge);
         self.keeps_margin(drone, charge, zones) || (self.gets_to(drone, charge, zones) && is_nearest())
     }
 
@@ -62,10 +58,7 @@ impl EnergyModel {
         if !drone.stranded || may_be_hovering {
             return self.strands(drone, zones);
         }
-        self.strands(
-            &drone.moved(drone.pos, drone.battery - UNSTRAND_MARGIN_PCT, drone.at_charge),
-            zones,
-        )
+        self.strands(&drone.moved(drone.pos, drone.battery - UNSTRAND_MARGIN_PCT, drone.at_charge), zones)
     }
 }
 
@@ -86,18 +79,9 @@ impl Drone {
     #[must_use]
     pub fn with_stranded(&self, stranded: bool) -> Self {
         if !(stranded && self.is_sent_to_charge()) {
-            return Self {
-                stranded,
-                ..self.clone()
-            };
+            return Self { stranded, ..self.clone() };
         }
-        Self {
-            stranded,
-            status: DroneStatus::Idle,
-            charge_at: None,
-            top_up: false,
-            ..self.placed(None)
-        }
+        Self { stranded, status: DroneStatus::Idle, charge_at: None, top_up: false, ..self.placed(None) }
     }
 
     /// The record of a drone that was sent to charge, with a `charge_at` that fits the city; `None` if it does already.
@@ -123,15 +107,8 @@ impl Drone {
     /// The record with `charge` as its `charge_at`; `None` unless it was sent to charge. It keeps its queue position if it stands there.
     #[must_use]
     pub fn aimed_at(&self, charge: Point) -> Option<Self> {
-        let place = if self.pos.is_at_charge(charge) {
-            self.clone()
-        } else {
-            self.placed(None)
-        };
-        self.is_sent_to_charge().then_some(Self {
-            charge_at: Some(charge),
-            ..place
-        })
+        let place = if self.pos.is_at_charge(charge) { self.clone() } else { self.placed(None) };
+        self.is_sent_to_charge().then_some(Self { charge_at: Some(charge), ..place })
     }
 }
 
@@ -140,20 +117,14 @@ mod tests {
     use super::*;
     use crate::city::tests::{bern, charger};
 
-    const ENERGY: EnergyModel = EnergyModel {
-        battery_per_km: 2.0,
-        safety_margin_pct: 5.0,
-    };
+    const ENERGY: EnergyModel = EnergyModel { battery_per_km: 2.0, safety_margin_pct: 5.0 };
 
     #[test]
     fn only_a_simulated_drone_in_the_area_has_a_reserve() {
         let rome = ZonesConfig::rome(2, 2).unwrap();
         // 5 km from the nearest charge point.
         let simulated = Drone::new(1, &rome).moved(Point::new(41.89, 12.4275), 9.0, false);
-        let real = Drone {
-            id: "mine".to_owned(),
-            ..simulated.clone()
-        };
+        let real = Drone { id: "mine".to_owned(), ..simulated.clone() };
         assert!(!ENERGY.strands(&simulated, &rome));
         assert!(ENERGY.strands(&real, &rome));
         assert!(!ENERGY.strands(&real.moved(real.pos, 11.0, false), &rome));

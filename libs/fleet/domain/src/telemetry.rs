@@ -71,11 +71,7 @@ pub fn position(fields: &Map<String, Value>) -> Result<Point, TelemetryError> {
         degrees("pos.lat", pos.get("lat"), 90.0, EXPECT_LAT)?,
         degrees("pos.lon", pos.get("lon"), 180.0, EXPECT_LON)?,
     );
-    if has_fix(point) {
-        Ok(point)
-    } else {
-        Err(TelemetryError::new("pos", found, EXPECT_FIX))
-    }
+    if has_fix(point) { Ok(point) } else { Err(TelemetryError::new("pos", found, EXPECT_FIX)) }
 }
 
 /// Reads the field `battery` of a report or a record, in percent.
@@ -214,16 +210,8 @@ mod tests {
             ("battery", json!("80"), "battery: got \"80\"; expected a percentage"),
             ("pos", json!([46.9, 7.4]), "pos: got [46.9,7.4]; expected an object"),
             ("pos", json!({"lat": 46.9}), "pos.lon: missing; expected a longitude"),
-            (
-                "pos",
-                json!({"lat": 91, "lon": 7}),
-                "pos.lat: got 91; expected a latitude",
-            ),
-            (
-                "pos",
-                json!({"lat": 0, "lon": 1e-7}),
-                "expected a position with a GPS fix",
-            ),
+            ("pos", json!({"lat": 91, "lon": 7}), "pos.lat: got 91; expected a latitude"),
+            ("pos", json!({"lat": 0, "lon": 1e-7}), "expected a position with a GPS fix"),
             ("id", json!("b"), "id: got \"b\"; expected \"a\", as in its key"),
             ("type", json!("rocket"), "type: got \"rocket\"; expected one of `light`"),
             ("seen_at", json!("now"), "seen_at: got \"now\"; expected a number"),
@@ -262,9 +250,6 @@ mod tests {
         let bad =
             json!({"id": 7, "status": "flying", "battery": -1, "pos": {"lat": 0, "lon": 0}, "charge_at": 1, "wind": 3});
         let error = "id: got 7; expected \"a\", as in its key";
-        assert_eq!(
-            screened(&bad),
-            json!({"id": "a", "status": "flying", "wind": 3, ERROR_FIELD: error})
-        );
+        assert_eq!(screened(&bad), json!({"id": "a", "status": "flying", "wind": 3, ERROR_FIELD: error}));
     }
 }

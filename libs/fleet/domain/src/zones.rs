@@ -17,12 +17,7 @@ use crate::no_fly::{NoFly, NoFlyError, NoFlyZone};
 use crate::way::Way;
 
 /// The served area: a rectangle over Rome.
-pub const ROME: Bounds = Bounds {
-    lat_min: 41.80,
-    lat_max: 41.98,
-    lon_min: 12.37,
-    lon_max: 12.60,
-};
+pub const ROME: Bounds = Bounds { lat_min: 41.80, lat_max: 41.98, lon_min: 12.37, lon_max: 12.60 };
 
 /// Default of `GRID_ROWS`.
 pub const DEFAULT_GRID_ROWS: u32 = 2;
@@ -188,20 +183,10 @@ impl ZonesConfig {
                 if col + 1 < cols {
                     neighbors.push(name(row, col + 1));
                 }
-                zones.push(Zone {
-                    name: name(row, col),
-                    row,
-                    col,
-                    bounds: cell,
-                    charge: cell.center(),
-                    neighbors,
-                });
+                zones.push(Zone { name: name(row, col), row, col, bounds: cell, charge: cell.center(), neighbors });
             }
         }
-        let adjacency = zones
-            .iter()
-            .map(|zone| (zone.name.clone(), zone.neighbors.clone()))
-            .collect();
+        let adjacency = zones.iter().map(|zone| (zone.name.clone(), zone.neighbors.clone())).collect();
         Ok(Self {
             name: None,
             bounds,
@@ -228,10 +213,7 @@ impl ZonesConfig {
     #[must_use]
     pub fn with_airspace(self, no_fly: NoFly) -> Self {
         let (stays, ceiling_m, known) = (self.stays_in_area(), self.ceiling_m(), self.no_fly.known);
-        Self { no_fly, ..self }
-            .with_stay_in_area(stays)
-            .with_ceiling_m(ceiling_m)
-            .with_no_fly_known_within(known)
+        Self { no_fly, ..self }.with_stay_in_area(stays).with_ceiling_m(ceiling_m).with_no_fly_known_within(known)
     }
 
     /// Whether routes keep inside the served area.
@@ -243,10 +225,8 @@ impl ZonesConfig {
     /// The same city with or without a fence around its present area.
     #[must_use]
     pub fn with_stay_in_area(self, stays: bool) -> Self {
-        let polygon = |outline: &Outline| NoFlyZone {
-            holes: outline.holes.clone(),
-            ..NoFlyZone::new(outline.vertices.clone())
-        };
+        let polygon =
+            |outline: &Outline| NoFlyZone { holes: outline.holes.clone(), ..NoFlyZone::new(outline.vertices.clone()) };
         let area = stays.then(|| self.area.iter().map(polygon).collect());
         let no_fly = self.no_fly.with_fence(area, self.bounds);
         Self { no_fly, ..self }
@@ -278,20 +258,11 @@ impl ZonesConfig {
         let (rows, cols) = (self.rows, self.cols);
         let expected = (rows as usize) * (cols as usize);
         if self.zones.len() != expected {
-            return Err(ZonesError::Count {
-                len: self.zones.len(),
-                rows,
-                cols,
-                expected,
-            });
+            return Err(ZonesError::Count { len: self.zones.len(), rows, cols, expected });
         }
         for (index, zone) in self.zones.iter().enumerate() {
             if (zone.row as usize) * (cols as usize) + zone.col as usize != index || zone.col >= cols {
-                return Err(ZonesError::Order {
-                    index,
-                    row: zone.row,
-                    col: zone.col,
-                });
+                return Err(ZonesError::Order { index, row: zone.row, col: zone.col });
             }
         }
         self.check_city()?;
@@ -304,19 +275,13 @@ impl ZonesConfig {
     /// The same city with only the no-fly zones that drones must avoid at `now`, Unix seconds: see [`NoFly::in_force`].
     #[must_use]
     pub fn in_force(&self, now: f64) -> Self {
-        Self {
-            no_fly: self.no_fly.in_force(now),
-            ..self.clone()
-        }
+        Self { no_fly: self.no_fly.in_force(now), ..self.clone() }
     }
 
     /// The same city with only the no-fly zones that stay in force for over a day from `now`, Unix seconds. Orders wait for the others.
     #[must_use]
     pub fn lasting(&self, now: f64) -> Self {
-        Self {
-            no_fly: self.no_fly.lasting(now),
-            ..self.clone()
-        }
+        Self { no_fly: self.no_fly.lasting(now), ..self.clone() }
     }
 
     /// The shortest route from `from` to `to` that keeps out of the no-fly zones: see [`crate::no_fly`].
@@ -337,11 +302,7 @@ impl ZonesConfig {
         if !self.bounds.contains(point) {
             return None;
         }
-        let row = cell_index(
-            self.bounds.lat_max - point.lat,
-            self.bounds.lat_max - self.bounds.lat_min,
-            self.rows,
-        );
+        let row = cell_index(self.bounds.lat_max - point.lat, self.bounds.lat_max - self.bounds.lat_min, self.rows);
         let col = cell_index(
             self.bounds.lon_of(point) - self.bounds.lon_min,
             self.bounds.lon_max - self.bounds.lon_min,
@@ -404,11 +365,7 @@ impl ZonesConfig {
 }
 
 fn check_side(field: &'static str, value: u32) -> Result<(), ZonesError> {
-    if (1..=MAX_GRID_SIDE).contains(&value) {
-        Ok(())
-    } else {
-        Err(ZonesError::Side { field, value })
-    }
+    if (1..=MAX_GRID_SIDE).contains(&value) { Ok(()) } else { Err(ZonesError::Side { field, value }) }
 }
 
 /// Which of `parts` equal parts of `whole` the offset falls into; the far edge belongs to the last part.
@@ -418,9 +375,7 @@ fn check_side(field: &'static str, value: u32) -> Result<(), ZonesError> {
     reason = "the value is clamped to [0, parts), at most 32"
 )]
 fn cell_index(offset: f64, whole: f64, parts: u32) -> usize {
-    (offset / whole * f64::from(parts))
-        .floor()
-        .clamp(0.0, f64::from(parts - 1)) as usize
+    (offset / whole * f64::from(parts)).floor().clamp(0.0, f64::from(parts - 1)) as usize
 }
 
 #[cfg(test)]
@@ -436,10 +391,7 @@ mod tests {
         let grid = ZonesConfig::rome(2, 2).unwrap();
         grid.check().unwrap();
         let json = serde_json::to_value(&grid).unwrap();
-        assert_eq!(
-            json["bounds"],
-            json!({"lat_min": 41.80, "lat_max": 41.98, "lon_min": 12.37, "lon_max": 12.60})
-        );
+        assert_eq!(json["bounds"], json!({"lat_min": 41.80, "lat_max": 41.98, "lon_min": 12.37, "lon_max": 12.60}));
         assert_eq!((&json["rows"], &json["cols"]), (&json!(2), &json!(2)));
         assert_eq!(json["zones"][0]["name"], "zone 0");
         assert_eq!(json["zones"][0]["neighbors"], json!(["zone 2", "zone 1"]));
@@ -462,19 +414,12 @@ mod tests {
         assert_eq!(grid.zone_of(Point::new(41.80, 12.60)).unwrap().name, "zone 14");
         assert!(grid.zone_of(Point::new(48.85, 2.35)).is_none());
         assert!(grid.zone_of(Point::new(f64::NAN, 12.5)).is_none());
-        assert_eq!(
-            grid.rank(Point::new(48.85, 2.35), Point::new(41.9, 12.5)),
-            ZoneRank::Other
-        );
+        assert_eq!(grid.rank(Point::new(48.85, 2.35), Point::new(41.9, 12.5)), ZoneRank::Other);
     }
 
     #[test]
     fn a_grid_across_longitude_180() {
-        let area = Bounds {
-            lon_min: 179.9,
-            lon_max: 180.2,
-            ..ROME
-        };
+        let area = Bounds { lon_min: 179.9, lon_max: 180.2, ..ROME };
         let grid = ZonesConfig::build(area, 2, 3).unwrap();
         for (lon, name) in [(179.95, "zone 0"), (-179.95, "zone 1"), (-179.85, "zone 2")] {
             let place = Point::new(41.9, lon);
@@ -486,32 +431,13 @@ mod tests {
 
     #[test]
     fn invalid_grids_are_rejected() {
-        assert_eq!(
-            ZonesConfig::rome(0, 2),
-            Err(ZonesError::Side {
-                field: "rows",
-                value: 0
-            })
-        );
-        assert_eq!(
-            ZonesConfig::rome(2, 33),
-            Err(ZonesError::Side {
-                field: "cols",
-                value: 33
-            })
-        );
+        assert_eq!(ZonesConfig::rome(0, 2), Err(ZonesError::Side { field: "rows", value: 0 }));
+        assert_eq!(ZonesConfig::rome(2, 33), Err(ZonesError::Side { field: "cols", value: 33 }));
         let mut grid = ZonesConfig::rome(2, 2).unwrap();
         grid.zones.swap(0, 1);
         assert!(matches!(grid.check(), Err(ZonesError::Order { index: 0, .. })));
         grid.zones.pop();
-        assert!(matches!(
-            grid.check(),
-            Err(ZonesError::Count {
-                len: 3,
-                expected: 4,
-                ..
-            })
-        ));
+        assert!(matches!(grid.check(), Err(ZonesError::Count { len: 3, expected: 4, .. })));
     }
 
     proptest! {

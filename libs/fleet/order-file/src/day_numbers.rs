@@ -52,10 +52,7 @@ impl Unit {
 
 /// Whether it has the form of 20270103, 202701030900 or 20270103090000, in the years of [`DATES`].
 pub(crate) fn has_digits_of_date(number: f64) -> bool {
-    number.fract() == 0.0
-        && [1e4, 1e8, 1e10]
-            .iter()
-            .any(|rest| (1982.0..2119.0).contains(&(number / rest)))
+    number.fract() == 0.0 && [1e4, 1e8, 1e10].iter().any(|rest| (1982.0..2119.0).contains(&(number / rest)))
 }
 
 fn date_of_digits(number: f64) -> Option<f64> {
@@ -95,9 +92,7 @@ impl Column {
 
     pub(crate) fn add(&mut self, line: u64, number: f64) {
         self.has_digits_of_dates &= has_digits_of_date(number);
-        self.invalid_date = self
-            .invalid_date
-            .or_else(|| date_of_digits(number).is_none().then_some((line, number)));
+        self.invalid_date = self.invalid_date.or_else(|| date_of_digits(number).is_none().then_some((line, number)));
         let is_whole = |number: f64, tolerance: f64| (number - number.round()).abs() < tolerance;
         self.min = self.min.min(number);
         self.max = self.max.max(number);

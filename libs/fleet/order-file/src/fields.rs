@@ -34,12 +34,7 @@ pub(crate) struct Fields<'a> {
 
 impl<'a> Fields<'a> {
     pub(crate) fn new(wanted: &'a [Field]) -> Self {
-        Self {
-            wanted,
-            known: HashMap::new(),
-            ends: HashMap::new(),
-            unused: BTreeSet::new(),
-        }
+        Self { wanted, known: HashMap::new(), ends: HashMap::new(), unused: BTreeSet::new() }
     }
 
     fn meaning(&mut self, name: &str) -> Meaning {
@@ -83,9 +78,7 @@ impl<'a> Fields<'a> {
 
     /// How many of the names are fields.
     pub(crate) fn count<'n>(&mut self, names: impl Iterator<Item = &'n str>) -> usize {
-        names
-            .filter(|name| matches!(self.meaning(name), Meaning::Exact(_) | Meaning::Common(_)))
-            .count()
+        names.filter(|name| matches!(self.meaning(name), Meaning::Exact(_) | Meaning::Common(_))).count()
     }
 
     /// The field for each name, if it has one. A documented name takes precedence over common ones.
@@ -127,10 +120,7 @@ impl<'a> Fields<'a> {
 
 /// Whether one field can replace the other.
 pub(crate) fn are_alternatives(a: Field, b: Field) -> bool {
-    a == b
-        || ALTERNATIVES
-            .iter()
-            .any(|fields| fields.contains(&a) && fields.contains(&b))
+    a == b || ALTERNATIVES.iter().any(|fields| fields.contains(&a) && fields.contains(&b))
 }
 
 /// The unit of a field, for messages.

@@ -9,9 +9,7 @@ use crate::{BadLine, Notes};
 
 /// Whether the text begins like JSON, apart from comments.
 pub(crate) fn is_json(text: &str) -> bool {
-    Cursor::new(text)
-        .next_char()
-        .is_some_and(|first| matches!(first, '{' | '['))
+    Cursor::new(text).next_char().is_some_and(|first| matches!(first, '{' | '['))
 }
 
 /// A position in the text.
@@ -107,17 +105,9 @@ pub(crate) fn read(
         cursor.advance(1);
     }
     if in_array {
-        return Err(BadLine::new(
-            cursor.line,
-            "order",
-            "the end of the file",
-            "`]`: the list has no end",
-        ));
+        return Err(BadLine::new(cursor.line, "order", "the end of the file", "`]`: the list has no end"));
     }
-    Ok(Notes {
-        fields: fields.unused.clone(),
-        above: Vec::new(),
-    })
+    Ok(Notes { fields: fields.unused.clone(), above: Vec::new() })
 }
 
 /// Converts an order to the field names of the API.
@@ -131,11 +121,7 @@ fn canonical(fields: &mut Fields<'_>, line: u64, order: &Value) -> Result<Value,
         match value {
             Value::Object(place) => {
                 let end = fields.end(name).unwrap_or(name);
-                flat.extend(
-                    place
-                        .iter()
-                        .map(|(axis, value)| (format!("{end}.{axis}").into(), value)),
-                );
+                flat.extend(place.iter().map(|(axis, value)| (format!("{end}.{axis}").into(), value)));
             }
             _ if ["origin", "destination"].contains(&name.as_str()) => {
                 let expected = "an object with \"lat\" and \"lon\"";

@@ -58,12 +58,7 @@ pub struct BadLine {
 impl BadLine {
     /// Creates an error. The found text is shortened.
     pub fn new(line: u64, field: impl Into<String>, found: &str, expected: impl Into<String>) -> Self {
-        Self {
-            line,
-            field: field.into(),
-            found: found.chars().take(60).collect(),
-            expected: expected.into(),
-        }
+        Self { line, field: field.into(), found: found.chars().take(60).collect(), expected: expected.into() }
     }
 }
 
@@ -81,11 +76,7 @@ impl fmt::Display for Notes {
         let list = |f: &mut fmt::Formatter<'_>, what: &str, names: &[String]| {
             let more = names.len().saturating_sub(SHOWN_MAX);
             write!(f, "{what}{}", names[..names.len() - more].join(", "))?;
-            if more > 0 {
-                write!(f, " and {more} more")
-            } else {
-                Ok(())
-            }
+            if more > 0 { write!(f, " and {more} more") } else { Ok(()) }
         };
         let fields: Vec<String> = self.fields.iter().map(|name| format!("{name:?}")).collect();
         if !fields.is_empty() {
@@ -147,11 +138,7 @@ fn parse(
     fields: &mut Fields<'_>,
     each: &mut impl FnMut(u64, Value) -> Result<(), BadLine>,
 ) -> Result<Notes, BadLine> {
-    if json::is_json(text) {
-        json::read(text, fields, each)
-    } else {
-        table::read(text, fields, each)
-    }
+    if json::is_json(text) { json::read(text, fields, each) } else { table::read(text, fields, each) }
 }
 
 /// A first pass that looks for day numbers. In most files it stops at the first order.
@@ -160,9 +147,7 @@ fn detect_time_units(text: &str, wanted: &[&'static str]) -> Result<Times, BadLi
     let mut columns = NumericColumns::default();
     let pass = parse(text, &mut fields, &mut |line, order| {
         let may_have_other_unit = columns.add(line, &order);
-        may_have_other_unit
-            .then_some(())
-            .ok_or_else(|| BadLine::new(line, "time", "another form", "a day number"))
+        may_have_other_unit.then_some(()).ok_or_else(|| BadLine::new(line, "time", "another form", "a day number"))
     });
     match pass {
         Ok(_) => columns.into_times(&fields),
@@ -175,16 +160,8 @@ fn detect_time_units(text: &str, wanted: &[&'static str]) -> Result<Times, BadLi
 fn check_key_encoding(line: u64, order: &Value) -> Result<(), BadLine> {
     match order.get("idempotency_key").and_then(Value::as_str) {
         Some(key) if key.contains('\u{FFFD}') => {
-            let error = TextError::NotUtf8 {
-                line,
-                found: key.to_owned(),
-            };
-            Err(BadLine::new(
-                line,
-                "idempotency_key",
-                key,
-                format!("text in UTF-8 ({error})"),
-            ))
+            let error = TextError::NotUtf8 { line, found: key.to_owned() };
+            Err(BadLine::new(line, "idempotency_key", key, format!("text in UTF-8 ({error})")))
         }
         _ => Ok(()),
     }

@@ -101,24 +101,10 @@ const WORDS: [(WordMeaning, &[&str]); 21] = [
             "arrivée",
         ],
     ),
-    (
-        WordMeaning::Lat,
-        &["lat", "latitude", "latitud", "latitudine", "breite", "breitengrad"],
-    ),
+    (WordMeaning::Lat, &["lat", "latitude", "latitud", "latitudine", "breite", "breitengrad"]),
     (
         WordMeaning::Lon,
-        &[
-            "lon",
-            "lng",
-            "long",
-            "longitude",
-            "longitud",
-            "longitudine",
-            "länge",
-            "laenge",
-            "längengrad",
-            "laengengrad",
-        ],
+        &["lon", "lng", "long", "longitude", "longitud", "longitudine", "länge", "laenge", "längengrad", "laengengrad"],
     ),
     (WordMeaning::X, &["x", "east"]),
     (WordMeaning::Y, &["y", "north"]),
@@ -142,42 +128,18 @@ const WORDS: [(WordMeaning, &[&str]); 21] = [
             "temps",
         ],
     ),
-    (
-        WordMeaning::Weight,
-        &["weight", "mass", "gewicht", "masse", "poids", "peso"],
-    ),
+    (WordMeaning::Weight, &["weight", "mass", "gewicht", "masse", "poids", "peso"]),
     (WordMeaning::Class, &["class", "klasse", "classe", "clase"]),
-    (
-        WordMeaning::Priority,
-        &[
-            "priority",
-            "priorität",
-            "prioritaet",
-            "priorité",
-            "priorità",
-            "prioridad",
-        ],
-    ),
+    (WordMeaning::Priority, &["priority", "priorität", "prioritaet", "priorité", "priorità", "prioridad"]),
     (WordMeaning::Deadline, &["deadline"]),
     (WordMeaning::Not, &["not"]),
     (WordMeaning::Before, &["before"]),
     (WordMeaning::Idempotency, &["idempotency"]),
     (WordMeaning::Key, &["key"]),
     (WordMeaning::Degrees, &["deg", "degree", "degrees", "grad"]),
-    (
-        WordMeaning::Km,
-        &["km", "kilometer", "kilometers", "kilometre", "kilometres"],
-    ),
-    (
-        WordMeaning::Seconds,
-        &[
-            "s", "sec", "secs", "second", "seconds", "sek", "sekunden", "unix", "epoch",
-        ],
-    ),
-    (
-        WordMeaning::Kg,
-        &["kg", "kgs", "kilo", "kilos", "kilogram", "kilograms", "kilogramm"],
-    ),
+    (WordMeaning::Km, &["km", "kilometer", "kilometers", "kilometre", "kilometres"]),
+    (WordMeaning::Seconds, &["s", "sec", "secs", "second", "seconds", "sek", "sekunden", "unix", "epoch"]),
+    (WordMeaning::Kg, &["kg", "kgs", "kilo", "kilos", "kilogram", "kilograms", "kilogramm"]),
     (
         WordMeaning::OtherUnit,
         &[
@@ -240,10 +202,7 @@ pub(crate) fn meaning(name: &str) -> Meaning {
     let plain = name.trim();
     let is_exact = |field: &&Field| {
         plain.len() == field.len()
-            && plain
-                .bytes()
-                .zip(field.bytes())
-                .all(|(a, b)| a.eq_ignore_ascii_case(&b) || (b == b'.' && a == b'_'))
+            && plain.bytes().zip(field.bytes()).all(|(a, b)| a.eq_ignore_ascii_case(&b) || (b == b'.' && a == b'_'))
     };
     if let Some(field) = EXACT.iter().find(is_exact) {
         return Meaning::Exact(field);
@@ -283,12 +242,7 @@ fn field(senses: &[WordMeaning], is_sure: bool) -> Meaning {
     // Each field, with the words it needs and the words that may stand beside them.
     let match_rule = |needed: &[WordMeaning], allowed: &[WordMeaning]| {
         let named = needed.iter().all(|sense| has(*sense));
-        named.then(|| {
-            is_sure
-                && senses
-                    .iter()
-                    .all(|sense| needed.contains(sense) || allowed.contains(sense))
-        })
+        named.then(|| is_sure && senses.iter().all(|sense| needed.contains(sense) || allowed.contains(sense)))
     };
     let (degrees, km) = (&[WordMeaning::Degrees][..], &[WordMeaning::Km][..]);
     let rules: [(Field, &[WordMeaning], &[WordMeaning]); 17] = [
@@ -296,30 +250,14 @@ fn field(senses: &[WordMeaning], is_sure: bool) -> Meaning {
         ("origin.lon", &[WordMeaning::Origin, WordMeaning::Lon], degrees),
         ("origin.x", &[WordMeaning::Origin, WordMeaning::X], km),
         ("origin.y", &[WordMeaning::Origin, WordMeaning::Y], km),
-        (
-            "destination.lat",
-            &[WordMeaning::Destination, WordMeaning::Lat],
-            degrees,
-        ),
-        (
-            "destination.lon",
-            &[WordMeaning::Destination, WordMeaning::Lon],
-            degrees,
-        ),
+        ("destination.lat", &[WordMeaning::Destination, WordMeaning::Lat], degrees),
+        ("destination.lon", &[WordMeaning::Destination, WordMeaning::Lon], degrees),
         ("destination.x", &[WordMeaning::Destination, WordMeaning::X], km),
         ("destination.y", &[WordMeaning::Destination, WordMeaning::Y], km),
         ("idempotency_key", &[WordMeaning::Idempotency], &[WordMeaning::Key]),
         ("priority", &[WordMeaning::Priority], &[]),
-        (
-            "deadline",
-            &[WordMeaning::Deadline],
-            &[WordMeaning::Seconds, WordMeaning::Time],
-        ),
-        (
-            "not_before",
-            &[WordMeaning::Not, WordMeaning::Before],
-            &[WordMeaning::Seconds, WordMeaning::Time],
-        ),
+        ("deadline", &[WordMeaning::Deadline], &[WordMeaning::Seconds, WordMeaning::Time]),
+        ("not_before", &[WordMeaning::Not, WordMeaning::Before], &[WordMeaning::Seconds, WordMeaning::Time]),
         ("class", &[WordMeaning::Class], &[WordMeaning::Weight]),
         ("weight", &[WordMeaning::Weight], &[WordMeaning::Kg]),
         ("weight", &[WordMeaning::Kg], &[]),
@@ -367,8 +305,7 @@ fn senses_of(word: &str) -> Option<[Option<WordMeaning>; 2]> {
         return Some([Some(sense), None]);
     }
     let cuts = word.char_indices().map(|(at, _)| at).filter(|at| *at >= 4);
-    cuts.filter_map(|at| Some([Some(sense_of(&word[..at])?), Some(sense_of(&word[at..])?)]))
-        .next()
+    cuts.filter_map(|at| Some([Some(sense_of(&word[..at])?), Some(sense_of(&word[at..])?)])).next()
 }
 
 /// The meaning of the word that was probably intended.
@@ -395,32 +332,17 @@ mod tests {
             (["weight_kg", "Weight [kg]", "Gewicht"], Meaning::Common("weight")),
             (["parcelWeight", "kg", "Poids (kg)"], Meaning::Common("weight")),
             (["origin_lat", "Origin_Lat", "origin.lat"], Meaning::Exact("origin.lat")),
-            (
-                ["originLat", "pickup latitude", "originlat"],
-                Meaning::Common("origin.lat"),
-            ),
-            (
-                ["from_lng", "Start Longitude", "lon_origin"],
-                Meaning::Common("origin.lon"),
-            ),
-            (
-                ["notBefore", "Not before (s)", "not-before"],
-                Meaning::Common("not_before"),
-            ),
+            (["originLat", "pickup latitude", "originlat"], Meaning::Common("origin.lat")),
+            (["from_lng", "Start Longitude", "lon_origin"], Meaning::Common("origin.lon")),
+            (["notBefore", "Not before (s)", "not-before"], Meaning::Common("not_before")),
             (["to_x_km", "DestX", "Drop-off x"], Meaning::Common("destination.x")),
-            (
-                ["Idempotency-Key", "idempotencyKey", "idempotency key"],
-                Meaning::Common("idempotency_key"),
-            ),
+            (["Idempotency-Key", "idempotencyKey", "idempotency key"], Meaning::Common("idempotency_key")),
         ] {
             for name in names {
                 assert_eq!(meaning(name), field, "{name}");
             }
         }
-        assert_eq!(
-            [end_of("pickup"), end_of("to"), end_of("leg")],
-            [Some("origin"), Some("destination"), None]
-        );
+        assert_eq!([end_of("pickup"), end_of("to"), end_of("leg")], [Some("origin"), Some("destination"), None]);
     }
 
     #[test]
@@ -428,29 +350,15 @@ mod tests {
         for (names, field) in [
             (["Weigth", "weight_lb", "Weight (g)", "total weight"], "weight"),
             (["time_ms", "Time [min]", "delivery_time", "assigned_at"], "time"),
-            (
-                ["orign_lat", "origin_lat_rad", "start latitud\u{FFFD}", "old origin lat"],
-                "origin.lat",
-            ),
+            (["orign_lat", "origin_lat_rad", "start latitud\u{FFFD}", "old origin lat"], "origin.lat"),
         ] {
             for name in names {
                 assert_eq!(meaning(name), Meaning::Similar(field), "{name}");
             }
         }
-        for name in [
-            "customer",
-            "height",
-            "id",
-            "status",
-            "",
-            "°",
-            "origin_zone",
-            "drone_id",
-            "swaps",
-            "leg",
-            "to",
-            "toy",
-        ] {
+        for name in
+            ["customer", "height", "id", "status", "", "°", "origin_zone", "drone_id", "swaps", "leg", "to", "toy"]
+        {
             assert_eq!(meaning(name), Meaning::Other, "{name}");
         }
     }

@@ -41,13 +41,7 @@ impl<'a> Rows<'a> {
             .flexible(true)
             .trim(Trim::All)
             .from_reader(&text.as_bytes()[from.0..]);
-        Self {
-            text,
-            reader,
-            record: StringRecord::new(),
-            from,
-            width_with_reference: None,
-        }
+        Self { text, reader, record: StringRecord::new(), from, width_with_reference: None }
     }
 
     /// The position of the next row, or of the blank lines before it.
@@ -76,22 +70,14 @@ impl<'a> Rows<'a> {
                 && self.record.iter().any(|cell| cell.contains('\n'))
                 && memchr::memchr_iter(b'"', &self.text.as_bytes()[at..end]).count() % 2 == 1
             {
-                return Err(BadLine::new(
-                    line,
-                    "row",
-                    "an unterminated quote",
-                    "a second quote where the cell ends",
-                ));
+                return Err(BadLine::new(line, "row", "an unterminated quote", "a second quote where the cell ends"));
             }
             let first = self.record.get(0).unwrap_or_default();
             let is_reference = self.width_with_reference == Some(self.record.len()) && !first.starts_with("# ");
             // A spreadsheet shows a value that is too wide for its column as `###`.
             let is_overflow = first.len() >= 3
                 && first.bytes().all(|byte| byte == b'#')
-                && self
-                    .record
-                    .iter()
-                    .any(|cell| cell.contains(|c: char| c.is_ascii_digit()));
+                && self.record.iter().any(|cell| cell.contains(|c: char| c.is_ascii_digit()));
             let is_comment =
                 first.starts_with('#') && !is_reference && !is_overflow && !FORMULA_ERRORS.contains(&first);
             if !is_comment && self.record.iter().any(|cell| !cell.is_empty()) {
@@ -152,18 +138,14 @@ pub(crate) fn read(
     let names = rows.record.clone();
     let columns = fields.of(line, &names.iter().collect::<Vec<_>>())?;
     rows.width_with_reference = (columns.first() == Some(&Some("reference"))).then_some(columns.len());
-    let ahead = Rows {
-        width_with_reference: rows.width_with_reference,
-        ..Rows::new(text, header.delimiter, rows.position())
-    };
+    let ahead =
+        Rows { width_with_reference: rows.width_with_reference, ..Rows::new(text, header.delimiter, rows.position()) };
     let decimal = decimal(ahead, &columns);
     let header_line = line;
     while let Some(line) = rows.advance()? {
         if rows.record.len() < names.len() || rows.record.iter().skip(names.len()).any(|cell| !cell.is_empty()) {
-            let expected = format!(
-                "{} as in the header; a cell that has the separator in it needs quotes",
-                names.len()
-            );
+            let expected =
+                format!("{} as in the header; a cell that has the separator in it needs quotes", names.len());
             return Err(BadLine::new(line, "columns", &rows.record.len().to_string(), expected));
         }
         let mut order = Map::new();
@@ -178,33 +160,19 @@ pub(crate) fn read(
         }
         if let Err(error) = each(line, Value::Object(order)) {
             let has_column = |field: Field| columns.iter().flatten().any(|other| are_alternatives(field, other));
-            if fields
-                .wanted
-                .iter()
-                .any(|field| *field == error.field && !has_column(field))
-            {
+            if fields.wanted.iter().any(|field| *field == error.field && !has_column(field)) {
                 return Err(missing_column(header_line, error, fields));
             }
             return Err(error);
         }
     }
-    Ok(Notes {
-        fields: fields.unused.clone(),
-        above,
-    })
+    Ok(Notes { fields: fields.unused.clone(), above })
 }
 
 /// Blames the header for a field that no row can have, and lists the columns that may have been meant.
 fn missing_column(line: u64, error: BadLine, fields: &Fields<'_>) -> BadLine {
-    let notes = Notes {
-        fields: fields.unused.clone(),
-        above: Vec::new(),
-    };
-    let unused = if notes.fields.is_empty() {
-        String::new()
-    } else {
-        format!(" ({notes})")
-    };
+    let notes = Notes { fields: fields.unused.clone(), above: Vec::new() };
+    let unused = if notes.fields.is_empty() { String::new() } else { format!(" ({notes})") };
     BadLine {
         line,
         field: error.field.replace('.', "_"),
@@ -242,11 +210,7 @@ fn value(decimal: Decimal, line: u64, field: Field, cell: &str) -> Result<Value,
     {
         return Ok(level.into());
     }
-    let number = if is_text(field) {
-        None
-    } else {
-        decimal.parse(line, field, cell)?
-    };
+    let number = if is_text(field) { None } else { decimal.parse(line, field, cell)? };
     let number = number.and_then(serde_json::Number::from_f64);
     Ok(number.map_or_else(|| cell.into(), Value::Number))
 }

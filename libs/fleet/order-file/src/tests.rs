@@ -52,10 +52,7 @@ fn expected() -> Vec<Value> {
         let place = |[lat, lon]: [f64; 2]| json!({"lat": lat, "lon": lon});
         json!({"time": time, "origin": place(from), "destination": place(to), "weight": weight})
     };
-    vec![
-        order(0.0, [41.9, 12.5], [41.85, 12.45], 2.5),
-        order(61.5, [41.88, 12.41], [41.93, 12.52], 8.0),
-    ]
+    vec![order(0.0, [41.9, 12.5], [41.85, 12.45], 2.5), order(61.5, [41.88, 12.41], [41.93, 12.52], 8.0)]
 }
 
 #[test]
@@ -72,63 +69,29 @@ fn a_table_is_the_same_in_every_form() {
         ("Windows", CSV.replace('\n', "\r\n")),
         ("old Macs", CSV.replace('\n', "\r")),
         ("no last line feed", CSV.trim_end().to_owned()),
-        (
-            "a comma in quotes",
-            CSV.replace("Bakery", "\"Bakery, Via \"\"Appia\"\"\""),
-        ),
+        ("a comma in quotes", CSV.replace("Bakery", "\"Bakery, Via \"\"Appia\"\"\"")),
         ("a line feed in quotes", CSV.replace("Bakery", "\"Bakery\nVia Appia\"")),
-        (
-            "all in quotes",
-            CSV.lines()
-                .map(|line| format!("\"{}\"\n", line.replace(',', "\",\"")))
-                .collect(),
-        ),
+        ("all in quotes", CSV.lines().map(|line| format!("\"{}\"\n", line.replace(',', "\",\""))).collect()),
         (
             "decimal commas in quotes",
-            german
-                .replace(';', "\",\"")
-                .lines()
-                .map(|line| format!("\"{line}\"\n"))
-                .collect(),
+            german.replace(';', "\",\"").lines().map(|line| format!("\"{line}\"\n")).collect(),
         ),
-        (
-            "empty rows",
-            format!(
-                "\n{}\n,,,,,,\n \n,,,,,,\n",
-                CSV.replace("Bakery\n", "Bakery\n\n,,,,,,\n")
-            ),
-        ),
+        ("empty rows", format!("\n{}\n,,,,,,\n \n,,,,,,\n", CSV.replace("Bakery\n", "Bakery\n\n,,,,,,\n"))),
         ("more columns without a name", CSV.replace('\n', ",,\n")),
         ("a title", format!("Orders of December\n\n{CSV}")),
         ("a title in columns", format!("Orders of December,,,,,,\n,,,,,,\n{CSV}")),
         ("comments", format!("# time, and \"more\n{CSV}# the end\n")),
         ("spaces", CSV.replace(',', " , ")),
-        (
-            "other names",
-            header("Time (s),Pickup Latitude,Pickup Longitude,dropoff_lat,dropoff_lng,Weight [kg]"),
-        ),
-        (
-            "German names",
-            header("Zeit,Start Breite,Start Länge,Ziel Breite,Ziel Länge,Gewicht"),
-        ),
-        (
-            "capitals",
-            header("TIME,ORIGIN_LAT,ORIGIN_LON,DESTINATION_LAT,DESTINATION_LON,WEIGHT"),
-        ),
+        ("other names", header("Time (s),Pickup Latitude,Pickup Longitude,dropoff_lat,dropoff_lng,Weight [kg]")),
+        ("German names", header("Zeit,Start Breite,Start Länge,Ziel Breite,Ziel Länge,Gewicht")),
+        ("capitals", header("TIME,ORIGIN_LAT,ORIGIN_LON,DESTINATION_LAT,DESTINATION_LON,WEIGHT")),
     ];
     for (name, text) in forms {
         assert_eq!(orders(&text), expected(), "{name}:\n{text}");
     }
     // In an old code page: the lost letter does not matter here.
     let latin = CSV.replace("Bakery", "Caf?").into_bytes().into_iter();
-    assert_eq!(
-        orders(
-            latin
-                .map(|byte| if byte == b'?' { 0xE9 } else { byte })
-                .collect::<Vec<_>>()
-        ),
-        expected()
-    );
+    assert_eq!(orders(latin.map(|byte| if byte == b'?' { 0xE9 } else { byte }).collect::<Vec<_>>()), expected());
 }
 
 #[test]
@@ -140,35 +103,14 @@ fn json_is_the_same_in_every_form() {
         ("lines", lines.clone()),
         ("Windows", lines.replace('\n', "\r\n")),
         ("old Macs", lines.replace('\n', "\r")),
-        (
-            "comments and empty lines",
-            format!("# Rome\n\n{}", lines.replace('\n', "\n\n# next\n")),
-        ),
+        ("comments and empty lines", format!("# Rome\n\n{}", lines.replace('\n', "\n\n# next\n"))),
         ("an array", array.to_string()),
         ("written for people", format!("{array:#}")),
-        (
-            "one after the other, for people",
-            orders_of.iter().map(|order| format!("{order:#}\n")).collect(),
-        ),
-        (
-            "an answer of the API",
-            json!({"count": 2, "items": array, "next": null}).to_string(),
-        ),
+        ("one after the other, for people", orders_of.iter().map(|order| format!("{order:#}\n")).collect()),
+        ("an answer of the API", json!({"count": 2, "items": array, "next": null}).to_string()),
         ("two files in one", lines.replace('\n', "\n\u{FEFF}")),
-        (
-            "other names",
-            lines
-                .replace("origin", "pickup")
-                .replace("\"lon\"", "\"lng\"")
-                .replace("weight", "weight_kg"),
-        ),
-        (
-            "capitals",
-            lines
-                .replace("time", "Time")
-                .replace("weight", "Weight")
-                .replace("origin", "Origin"),
-        ),
+        ("other names", lines.replace("origin", "pickup").replace("\"lon\"", "\"lng\"").replace("weight", "weight_kg")),
+        ("capitals", lines.replace("time", "Time").replace("weight", "Weight").replace("origin", "Origin")),
     ];
     for (name, text) in forms {
         assert_eq!(orders(&text), expected(), "{name}:\n{text}");
@@ -179,19 +121,13 @@ fn json_is_the_same_in_every_form() {
 fn unused_columns_and_lines_are_reported() {
     let notes = |text: &str| all(text).unwrap().1.to_string();
     assert_eq!(notes(CSV), "not used: \"customer\"");
-    assert_eq!(
-        notes(&format!("Orders\n\n{CSV}")),
-        "not used: \"customer\"; above the header: line 1"
-    );
+    assert_eq!(notes(&format!("Orders\n\n{CSV}")), "not used: \"customer\"; above the header: line 1");
     assert_eq!(notes(&CSV.replace(",customer", ",")), "not used: \"column 7\"");
     let record = r#"{"id":"a","timestamp":1,"assigned_at":2,"origin":{"lat":1,"lon":2},"destination":{"lat":1,"lon":2},"weight":1,"reason":null}"#;
     assert_eq!(notes(record), "not used: \"assigned_at\", \"id\"");
     // A documented name takes precedence over a common one.
     let both = all("time,created,origin_lat\n1,7,2\n").unwrap();
-    assert_eq!(
-        (both.0[0].1["time"].as_f64(), both.1.to_string()),
-        (Some(1.0), "not used: \"created\"".to_owned())
-    );
+    assert_eq!((both.0[0].1["time"].as_f64(), both.1.to_string()), (Some(1.0), "not used: \"created\"".to_owned()));
 }
 
 #[test]
@@ -205,56 +141,29 @@ fn ambiguous_or_malformed_files_are_rejected() {
     assert!(all(latin).unwrap_err().to_string().contains("UTF-8"));
     for (text, named) in [
         ("0,41.9,12.5,41.8,12.4,2\n".to_owned(), "line 1, header: 0,41.9"),
-        (
-            cell("weight", "Weight (lb)"),
-            "line 1, Weight (lb): an unknown name; expected weight in kg",
-        ),
+        (cell("weight", "Weight (lb)"), "line 1, Weight (lb): an unknown name; expected weight in kg"),
         (cell("weight", "Weigth"), "line 1, Weigth"),
         (cell("time", "time_ms"), "line 1, time_ms"),
-        (
-            cell("customer", "kg").replace("weight", "Gewicht"),
-            "rename or remove \"Gewicht\" or \"kg\"",
-        ),
-        (
-            cell("Bakery", "Bakery, Via Appia"),
-            "line 2, columns: 8; expected 7 as in the header",
-        ),
+        (cell("customer", "kg").replace("weight", "Gewicht"), "rename or remove \"Gewicht\" or \"kg\""),
+        (cell("Bakery", "Bakery, Via Appia"), "line 2, columns: 8; expected 7 as in the header"),
         (cell(",Pharmacy", ""), "line 3, columns: 6"),
         (cell("Bakery", "\"Bakery"), "line 2, row: an unterminated quote"),
-        (
-            cell("Bakery\n61.5", "\"Ba\nkery\"\n\n61.5").replace("Pharmacy", "a,b"),
-            "line 5, columns: 8",
-        ),
-        (
-            cell(",2.5,", ",\"2,5\","),
-            "line 2, weight: \"2,5\"; expected a decimal point",
-        ),
+        (cell("Bakery\n61.5", "\"Ba\nkery\"\n\n61.5").replace("Pharmacy", "a,b"), "line 5, columns: 8"),
+        (cell(",2.5,", ",\"2,5\","), "line 2, weight: \"2,5\"; expected a decimal point"),
         (cell(",2.5,", ",\"1,234\","), "line 2, weight: \"1,234\""),
         (
             "time;origin_x\n0;1,234\n".to_owned(),
             "line 2, origin.x: \"1,234\"; expected a decimal point: the comma could",
         ),
-        (
-            "time;origin_x\n0,5;1.234\n".to_owned(),
-            "line 2, origin.x: \"1.234\"; expected a decimal comma",
-        ),
+        ("time;origin_x\n0,5;1.234\n".to_owned(), "line 2, origin.x: \"1.234\"; expected a decimal comma"),
         ("{\"time\":1}\n{\"time\":2,\n".to_owned(), "line 2, order: EOF"),
         ("{\"time\":1}\n7\n".to_owned(), "line 2, order: 7"),
-        (
-            "{\"time\":1}\n{\"time\":,}\n".to_owned(),
-            "line 2, order: expected value",
-        ),
+        ("{\"time\":1}\n{\"time\":,}\n".to_owned(), "line 2, order: expected value"),
         ("[{\"time\":1}".to_owned(), "line 1, order: the end of the file"),
-        (
-            "{\"origin\":[12.5,41.9]}".to_owned(),
-            "line 1, origin: [12.5,41.9]; expected an object",
-        ),
+        ("{\"origin\":[12.5,41.9]}".to_owned(), "line 1, origin: [12.5,41.9]; expected an object"),
         ("{\"Weigth\":1}".to_owned(), "line 1, Weigth"),
     ] {
-        let error = all(&text)
-            .map(|(orders, _)| panic!("{named}: {orders:?}"))
-            .unwrap_err()
-            .to_string();
+        let error = all(&text).map(|(orders, _)| panic!("{named}: {orders:?}")).unwrap_err().to_string();
         assert!(error.contains(named) && error.contains("expected"), "{named}: {error}");
     }
 }
@@ -272,10 +181,7 @@ fn iso_times_become_seconds_unless_their_forms_are_mixed() {
     }
     for second in ["5", "2027-01-15 08:00:01"] {
         let error = all(table("2027-01-15T08:00:00Z", second)).unwrap_err();
-        assert_eq!(
-            (error.line, &*error.expected),
-            (3, "an ISO time with Z or an offset, as in line 2")
-        );
+        assert_eq!((error.line, &*error.expected), (3, "an ISO time with Z or an offset, as in line 2"));
     }
 }
 

@@ -15,12 +15,7 @@ const RUNS: usize = 5;
 
 #[expect(clippy::print_stdout, reason = "a bench tells its result")]
 fn main() {
-    for (name, window_sec) in [
-        ("text", None),
-        ("json", None),
-        ("json", Some(3_600)),
-        ("combined", None),
-    ] {
+    for (name, window_sec) in [("text", None), ("json", None), ("json", Some(3_600)), ("combined", None)] {
         let log = log(name);
         let best = (0..RUNS)
             .map(|_| {
@@ -34,11 +29,7 @@ fn main() {
             .min()
             .unwrap_or_default();
         let window = window_sec.map_or_else(String::new, |sec| format!(", window of {sec} s"));
-        println!(
-            "{name}{window}: {LINES} lines ({} MB) in {:.3} s",
-            log.len() / 1_000_000,
-            best.as_secs_f64()
-        );
+        println!("{name}{window}: {LINES} lines ({} MB) in {:.3} s", log.len() / 1_000_000, best.as_secs_f64());
     }
 }
 

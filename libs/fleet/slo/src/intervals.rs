@@ -56,9 +56,7 @@ impl Thresholds {
         if !self.adopt(objective) {
             return false;
         }
-        self.max_error_percent = before
-            .max_error_percent
-            .min(as_number(objective.allowed_ppm()) / 10_000.0);
+        self.max_error_percent = before.max_error_percent.min(as_number(objective.allowed_ppm()) / 10_000.0);
         self.max_p95_ms = before.max_p95_ms.min(self.max_p95_ms);
         self.max_p99_ms = before.max_p99_ms.min(self.max_p99_ms);
         true
@@ -145,8 +143,7 @@ impl PastIntervals {
             };
             let gap = self.last_closed.map_or(number, |last| last + 1)..number;
             let mut dense = Stats::<Histogram>::default();
-            self.rows
-                .extend(gap.take(EMPTY_ROWS_MAX).map(|number| dense.row(&name(number))));
+            self.rows.extend(gap.take(EMPTY_ROWS_MAX).map(|number| dense.row(&name(number))));
             (dense.count, dense.errors, dense.limited) = (stats.count, stats.errors, stats.limited);
             dense.latencies.merge(&stats.latencies);
             self.rows.push(dense.row(&name(number)));
@@ -173,10 +170,7 @@ pub struct Intervals {
 
 impl fmt::Debug for Intervals {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Intervals")
-            .field("now", &self.now)
-            .field("all", &self.all)
-            .finish_non_exhaustive()
+        f.debug_struct("Intervals").field("now", &self.now).field("all", &self.all).finish_non_exhaustive()
     }
 }
 
@@ -184,10 +178,7 @@ impl Intervals {
     /// Nothing counted yet.
     #[must_use]
     pub fn new(filter: Option<PathFilter>) -> Self {
-        Self {
-            filter,
-            ..Self::default()
-        }
+        Self { filter, ..Self::default() }
     }
 
     /// From now on, requests with a time before `before_ms` are grouped by that time. Their rows are named in UTC, and
@@ -234,10 +225,7 @@ impl Intervals {
     fn line(&mut self, line: Line<'_>, text: &[u8]) {
         match line {
             Line::Request(request) => {
-                let is_selected = selects(
-                    |path| self.filter.as_ref().is_none_or(|accepts| accepts(path)),
-                    &request,
-                );
+                let is_selected = selects(|path| self.filter.as_ref().is_none_or(|accepts| accepts(path)), &request);
                 self.basis.add(&request, is_selected);
                 if !is_selected {
                     return;
@@ -308,10 +296,7 @@ impl Intervals {
     pub fn total(&self) -> String {
         let mut text = self.all().to_string();
         if self.others > 0 {
-            text.push_str(&format!(
-                "\n{} lines were skipped (event streams, other formats)",
-                self.others
-            ));
+            text.push_str(&format!("\n{} lines were skipped (event streams, other formats)", self.others));
         }
         text
     }
@@ -320,9 +305,7 @@ impl Intervals {
     /// case: each unknown latency too long, and each damaged line an error.
     #[must_use]
     pub fn misses(&self, thresholds: &Thresholds) -> Vec<String> {
-        let Stats {
-            count, errors, limited, ..
-        } = self.all;
+        let Stats { count, errors, limited, .. } = self.all;
         let (damaged, without_latency) = (self.damaged, self.without_latency);
         let mut missed = Vec::new();
         let min_requests = thresholds.min_requests.max(1.0);
@@ -343,9 +326,7 @@ impl Intervals {
                 "{errors} errors in the {admitted} requests that were not rate-limited, allowed {allowed}%"
             ));
         } else if damaged > 0 && 100.0 * as_number(errors + damaged) / as_number(admitted + damaged) > allowed {
-            missed.push(format!(
-                "the share of errors is unknown: {damaged} lines of requests are damaged"
-            ));
+            missed.push(format!("the share of errors is unknown: {damaged} lines of requests are damaged"));
         }
         let mut worst = self.all.latencies.clone();
         (0..damaged + without_latency).for_each(|_| worst.add(Tenths::MAX));
@@ -380,11 +361,7 @@ impl<L> Stats<L> {
 
 impl Stats {
     fn error_percent(&self) -> f64 {
-        if self.count == 0 {
-            0.0
-        } else {
-            100.0 * as_number(self.errors) / as_number(self.count)
-        }
+        if self.count == 0 { 0.0 } else { 100.0 * as_number(self.errors) / as_number(self.count) }
     }
 
     fn row(&self, time: &str) -> Row {
@@ -411,12 +388,8 @@ fn as_number(count: u64) -> f64 {
 mod tests {
     use super::{Intervals, Thresholds};
 
-    const LIMITS: Thresholds = Thresholds {
-        max_error_percent: 1.0,
-        max_p95_ms: 300.0,
-        max_p99_ms: 1_000.0,
-        min_requests: 1.0,
-    };
+    const LIMITS: Thresholds =
+        Thresholds { max_error_percent: 1.0, max_p95_ms: 300.0, max_p99_ms: 1_000.0, min_requests: 1.0 };
 
     #[test]
     fn the_row_format_is_stable() {
@@ -425,10 +398,7 @@ mod tests {
             intervals.feed(format!("lb_1  | [access] GET /deliveries/x 200 {ms}.0ms\n").as_bytes());
         }
         intervals.feed(b"lb-1  | [access] GET /events 200 51234.1ms stream\nlb_1  | starting\n[access] what");
-        assert_eq!(
-            Intervals::header(),
-            "time      requests   errors  error%  limited    p50 ms    p95 ms    p99 ms"
-        );
+        assert_eq!(Intervals::header(), "time      requests   errors  error%  limited    p50 ms    p95 ms    p99 ms");
         let row = |name| format!("{name:<9}      100        0    0.00        0      50.0      95.0      99.0");
         assert_eq!(intervals.tick("12:00:00").to_string(), row("12:00:00"));
         let empty = intervals.tick("12:00:10");
@@ -436,10 +406,7 @@ mod tests {
             serde_json::to_string(&empty).unwrap(),
             r#"{"time":"12:00:10","requests":0,"errors":0,"error_percent":0.0,"limited":0,"p50_ms":null,"p95_ms":null,"p99_ms":null}"#
         );
-        assert_eq!(
-            empty.to_string(),
-            "12:00:10         0        0    0.00        0       0.0       0.0       0.0"
-        );
+        assert_eq!(empty.to_string(), "12:00:10         0        0    0.00        0       0.0       0.0       0.0");
         intervals.finish();
         let total = format!("{}\n2 lines were skipped (event streams, other formats)", row("total"));
         assert_eq!(intervals.total(), total);
@@ -482,21 +449,11 @@ mod tests {
     fn the_strictest_objective_counts() {
         let spec = r#"{"objectives":[{"name":"a","of":"requests","max_ms":50,"target_percent":95},
             {"name":"b","of":"requests","max_ms":900,"target_percent":95}]}"#;
-        let mut found = Thresholds {
-            max_error_percent: 100.0,
-            ..LIMITS
-        };
+        let mut found = Thresholds { max_error_percent: 100.0, ..LIMITS };
         for objective in &crate::Spec::parse(spec).unwrap().objectives {
             assert!(found.tighten(objective));
         }
-        assert_eq!(
-            found,
-            Thresholds {
-                max_error_percent: 5.0,
-                max_p95_ms: 50.0,
-                ..LIMITS
-            }
-        );
+        assert_eq!(found, Thresholds { max_error_percent: 5.0, max_p95_ms: 50.0, ..LIMITS });
     }
 
     #[test]
@@ -508,11 +465,7 @@ mod tests {
         }
         assert_eq!(
             intervals.misses(&LIMITS),
-            [
-                "33.33% errors, allowed 1%",
-                "p95 2000.1 ms, allowed 300 ms",
-                "p99 2000.1 ms, allowed 1000 ms"
-            ]
+            ["33.33% errors, allowed 1%", "p95 2000.1 ms, allowed 300 ms", "p99 2000.1 ms, allowed 1000 ms"]
         );
     }
 }

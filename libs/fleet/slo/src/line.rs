@@ -101,10 +101,7 @@ pub(crate) fn is_damaged(line: &[u8]) -> bool {
     // Fragments of a line without its start: the middle of JSON and of `combined`, and the zeros of a sparse file or of UTF-16. The first
     // is from JSON that was spread over several lines.
     const FRAGMENTS: [&[u8]; 4] = [br#" "ms": "#, br#","stream":false,"#, b" HTTP/1.1\" ", b"\0"];
-    MARKS
-        .iter()
-        .chain(&FRAGMENTS)
-        .any(|mark| memmem::find(line, mark).is_some())
+    MARKS.iter().chain(&FRAGMENTS).any(|mark| memmem::find(line, mark).is_some())
         || ends_like_text(line)
         || has_several_objects(line)
 }
@@ -149,18 +146,8 @@ fn text(body: &[u8], at_ms: Option<u64>) -> Option<Line<'_>> {
     if method.is_empty() || path.is_empty() || memchr(b' ', path).is_some() {
         return None;
     }
-    let request = Request {
-        at_ms,
-        method,
-        path,
-        status,
-        took: Some(took),
-    };
-    Some(if is_stream {
-        Line::Stream
-    } else {
-        Line::Request(request)
-    })
+    let request = Request { at_ms, method, path, status, took: Some(took) };
+    Some(if is_stream { Line::Stream } else { Line::Request(request) })
 }
 
 fn combined(body: &[u8]) -> Option<Line<'_>> {
@@ -178,13 +165,7 @@ fn combined(body: &[u8]) -> Option<Line<'_>> {
     if STREAM_PATHS.contains(&path) {
         return Some(Line::Stream);
     }
-    Some(Line::Request(Request {
-        at_ms: Some(at_ms),
-        method,
-        path,
-        status,
-        took: None,
-    }))
+    Some(Line::Request(Request { at_ms: Some(at_ms), method, path, status, took: None }))
 }
 
 /// The members of a JSON line that are used.
@@ -200,17 +181,8 @@ struct Members<'a> {
 
 impl Members<'_> {
     fn is_complete(&self) -> bool {
-        let Self {
-            time,
-            method,
-            path,
-            status,
-            ms,
-            stream,
-        } = self;
-        [time, method, path, status, ms, stream]
-            .iter()
-            .all(|member| member.is_some())
+        let Self { time, method, path, status, ms, stream } = self;
+        [time, method, path, status, ms, stream].iter().all(|member| member.is_some())
     }
 }
 
@@ -223,13 +195,7 @@ fn json(body: &[u8], docker_ms: Option<u64>) -> Option<Line<'_>> {
     }
     let at_ms = members.time.and_then(unix_ms).or(docker_ms);
     let (method, path) = (members.method?, members.path?);
-    Some(Line::Request(Request {
-        at_ms,
-        method,
-        path,
-        status,
-        took: Some(took),
-    }))
+    Some(Line::Request(Request { at_ms, method, path, status, took: Some(took) }))
 }
 
 /// Parses a flat JSON object with strings, numbers, `true`, `false` and `null`. lb writes nothing else.
@@ -300,9 +266,7 @@ fn status_of(text: &[u8]) -> Option<u16> {
 fn tenths(text: &[u8]) -> Option<Tenths> {
     let (whole, decimals) = decimal(text)?;
     let digit = |at: usize| u64::from(decimals.get(at).map_or(0, |byte| byte - b'0'));
-    let tenths = whole
-        .saturating_mul(10)
-        .saturating_add(digit(0) + u64::from(digit(1) >= 5));
+    let tenths = whole.saturating_mul(10).saturating_add(digit(0) + u64::from(digit(1) >= 5));
     Some(Tenths::try_from(tenths).unwrap_or(Tenths::MAX))
 }
 
@@ -312,9 +276,7 @@ fn unix_ms(text: &[u8]) -> Option<u64> {
     const SECONDS_END: u64 = 100_000_000_000;
     let (whole, decimals) = decimal(text).filter(|(whole, _)| *whole < u64::MAX)?;
     if whole >= SECONDS_END {
-        return [whole, whole / 1_000, whole / 1_000_000]
-            .into_iter()
-            .find(|ms| *ms < 1_000 * SECONDS_END);
+        return [whole, whole / 1_000, whole / 1_000_000].into_iter().find(|ms| *ms < 1_000 * SECONDS_END);
     }
     let mut ms = whole.checked_mul(1_000)?;
     for (byte, unit) in decimals.iter().zip([100, 10, 1]) {
@@ -333,9 +295,8 @@ fn decimal(text: &[u8]) -> Option<(u64, &[u8])> {
     if !is_number(whole) || !decimals.is_none_or(is_number) {
         return None;
     }
-    let whole = whole.iter().fold(0_u64, |number, byte| {
-        number.saturating_mul(10).saturating_add(u64::from(byte - b'0'))
-    });
+    let whole =
+        whole.iter().fold(0_u64, |number, byte| number.saturating_mul(10).saturating_add(u64::from(byte - b'0')));
     Some((whole, decimals.unwrap_or_default()))
 }
 
@@ -348,25 +309,13 @@ mod tests {
 
     #[test]
     fn a_time_has_any_usual_unit() {
-        for time in [
-            "1798934400.123",
-            "1798934400123",
-            "1798934400123.4",
-            "1798934400123456",
-            "1798934400123456789",
-        ] {
+        for time in ["1798934400.123", "1798934400123", "1798934400123.4", "1798934400123456", "1798934400123456789"] {
             assert_eq!(super::unix_ms(time.as_bytes()), Some(1_798_934_400_123), "{time}");
         }
     }
 
     fn request(at_ms: Option<u64>, took: Option<u32>) -> Line<'static> {
-        Line::Request(Request {
-            at_ms,
-            method: b"POST",
-            path: b"/deliveries",
-            status: 201,
-            took,
-        })
+        Line::Request(Request { at_ms, method: b"POST", path: b"/deliveries", status: 201, took })
     }
 
     /// Lines in the formats that lb's own tests check (`lb/src/telemetry/access_format.rs`).
@@ -380,10 +329,7 @@ mod tests {
         assert!(matches!(read(one.as_bytes()), Line::Request(_)));
         let one = one.replace("/}", "/");
         for line in [format!("[{one},{one}]"), one.repeat(2), r#"  "ms": 3.0,"#.to_owned()] {
-            assert!(
-                read(line.as_bytes()) == Line::Other && is_damaged(line.as_bytes()),
-                "{line}"
-            );
+            assert!(read(line.as_bytes()) == Line::Other && is_damaged(line.as_bytes()), "{line}");
         }
     }
 
@@ -437,10 +383,7 @@ mod tests {
             Line::Request(request) => request.has_failed(),
             _ => panic!("no request"),
         };
-        assert_eq!(
-            [200, 404, 429, 499, 500, 503].map(failed),
-            [false, false, false, true, true, true]
-        );
+        assert_eq!([200, 404, 429, 499, 500, 503].map(failed), [false, false, false, true, true, true]);
     }
 
     #[test]
@@ -487,10 +430,7 @@ mod tests {
         };
         assert_eq!((took("0.0"), took("7"), took("7.25")), (Some(0), Some(70), Some(73)));
         assert_eq!(took("99999999999999999999.9"), Some(u32::MAX));
-        let spaced = JSON
-            .replace(":201", " : 201 ")
-            .replace("{", "{ ")
-            .replace("\"7f\"", "\"a\\\"b\\\\\"");
+        let spaced = JSON.replace(":201", " : 201 ").replace("{", "{ ").replace("\"7f\"", "\"a\\\"b\\\\\"");
         assert_eq!(read(spaced.as_bytes()), request(Some(1_763_704_765_250), Some(123)));
     }
 

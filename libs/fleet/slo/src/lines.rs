@@ -27,11 +27,7 @@ impl Lines {
     /// Creates a reader with another limit than [`LINE_MAX_BYTES`].
     #[must_use]
     pub fn with_max(max_bytes: usize) -> Self {
-        Self {
-            max_bytes,
-            partial: Vec::new(),
-            skipping: false,
-        }
+        Self { max_bytes, partial: Vec::new(), skipping: false }
     }
 
     /// Passes every line that ends in `piece` to `each`, without its line feed. Lines that were split between pieces
@@ -72,11 +68,7 @@ impl Lines {
     }
 
     fn append_partial(&mut self, part: &[u8]) {
-        let part = if self.partial.is_empty() {
-            skip_zeros(part)
-        } else {
-            part
-        };
+        let part = if self.partial.is_empty() { skip_zeros(part) } else { part };
         let room = self.max_bytes - self.partial.len();
         self.partial.extend_from_slice(&part[..part.len().min(room)]);
         self.skipping = self.partial.len() == self.max_bytes;
@@ -105,11 +97,7 @@ mod tests {
     fn lines_are_the_same_however_they_are_cut() {
         let text = b"one\n\nthree\nno end";
         for len in 1..=text.len() {
-            assert_eq!(
-                cut(text, len),
-                [&b"one"[..], b"", b"three", b"no end"],
-                "pieces of {len}"
-            );
+            assert_eq!(cut(text, len), [&b"one"[..], b"", b"three", b"no end"], "pieces of {len}");
         }
         assert!(cut(b"", 1).is_empty());
     }

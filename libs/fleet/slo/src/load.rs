@@ -36,9 +36,7 @@ impl Spec {
         let built_in = Self::at_time_scale(time_scale);
         let Some(file) = file else { return Ok(built_in) };
         let mut bytes = Vec::new();
-        File::open(file)?
-            .take(FILE_MAX_BYTES as u64 + 1)
-            .read_to_end(&mut bytes)?;
+        File::open(file)?.take(FILE_MAX_BYTES as u64 + 1).read_to_end(&mut bytes)?;
         let text = text::decode(&bytes, FILE_MAX_BYTES)?;
         let mut spec = Self::parse(&text)?;
         let fields = serde_json::from_str::<BTreeMap<String, IgnoredAny>>(&text);

@@ -84,11 +84,7 @@ impl Log {
     #[must_use]
     pub fn unreadable(&self) -> Option<Unreadable> {
         let (number, found) = self.seen.first_unread.clone().filter(|_| !self.seen.has_read)?;
-        Some(Unreadable {
-            lines: self.seen.lines,
-            number,
-            found,
-        })
+        Some(Unreadable { lines: self.seen.lines, number, found })
     }
 }
 
@@ -144,10 +140,7 @@ impl<'a> Envelope<'a> {
             docker_ms.map(|(ms, _)| ms).or(journal_us.map(|us| us / 1_000))
         };
         match read(self.log.as_bytes()) {
-            Line::Request(request) => Line::Request(Request {
-                at_ms: request.at_ms.or_else(at_ms),
-                ..request
-            }),
+            Line::Request(request) => Line::Request(Request { at_ms: request.at_ms.or_else(at_ms), ..request }),
             other => other,
         }
     }
@@ -162,11 +155,9 @@ mod tests {
     fn requests(pieces: &[&str]) -> (Vec<(String, u16, Option<u64>)>, usize) {
         let (mut log, mut found, mut others) = (Log::default(), Vec::new(), 0);
         let mut each = |line: Line<'_>, _: &[u8]| match line {
-            Line::Request(request) => found.push((
-                String::from_utf8_lossy(request.path).into_owned(),
-                request.status,
-                request.at_ms,
-            )),
+            Line::Request(request) => {
+                found.push((String::from_utf8_lossy(request.path).into_owned(), request.status, request.at_ms))
+            }
             _ => others += 1,
         };
         pieces.iter().for_each(|piece| log.push(piece.as_bytes(), &mut each));
@@ -182,25 +173,12 @@ mod tests {
         for line in [
             format!("\x1b[36mlb-1  | \x1b[0m{TEXT}"),
             format!("\x1b[36mlb_1  |\x1b[0m {TEXT}\x1b[0m"),
-            format!(
-                "\x1b[38;5;6mlb-1  |\x1b[m {}",
-                TEXT.replace("access", "\x1b[01;31m\x1b[Kaccess\x1b[m\x1b[K")
-            ),
+            format!("\x1b[38;5;6mlb-1  |\x1b[m {}", TEXT.replace("access", "\x1b[01;31m\x1b[Kaccess\x1b[m\x1b[K")),
         ] {
-            assert_eq!(
-                requests(&[&line]),
-                (vec![("/zones".to_owned(), 200, None)], 0),
-                "{line:?}"
-            );
+            assert_eq!(requests(&[&line]), (vec![("/zones".to_owned(), 200, None)], 0), "{line:?}");
         }
-        let line = format!(
-            "\x1b[36mlb-1  | \x1b[0m{}",
-            JSON.replace("/zones", "/\x1b[1mzones\x1b[m")
-        );
-        assert_eq!(
-            requests(&[&line]).0,
-            [("/zones".to_owned(), 200, Some(1_763_704_765_250))]
-        );
+        let line = format!("\x1b[36mlb-1  | \x1b[0m{}", JSON.replace("/zones", "/\x1b[1mzones\x1b[m"));
+        assert_eq!(requests(&[&line]).0, [("/zones".to_owned(), 200, Some(1_763_704_765_250))]);
     }
 
     #[test]
@@ -210,16 +188,10 @@ mod tests {
             format!(r#"{{"log":{inside},"stream":"stdout","time":"2025-11-21T05:59:25.123456789Z"}}"#)
         };
         let journal = format!(r#"{{"PRIORITY":"6","MESSAGE":"{TEXT}","__REALTIME_TIMESTAMP":"1763704765123456"}}"#);
-        for (line, at_ms) in [
-            (docker(TEXT), 1_763_704_765_123),
-            (docker(JSON), 1_763_704_765_250),
-            (journal, 1_763_704_765_123),
-        ] {
-            assert_eq!(
-                requests(&[&line]),
-                (vec![("/zones".to_owned(), 200, Some(at_ms))], 0),
-                "{line}"
-            );
+        for (line, at_ms) in
+            [(docker(TEXT), 1_763_704_765_123), (docker(JSON), 1_763_704_765_250), (journal, 1_763_704_765_123)]
+        {
+            assert_eq!(requests(&[&line]), (vec![("/zones".to_owned(), 200, Some(at_ms))], 0), "{line}");
         }
     }
 
@@ -229,16 +201,8 @@ mod tests {
         let next = "[access] GET /next 200 1.0ms\n";
         let paths =
             |pieces: &[&str]| -> Vec<String> { requests(pieces).0.into_iter().map(|(path, ..)| path).collect() };
-        assert_eq!(
-            paths(&[begin, "", end, "\n", next]),
-            ["/zones", "/next"],
-            "its rest is in the other file"
-        );
-        assert_eq!(
-            paths(&[TEXT, "", next]),
-            ["/zones", "/next"],
-            "only its line feed is missing"
-        );
+        assert_eq!(paths(&[begin, "", end, "\n", next]), ["/zones", "/next"], "its rest is in the other file");
+        assert_eq!(paths(&[TEXT, "", next]), ["/zones", "/next"], "only its line feed is missing");
         assert_eq!(paths(&[begin, "", next]), ["/next"], "its rest never came");
     }
 
@@ -254,10 +218,7 @@ mod tests {
         let reason = unreadable(nginx).unwrap();
         assert_eq!((reason.lines, reason.number), (3, 2));
         let text = reason.to_string();
-        assert!(
-            text.contains("line 2 is \"GET /zones => generated") && text.contains("[access] GET"),
-            "{text}"
-        );
+        assert!(text.contains("line 2 is \"GET /zones => generated") && text.contains("[access] GET"), "{text}");
         assert_eq!(unreadable(&format!("noise\n{TEXT}")), None);
         assert_eq!(unreadable("\n\n"), None);
     }

@@ -71,10 +71,7 @@ impl Order {
 pub(crate) fn evaluate(objective: &Objective, order: &Order, now_sec: f64) -> Option<Event> {
     let (until, max_ms) = (objective.until?, objective.max_ms?);
     let due_sec = order.due_at() + max_ms / 1_000.0;
-    let impossible = order
-        .reason
-        .as_deref()
-        .is_some_and(|reason| IMPOSSIBLE.contains(&reason));
+    let impossible = order.reason.as_deref().is_some_and(|reason| IMPOSSIBLE.contains(&reason));
     let (decided_sec, took, good) = match (order.reached_at(until), order.cancelled_at.or(order.failed_at)) {
         (Some(at), _) => (at, tenths(at - order.due_at()), at <= due_sec),
         (None, _) if impossible => return None,
@@ -87,28 +84,15 @@ pub(crate) fn evaluate(objective: &Objective, order: &Order, now_sec: f64) -> Op
             (decided, None, false)
         }
     };
-    Some(Event {
-        at_ms: unix_ms(decided_sec),
-        took,
-        good,
-    })
+    Some(Event { at_ms: unix_ms(decided_sec), took, good })
 }
 
-#[expect(
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "clamped to what fits"
-)]
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "clamped to what fits")]
 fn tenths(sec: f64) -> Option<Tenths> {
-    sec.is_finite()
-        .then(|| (sec * 10_000.0).round().clamp(0.0, f64::from(Tenths::MAX)) as Tenths)
+    sec.is_finite().then(|| (sec * 10_000.0).round().clamp(0.0, f64::from(Tenths::MAX)) as Tenths)
 }
 
-#[expect(
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "clamped to what fits"
-)]
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "clamped to what fits")]
 pub(crate) fn unix_ms(sec: f64) -> Option<u64> {
     const MAX_MS: f64 = 1e15;
     sec.is_finite().then(|| (sec * 1_000.0).clamp(0.0, MAX_MS) as u64)
@@ -134,11 +118,7 @@ mod tests {
     }
 
     fn event(at_sec: u64, took: Option<u32>, good: bool) -> Option<Event> {
-        Some(Event {
-            at_ms: Some((1_000_000 + at_sec) * 1_000),
-            took,
-            good,
-        })
+        Some(Event { at_ms: Some((1_000_000 + at_sec) * 1_000), took, good })
     }
 
     #[test]
@@ -158,29 +138,16 @@ mod tests {
         assert_eq!(evaluated(&pending, 1_179.0), None);
         assert_eq!(evaluated(&pending, 1_180.0), event(1_180, None, false));
         let delivered = |not_before: f64| {
-            format!(
-                r#"{{"status":"delivered","not_before":{not_before},"delivered_at":{}}}"#,
-                PLACED + 1_060.0
-            )
+            format!(r#"{{"status":"delivered","not_before":{not_before},"delivered_at":{}}}"#, PLACED + 1_060.0)
         };
-        assert_eq!(
-            evaluated(&delivered(PLACED + 1_000.0), 2_000.0),
-            event(1_060, Some(600_000), true)
-        );
-        assert_eq!(
-            evaluated(&delivered(PLACED - 1_000.0), 2_000.0),
-            event(1_060, Some(10_600_000), false)
-        );
+        assert_eq!(evaluated(&delivered(PLACED + 1_000.0), 2_000.0), event(1_060, Some(600_000), true));
+        assert_eq!(evaluated(&delivered(PLACED - 1_000.0), 2_000.0), event(1_060, Some(10_600_000), false));
     }
 
     #[test]
     fn impossible_and_early_cancelled_orders_do_not_count() {
-        let failed = |reason: &str| {
-            format!(
-                r#"{{"status":"failed","failed_at":{},"reason":"{reason}"}}"#,
-                PLACED + 9.0
-            )
-        };
+        let failed =
+            |reason: &str| format!(r#"{{"status":"failed","failed_at":{},"reason":"{reason}"}}"#, PLACED + 9.0);
         assert_eq!(evaluated(&failed("out_of_range"), 300.0), None);
         assert_eq!(evaluated(&failed("drone_lost"), 10.0), event(9, None, false));
         let cancelled = |at: f64| format!(r#"{{"status":"cancelled","cancelled_at":{}}}"#, PLACED + at);
@@ -192,14 +159,7 @@ mod tests {
     fn a_later_state_means_that_the_earlier_was_reached() {
         let mut spec = Spec::default();
         let assigned = spec.objectives.remove(3);
-        let order = Order {
-            timestamp: PLACED,
-            delivered_at: Some(PLACED + 30.0),
-            ..Order::default()
-        };
-        assert_eq!(
-            evaluate(&assigned, &order, PLACED + 31.0),
-            event(30, Some(300_000), true)
-        );
+        let order = Order { timestamp: PLACED, delivered_at: Some(PLACED + 30.0), ..Order::default() };
+        assert_eq!(evaluate(&assigned, &order, PLACED + 31.0), event(30, Some(300_000), true));
     }
 }

@@ -164,9 +164,7 @@ impl Report {
             let unknown = series.unknown(tracker.now_of(objective, at));
             if unknown > 0 && line.verdict == Verdict::NotEnoughData {
                 let name = &objective.name;
-                unseen.push(format!(
-                    "{unknown} requests of {name:?}: their lines are damaged or have no latency"
-                ));
+                unseen.push(format!("{unknown} requests of {name:?}: their lines are damaged or have no latency"));
             }
             if let Some(rejected) = tracker.too_many_rejected(series, tracker.now_of(objective, at)) {
                 line.verdict = line.verdict.max(Verdict::NotEnoughData);
@@ -175,11 +173,7 @@ impl Report {
         }
         // Objectives about the same requests have the same rejections.
         unseen.dedup();
-        let verdict = objectives
-            .iter()
-            .map(|line| line.verdict)
-            .max()
-            .unwrap_or(Verdict::NotEnoughData);
+        let verdict = objectives.iter().map(|line| line.verdict).max().unwrap_or(Verdict::NotEnoughData);
         Self {
             verdict,
             unseen,
@@ -241,24 +235,13 @@ impl Report {
 
     /// Writing to a String cannot fail, so results are ignored here.
     fn write_sources(&self, text: &mut String) {
-        let LineCounts {
-            lines,
-            requests,
-            limited,
-            streams,
-            other,
-        } = self.lines;
+        let LineCounts { lines, requests, limited, streams, other } = self.lines;
         let _ = write!(
             text,
             "{lines} lines: {requests} requests ({limited} refused by a rate limit), {streams} event streams, {other} others"
         );
         if let (Some(from), Some(to)) = (self.from, self.to) {
-            let _ = write!(
-                text,
-                "; from {} to {}",
-                time::show(from * 1_000),
-                time::show(to * 1_000)
-            );
+            let _ = write!(text, "; from {} to {}", time::show(from * 1_000), time::show(to * 1_000));
         } else if requests > 0 {
             text.push_str("; they have no times, so every window is the whole input");
         }
@@ -287,16 +270,8 @@ impl Report {
 impl Line {
     fn new(spec: &Spec, objective: &Objective, series: &Series, now_sec: u64) -> Self {
         let (period, took) = series.period(now_sec);
-        let (long, short) = (
-            series.last(now_sec, spec.long_sec),
-            series.last(now_sec, spec.short_sec),
-        );
-        let counts = Counts {
-            period,
-            long,
-            short,
-            unknown: series.unknown(now_sec),
-        };
+        let (long, short) = (series.last(now_sec, spec.long_sec), series.last(now_sec, spec.short_sec));
+        let counts = Counts { period, long, short, unknown: series.unknown(now_sec) };
         Self {
             objective: objective.clone(),
             events: period.events,
@@ -324,10 +299,7 @@ impl Line {
             duration(self.p95_ms),
             duration(self.p99_ms),
             // Rounded down, so that 100 means all.
-            decimals(
-                self.good_percent.map(|percent| (percent * 1_000.0).floor() / 1_000.0),
-                3
-            ),
+            decimals(self.good_percent.map(|percent| (percent * 1_000.0).floor() / 1_000.0), 3),
             decimals(self.budget_left_percent, 1),
             decimals(self.burn_long, 2),
             decimals(self.burn_short, 2),
@@ -341,10 +313,7 @@ fn burn(objective: &Objective, count: Count) -> Option<f64> {
     share(count.bad * 1_000_000, count.events * objective.allowed_ppm())
 }
 
-#[expect(
-    clippy::cast_precision_loss,
-    reason = "for display; verdicts are decided in whole numbers"
-)]
+#[expect(clippy::cast_precision_loss, reason = "for display; verdicts are decided in whole numbers")]
 fn share(part: u64, of: u64) -> Option<f64> {
     (of > 0).then(|| part as f64 / of as f64)
 }

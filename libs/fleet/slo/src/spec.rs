@@ -100,11 +100,7 @@ impl TryFrom<String> for Until {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let all = [
-            ("assigned", Self::Assigned),
-            ("picked_up", Self::PickedUp),
-            ("delivered", Self::Delivered),
-        ];
+        let all = [("assigned", Self::Assigned), ("picked_up", Self::PickedUp), ("delivered", Self::Delivered)];
         one_of(&text, &all)
     }
 }
@@ -148,9 +144,7 @@ impl Spec {
             target_percent,
         };
         let orders = |state: &str, until, demo_sec: f64| {
-            let max_sec = (demo_sec * DEMO_TIME_SCALE / time_scale)
-                .round()
-                .clamp(1.0, LIMIT_MAX_MS / 1_000.0);
+            let max_sec = (demo_sec * DEMO_TIME_SCALE / time_scale).round().clamp(1.0, LIMIT_MAX_MS / 1_000.0);
             Objective {
                 of: Of::Orders,
                 until: Some(until),
@@ -192,9 +186,7 @@ impl Spec {
             objective.method = objective.method.take().map(|method| method.trim().to_ascii_uppercase());
             objective.path = objective.path.take().map(|path| path.trim().to_owned());
         }
-        reader
-            .end()
-            .map_err(|error| SpecError(format!("after the object: {error}")))?;
+        reader.end().map_err(|error| SpecError(format!("after the object: {error}")))?;
         spec.check()?;
         Ok(spec)
     }
@@ -202,12 +194,7 @@ impl Spec {
     fn check(&self) -> Result<(), SpecError> {
         let seconds = |field: &str, got: u64| {
             let is_good = (1..=WINDOW_MAX_SEC).contains(&got);
-            expect(
-                is_good,
-                field,
-                got,
-                &format!("a whole number of seconds from 1 to {WINDOW_MAX_SEC} is expected"),
-            )
+            expect(is_good, field, got, &format!("a whole number of seconds from 1 to {WINDOW_MAX_SEC} is expected"))
         };
         seconds("long_sec", self.long_sec)?;
         seconds("short_sec", self.short_sec)?;
@@ -229,12 +216,7 @@ impl Spec {
             self.risk_budget_percent,
             "a percentage from 0 to 100 is expected",
         )?;
-        expect(
-            self.min_events > 0,
-            "min_events",
-            self.min_events,
-            "a whole number of at least 1 is expected",
-        )?;
+        expect(self.min_events > 0, "min_events", self.min_events, "a whole number of at least 1 is expected")?;
         let count = self.objectives.len();
         expect(
             (1..=OBJECTIVES_MAX).contains(&count),
@@ -242,22 +224,14 @@ impl Spec {
             format_args!("{count} objectives"),
             &format!("1 to {OBJECTIVES_MAX} are expected"),
         )?;
-        self.objectives
-            .iter()
-            .enumerate()
-            .try_for_each(|(at, objective)| objective.check(at))
+        self.objectives.iter().enumerate().try_for_each(|(at, objective)| objective.check(at))
     }
 }
 
 impl Objective {
     fn check(&self, at: usize) -> Result<(), SpecError> {
         let field = |name: &str| format!("objectives[{at}].{name}");
-        expect(
-            !self.name.trim().is_empty(),
-            &field("name"),
-            "an empty text",
-            "a name is expected",
-        )?;
+        expect(!self.name.trim().is_empty(), &field("name"), "an empty text", "a name is expected")?;
         // The step is a ten-thousandth of a percent, so the allowed share of failures must be at least that.
         let is_target = (0.0001..=99.9999).contains(&self.target_percent);
         expect(
@@ -298,12 +272,9 @@ impl Objective {
             )?;
         }
         match self.of {
-            Of::Requests => expect(
-                self.until.is_none(),
-                &field("until"),
-                "a value",
-                "it is for \"of\": \"orders\" only",
-            ),
+            Of::Requests => {
+                expect(self.until.is_none(), &field("until"), "a value", "it is for \"of\": \"orders\" only")
+            }
             Of::Orders => {
                 expect(
                     self.until.is_some(),
@@ -318,12 +289,7 @@ impl Objective {
                     "the time in which orders get there is expected",
                 )?;
                 let has_filter = self.method.is_some() || self.path.is_some();
-                expect(
-                    !has_filter,
-                    &field("path"),
-                    "a filter of requests",
-                    "orders have neither method nor path",
-                )
+                expect(!has_filter, &field("path"), "a filter of requests", "orders have neither method nor path")
             }
         }
     }
@@ -346,11 +312,7 @@ pub(crate) fn per_million(percent: f64) -> u64 {
 }
 
 fn expect(holds: bool, field: &str, got: impl std::fmt::Display, expected: &str) -> Result<(), SpecError> {
-    if holds {
-        Ok(())
-    } else {
-        Err(SpecError(format!("{field}: got {got}; {expected}")))
-    }
+    if holds { Ok(()) } else { Err(SpecError(format!("{field}: got {got}; {expected}"))) }
 }
 
 #[cfg(test)]
@@ -364,10 +326,7 @@ mod tests {
         let spec = Spec::parse(text).unwrap();
         assert_eq!((spec.short_sec, spec.long_sec, spec.objectives.len()), (60, 3_600, 1));
         let objective = &spec.objectives[0];
-        assert_eq!(
-            (objective.of, objective.until, objective.allowed_ppm()),
-            (Of::Orders, Some(Until::PickedUp), 500)
-        );
+        assert_eq!((objective.of, objective.until, objective.allowed_ppm()), (Of::Orders, Some(Until::PickedUp), 500));
     }
 
     #[test]
@@ -393,11 +352,7 @@ mod tests {
             {"name":"b","of":"ORDERS","until":"pickedUp","max_ms":1,"target_percent":99},
             {"name":"c","of":"Requests","method":" get","target_percent":99}]}"#;
         let spec = Spec::parse(text).unwrap();
-        let read: Vec<_> = spec
-            .objectives
-            .iter()
-            .map(|objective| (objective.of, objective.until))
-            .collect();
+        let read: Vec<_> = spec.objectives.iter().map(|objective| (objective.of, objective.until)).collect();
         let orders = (Of::Orders, Some(Until::PickedUp));
         assert_eq!(read, [orders, orders, (Of::Requests, None)]);
         assert_eq!(spec.objectives[2].method.as_deref(), Some("GET"));
@@ -413,51 +368,21 @@ mod tests {
             ("{} x".to_owned(), ["after the object", "trailing"]),
             (r#"{"long_sec":0}"#.to_owned(), ["long_sec: got 0", "from 1"]),
             (r#"{"long":1}"#.to_owned(), ["unknown field `long`", "long_sec"]),
-            (
-                r#"{"short_sec":4000}"#.to_owned(),
-                ["short_sec: got 4000", "at most long_sec (3600)"],
-            ),
+            (r#"{"short_sec":4000}"#.to_owned(), ["short_sec: got 4000", "at most long_sec (3600)"]),
             (r#"{"burn_limit":0}"#.to_owned(), ["burn_limit: got 0", "above 0"]),
-            (
-                r#"{"risk_budget_percent":101}"#.to_owned(),
-                ["risk_budget_percent: got 101", "0 to 100"],
-            ),
+            (r#"{"risk_budget_percent":101}"#.to_owned(), ["risk_budget_percent: got 101", "0 to 100"]),
             (r#"{"min_events":0}"#.to_owned(), ["min_events: got 0", "at least 1"]),
             (r#"{"objectives":[]}"#.to_owned(), ["objectives: got 0", "1 to 64"]),
             (objective(r#","max_ms":"x""#), ["objectives[0].max_ms", "invalid type"]),
-            (
-                objective(r#","max_ms":-1"#),
-                ["objectives[0].max_ms: got -1", "above 0"],
-            ),
-            (
-                objective(r#","path":"x""#),
-                ["objectives[0].path: got \"x\"", "begins with /"],
-            ),
-            (
-                objective(r#","path":"/a?b=1""#),
-                ["objectives[0].path: got", "without a query"],
-            ),
-            (
-                objective(r#","path":"/a/*/b""#),
-                ["objectives[0].path: got", "at its end only"],
-            ),
-            (
-                objective(r#","method":"GET, POST""#),
-                ["objectives[0].method: got", "such as GET"],
-            ),
+            (objective(r#","max_ms":-1"#), ["objectives[0].max_ms: got -1", "above 0"]),
+            (objective(r#","path":"x""#), ["objectives[0].path: got \"x\"", "begins with /"]),
+            (objective(r#","path":"/a?b=1""#), ["objectives[0].path: got", "without a query"]),
+            (objective(r#","path":"/a/*/b""#), ["objectives[0].path: got", "at its end only"]),
+            (objective(r#","method":"GET, POST""#), ["objectives[0].method: got", "such as GET"]),
             (objective(r#","until":"assigned""#), ["objectives[0].until", "orders"]),
-            (
-                objective("").replace("99", "100"),
-                ["objectives[0].target_percent: got 100", "99.9999"],
-            ),
-            (
-                objective("").replace("requests", "orders"),
-                ["objectives[0].until: got nothing", "picked_up"],
-            ),
-            (
-                objective("").replace("requests", "parcels"),
-                ["objectives[0].of", "parcels"],
-            ),
+            (objective("").replace("99", "100"), ["objectives[0].target_percent: got 100", "99.9999"]),
+            (objective("").replace("requests", "orders"), ["objectives[0].until: got nothing", "picked_up"]),
+            (objective("").replace("requests", "parcels"), ["objectives[0].of", "parcels"]),
         ] {
             let error = Spec::parse(&text).unwrap_err().to_string();
             assert!(parts.iter().all(|part| error.contains(part)), "{text}: {error}");

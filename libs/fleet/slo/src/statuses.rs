@@ -93,11 +93,7 @@ impl Basis {
     #[must_use]
     pub fn text(&self) -> String {
         let Self { statuses, ignored } = self;
-        let counts: Vec<_> = statuses
-            .0
-            .iter()
-            .map(|(status, count)| format!("{status} ({count})"))
-            .collect();
+        let counts: Vec<_> = statuses.0.iter().map(|(status, count)| format!("{status} ({count})")).collect();
         let mut text = format!("statuses: {}", counts.join(", "));
         if counts.is_empty() {
             text.push_str("none");
@@ -112,11 +108,7 @@ impl Basis {
             ("ignored", ignored.probes, "health probes"),
             ("ignored", ignored.unselected, "requests with other paths or methods"),
             ("ignored", ignored.before_window, "requests before the window"),
-            (
-                "ignored",
-                ignored.order_objectives,
-                "objectives about orders, which need a gateway at --url",
-            ),
+            ("ignored", ignored.order_objectives, "objectives about orders, which need a gateway at --url"),
         ] {
             if count > 0 {
                 // Writing to a String cannot fail.

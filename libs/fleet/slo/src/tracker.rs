@@ -165,23 +165,16 @@ impl Tracker {
                 continue;
             }
             is_selected = true;
-            series
-                .rejected
-                .update(request.at_ms, |count| count.add(!is_rejection(request.status)));
+            series.rejected.update(request.at_ms, |count| count.add(!is_rejection(request.status)));
             if is_limited {
                 continue;
             }
             match matcher.evaluate(request) {
-                Some(good) => series.add(Event {
-                    at_ms: request.at_ms,
-                    took: request.took,
-                    good,
-                }),
+                Some(good) => series.add(Event { at_ms: request.at_ms, took: request.took, good }),
                 None => series.add_unknown(request.at_ms),
             }
         }
-        self.basis
-            .update(request.at_ms, |basis| basis.add(request, is_selected));
+        self.basis.update(request.at_ms, |basis| basis.add(request, is_selected));
     }
 
     /// Replaces the counted orders. Because orders change, the caller passes all relevant ones each time. `truncated`:
@@ -238,10 +231,7 @@ impl Tracker {
 
     /// Describes an objective's rejected requests at `now_sec`, if they are too many for a success.
     pub(crate) fn too_many_rejected(&self, series: &Series, now_sec: u64) -> Option<String> {
-        let count = series
-            .rejected
-            .parts(now_sec)
-            .fold(Count::default(), |sum, part| sum.plus(*part));
+        let count = series.rejected.parts(now_sec).fold(Count::default(), |sum, part| sum.plus(*part));
         too_many_rejected(count.bad, count.events, self.max_rejected_percent)
     }
 
@@ -276,10 +266,7 @@ impl Tracker {
 
 impl OpenOrders {
     fn of(orders: &[Order], now_sec: f64, truncated: bool) -> Self {
-        let mut found = Self {
-            truncated,
-            ..Self::default()
-        };
+        let mut found = Self { truncated, ..Self::default() };
         let mut oldest: Option<&Order> = None;
         for order in orders.iter().filter(|order| order.is_open()) {
             found.open += 1;
@@ -329,10 +316,7 @@ impl Matcher {
             Some(PathRule::Is(path)) => found == path,
             Some(PathRule::BeginsWith(start)) => found.starts_with(start),
         };
-        let is_method = self
-            .method
-            .as_ref()
-            .is_none_or(|method| request.method.eq_ignore_ascii_case(method));
+        let is_method = self.method.as_ref().is_none_or(|method| request.method.eq_ignore_ascii_case(method));
         self.is_of_requests && is_method && selects(accepts, request)
     }
 
@@ -375,11 +359,7 @@ impl Series {
     fn new(spec: &Spec, window_sec: Option<u64>) -> Self {
         let window = |sec: u64| {
             let (slot_sec, len) = layout(sec);
-            Window {
-                slot_sec,
-                len,
-                slots: Slots::new(usize::try_from(len).unwrap_or(usize::MAX)),
-            }
+            Window { slot_sec, len, slots: Slots::new(usize::try_from(len).unwrap_or(usize::MAX)) }
         };
         Self {
             whole: Default::default(),
@@ -395,11 +375,7 @@ impl Series {
         let at_sec = event.at_ms.map(|ms| ms / 1_000);
         match at_sec {
             None => self.untimed.add(event.good),
-            Some(at_sec) => self
-                .seconds
-                .at(at_sec)
-                .into_iter()
-                .for_each(|count| count.add(event.good)),
+            Some(at_sec) => self.seconds.at(at_sec).into_iter().for_each(|count| count.add(event.good)),
         }
         if let (Some(window), Some(at_sec)) = (&mut self.window, at_sec) {
             if let Some((count, sparse)) = window.slots.at(at_sec / window.slot_sec) {
@@ -435,10 +411,7 @@ impl Series {
 
     /// The events of the last `sec` seconds. Events without a time count as if they had just happened.
     pub(crate) fn last(&self, now_sec: u64, sec: u64) -> Count {
-        let timed = self
-            .seconds
-            .last(now_sec, sec)
-            .fold(Count::default(), |sum, slot| sum.plus(*slot));
+        let timed = self.seconds.last(now_sec, sec).fold(Count::default(), |sum, slot| sum.plus(*slot));
         timed.plus(self.untimed)
     }
 }
@@ -450,9 +423,6 @@ impl Count {
     }
 
     fn plus(self, other: Self) -> Self {
-        Self {
-            events: self.events + other.events,
-            bad: self.bad + other.bad,
-        }
+        Self { events: self.events + other.events, bad: self.bad + other.bad }
     }
 }

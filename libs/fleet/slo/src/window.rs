@@ -15,11 +15,7 @@ impl<T: Default> Slots<T> {
     /// Creates an empty list that stores `keep` slots, at least one.
     #[must_use]
     pub fn new(keep: usize) -> Self {
-        Self {
-            keep: keep.max(1),
-            first: 0,
-            slots: VecDeque::new(),
-        }
+        Self { keep: keep.max(1), first: 0, slots: VecDeque::new() }
     }
 
     /// The slot with this number. `None` if it is too old.
@@ -53,10 +49,7 @@ impl<T: Default> Slots<T> {
     /// The last `len` slots up to number `last`.
     pub fn last(&self, last: u64, len: u64) -> impl Iterator<Item = &T> {
         let from = (last + 1).saturating_sub(len);
-        (self.first..)
-            .zip(&self.slots)
-            .filter(move |(number, _)| (from..=last).contains(number))
-            .map(|(_, slot)| slot)
+        (self.first..).zip(&self.slots).filter(move |(number, _)| (from..=last).contains(number)).map(|(_, slot)| slot)
     }
 
     /// The number after the last.
@@ -86,10 +79,7 @@ pub(crate) fn layout(window_sec: u64) -> (u64, u64) {
 impl<T: Default> Windowed<T> {
     pub(crate) fn new(window_sec: Option<u64>) -> Self {
         let slots = |(slot_sec, len): (u64, u64)| (slot_sec, Slots::new(usize::try_from(len).unwrap_or(usize::MAX)));
-        Self {
-            whole: T::default(),
-            window: window_sec.map(layout).map(slots),
-        }
+        Self { whole: T::default(), window: window_sec.map(layout).map(slots) }
     }
 
     /// Changes the counts at a time, unless it has left the window.
@@ -106,9 +96,7 @@ impl<T: Default> Windowed<T> {
     /// The parts of the window that ends at `now_sec`.
     pub(crate) fn parts(&self, now_sec: u64) -> impl Iterator<Item = &T> {
         let window = self.window.iter();
-        window
-            .flat_map(move |(slot_sec, slots)| slots.last(now_sec / slot_sec, slots.keep as u64))
-            .chain([&self.whole])
+        window.flat_map(move |(slot_sec, slots)| slots.last(now_sec / slot_sec, slots.keep as u64)).chain([&self.whole])
     }
 }
 
@@ -126,10 +114,7 @@ mod tests {
         *slots.at(97).unwrap() += 2;
         *slots.at(105).unwrap() += 4;
         let sum = |slots: &Slots<u32>, last, len| slots.last(last, len).sum::<u32>();
-        assert_eq!(
-            (sum(&slots, 105, 10), sum(&slots, 105, 6), sum(&slots, 104, 5)),
-            (7, 5, 1)
-        );
+        assert_eq!((sum(&slots, 105, 10), sum(&slots, 105, 6), sum(&slots, 104, 5)), (7, 5, 1));
         *slots.at(108).unwrap() += 8;
         assert!(slots.at(97).is_none(), "it is over");
         assert_eq!(sum(&slots, 108, 100), 13);

@@ -80,19 +80,10 @@ fn with_times_a_fast_burn_in_both_windows_is_a_risk() {
     let mut tracker = Tracker::new(answered(), None);
     // Ten a second, and the lines 1,001 to 1,012 are bad. A minute has 600 lines, so 12 bad ones are 2 %; but before that the budget of all
     // lines is nearly spent, and then more than spent.
-    let line = |number: u64| {
-        json(
-            (number - 1) / 10,
-            if (1_001..=1_012).contains(&number) { 500 } else { 200 },
-        )
-    };
+    let line = |number: u64| json((number - 1) / 10, if (1_001..=1_012).contains(&number) { 500 } else { 200 });
     let found = flips(&mut tracker, (1..=1_300).map(line));
     assert_eq!(found[..2], [(1, Verdict::NotEnoughData), (20, Verdict::Kept)]);
-    assert_eq!(
-        found[2],
-        (1_008, Verdict::AtRisk),
-        "8 bad of 1,008: less than a quarter of the budget is left"
-    );
+    assert_eq!(found[2], (1_008, Verdict::AtRisk), "8 bad of 1,008: less than a quarter of the budget is left");
     assert_eq!(found[3], (1_011, Verdict::Broken), "11 bad of 1,011 are too many");
     assert_eq!(found[4..], [(1_200, Verdict::AtRisk)], "12 of 1,200 are not");
 }
@@ -109,16 +100,10 @@ fn the_burn_rate_alone_flips_the_verdict() {
     assert_eq!(flips(&mut tracker, storm), [(1, Verdict::Kept), (12, Verdict::AtRisk)]);
     // The risk ends when the short window falls below 2 %, whatever the long one says: 10 s after the last bad line (in second 10,001).
     let calm_again = (0..200).map(|number| json(10_002 + number / 10, 200));
-    assert_eq!(
-        flips(&mut tracker, calm_again),
-        [(1, Verdict::AtRisk), (91, Verdict::Kept)]
-    );
+    assert_eq!(flips(&mut tracker, calm_again), [(1, Verdict::AtRisk), (91, Verdict::Kept)]);
     let report = Report::new(&tracker, None);
     let line = &report.objectives[0];
-    assert_eq!(
-        (line.burn_short, line.burn_long.map(|burn| burn > 2.0)),
-        (Some(0.0), Some(true))
-    );
+    assert_eq!((line.burn_short, line.burn_long.map(|burn| burn > 2.0)), (Some(0.0), Some(true)));
 }
 
 #[test]
@@ -128,12 +113,7 @@ fn events_expire_from_the_window() {
     // The window of 100 s holds at most 100 lines. The first bad one leaves it in second 100, the last in second 129.
     assert_eq!(
         flips(&mut tracker, lines),
-        [
-            (1, Verdict::NotEnoughData),
-            (20, Verdict::Broken),
-            (129, Verdict::AtRisk),
-            (130, Verdict::Kept)
-        ]
+        [(1, Verdict::NotEnoughData), (20, Verdict::Broken), (129, Verdict::AtRisk), (130, Verdict::Kept)]
     );
     let report = Report::new(&tracker, None);
     assert_eq!((report.objectives[0].events, report.objectives[0].good), (100, 100));
@@ -159,14 +139,8 @@ fn the_report_of_a_known_log_is_exact() {
         );
         tracker.feed(line.as_bytes(), None);
     }
-    tracker.feed(
-        b"lb-1  | [access] GET /events 200 51234.1ms stream\nlb_1  | starting\n",
-        None,
-    );
-    tracker.feed(
-        b"[access] POST /deliveries 429 0.1ms\n[access] GET /health 503 2000.0ms",
-        None,
-    );
+    tracker.feed(b"lb-1  | [access] GET /events 200 51234.1ms stream\nlb_1  | starting\n", None);
+    tracker.feed(b"[access] POST /deliveries 429 0.1ms\n[access] GET /health 503 2000.0ms", None);
     tracker.finish(None);
     let report = Report::new(&tracker, None);
     assert_eq!(
@@ -190,10 +164,7 @@ verdict: broken
         (&orders["name"], &orders["of"], &orders["verdict"]),
         (&"orders".into(), &"requests".into(), &"broken".into())
     );
-    assert_eq!(
-        (&orders["events"], &orders["good"], &orders["p50_ms"]),
-        (&100.into(), &49.into(), &50.4.into())
-    );
+    assert_eq!((&orders["events"], &orders["good"], &orders["p50_ms"]), (&100.into(), &49.into(), &50.4.into()));
 }
 
 #[test]
@@ -203,10 +174,7 @@ fn latency_objectives_need_a_format_with_latencies() {
     tracker.feed(line.repeat(50).as_bytes(), None);
     let report = Report::new(&tracker, None);
     let verdicts: Vec<_> = report.objectives.iter().map(|line| line.verdict).collect();
-    assert_eq!(
-        verdicts,
-        [Verdict::Kept, Verdict::NotEnoughData, Verdict::NotEnoughData]
-    );
+    assert_eq!(verdicts, [Verdict::Kept, Verdict::NotEnoughData, Verdict::NotEnoughData]);
     assert_eq!((report.verdict, report.exit_code), (Verdict::NotEnoughData, 3));
     assert_eq!((report.from, report.at), (Some(START_SEC), Some(START_SEC)));
 }
@@ -214,27 +182,14 @@ fn latency_objectives_need_a_format_with_latencies() {
 #[test]
 fn an_objective_is_met_only_if_the_budget_covers_unknown_results() {
     let combined = "192.0.2.1 - - [21/Nov/2025:05:59:25 +0000] \"GET /zones HTTP/1.1\" 200 17 \"-\" \"curl/8\"";
-    for unknown in [
-        combined,
-        &combined[..50],
-        "[access] GET /zones 5",
-        "{\"bytes\":17,\"cli",
-    ] {
+    for unknown in [combined, &combined[..50], "[access] GET /zones 5", "{\"bytes\":17,\"cli"] {
         let mut tracker = Tracker::new(Spec::default(), Some(60));
         tracker.feed(json(0, 200).repeat(198).as_bytes(), None);
         let found = flips(&mut tracker, vec![format!("{unknown}\n"); 3]);
         assert_eq!(found, [(1, Verdict::Kept), (3, Verdict::NotEnoughData)], "{unknown}");
-        assert!(
-            Report::new(&tracker, None)
-                .table()
-                .contains("not seen: 3 requests of \"within 1 s\"")
-        );
+        assert!(Report::new(&tracker, None).table().contains("not seen: 3 requests of \"within 1 s\""));
         tracker.feed(json(60, 200).repeat(20).as_bytes(), None);
-        assert_eq!(
-            Report::new(&tracker, None).verdict,
-            Verdict::Kept,
-            "they have left the window"
-        );
+        assert_eq!(Report::new(&tracker, None).verdict, Verdict::Kept, "they have left the window");
     }
 }
 
@@ -259,9 +214,7 @@ fn orders_are_evaluated_and_the_oldest_open_one_is_reported() {
         delivered_at: delivered.map(|sec| now - age + sec),
         ..Order::default()
     };
-    let mut orders: Vec<_> = (0..95)
-        .map(|n| order(500.0 + f64::from(n), "delivered", Some(5.0), Some(60.0)))
-        .collect();
+    let mut orders: Vec<_> = (0..95).map(|n| order(500.0 + f64::from(n), "delivered", Some(5.0), Some(60.0))).collect();
     orders.push(order(400.0, "delivered", Some(41.0), Some(100.0)));
     orders.push(order(300.0, "pending", None, None));
     orders.push(order(12.5, "pending", None, None));
@@ -271,28 +224,14 @@ fn orders_are_evaluated_and_the_oldest_open_one_is_reported() {
     // Orders have a time of their own.
     assert!(report.objectives[3].burn_long.is_some() && report.objectives[0].burn_long.is_none());
     // Assignment is decided for 98 orders (not the youngest), and 96 were in time. Delivery is also undecided for the one in flight.
-    let found: Vec<_> = report.objectives[3..]
-        .iter()
-        .map(|line| (line.events, line.good, line.p50_ms))
-        .collect();
+    let found: Vec<_> = report.objectives[3..].iter().map(|line| (line.events, line.good, line.p50_ms)).collect();
     assert_eq!(found, [(98, 96, Some(5_000.2)), (97, 96, Some(60_003.2))]);
-    assert_eq!(
-        (report.objectives[3].verdict, report.objectives[4].verdict),
-        (Verdict::Kept, Verdict::Kept)
-    );
+    assert_eq!((report.objectives[3].verdict, report.objectives[4].verdict), (Verdict::Kept, Verdict::Kept));
     let open = report.orders.as_ref().unwrap();
-    assert_eq!(
-        (open.open, open.by_status["pending"], open.by_status["in_flight"]),
-        (3, 2, 1)
-    );
-    assert_eq!(
-        (open.oldest_sec, open.oldest_id.as_deref()),
-        (Some(300.0), Some("o300"))
-    );
+    assert_eq!((open.open, open.by_status["pending"], open.by_status["in_flight"]), (3, 2, 1));
+    assert_eq!((open.oldest_sec, open.oldest_id.as_deref()), (Some(300.0), Some("o300")));
     assert!(
-        report
-            .table()
-            .contains("\n3 orders in flight, 1 in_flight, 2 pending; the oldest is 300.0 s old: o300\n"),
+        report.table().contains("\n3 orders in flight, 1 in_flight, 2 pending; the oldest is 300.0 s old: o300\n"),
         "{}",
         report.table()
     );
@@ -323,9 +262,6 @@ fn probes_count_only_for_an_objective_that_names_them() {
 #[test]
 fn an_empty_log_is_not_enough_data() {
     let report = Report::new(&Tracker::new(Spec::default(), None), None);
-    assert_eq!(
-        (report.verdict, report.exit_code, report.objectives.len()),
-        (Verdict::NotEnoughData, 3, 3)
-    );
+    assert_eq!((report.verdict, report.exit_code, report.objectives.len()), (Verdict::NotEnoughData, 3, 3));
     assert!(report.table().contains("0 lines"));
 }

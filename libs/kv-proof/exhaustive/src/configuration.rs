@@ -39,15 +39,7 @@ pub struct Planned {
 
 impl Planned {
     const fn new(verb: Verb, coordinator: usize, after: Vec<usize>) -> Self {
-        Self {
-            verb,
-            coordinator,
-            after,
-            document: 1,
-            moves_to: Vec::new(),
-            rounds: None,
-            cut_off_from: Vec::new(),
-        }
+        Self { verb, coordinator, after, document: 1, moves_to: Vec::new(), rounds: None, cut_off_from: Vec::new() }
     }
 }
 
@@ -139,8 +131,7 @@ impl Configuration {
     pub fn then(mut self, verb: Verb, coordinator: usize) -> Self {
         let after = (0..self.operations.len()).collect();
         self.operations.push(Planned::new(verb, coordinator, after));
-        self.clocks_ahead_ms
-            .resize(self.clocks_ahead_ms.len().max(coordinator + 1), 0);
+        self.clocks_ahead_ms.resize(self.clocks_ahead_ms.len().max(coordinator + 1), 0);
         self
     }
 
@@ -247,26 +238,20 @@ impl Configuration {
     pub fn validate(&self) -> Result<(), String> {
         let (operations, coordinators) = (self.operations.len(), self.clocks_ahead_ms.len());
         if operations + self.chores.len() > MAX_PROCESSES || coordinators > MAX_COORDINATORS {
-            return Err(format!(
-                "at most {MAX_PROCESSES} operations and chores and {MAX_COORDINATORS} coordinators"
-            ));
+            return Err(format!("at most {MAX_PROCESSES} operations and chores and {MAX_COORDINATORS} coordinators"));
         }
         if self.bounds.messages > MAX_MESSAGES {
             return Err(format!("at most {MAX_MESSAGES} messages"));
         }
         for (slot, planned) in self.operations.iter().enumerate() {
             if planned.coordinator >= coordinators || planned.after.iter().any(|before| *before >= slot) {
-                return Err(format!(
-                    "operation {slot} is at no coordinator, or after a later operation"
-                ));
+                return Err(format!("operation {slot} is at no coordinator, or after a later operation"));
             }
         }
         self.ring.validate().map_err(|error| error.to_string())?;
         succession::placements(&self.ring.steps).map_err(|error| error.to_string())?;
-        let of_operations = self
-            .operations
-            .iter()
-            .flat_map(|planned| planned.moves_to.iter().chain([&planned.document]));
+        let of_operations =
+            self.operations.iter().flat_map(|planned| planned.moves_to.iter().chain([&planned.document]));
         let mut used = of_operations.chain(self.chores.iter().map(|planned| &planned.document));
         match used.find(|number| !self.ring.has_document(**number)) {
             Some(number) => Err(format!("the ring has no document {number}")),

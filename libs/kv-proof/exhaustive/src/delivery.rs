@@ -43,10 +43,7 @@ impl Engine<'_> {
         }
         let mut refused = world.without_message(number);
         if self.handles_failures(world.processes[from])
-            && spend(
-                &mut refused.spent.refused_connections,
-                self.plan.bounds.refused_connections,
-            )
+            && spend(&mut refused.spent.refused_connections, self.plan.bounds.refused_connections)
         {
             let transition = Transition::NotDelivered(number);
             let result = self.advance(&refused, from, Input::NotDelivered(number), transition)?;
@@ -88,12 +85,7 @@ impl Engine<'_> {
         }
         let mut before = *after;
         if spend(&mut before.spent.transport_repeats, bounds.transport_repeats) {
-            self.reach(
-                Transition::DeliverCopy(number),
-                StepResult::To(before),
-                Changes::node(node),
-                next,
-            );
+            self.reach(Transition::DeliverCopy(number), StepResult::To(before), Changes::node(node), next);
         }
         Ok(())
     }
@@ -108,10 +100,7 @@ impl Engine<'_> {
         changed: bool,
         next: &mut Successors,
     ) -> Result<(), WrongTransition> {
-        let changes = Changes {
-            slots: 0,
-            node: changed.then_some(node),
-        };
+        let changes = Changes { slots: 0, node: changed.then_some(node) };
         let awaited = |response: &u32| self.messages.get(*response).from;
         let slot = response.as_ref().map(awaited);
         let awaited =
@@ -129,10 +118,7 @@ impl Engine<'_> {
             return Ok(());
         }
         let result = self.advance(world, slot, Input::Reply(response), transition)?;
-        let with_receiver = Changes {
-            slots: 1 << slot,
-            ..changes
-        };
+        let with_receiver = Changes { slots: 1 << slot, ..changes };
         self.reach(transition, result, with_receiver, next);
         // If the request changed nothing, losing its response is the same as losing the request.
         if changed {
@@ -141,12 +127,7 @@ impl Engine<'_> {
             };
             let mut lost = *world;
             if spend(&mut lost.spent.lost_answers, self.plan.bounds.lost_answers) {
-                self.reach(
-                    Transition::DeliverLosingResponse(number),
-                    StepResult::To(lost),
-                    changes,
-                    next,
-                );
+                self.reach(Transition::DeliverLosingResponse(number), StepResult::To(lost), changes, next);
             }
         }
         Ok(())

@@ -49,21 +49,12 @@ impl Placement {
             Phase::Copying(next) => Lists::copying(list(&settled), list(&list_in(next))),
             Phase::Joint(next) => Lists::joint(list(&settled), list(&list_in(next))),
         };
-        Self {
-            document: number_of(document),
-            lists,
-            nodes,
-            settled,
-            suspected: Vec::new(),
-        }
+        Self { document: number_of(document), lists, nodes, settled, suspected: Vec::new() }
     }
 
     /// As a coordinator sees it that suspects these nodes.
     pub(crate) fn suspecting(&self, nodes: &[usize]) -> Self {
-        Self {
-            suspected: nodes.to_vec(),
-            ..self.clone()
-        }
+        Self { suspected: nodes.to_vec(), ..self.clone() }
     }
 
     pub(crate) fn members(&self) -> Members {
@@ -86,16 +77,9 @@ const fn list(nodes: &[usize]) -> List<'_, usize> {
 pub(crate) fn layout(list: [usize; NODES]) -> Layout {
     let member = |node: usize| {
         let rank = list.iter().position(|listed| *listed == node);
-        Member {
-            name: name(node),
-            url: name(node),
-            seat: rank.unwrap_or(NODES + node).to_string().into(),
-        }
+        Member { name: name(node), url: name(node), seat: rank.unwrap_or(NODES + node).to_string().into() }
     };
-    Layout {
-        nodes: (0..MAX_NODES).map(member).collect(),
-        rf: HOMES,
-    }
+    Layout { nodes: (0..MAX_NODES).map(member).collect(), rf: HOMES }
 }
 
 fn list_in(layout: &Layout) -> Vec<usize> {
@@ -115,9 +99,5 @@ pub(crate) fn adoption(document: &Document, node: usize) -> Adoption {
     if list_in(&document.ring).contains(&node) {
         keeps.insert(partition_of(&key()));
     }
-    Adoption {
-        document: document.clone(),
-        name: name(node),
-        keeps,
-    }
+    Adoption { document: document.clone(), name: name(node), keeps }
 }

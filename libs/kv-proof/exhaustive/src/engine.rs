@@ -144,10 +144,7 @@ impl<'a> Engine<'a> {
     /// The coordinator that runs a process. Chores belong to the last one.
     pub(crate) fn coordinator_of(&self, slot: usize) -> usize {
         let last = self.plan.clocks_ahead_ms.len() - 1;
-        self.plan
-            .operations
-            .get(slot)
-            .map_or(last, |planned| planned.coordinator)
+        self.plan.operations.get(slot).map_or(last, |planned| planned.coordinator)
     }
 
     /// The key's nodes under the document of this number.
@@ -161,9 +158,7 @@ impl<'a> Engine<'a> {
     }
 
     pub(crate) fn node(&mut self, node: Node) -> u32 {
-        let holds = node
-            .accepted()
-            .map(|(ballot, state)| (ballot, Fingerprint::of_debug(state)));
+        let holds = node.accepted().map(|(ballot, state)| (ballot, Fingerprint::of_debug(state)));
         let number = self.nodes.number(node);
         if number as usize == self.holds.len() {
             self.holds.push(holds);
@@ -188,20 +183,14 @@ impl<'a> Engine<'a> {
         let Body::Request(body) = &message.body else {
             unreachable!("only requests are given to nodes");
         };
-        let mut decided = DecidedIds {
-            node,
-            response: None,
-            is_no_op: true,
-            is_violation: false,
-        };
+        let mut decided = DecidedIds { node, response: None, is_no_op: true, is_violation: false };
         let mut response = Body::Rejected;
         if !self.rejects(node, &message) {
             let done = self.nodes.get(node).decide(body);
             decided.node = self.node(done.node);
             decided.is_no_op = done.is_no_op && (self.plan.drop_refused || body.is_read());
             decided.is_violation = done.violation.is_some();
-            self.node_violations
-                .extend(done.violation.map(|rule| ((node, request), rule)));
+            self.node_violations.extend(done.violation.map(|rule| ((node, request), rule)));
             response = Body::Reply(done.reply);
         }
         decided.response = (message.from != NO_SENDER).then(|| self.messages.number(message.response(response)));
@@ -280,10 +269,7 @@ impl<'a> Engine<'a> {
             return *after;
         }
         let before = self.histories.get(history);
-        let after = self
-            .taken(step)
-            .response
-            .map_or(*before, |response| before.with_response(slot, response));
+        let after = self.taken(step).response.map_or(*before, |response| before.with_response(slot, response));
         let number = self.intern_history(after);
         self.next_histories.insert((history, slot, step), number);
         number
@@ -304,9 +290,7 @@ impl<'a> Engine<'a> {
 
     pub(crate) fn all_histories(&self) -> BTreeSet<String> {
         let histories = (0..self.history_violations.len()).filter_map(|number| u32::try_from(number).ok());
-        histories
-            .map(|number| self.histories.get(number).line(self.plan))
-            .collect()
+        histories.map(|number| self.histories.get(number).line(self.plan)).collect()
     }
 
     /// The numbers of distinct nodes, processes and messages.

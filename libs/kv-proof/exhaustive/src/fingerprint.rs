@@ -26,12 +26,7 @@ impl Fingerprint {
     /// The fingerprint of any value, computed from its `Debug` text. A derived `Debug` shows all fields, so values with the same text are
     /// equal. This is slow, but it requires nothing else of the types. Parts are fingerprinted a thousand times less often than worlds.
     pub(crate) fn of_debug(value: &impl Debug) -> Self {
-        let mut hasher = DebugHasher {
-            lanes: Lanes::new(),
-            block: [0; 8],
-            filled: 0,
-            length: 0,
-        };
+        let mut hasher = DebugHasher { lanes: Lanes::new(), block: [0; 8], filled: 0, length: 0 };
         // Writing into a fingerprint cannot fail, and a derived `Debug` only passes on the errors of its writer.
         let _ = write!(hasher, "{value:?}");
         hasher.lanes.add(u64::from_le_bytes(hasher.block));
@@ -104,10 +99,7 @@ pub(crate) struct Interner<T> {
 
 impl<T: Debug> Interner<T> {
     pub(crate) fn new() -> Self {
-        Self {
-            values: Vec::new(),
-            numbers: Map::default(),
-        }
+        Self { values: Vec::new(), numbers: Map::default() }
     }
 
     /// The number of this value.

@@ -61,20 +61,13 @@ impl History {
 
     /// Adds the call of an operation.
     pub(crate) fn call(mut self, slot: usize) -> Self {
-        self.lines[slot] = Some(ObservedOperation {
-            before: self.completed(),
-            response: ClientResult::Pending,
-        });
+        self.lines[slot] = Some(ObservedOperation { before: self.completed(), response: ClientResult::Pending });
         self
     }
 
     /// From here on, values with a time to live may expire.
     pub(crate) fn may_end(self) -> Self {
-        if self.lines[END].is_some() {
-            self
-        } else {
-            self.call(END)
-        }
+        if self.lines[END].is_some() { self } else { self.call(END) }
     }
 
     /// Adds the response to an operation.
@@ -151,11 +144,7 @@ fn pending(verb: Verb) -> Option<Op> {
         Verb::Get => None,
         Verb::Put(value) | Verb::PutEnding(value) => Some(Op::Write(Some(value))),
         Verb::Delete => Some(Op::Write(None)),
-        Verb::Cas(expected, new) => Some(Op::Cas {
-            expected,
-            new: Some(new),
-            swapped: None,
-        }),
+        Verb::Cas(expected, new) => Some(Op::Cas { expected, new: Some(new), swapped: None }),
     }
 }
 
@@ -183,28 +172,19 @@ pub(crate) fn client_result(verb: Verb, outcome: &Outcome) -> Result<ClientResul
         (Verb::Get, Answer::Absent) => Op::Read(None),
         (Verb::Put(value) | Verb::PutEnding(value), Answer::Written { .. }) => Op::Write(Some(value)),
         (Verb::Delete, Answer::Written { .. }) => Op::Write(None),
-        (Verb::Cas(expected, new), Answer::Swapped { .. }) => Op::Cas {
-            expected,
-            new: Some(new),
-            swapped: Some(true),
-        },
-        (Verb::Cas(expected, _), Answer::NotSwapped { current, .. }) => Op::CasMissed {
-            expected,
-            found: current.as_deref().map(number).transpose()?,
-        },
+        (Verb::Cas(expected, new), Answer::Swapped { .. }) => Op::Cas { expected, new: Some(new), swapped: Some(true) },
+        (Verb::Cas(expected, _), Answer::NotSwapped { current, .. }) => {
+            Op::CasMissed { expected, found: current.as_deref().map(number).transpose()? }
+        }
         _ => {
-            return Err(SafetyError::UnexpectedResponse {
-                verb,
-                found: Box::new(response.clone()),
-            });
+            return Err(SafetyError::UnexpectedResponse { verb, found: Box::new(response.clone()) });
         }
     };
     Ok(ClientResult::Completed(op))
 }
 
 fn number(text: &str) -> Result<u32, SafetyError> {
-    text.parse()
-        .map_err(|_| SafetyError::UnwrittenValue { value: text.to_owned() })
+    text.parse().map_err(|_| SafetyError::UnwrittenValue { value: text.to_owned() })
 }
 
 #[cfg(test)]
@@ -224,11 +204,7 @@ mod tests {
 
     #[test]
     fn a_later_read_must_not_return_an_older_value() {
-        let once = History::default()
-            .call(0)
-            .call(1)
-            .with_response(1, saw(Some(10)))
-            .call(2);
+        let once = History::default().call(0).call(1).with_response(1, saw(Some(10))).call(2);
         assert!(once.with_response(2, saw(Some(10))).check(&plan()).is_ok());
         assert!(once.with_response(2, saw(None)).check(&plan()).is_err());
     }
@@ -239,9 +215,7 @@ mod tests {
         let either = both.with_response(1, saw(Some(10))).with_response(2, saw(None));
         assert!(either.check(&plan()).is_ok());
         assert!(either.with_response(0, PUT).check(&plan()).is_ok());
-        let no_effect = both
-            .with_response(0, ClientResult::NoEffect)
-            .with_response(1, saw(Some(10)));
+        let no_effect = both.with_response(0, ClientResult::NoEffect).with_response(1, saw(Some(10)));
         assert!(no_effect.check(&plan()).is_err(), "nobody wrote it");
     }
 
@@ -251,9 +225,6 @@ mod tests {
         let put_first = called.with_response(0, PUT).with_response(1, saw(None)).call(2);
         let get_first = called.with_response(1, saw(None)).with_response(0, PUT).call(2);
         assert_eq!(put_first, get_first);
-        assert!(
-            put_first.with_response(2, saw(None)).check(&plan()).is_err(),
-            "it was written before"
-        );
+        assert!(put_first.with_response(2, saw(None)).check(&plan()).is_err(), "it was written before");
     }
 }

@@ -40,23 +40,14 @@ impl Message {
 
     /// A copy of the request. No process gets its response, because a machine takes one response per request.
     pub(crate) fn duplicate(&self) -> Self {
-        Self {
-            from: NO_SENDER,
-            machine_number: 0,
-            round: 0,
-            ..self.clone()
-        }
+        Self { from: NO_SENDER, machine_number: 0, round: 0, ..self.clone() }
     }
 
     /// The sender's event for this response. For a request, it is the event of a refused connection.
     pub(crate) fn event(&self) -> ProcessEvent {
         let (round, rank) = (self.round, self.rank);
         match &self.body {
-            Body::Reply(reply) => ProcessEvent::Reply {
-                round,
-                rank,
-                reply: reply.clone(),
-            },
+            Body::Reply(reply) => ProcessEvent::Reply { round, rank, reply: reply.clone() },
             Body::Request(_) | Body::Rejected => ProcessEvent::NotDelivered { round, rank },
         }
     }

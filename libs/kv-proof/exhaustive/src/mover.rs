@@ -21,10 +21,7 @@ impl Engine<'_> {
     /// The mover at the start.
     pub(crate) fn first_mover(&mut self) -> u32 {
         let first = self.documents.number(Arc::new(documents::first()));
-        let mover = Mover {
-            written: vec![first],
-            ..Mover::default()
-        };
+        let mover = Mover { written: vec![first], ..Mover::default() };
         self.write_documents(mover, false)
     }
 
@@ -87,14 +84,11 @@ impl Engine<'_> {
         let (mut after, state) = (self.movers.get(mover).clone(), self.nodes.get(node));
         let accepted = state.accepted().map_or(Ballot::ZERO, |(ballot, _)| ballot);
         if after.shown[index].replace(accepted).is_none() {
-            after
-                .verification
-                .observe(index, state.clock.unwrap_or_default(), &state.status(index));
+            after.verification.observe(index, state.clock.unwrap_or_default(), &state.status(index));
         }
         let placement = self.placement(self.newest(mover));
-        let quorums_agree = after
-            .verification
-            .quorums_agree(&placement.lists, &placement.nodes, |index| after.shown[index]);
+        let quorums_agree =
+            after.verification.quorums_agree(&placement.lists, &placement.nodes, |index| after.shown[index]);
         let after = self.write_documents(after, quorums_agree);
         self.after_inspection.insert((mover, index, node), after);
         after
@@ -137,11 +131,7 @@ impl Engine<'_> {
                 }
             }
         }
-        let mut chores = self
-            .plan
-            .chores
-            .iter()
-            .zip(&world.processes[self.plan.operations.len()..]);
+        let mut chores = self.plan.chores.iter().zip(&world.processes[self.plan.operations.len()..]);
         let waits = self.plan.ring.looks_after_chores
             && chores.any(|(planned, process)| planned.document < newest && *process != ENDED);
         if waits || !self.is_verifying(world.mover) {

@@ -44,25 +44,19 @@ fn description(engine: &mut Engine<'_>, world: &World, transition: Transition) -
         Transition::Call(slot) => {
             let planned = &engine.plan.operations[usize::from(slot)];
             let running = planned.after.iter().filter(|other| world.processes[**other] != ENDED);
-            let deadlines = running.fold(String::new(), |text, other| {
-                format!("{text}{} reaches its deadline; ", name(engine, *other))
-            });
+            let deadlines = running
+                .fold(String::new(), |text, other| format!("{text}{} reaches its deadline; ", name(engine, *other)));
             let called = name(engine, slot.into());
-            format!(
-                "{deadlines}{called} is called at c{}{}",
-                planned.coordinator + 1,
-                under(engine, planned.document)
-            )
+            format!("{deadlines}{called} is called at c{}{}", planned.coordinator + 1, under(engine, planned.document))
         }
         Transition::Begin(slot, Some(node)) => {
             format!("{} begins with what n{node} holds", name(engine, slot.into()))
         }
         Transition::Begin(slot, None) => format!("{} begins", name(engine, slot.into())),
         Transition::Adopts(node, document) => format!("n{node} takes document {document}"),
-        Transition::Inspects(node) => format!(
-            "the mover looks at n{node}{}",
-            under(engine, engine.newest(world.mover))
-        ),
+        Transition::Inspects(node) => {
+            format!("the mover looks at n{node}{}", under(engine, engine.newest(world.mover)))
+        }
         Transition::Moves(slot, document) => {
             format!("{} goes on{}", name(engine, slot.into()), under(engine, document))
         }
@@ -74,12 +68,7 @@ fn description(engine: &mut Engine<'_>, world: &World, transition: Transition) -
         Transition::DeliverLosingResponse(message) => delivery(engine, world, message, " (the answer is lost)"),
         Transition::NotDelivered(message) => {
             let message = engine.messages.get(message).clone();
-            format!(
-                "n{} is down for {} of {}",
-                message.node,
-                body(&message),
-                name(engine, message.from)
-            )
+            format!("n{} is down for {} of {}", message.node, body(&message), name(engine, message.from))
         }
         Transition::Fires(slot, timer) => {
             let description = match timer {
@@ -106,11 +95,7 @@ fn delivery(engine: &mut Engine<'_>, world: &World, number: u32, remark: &str) -
                 Err(rule) => rule.to_string(),
             };
             let under = under(engine, message.document);
-            format!(
-                "n{} takes {} of {from}{under}{remark}: {response}",
-                message.node,
-                body(&message)
-            )
+            format!("n{} takes {} of {from}{under}{remark}: {response}", message.node, body(&message))
         }
     }
 }
@@ -211,11 +196,7 @@ fn reply(reply: &Reply) -> String {
 }
 
 fn held(held: &Held) -> String {
-    let floor = if held.floor.is_zero() {
-        String::new()
-    } else {
-        format!(" (floor {})", short(held.floor))
-    };
+    let floor = if held.floor.is_zero() { String::new() } else { format!(" (floor {})", short(held.floor)) };
     match &held.state {
         Some(state) => format!("{} = {}{floor}", short(held.accepted), value(state)),
         None => format!("nothing{floor}"),

@@ -28,13 +28,7 @@ pub(crate) struct Node {
 
 impl Default for Node {
     fn default() -> Self {
-        Self {
-            record: None,
-            floor: Ballot::ZERO,
-            clock: None,
-            standing: Standing::Voting,
-            document: None,
-        }
+        Self { record: None, floor: Ballot::ZERO, clock: None, standing: Standing::Voting, document: None }
     }
 }
 
@@ -56,9 +50,7 @@ pub(crate) fn violated_invariant() -> Option<SafetyError> {
 
 impl Node {
     pub(crate) fn decide(&self, request: &Request) -> Decided {
-        let Decision { reply, change } = self
-            .rules()
-            .decide(self.standing, self.record.as_ref(), self.floor, request);
+        let Decision { reply, change } = self.rules().decide(self.standing, self.record.as_ref(), self.floor, request);
         let unchanged = change == Change::Nothing;
         let mut node = self.clone();
         match change {
@@ -76,12 +68,7 @@ impl Node {
             && (request.is_read()
                 || matches!(request, Request::Install { .. } | Request::Copy { .. })
                 || matches!(reply, Reply::Refused { .. } | Reply::Failed { .. }));
-        Decided {
-            violation: violated_invariant().or_else(|| self.violated_by(&node, &reply)),
-            node,
-            reply,
-            is_no_op,
-        }
+        Decided { violation: violated_invariant().or_else(|| self.violated_by(&node, &reply)), node, reply, is_no_op }
     }
 
     /// The node after it has adopted a document. `index` is its number. It drops a stale record at once: until a real node has done so, its
@@ -189,19 +176,11 @@ mod tests {
 
     #[test]
     fn an_older_document_or_a_lower_bar_is_a_violation() {
-        let copying = succession::successor(
-            &documents::first(),
-            RingStep::Begin([1, 2, 3]),
-            &Verification::default(),
-        )
-        .unwrap();
+        let copying =
+            succession::successor(&documents::first(), RingStep::Begin([1, 2, 3]), &Verification::default()).unwrap();
         let joint = copying.join().unwrap();
         let settled = joint.complete(&Verification::default()).unwrap();
-        let without_bar = Document {
-            number: 5,
-            bar: Ballot::ZERO,
-            ..settled.clone()
-        };
+        let without_bar = Document { number: 5, bar: Ballot::ZERO, ..settled.clone() };
         let [joint, settled, without_bar] =
             [joint, settled, without_bar].map(|document| Node::default().adopt(1, &Arc::new(document)).unwrap());
         assert!(joint.violated_by_adoption(&settled).is_none());

@@ -21,22 +21,13 @@ pub(crate) const ENDED: u32 = 1;
 pub(crate) const RETIRED: u32 = u32::MAX;
 
 /// The lengths only serve to tell an operation's timers apart. Nothing ever waits for them.
-const LIMITS: Limits = Limits {
-    deadline_ms: 10_000,
-    phase_ms: 700,
-    spare_after_ms: 100,
-    backoff_ms: 0,
-};
+const LIMITS: Limits = Limits { deadline_ms: 10_000, phase_ms: 700, spare_after_ms: 100, backoff_ms: 0 };
 /// How far ahead of its own clock a coordinator follows another clock, in milliseconds.
 const MAX_SKEW_MS: u64 = 500;
 
 /// The coordinator with this number (from 0), before it has done anything.
 pub(crate) fn coordinator(number: usize, reserve: bool) -> Coordinator {
-    let memory = if reserve {
-        MemoryLimits::default()
-    } else {
-        MemoryLimits::NONE
-    };
+    let memory = if reserve { MemoryLimits::default() } else { MemoryLimits::NONE };
     Coordinator::new(number as u64 + 1, MAX_SKEW_MS, LIMITS, 0).with_memory(memory)
 }
 
@@ -203,12 +194,9 @@ impl Running {
             ProcessEvent::Start => Event::Start,
             ProcessEvent::Reply { round, rank, reply } => Event::Reply { round, rank, reply },
             ProcessEvent::NotDelivered { .. } if !self.handles_failures() => return output,
-            ProcessEvent::NotDelivered { round, rank } => Event::Failed {
-                round,
-                rank,
-                delivered: false,
-                reason: String::new(),
-            },
+            ProcessEvent::NotDelivered { round, rank } => {
+                Event::Failed { round, rank, delivered: false, reason: String::new() }
+            }
             ProcessEvent::Timer(timer) => match self.timers[timer as usize].take() {
                 Some(timer) => Event::Wake { timer },
                 None => return output,

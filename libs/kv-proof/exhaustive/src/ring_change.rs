@@ -55,10 +55,7 @@ impl RingChange {
     /// These steps, from document 1 on.
     #[must_use]
     pub fn of(steps: &[RingStep]) -> Self {
-        Self {
-            steps: steps.to_vec(),
-            ..Self::default()
-        }
+        Self { steps: steps.to_vec(), ..Self::default() }
     }
 
     /// A whole change to this list: document 2 is copying, 3 is joint and 4 is settled.
@@ -70,8 +67,7 @@ impl RingChange {
     /// Adds a whole change to this list, which takes three more documents.
     #[must_use]
     pub fn then_to(mut self, list: [usize; NODES]) -> Self {
-        self.steps
-            .extend([RingStep::Begin(list), RingStep::Join, RingStep::Complete]);
+        self.steps.extend([RingStep::Begin(list), RingStep::Join, RingStep::Complete]);
         self
     }
 
@@ -113,9 +109,7 @@ impl RingChange {
             return Err(RingChangeError::InvalidList);
         }
         if !self.has_document(self.starts_under.max(1)) {
-            return Err(RingChangeError::UnknownStart {
-                document: self.starts_under,
-            });
+            return Err(RingChangeError::UnknownStart { document: self.starts_under });
         }
         Ok(())
     }

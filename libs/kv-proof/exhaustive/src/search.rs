@@ -176,9 +176,6 @@ impl<'a> Search<'a> {
             at = from;
         }
         path.reverse();
-        Counterexample {
-            wrong,
-            steps: narration::describe(&mut self.engine, &self.first, &path),
-        }
+        Counterexample { wrong, steps: narration::describe(&mut self.engine, &self.first, &path) }
     }
 }

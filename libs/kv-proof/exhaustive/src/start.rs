@@ -30,10 +30,7 @@ pub(crate) fn world(engine: &mut Engine<'_>) -> World {
     let ring = &engine.plan.ring;
     for node in &mut nodes {
         if ring.high_floors {
-            node.floor = Ballot {
-                time: HlcTime::from_unix_ms(EPOCH_MS - AGO_MS / 2),
-                incarnation: WRITER,
-            };
+            node.floor = Ballot { time: HlcTime::from_unix_ms(EPOCH_MS - AGO_MS / 2), incarnation: WRITER };
         }
         if ring.steps.contains(&RingStep::Complete) {
             let accepted = node.accepted().map_or(Ballot::ZERO, |(ballot, _)| ballot);
@@ -43,9 +40,8 @@ pub(crate) fn world(engine: &mut Engine<'_>) -> World {
     let nodes = nodes.map(|node| engine.node(node));
     let reserve = engine.plan.reserve;
     let coordinators = 0..engine.plan.clocks_ahead_ms.len();
-    let coordinators: Vec<u32> = coordinators
-        .map(|number| engine.coordinators.number(process::coordinator(number, reserve)))
-        .collect();
+    let coordinators: Vec<u32> =
+        coordinators.map(|number| engine.coordinators.number(process::coordinator(number, reserve))).collect();
     let history = engine.intern_history(History::default());
     let mut world = World::new(nodes, &coordinators, history, engine.first_mover());
     for document in 2..=engine.plan.ring.starts_under {
@@ -68,9 +64,7 @@ fn enter(engine: &mut Engine<'_>, world: &mut World, document: u8) {
         "the key does not pass the verification before document {document}"
     );
     for node in awake {
-        world.nodes[node] = engine
-            .adopt(world, node, document)
-            .expect("a node takes the next document");
+        world.nodes[node] = engine.adopt(world, node, document).expect("a node takes the next document");
     }
     let placement = engine.placement(document).clone();
     if placement.lists.is_changing() && !placement.lists.is_joint() {
@@ -98,11 +92,7 @@ fn copy(engine: &mut Engine<'_>, world: &mut World, at: &Placement) {
 
 /// The nodes after a put (or delete) that did not reach one of them.
 fn written(tombstone: bool, without: usize) -> [Node; MAX_NODES] {
-    let verb = if tombstone {
-        Verb::Delete
-    } else {
-        Verb::Put(FIRST_VALUE)
-    };
+    let verb = if tombstone { Verb::Delete } else { Verb::Put(FIRST_VALUE) };
     let retry = Retry::Never(RequestId(WRITER));
     let members = Placement::under(&documents::first()).members();
     let mut operation = Operation::new(key(), verb.command(), retry, Consistency::Quorum, members, true);
@@ -115,29 +105,17 @@ fn written(tombstone: bool, without: usize) -> [Node; MAX_NODES] {
         for action in actions {
             let Action::Send { round, rank, request } = action else {
                 if let Action::Done(outcome) = action {
-                    assert!(
-                        matches!(outcome, Outcome::Answered { .. }),
-                        "two of three nodes are enough"
-                    );
+                    assert!(matches!(outcome, Outcome::Answered { .. }), "two of three nodes are enough");
                 }
                 continue;
             };
             let event = if rank == without {
                 // Reported as a failure, so that the operation contacts the spare.
-                Event::Failed {
-                    round,
-                    rank,
-                    delivered: true,
-                    reason: String::new(),
-                }
+                Event::Failed { round, rank, delivered: true, reason: String::new() }
             } else {
                 let decided = nodes[rank].decide(&request);
                 nodes[rank] = decided.node;
-                Event::Reply {
-                    round,
-                    rank,
-                    reply: decided.reply,
-                }
+                Event::Reply { round, rank, reply: decided.reply }
             };
             more.extend(operation.handle(&mut writer, EPOCH_MS - AGO_MS, event));
         }

@@ -29,17 +29,10 @@ impl Engine<'_> {
         let is_timer = matches!(event, ProcessEvent::Timer(_));
         let mut output = running.handle(&mut coordinator, now_ms, event);
         let mut sent = self.sent(cause.slot, &running, &output);
-        let transfers = self
-            .plan
-            .chore(cause.slot)
-            .is_some_and(|planned| planned.chore == Chore::Carry);
+        let transfers = self.plan.chore(cause.slot).is_some_and(|planned| planned.chore == Chore::Carry);
         // The get that carries the key comes first, and the settling second.
         let is_get = transfers && running.machine_number == 1;
-        let is_not_transferred = is_get
-            && output
-                .outcome
-                .as_ref()
-                .is_some_and(|get| !Verification::is_carried_by(get));
+        let is_not_transferred = is_get && output.outcome.as_ref().is_some_and(|get| !Verification::is_carried_by(get));
         let is_corrupt = matches!(output.outcome, Some(Outcome::Corrupt { .. }));
         if output.task_ended == Some(true) || is_not_transferred && !is_corrupt {
             running = Running::settle(request_of_task(cause.slot), self.placement(running.document));
@@ -57,11 +50,7 @@ impl Engine<'_> {
         let transferred_under = (transfers && succeeded).then_some(running.document);
         let beyond = output.rounds > self.plan.rounds_of(cause.slot);
         let quiet = output.is_nothing();
-        let process = if ended {
-            ENDED
-        } else {
-            self.processes.number(Process::Running(Box::new(running)))
-        };
+        let process = if ended { ENDED } else { self.processes.number(Process::Running(Box::new(running))) };
         let coordinator = self.coordinators.number(coordinator);
         let unchanged = process == cause.process || is_timer && self.differ_by_a_timer(cause.process, process);
         Step {

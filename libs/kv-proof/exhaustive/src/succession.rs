@@ -12,10 +12,7 @@ use crate::topology::MAX_NODES;
 pub(crate) fn successor(document: &Document, step: RingStep, verification: &Verification) -> Option<Document> {
     match step {
         RingStep::Begin(list) => {
-            let seen = |node| ObservedNode {
-                name: name(node),
-                status: Some(Node::default().status(node)),
-            };
+            let seen = |node| ObservedNode { name: name(node), status: Some(Node::default().status(node)) };
             let seen: Vec<ObservedNode> = (0..MAX_NODES).map(seen).collect();
             document.begin_change(layout(list), &seen, 0).ok()
         }
@@ -35,10 +32,7 @@ pub(crate) fn placements(steps: &[RingStep]) -> Result<Vec<Placement>, RingChang
     let mut placements = vec![Placement::under(&document)];
     for step in steps {
         let next = successor(&document, *step, &Verification::default());
-        document = next.ok_or(RingChangeError::InvalidStep {
-            step: *step,
-            document: document.number,
-        })?;
+        document = next.ok_or(RingChangeError::InvalidStep { step: *step, document: document.number })?;
         placements.push(Placement::under(&document));
     }
     Ok(placements)

@@ -76,15 +76,7 @@ impl Engine<'_> {
         }
         before.history = self.call(before.history, slot);
         let result = self.advance(&before, slot, Input::Call, transition)?;
-        self.reach(
-            transition,
-            result,
-            Changes {
-                slots: changes,
-                node: None,
-            },
-            next,
-        );
+        self.reach(transition, result, Changes { slots: changes, node: None }, next);
         Ok(())
     }
 
@@ -120,15 +112,11 @@ impl Engine<'_> {
             let begins = Transition::Begin(small(slot), Some(small(node)));
             // The record is found in a page, which is asked for under the background task's document.
             let mut listed = *world;
-            listed.nodes[node] = self
-                .adopt(world, node, planned.document)
-                .map_err(|rule| (begins, rule))?;
+            listed.nodes[node] = self.adopt(world, node, planned.document).map_err(|rule| (begins, rule))?;
             if self.nodes.get(listed.nodes[node]).document() == planned.document {
                 let result = self.advance(&listed, slot, Input::Begin(Some(listed.nodes[node])), begins)?;
-                let changes = Changes {
-                    node: (listed.nodes[node] != world.nodes[node]).then_some(node),
-                    ..Changes::slot(slot)
-                };
+                let changes =
+                    Changes { node: (listed.nodes[node] != world.nodes[node]).then_some(node), ..Changes::slot(slot) };
                 self.reach(begins, result, changes, next);
             }
         }
@@ -263,17 +251,11 @@ pub(crate) struct Changes {
 
 impl Changes {
     pub(crate) fn slot(slot: usize) -> Self {
-        Self {
-            slots: 1 << slot,
-            node: None,
-        }
+        Self { slots: 1 << slot, node: None }
     }
 
     pub(crate) fn node(node: usize) -> Self {
-        Self {
-            slots: 0,
-            node: Some(node),
-        }
+        Self { slots: 0, node: Some(node) }
     }
 }
 

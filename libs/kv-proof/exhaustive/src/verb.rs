@@ -35,10 +35,7 @@ impl Verb {
                 ttl_ms: matches!(self, Self::PutEnding(_)).then_some(TTL_MS),
                 fence: None,
             },
-            Self::Delete => Command::Delete {
-                version: None,
-                fence: None,
-            },
+            Self::Delete => Command::Delete { version: None, fence: None },
             Self::Cas(expected, new) => Command::Cas {
                 expect: expected.map_or(Expect::Version(None), |value| Expect::Value(value.into())),
                 new: text(new),

@@ -93,14 +93,8 @@ impl World {
 
     /// Encodes the world as words. Returns their number.
     pub(crate) fn write(&self, words: &mut [u32; MAX_WORDS]) -> usize {
-        let BoundsUsed {
-            timeouts,
-            lost_answers,
-            duplicates,
-            transport_repeats,
-            refused_connections,
-            jumped,
-        } = self.spent;
+        let BoundsUsed { timeouts, lost_answers, duplicates, transport_repeats, refused_connections, jumped } =
+            self.spent;
         let faults = [timeouts, lost_answers, duplicates, refused_connections];
         let parts = [
             &self.nodes[..],
@@ -134,14 +128,7 @@ impl World {
         world.history = words[0];
         let [timeouts, lost_answers, duplicates, refused_connections] = words[1].to_le_bytes();
         let [transport_repeats, jumped, ..] = words[2].to_le_bytes();
-        world.spent = BoundsUsed {
-            transport_repeats,
-            timeouts,
-            lost_answers,
-            duplicates,
-            refused_connections,
-            jumped,
-        };
+        world.spent = BoundsUsed { transport_repeats, timeouts, lost_answers, duplicates, refused_connections, jumped };
         world.mover = words[3];
         let in_flight = &words[4..];
         world.in_flight[..in_flight.len()].copy_from_slice(in_flight);
@@ -179,8 +166,6 @@ impl World {
 
     /// True if all client operations have ended, so clients cannot observe anything more.
     pub(crate) fn is_over(&self, plan: &Configuration) -> bool {
-        self.processes[..plan.operations.len()]
-            .iter()
-            .all(|process| *process == ENDED)
+        self.processes[..plan.operations.len()].iter().all(|process| *process == ENDED)
     }
 }

@@ -11,16 +11,9 @@ use crate::model::changes_nothing;
 /// later, because such an operation would stand before one that had returned before it was called. So if the part is not linearizable,
 /// neither is the whole history.
 pub(crate) fn known_at(history: &[Entry], time: Time) -> impl Iterator<Item = (usize, Entry)> {
-    let called = history
-        .iter()
-        .enumerate()
-        .filter(move |(_, entry)| entry.called <= time);
+    let called = history.iter().enumerate().filter(move |(_, entry)| entry.called <= time);
     called.filter_map(move |(position, entry)| {
-        if entry.returned <= time {
-            Some((position, *entry))
-        } else {
-            forgotten(*entry).map(|entry| (position, entry))
-        }
+        if entry.returned <= time { Some((position, *entry)) } else { forgotten(*entry).map(|entry| (position, entry)) }
     })
 }
 

@@ -143,15 +143,7 @@ impl Entry {
     /// An entry without a fence.
     #[must_use]
     pub const fn new(client: u32, key: u32, called: Time, returned: Time, op: Op) -> Self {
-        Self {
-            client,
-            key,
-            called,
-            returned,
-            fence: None,
-            refused_below: None,
-            op,
-        }
+        Self { client, key, called, returned, fence: None, refused_below: None, op }
     }
 
     /// Adds a fence.
@@ -203,9 +195,7 @@ impl ModelKind {
     pub fn of(history: &[Entry]) -> Option<Self> {
         let mut models = history.iter().filter_map(|entry| entry.op.is_of_lock());
         let lock = models.next().unwrap_or(false);
-        models
-            .all(|other| other == lock)
-            .then_some(if lock { Self::Lock } else { Self::Register })
+        models.all(|other| other == lock).then_some(if lock { Self::Lock } else { Self::Register })
     }
 }
 

@@ -12,10 +12,7 @@ use crate::violation::{Violation, ViolationKind};
 ///
 /// The history of the first lock that had two holders.
 pub fn one_holder(history: &[Entry], certain: Time) -> Result<(), Box<Violation>> {
-    let mut holds: Vec<Hold> = history
-        .iter()
-        .filter_map(|entry| Hold::of(entry, history, certain))
-        .collect();
+    let mut holds: Vec<Hold> = history.iter().filter_map(|entry| Hold::of(entry, history, certain)).collect();
     holds.sort_unstable_by_key(|hold| (hold.key, hold.from, hold.token));
     // The hold of this key that ends last, among those seen so far.
     let mut longest: Option<Hold> = None;
@@ -44,15 +41,8 @@ struct Hold {
 impl Hold {
     fn of(entry: &Entry, history: &[Entry], certain: Time) -> Option<Self> {
         let (token, owned) = match entry.op {
-            Op::Acquire {
-                token,
-                owned,
-                took: Some(true),
-            } => (token, owned),
-            Op::Renew {
-                token,
-                held: Some(true),
-            } => (token, is_owned(history, entry.key, token)),
+            Op::Acquire { token, owned, took: Some(true) } => (token, owned),
+            Op::Renew { token, held: Some(true) } => (token, is_owned(history, entry.key, token)),
             _ => return None,
         };
         if entry.called == NEVER || entry.returned == NEVER {
@@ -65,12 +55,7 @@ impl Hold {
             .min()
             .unwrap_or(NEVER);
         let until = entry.called.saturating_add(certain).min(released);
-        (entry.returned < until).then_some(Self {
-            key: entry.key,
-            token,
-            from: entry.returned,
-            until,
-        })
+        (entry.returned < until).then_some(Self { key: entry.key, token, from: entry.returned, until })
     }
 }
 
@@ -90,11 +75,8 @@ fn frees(entry: &Entry, token: u32, owned: bool) -> bool {
 }
 
 fn violation(history: &[Entry], first: Hold, second: Hold) -> Violation {
-    let mut history: Vec<Entry> = history
-        .iter()
-        .filter(|entry| entry.key == first.key && entry.called != NEVER)
-        .copied()
-        .collect();
+    let mut history: Vec<Entry> =
+        history.iter().filter(|entry| entry.key == first.key && entry.called != NEVER).copied().collect();
     history.sort_by_key(|entry| entry.called);
     let names = |entry: &Entry, hold: Hold| {
         matches!(entry.op, Op::Acquire { token, .. } | Op::Renew { token, .. } if token == hold.token)

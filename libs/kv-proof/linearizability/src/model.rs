@@ -18,10 +18,7 @@ pub(crate) struct State {
 
 impl State {
     fn freed(self) -> Self {
-        Self {
-            fence: self.fence,
-            ..Self::default()
-        }
+        Self { fence: self.fence, ..Self::default() }
     }
 }
 
@@ -43,9 +40,7 @@ pub(crate) fn after(entry: &Entry, state: State) -> Option<State> {
     match entry.op {
         Op::Acquire { token, owned, took } => acquire(entry.fence, token, owned, took, state),
         Op::Release { token, freed } => release(token, freed, state),
-        Op::Renew { token, held } => held
-            .is_none_or(|held| held == (state.value == Some(token)))
-            .then_some(state),
+        Op::Renew { token, held } => held.is_none_or(|held| held == (state.value == Some(token))).then_some(state),
         Op::Inspect(None) => state.value.is_none().then_some(state),
         Op::Inspect(Some(holder)) | Op::AcquireMissed(holder) => held_by(holder, state),
         Op::Read(seen) => (seen == state.value).then_some(state),
@@ -64,18 +59,12 @@ fn change(entry: &Entry, state: State) -> Option<State> {
     if entry.fence.is_some_and(|fence| fence < state.fence) {
         return None;
     }
-    let put = |value| State {
-        value,
-        fence: entry.fence.unwrap_or(state.fence),
-        ..state
-    };
+    let put = |value| State { value, fence: entry.fence.unwrap_or(state.fence), ..state };
     match entry.op {
         Op::Write(new) => Some(put(new)),
         Op::Cas { expected, new, swapped } => {
             let swaps = expected == state.value;
-            swapped
-                .is_none_or(|swapped| swapped == swaps)
-                .then(|| if swaps { put(new) } else { state })
+            swapped.is_none_or(|swapped| swapped == swaps).then(|| if swaps { put(new) } else { state })
         }
         Op::CasMissed { expected, found } => (found != expected && found == state.value).then_some(state),
         Op::Incr { by, result } => {
@@ -109,12 +98,7 @@ fn acquire(fence: Option<u64>, token: u32, owned: bool, took: Option<bool>, stat
     // higher still.
     let fence_is_open = fence.is_none();
     let fence = fence.unwrap_or(state.fence.saturating_add(1));
-    (fence > state.fence).then_some(State {
-        value: Some(token),
-        owned,
-        fence,
-        fence_is_open,
-    })
+    (fence > state.fence).then_some(State { value: Some(token), owned, fence, fence_is_open })
 }
 
 fn release(token: Option<u32>, freed: Option<bool>, state: State) -> Option<State> {
@@ -143,10 +127,7 @@ pub(crate) fn changes_nothing(entry: &Entry) -> bool {
                 | Op::AcquireMissed(_)
                 | Op::Inspect(_)
                 | Op::Renew { .. }
-                | Op::Cas {
-                    swapped: Some(false),
-                    ..
-                }
+                | Op::Cas { swapped: Some(false), .. }
                 | Op::Acquire { took: Some(false), .. }
                 | Op::Release { freed: Some(false), .. }
         )

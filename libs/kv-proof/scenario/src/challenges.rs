@@ -78,9 +78,7 @@ impl Challenge {
 }
 
 pub(crate) fn built_in() -> impl Iterator<Item = Challenge> {
-    SCRIPTS
-        .iter()
-        .map(|(_, script)| Challenge::parse(*script).expect("the tests solve every challenge"))
+    SCRIPTS.iter().map(|(_, script)| Challenge::parse(*script).expect("the tests solve every challenge"))
 }
 
 /// Completes a script that names a built-in challenge.
@@ -91,10 +89,7 @@ pub(crate) fn resolve(script: Script) -> Result<Script, LineError> {
     match built_in().find(|challenge| challenge.name == *name) {
         Some(challenge) => challenge.with_moves(script),
         None if script.task.goals.is_empty() => {
-            let names = built_in()
-                .map(|challenge| challenge.name)
-                .collect::<Vec<_>>()
-                .join(", ");
+            let names = built_in().map(|challenge| challenge.name).collect::<Vec<_>>().join(", ");
             let message = format!("expected a challenge with a goal, or one of {names}, found {name:?}");
             Err(LineError::new(script.task.start_line, message))
         }

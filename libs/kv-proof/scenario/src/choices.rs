@@ -24,10 +24,7 @@ pub(crate) fn goal_requests(goals: &[Goal]) -> Vec<ClientRequest> {
             Goal::Violation => continue,
         };
         let value = value.filter(|value| key.is_data() && *value <= MAX_VALUE);
-        requests.extend(value.map(|value| ClientRequest {
-            key: key.clone(),
-            verb: Verb::Put(value),
-        }));
+        requests.extend(value.map(|value| ClientRequest { key: key.clone(), verb: Verb::Put(value) }));
     }
     requests
 }
@@ -41,11 +38,7 @@ pub(crate) fn choices(cluster: &Cluster, goal_requests: &[ClientRequest]) -> Vec
     add_faults(cluster, &mut actions);
     for id in ProposerId::ALL {
         if cluster.proposers[id.0].is_busy() {
-            actions.extend([
-                Action::Timeout(id),
-                Action::Deadline(id),
-                Action::Crash(Lane::Proposer(id)),
-            ]);
+            actions.extend([Action::Timeout(id), Action::Deadline(id), Action::Crash(Lane::Proposer(id))]);
         } else if id == ProposerId::REPAIR {
             add_jobs(cluster, &mut actions);
         } else if !cluster.history.is_full() {
@@ -63,11 +56,7 @@ fn add_faults(cluster: &Cluster, actions: &mut Vec<Action>) {
     actions.extend(latest.take(MAX_REPLAYS).map(|(id, _)| Action::Replay(id)));
     for id in NodeId::ALL {
         let node = &cluster.nodes[id.0];
-        actions.push(if node.is_down {
-            Action::Restart(id)
-        } else {
-            Action::Crash(Lane::Node(id))
-        });
+        actions.push(if node.is_down { Action::Restart(id) } else { Action::Crash(Lane::Node(id)) });
         let intact = cluster.history.keys.iter().filter(|key| node.record(key).is_some());
         actions.extend(intact.map(|key| Action::Damage(id, key.clone())));
     }
@@ -76,10 +65,7 @@ fn add_faults(cluster: &Cluster, actions: &mut Vec<Action>) {
 
 fn add_jobs(cluster: &Cluster, actions: &mut Vec<Action>) {
     for key in &cluster.history.keys {
-        for job in [Job::Handoff, Job::Collect]
-            .into_iter()
-            .chain(NodeId::ALL.map(Job::Restore))
-        {
+        for job in [Job::Handoff, Job::Collect].into_iter().chain(NodeId::ALL.map(Job::Restore)) {
             if cluster.job(job, key).is_some() {
                 actions.push(Action::Repair(job, key.clone()));
             }
@@ -103,14 +89,7 @@ fn add_requests(cluster: &Cluster, client: ProposerId, goal_requests: &[ClientRe
     for key in keys {
         let expected = newest_value(cluster, &key);
         let mut verbs = if key.is_data() {
-            vec![
-                Verb::Get,
-                Verb::Put(new),
-                Verb::Cas { expected, new },
-                Verb::Incr,
-                Verb::Delete,
-                Verb::FencedPut(new),
-            ]
+            vec![Verb::Get, Verb::Put(new), Verb::Cas { expected, new }, Verb::Incr, Verb::Delete, Verb::FencedPut(new)]
         } else {
             vec![Verb::Lock, Verb::Unlock]
         };

@@ -51,16 +51,12 @@ impl Cluster {
 
     pub(crate) fn wait_of(&self, id: ProposerId) -> Option<Wait> {
         let proposer = &self.proposers[id.0];
-        proposer
-            .is_busy()
-            .then(|| waiting::explain(id, proposer, &self.network, self.outage(proposer), self.now_ms))
+        proposer.is_busy().then(|| waiting::explain(id, proposer, &self.network, self.outage(proposer), self.now_ms))
     }
 
     /// Only operations retry until they have a quorum. A repair job ends by itself.
     fn outage(&self, proposer: &Proposer) -> Option<Outage> {
-        let key = proposer
-            .key()
-            .filter(|_| matches!(proposer.machine(), Some(Machine::Operation(_))))?;
+        let key = proposer.key().filter(|_| matches!(proposer.machine(), Some(Machine::Operation(_))))?;
         Outage::of(key, &self.nodes, self.without)
     }
 
@@ -127,13 +123,7 @@ impl Cluster {
         match job {
             Job::Handoff => {
                 let (ballot, state) = up(NodeId::SPARE)?.accepted(key)?;
-                Some(Machine::Handoff(Handoff::new(
-                    ballot,
-                    state,
-                    HOMES,
-                    NodeId::SPARE.0,
-                    NODES,
-                )))
+                Some(Machine::Handoff(Handoff::new(ballot, state, HOMES, NodeId::SPARE.0, NODES)))
             }
             Job::Collect => {
                 let copies = NodeId::ALL.into_iter().filter_map(|id| up(id)?.accepted(key));
@@ -143,11 +133,7 @@ impl Cluster {
             }
             Job::Restore(id) => {
                 let bound = up(id)?.damage_bound(key)?;
-                Some(Machine::Restore(Refill::of_damaged(
-                    bound,
-                    Lists::one(HOMES, NODES),
-                    id.0,
-                )))
+                Some(Machine::Restore(Refill::of_damaged(bound, Lists::one(HOMES, NODES), id.0)))
             }
         }
     }
@@ -173,10 +159,7 @@ impl Cluster {
     /// Admits a new request or job. The clock ticks, so that a later request gets a higher ballot.
     fn admit(&mut self, id: ProposerId) -> Result<(), StepError> {
         if let Some(wait) = self.wait_of(id) {
-            return Err(StepError::Busy {
-                id,
-                wait: Box::new(wait),
-            });
+            return Err(StepError::Busy { id, wait: Box::new(wait) });
         }
         self.advance_clock(self.now_ms + 1);
         Ok(())
@@ -188,17 +171,12 @@ impl Cluster {
     }
 
     fn start(&mut self, id: ProposerId, cause: &Cause<'_>, key: &Key, machine: &Machine) -> Sentence {
-        self.drive(id, cause, &|proposer, now_ms| {
-            proposer.start(key.clone(), machine.clone(), now_ms)
-        })
+        self.drive(id, cause, &|proposer, now_ms| proposer.start(key.clone(), machine.clone(), now_ms))
     }
 
     fn crash_proposer(&mut self, id: ProposerId) -> Result<Sentence, StepError> {
         if !self.proposers[id.0].is_busy() {
-            return Err(StepError::Idle {
-                id,
-                consequence: "so a crash would change nothing",
-            });
+            return Err(StepError::Idle { id, consequence: "so a crash would change nothing" });
         }
         self.proposers[id.0].crash();
         let reason = "the coordinator crashed".to_owned();
@@ -207,14 +185,9 @@ impl Cluster {
     }
 
     fn fire_timer(&mut self, id: ProposerId, timer: Option<Timer>) -> Result<Sentence, StepError> {
-        let timer = timer.ok_or(StepError::Idle {
-            id,
-            consequence: "and so no timer",
-        })?;
+        let timer = timer.ok_or(StepError::Idle { id, consequence: "and so no timer" })?;
         self.advance_clock(timer.due_ms);
-        Ok(self.drive(id, &Cause::Timer(timer.kind), &|proposer, now_ms| {
-            proposer.fire(timer, now_ms)
-        }))
+        Ok(self.drive(id, &Cause::Timer(timer.kind), &|proposer, now_ms| proposer.fire(timer, now_ms)))
     }
 
     fn deliver(&mut self, id: MessageId) -> Result<Sentence, StepError> {
@@ -233,9 +206,7 @@ impl Cluster {
                 return Ok(sentence);
             }
         };
-        Ok(self.drive(packet.proposer, &cause, &|proposer, now_ms| {
-            proposer.receive(&packet, now_ms)
-        }))
+        Ok(self.drive(packet.proposer, &cause, &|proposer, now_ms| proposer.receive(&packet, now_ms)))
     }
 
     /// Passes a request to its node's acceptor.
@@ -272,8 +243,6 @@ impl Cluster {
             Reaction::BacksOff | Reaction::Responds(Outcome::Unavailable { .. } | Outcome::Unknown { .. })
         );
         let outage = self.outage(&before).filter(|_| has_failed);
-        narration::of_proposer(id, machine, cause, &output, &self.notation)
-            .with_outage(outage)
-            .with_analysis(analysis)
+        narration::of_proposer(id, machine, cause, &output, &self.notation).with_outage(outage).with_analysis(analysis)
     }
 }

@@ -53,11 +53,7 @@ pub(crate) enum StepError {
     #[error("no message {id} is in flight; {}", suggest(.others))]
     NotInFlight { id: MessageId, others: Vec<InFlight> },
     #[error("no message from {} to {} is in flight; {}", .from.name(), .to.name(), suggest(.others))]
-    EmptyRoute {
-        from: Lane,
-        to: Lane,
-        others: Vec<InFlight>,
-    },
+    EmptyRoute { from: Lane, to: Lane, others: Vec<InFlight> },
     #[error("expected a request that a node has received, found {0}")]
     NotReplayable(MessageId),
 }

@@ -13,11 +13,7 @@ const EQUAL_FENCES: &str =
 
 /// The lines of a transcript that show a message or a response.
 fn arrows(transcript: &str) -> impl Iterator<Item = &str> {
-    transcript
-        .lines()
-        .filter(|line| line.contains('→'))
-        .map(str::trim)
-        .chain(["nothing more"])
+    transcript.lines().filter(|line| line.contains('→')).map(str::trim).chain(["nothing more"])
 }
 
 #[test]

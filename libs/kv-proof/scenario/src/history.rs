@@ -74,20 +74,8 @@ impl History {
             entry.fence = fence;
         }
         let id = RequestId(u64::from(number) * FULL_READ_ID);
-        let call = Call {
-            client,
-            request: request.clone(),
-            command,
-            id,
-            called_ms: now_ms,
-            entry,
-            lease_end: None,
-        };
-        let machine = call.machine(if call.is_retryable() {
-            Retry::First(id)
-        } else {
-            Retry::Never(id)
-        });
+        let call = Call { client, request: request.clone(), command, id, called_ms: now_ms, entry, lease_end: None };
+        let machine = call.machine(if call.is_retryable() { Retry::First(id) } else { Retry::Never(id) });
         self.calls.push(call);
         self.add_attempt(client, request.to_string(), step);
         Ok(machine)
@@ -96,10 +84,8 @@ impl History {
     /// Records another attempt at the client's last request. For the checker, all attempts are one operation.
     pub(crate) fn retry(&mut self, client: ProposerId, step: usize) -> Result<(ClientRequest, Machine), StepError> {
         let call = self.unresolved(client).ok_or(StepError::NothingToRetry(client))?;
-        let machine = call.machine(Retry::Repeated {
-            request: call.id,
-            not_before: HlcTime::from_unix_ms(call.called_ms),
-        });
+        let machine =
+            call.machine(Retry::Repeated { request: call.id, not_before: HlcTime::from_unix_ms(call.called_ms) });
         let request = call.request.clone();
         self.add_attempt(client, format!("retry {request}"), step);
         Ok((request, machine))
@@ -135,10 +121,7 @@ impl History {
     /// Ends the client's current attempt.
     pub(crate) fn respond(&mut self, client: ProposerId, outcome: &Outcome, step: usize) {
         let call = self.calls.iter_mut().rfind(|call| call.client == client);
-        let attempt = self
-            .operations
-            .iter_mut()
-            .rfind(|attempt| attempt.client == client.name());
+        let attempt = self.operations.iter_mut().rfind(|attempt| attempt.client == client.name());
         let (Some(call), Some(attempt)) = (call, attempt) else {
             return;
         };
@@ -166,13 +149,7 @@ impl History {
     /// The history as the checker's input.
     pub(crate) fn entries(&self) -> Vec<Entry> {
         let mut entries = Vec::new();
-        for Call {
-            entry,
-            command,
-            lease_end,
-            ..
-        } in &self.calls
-        {
+        for Call { entry, command, lease_end, .. } in &self.calls {
             let is_pending_read = command.is_read() && entry.returned == NEVER;
             if !is_pending_read && !self.is_early_rejection(entry) {
                 entries.push(*entry);
@@ -200,13 +177,7 @@ impl History {
     }
 
     fn add_attempt(&mut self, client: ProposerId, request: String, called: usize) {
-        self.operations.push(Operation {
-            client: client.name(),
-            request,
-            called,
-            returned: None,
-            response: None,
-        });
+        self.operations.push(Operation { client: client.name(), request, called, returned: None, response: None });
     }
 
     fn key_number(&mut self, key: &Key) -> Result<u32, StepError> {
@@ -214,10 +185,7 @@ impl History {
             return Ok(small(index));
         }
         if self.keys.len() == MAX_KEYS {
-            return Err(StepError::TooManyKeys {
-                key: key.clone(),
-                max: MAX_KEYS,
-            });
+            return Err(StepError::TooManyKeys { key: key.clone(), max: MAX_KEYS });
         }
         self.keys.push(key.clone());
         Ok(small(self.keys.len() - 1))
@@ -226,74 +194,29 @@ impl History {
     /// The request as the proposer's command and as the checker's operation. `number` is unique, and serves as a lock's token.
     fn translate(&self, client: ProposerId, request: &ClientRequest, number: u32) -> Result<(Command, Op), StepError> {
         let text = |number: u32| number.to_string().into();
-        let put = |value, fence| {
-            (
-                Command::Put {
-                    value: text(value),
-                    ttl_ms: None,
-                    fence,
-                },
-                Op::Write(Some(value)),
-            )
-        };
-        let grant = |lock| {
-            self.last_grant(client, lock).ok_or_else(|| StepError::NoLock {
-                client,
-                request: request.clone(),
-            })
-        };
+        let put = |value, fence| (Command::Put { value: text(value), ttl_ms: None, fence }, Op::Write(Some(value)));
+        let grant =
+            |lock| self.last_grant(client, lock).ok_or_else(|| StepError::NoLock { client, request: request.clone() });
         Ok(match request.verb {
             Verb::Get => (Command::Get, Op::Read(None)),
             Verb::Put(value) => put(value, None),
             Verb::FencedPut(value) => put(value, Some(grant(None)?.1)),
-            Verb::Delete => (
-                Command::Delete {
-                    version: None,
-                    fence: None,
-                },
-                Op::Write(None),
-            ),
+            Verb::Delete => (Command::Delete { version: None, fence: None }, Op::Write(None)),
             Verb::Cas { expected, new } => (
-                Command::Cas {
-                    expect: Expect::Value(expected.into()),
-                    new: text(new),
-                    fence: None,
-                },
-                Op::Cas {
-                    expected,
-                    new: Some(new),
-                    swapped: None,
-                },
+                Command::Cas { expect: Expect::Value(expected.into()), new: text(new), fence: None },
+                Op::Cas { expected, new: Some(new), swapped: None },
             ),
             Verb::Incr => (
-                Command::Increment {
-                    by: 1,
-                    ttl_ms: None,
-                    fence: None,
-                },
-                Op::Incr {
-                    by: NonZeroU32::MIN,
-                    result: None,
-                },
+                Command::Increment { by: 1, ttl_ms: None, fence: None },
+                Op::Incr { by: NonZeroU32::MIN, result: None },
             ),
             Verb::Lock => (
-                Command::Acquire {
-                    token: text(number),
-                    owner: Some(client.name().into()),
-                    ttl_ms: LEASE_MS,
-                },
-                Op::Acquire {
-                    token: number,
-                    owned: true,
-                    took: None,
-                },
+                Command::Acquire { token: text(number), owner: Some(client.name().into()), ttl_ms: LEASE_MS },
+                Op::Acquire { token: number, owned: true, took: None },
             ),
             Verb::Unlock => {
                 let token = Some(grant(Some(&request.key))?.0);
-                (
-                    Command::Release { token: token.map(text) },
-                    Op::Release { token, freed: None },
-                )
+                (Command::Release { token: token.map(text) }, Op::Release { token, freed: None })
             }
         })
     }

@@ -79,9 +79,7 @@ pub struct Limits {
 #[must_use]
 pub fn catalog() -> Catalog {
     let lesson = |&(name, script)| {
-        let headings = parse(script, None)
-            .ok()
-            .and_then(|parsed| parsed.title.zip(parsed.about));
+        let headings = parse(script, None).ok().and_then(|parsed| parsed.title.zip(parsed.about));
         let (title, about) = headings.expect("the golden tests load every lesson");
         Lesson {
             name,
@@ -96,9 +94,6 @@ pub fn catalog() -> Catalog {
         lessons: SCRIPTS.iter().map(lesson).collect(),
         challenges: challenges::built_in().collect(),
         rules: rules::ALL,
-        limits: Limits {
-            script_bytes: MAX_SCRIPT_BYTES,
-            steps: MAX_STEPS,
-        },
+        limits: Limits { script_bytes: MAX_SCRIPT_BYTES, steps: MAX_STEPS },
     }
 }

@@ -47,10 +47,7 @@ pub(crate) enum Lane {
 
 impl Lane {
     pub(crate) fn all() -> impl Iterator<Item = Self> {
-        ProposerId::ALL
-            .map(Self::Proposer)
-            .into_iter()
-            .chain(NodeId::ALL.map(Self::Node))
+        ProposerId::ALL.map(Self::Proposer).into_iter().chain(NodeId::ALL.map(Self::Node))
     }
 
     pub(crate) fn name(self) -> &'static str {

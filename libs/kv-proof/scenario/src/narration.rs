@@ -28,12 +28,7 @@ pub(crate) struct Sentence {
 
 impl Sentence {
     fn new(lane: Option<Lane>, rule: Option<&'static Rule>, text: Text) -> Self {
-        Self {
-            text,
-            lane,
-            rule,
-            analysis: Analysis::default(),
-        }
+        Self { text, lane, rule, analysis: Analysis::default() }
     }
 
     /// Names the rule that demonstrably decides this step, instead of the general rule for its kind.
@@ -41,10 +36,7 @@ impl Sentence {
         self.rule = analysis.decisive.or(self.rule);
         self.analysis = analysis;
         if let Some(invariant) = analysis.violated {
-            let remark = text!(
-                "this violates the invariant “{invariant}”",
-                "ciò viola l’invariante “{invariant}”"
-            );
+            let remark = text!("this violates the invariant “{invariant}”", "ciò viola l’invariante “{invariant}”");
             self.text = self.text.join("; ", &remark);
         }
         if analysis.rule_missed {
@@ -56,10 +48,7 @@ impl Sentence {
 
     pub(crate) fn with_outage(mut self, outage: Option<Outage>) -> Self {
         if let Some(Text { en, it }) = outage.map(|outage| outage.causes) {
-            self.text = self.text.join(
-                "; ",
-                &text!("there is no quorum while {en}", "non c’è un quorum finché {it}"),
-            );
+            self.text = self.text.join("; ", &text!("there is no quorum while {en}", "non c’è un quorum finché {it}"));
         }
         self
     }
@@ -101,14 +90,12 @@ impl Fault<'_> {
                 "The network loses “{label}” from {from} to {to}, and neither notices",
                 "La rete perde “{label}” da {from} a {to}, e nessuno dei due se ne accorge"
             ),
-            Self::NodeCrashed(node) => text!(
-                "{node} crashes, but its disk survives",
-                "{node} si arresta, ma il suo disco resta intatto"
-            ),
-            Self::Restarted(node) => text!(
-                "{node} restarts with the records on its disk",
-                "{node} riparte con i record del suo disco"
-            ),
+            Self::NodeCrashed(node) => {
+                text!("{node} crashes, but its disk survives", "{node} si arresta, ma il suo disco resta intatto")
+            }
+            Self::Restarted(node) => {
+                text!("{node} restarts with the records on its disk", "{node} riparte con i record del suo disco")
+            }
             Self::Damaged(node, key) => {
                 let key = key_name(key);
                 text!(
@@ -129,10 +116,7 @@ impl Fault<'_> {
 pub(crate) fn nothing_to_repair(job: Job, key: &Key) -> Sentence {
     let key = key_name(key);
     let text = match job {
-        Job::Handoff => text!(
-            "repair finds no hint for {key}",
-            "repair non trova alcun hint per {key}"
-        ),
+        Job::Handoff => text!("repair finds no hint for {key}", "repair non trova alcun hint per {key}"),
         Job::Collect => text!(
             "repair finds no tombstone of {key} to collect",
             "repair non trova alcuna tombstone di {key} da eliminare"
@@ -170,10 +154,7 @@ pub(crate) fn of_acceptor(
                 "{node} non riesce a leggere il suo record e si astiene"
             )
         }
-        (_, Reply::Holds(_)) => text!(
-            "{node} reports its copy, {reply}",
-            "{node} comunica la sua copia, {reply}"
-        ),
+        (_, Reply::Holds(_)) => text!("{node} reports its copy, {reply}", "{node} comunica la sua copia, {reply}"),
         (Request::Prepare { ballot }, Reply::Promised(held)) => {
             let (ballot, copy) = (notation.ballot(*ballot), notation.held(key, held));
             text!(
@@ -199,21 +180,10 @@ pub(crate) fn of_acceptor(
             };
             text!("{node} rejects “{label}”, because", "{node} rifiuta “{label}”, perché").join(" ", &reason)
         }
-        (
-            Request::Accept {
-                ballot,
-                state,
-                hint_for: Some(home),
-                ..
-            },
-            _,
-        ) if is_stored => {
+        (Request::Accept { ballot, state, hint_for: Some(home), .. }, _) if is_stored => {
             let copy = notation.copy(key, state, *ballot);
             rule = &rules::SPARE;
-            text!(
-                "{node} stores {copy} as a hint for {home}",
-                "{node} salva {copy} come hint per {home}"
-            )
+            text!("{node} stores {copy} as a hint for {home}", "{node} salva {copy} come hint per {home}")
         }
         (Request::Accept { ballot, state, .. } | Request::Install { ballot, state }, _) if is_stored => {
             let copy = notation.copy(key, state, *ballot);
@@ -226,15 +196,9 @@ pub(crate) fn of_acceptor(
             )
         }
         (_, Reply::Accepted { .. } | Reply::Installed | Reply::Forgotten) => {
-            text!(
-                "{node} has nothing to change for “{label}”",
-                "{node} non ha nulla da cambiare per “{label}”"
-            )
+            text!("{node} has nothing to change for “{label}”", "{node} non ha nulla da cambiare per “{label}”")
         }
-        _ => text!(
-            "{node} replies “{reply}” to “{label}”",
-            "{node} risponde “{reply}” a “{label}”"
-        ),
+        _ => text!("{node} replies “{reply}” to “{label}”", "{node} risponde “{reply}” a “{label}”"),
     };
     Sentence::new(Some(Lane::Node(*node)), Some(rule), text)
 }
@@ -254,34 +218,26 @@ impl Cause<'_> {
     fn clause(&self, id: ProposerId) -> Text {
         match self {
             Self::Request(request) => text!("{id} starts “{request}”", "{id} avvia “{request}”"),
-            Self::Retry(request) => text!(
-                "{id} retries “{request}” with the same request id",
-                "{id} ripete “{request}” con lo stesso id"
-            ),
+            Self::Retry(request) => {
+                text!("{id} retries “{request}” with the same request id", "{id} ripete “{request}” con lo stesso id")
+            }
             Self::Job(Job::Handoff) => text!("{id} finds a copy on the spare", "{id} trova una copia sulla riserva"),
             Self::Job(Job::Collect) => text!("{id} finds a tombstone", "{id} trova una tombstone"),
-            Self::Job(Job::Restore(node)) => text!(
-                "{id} finds a damaged record on {node}",
-                "{id} trova un record danneggiato su {node}"
-            ),
+            Self::Job(Job::Restore(node)) => {
+                text!("{id} finds a damaged record on {node}", "{id} trova un record danneggiato su {node}")
+            }
             Self::Reply(node, label) => text!("{id} receives “{label}” from {node}", "{id} riceve “{label}” da {node}"),
-            Self::NodeDown(node) => text!(
-                "{id} cannot connect to {node}",
-                "{id} non riesce a connettersi a {node}"
-            ),
+            Self::NodeDown(node) => text!("{id} cannot connect to {node}", "{id} non riesce a connettersi a {node}"),
             Self::Timer(TimerKind::Backoff) => text!("{id} ends the backoff", "{id} termina la pausa"),
-            Self::Timer(TimerKind::Spare) => text!(
-                "{id} notices that a reply is late",
-                "{id} nota che una risposta è in ritardo"
-            ),
-            Self::Timer(TimerKind::Round) => text!(
-                "{id} reaches the timeout of this round",
-                "{id} raggiunge il timeout di questo round"
-            ),
-            Self::Timer(TimerKind::Deadline) => text!(
-                "{id} has reached the request’s deadline",
-                "{id} ha raggiunto la scadenza della richiesta"
-            ),
+            Self::Timer(TimerKind::Spare) => {
+                text!("{id} notices that a reply is late", "{id} nota che una risposta è in ritardo")
+            }
+            Self::Timer(TimerKind::Round) => {
+                text!("{id} reaches the timeout of this round", "{id} raggiunge il timeout di questo round")
+            }
+            Self::Timer(TimerKind::Deadline) => {
+                text!("{id} has reached the request’s deadline", "{id} ha raggiunto la scadenza della richiesta")
+            }
         }
     }
 }
@@ -299,34 +255,21 @@ pub(crate) fn of_proposer(
         Some(Machine::Restore(_)) => Some(&rules::RESTORE),
         Some(Machine::Operation(_)) | None => None,
     };
-    let label = output
-        .sent
-        .last()
-        .map(|packet| notation.request(&packet.key, &packet.request))
-        .unwrap_or_default();
+    let label = output.sent.last().map(|packet| notation.request(&packet.key, &packet.request)).unwrap_or_default();
     let (rule, reaction) = match (&output.reaction, job_rule) {
-        (Reaction::Ignores, _) => (
-            &rules::ROUNDS,
-            text!(
-                "ignores it, because that round is over",
-                "lo ignora, perché quel round è concluso"
-            ),
-        ),
-        (Reaction::Waits, _) => (
-            job_rule.unwrap_or(&rules::MAJORITY),
-            text!("waits for more replies", "attende altre risposte"),
-        ),
+        (Reaction::Ignores, _) => {
+            (&rules::ROUNDS, text!("ignores it, because that round is over", "lo ignora, perché quel round è concluso"))
+        }
+        (Reaction::Waits, _) => {
+            (job_rule.unwrap_or(&rules::MAJORITY), text!("waits for more replies", "attende altre risposte"))
+        }
         (Reaction::BacksOff, _) => (
             &rules::BACKOFF,
-            text!(
-                "backs off, because this round has failed",
-                "fa una pausa, perché questo round è fallito"
-            ),
+            text!("backs off, because this round has failed", "fa una pausa, perché questo round è fallito"),
         ),
-        (Reaction::AddsSpare, _) => (
-            &rules::SPARE,
-            text!("sends “{label}” to the spare too", "invia “{label}” anche alla riserva"),
-        ),
+        (Reaction::AddsSpare, _) => {
+            (&rules::SPARE, text!("sends “{label}” to the spare too", "invia “{label}” anche alla riserva"))
+        }
         (Reaction::StartsRound { .. }, Some(rule)) => (rule, text!("sends “{label}”", "invia “{label}”")),
         (Reaction::StartsRound { request, previous }, None) => new_round(request, previous.as_deref(), &label),
         (Reaction::Settles, _) => (
@@ -347,39 +290,28 @@ pub(crate) fn of_proposer(
         ),
         (Reaction::Responds(_), _) => (&rules::SETTLE, job_end(false)),
     };
-    let text = cause
-        .clause(id)
-        .join("", &Text::new(", and", " e"))
-        .join(" ", &reaction);
+    let text = cause.clause(id).join("", &Text::new(", and", " e")).join(" ", &reaction);
     Sentence::new(Some(Lane::Proposer(id)), Some(rule), text)
 }
 
 fn job_end(is_done: bool) -> Text {
-    if is_done {
-        text!("has finished", "ha finito")
-    } else {
-        text!("leaves the job for later", "rimanda il lavoro")
-    }
+    if is_done { text!("has finished", "ha finito") } else { text!("leaves the job for later", "rimanda il lavoro") }
 }
 
 /// `repair` is the label of a message that is sent along with the response, or empty.
 fn client_response(outcome: &Outcome, repair: &str) -> (&'static Rule, Text) {
     let response = response(outcome);
     match outcome {
-        Outcome::Answered {
-            answer: Answer::NotSwapped { .. },
-            ..
-        } => (
+        Outcome::Answered { answer: Answer::NotSwapped { .. }, .. } => (
             &rules::COMPARE,
             text!(
                 "returns “{response}”, because the comparison fails",
                 "restituisce “{response}”, perché il confronto fallisce"
             ),
         ),
-        Outcome::Answered { .. } if repair.is_empty() => (
-            &rules::MAJORITY,
-            text!("returns “{response}”", "restituisce “{response}”"),
-        ),
+        Outcome::Answered { .. } if repair.is_empty() => {
+            (&rules::MAJORITY, text!("returns “{response}”", "restituisce “{response}”"))
+        }
         Outcome::Answered { .. } => (
             &rules::READ,
             text!(
@@ -387,10 +319,7 @@ fn client_response(outcome: &Outcome, repair: &str) -> (&'static Rule, Text) {
                 "restituisce “{response}” senza attendere la riparazione in background “{repair}”"
             ),
         ),
-        _ => (
-            &rules::OUTCOME,
-            text!("gives up with “{response}”", "rinuncia con “{response}”"),
-        ),
+        _ => (&rules::OUTCOME, text!("gives up with “{response}”", "rinuncia con “{response}”")),
     }
 }
 
@@ -406,10 +335,7 @@ fn new_round(request: &Request, previous: Option<&Request>, label: &str) -> (&'s
         ),
         (Request::Accept { blind: true, .. }, _) => (
             &rules::LAST_WRITE_WINS,
-            text!(
-                "sends “{label}” without reading first",
-                "invia “{label}” senza prima leggere"
-            ),
+            text!("sends “{label}” without reading first", "invia “{label}” senza prima leggere"),
         ),
         (Request::Accept { ballot, state, .. }, _) if state.version == *ballot => (
             &rules::ACCEPT,
@@ -439,9 +365,6 @@ fn new_round(request: &Request, previous: Option<&Request>, label: &str) -> (&'s
                 "richiede copie e promesse nel round 1, “{label}”"
             ),
         ),
-        _ => (
-            &rules::READ,
-            text!("requests the nodes’ copies", "richiede le copie dei nodi"),
-        ),
+        _ => (&rules::READ, text!("requests the nodes’ copies", "richiede le copie dei nodi")),
     }
 }

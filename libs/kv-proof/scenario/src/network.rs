@@ -27,11 +27,7 @@ impl Packet {
     /// The sender and the receiver.
     fn route(&self) -> (Lane, Lane) {
         let (proposer, node) = (Lane::Proposer(self.proposer), Lane::Node(self.node));
-        if self.reply.is_some() {
-            (node, proposer)
-        } else {
-            (proposer, node)
-        }
+        if self.reply.is_some() { (node, proposer) } else { (proposer, node) }
     }
 }
 
@@ -62,24 +58,14 @@ impl Network {
     }
 
     pub(crate) fn oldest(&self, from: Lane, to: Lane) -> Result<MessageId, StepError> {
-        match self
-            .with_fate(Fate::InFlight)
-            .find(|(_, packet)| packet.route() == (from, to))
-        {
+        match self.with_fate(Fate::InFlight).find(|(_, packet)| packet.route() == (from, to)) {
             Some((id, _)) => Ok(id),
-            None => Err(StepError::EmptyRoute {
-                from,
-                to,
-                others: self.suggestions(),
-            }),
+            None => Err(StepError::EmptyRoute { from, to, others: self.suggestions() }),
         }
     }
 
     pub(crate) fn in_flight(&self, id: MessageId) -> Result<Packet, StepError> {
-        self.find(id, Fate::InFlight).ok_or_else(|| StepError::NotInFlight {
-            id,
-            others: self.suggestions(),
-        })
+        self.find(id, Fate::InFlight).ok_or_else(|| StepError::NotInFlight { id, others: self.suggestions() })
     }
 
     /// A request that may arrive a second time.

@@ -50,10 +50,7 @@ impl Node {
     }
 
     pub(crate) fn damage(&mut self, key: &Key) {
-        let bound = Ballot {
-            time: self.clock,
-            incarnation: u64::MAX,
-        };
+        let bound = Ballot { time: self.clock, incarnation: u64::MAX };
         self.disk.insert(key.clone(), Stored::Damaged { bound });
     }
 
@@ -86,19 +83,11 @@ impl Node {
                 value: record.state.as_ref().map(|state| notation::value(key, state)),
                 accepted: notation.nonzero_ballot(record.accepted),
                 promised: notation.nonzero_ballot(record.promised.max(record.accepted)),
-                fence: record
-                    .state
-                    .as_ref()
-                    .map(|state| state.fence)
-                    .filter(|fence| *fence > 0),
+                fence: record.state.as_ref().map(|state| state.fence).filter(|fence| *fence > 0),
                 hint_for: record.hint_for.as_deref().map(str::to_owned),
                 damaged: false,
             },
-            Stored::Damaged { .. } => RecordState {
-                key: key_name(key),
-                damaged: true,
-                ..RecordState::default()
-            },
+            Stored::Damaged { .. } => RecordState { key: key_name(key), damaged: true, ..RecordState::default() },
         });
         NodeState {
             name: id.name(),

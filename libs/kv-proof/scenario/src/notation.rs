@@ -26,9 +26,7 @@ impl Notation {
 
     pub(crate) fn ballot(&self, ballot: Ballot) -> String {
         let number = self.readings.partition_point(|reading| *reading <= ballot.time);
-        let author = ProposerId::ALL
-            .into_iter()
-            .find(|proposer| proposer.incarnation() == ballot.incarnation);
+        let author = ProposerId::ALL.into_iter().find(|proposer| proposer.incarnation() == ballot.incarnation);
         // A bound that a node sets itself has no author, and is above all ballots with its number.
         format!("{number}{}", author.map_or("z", |author| &author.name()[..1]))
     }
@@ -88,10 +86,6 @@ impl Notation {
 
 /// A key's number, or a lock's holder.
 pub(crate) fn value(key: &Key, state: &State) -> String {
-    let value = if key.is_data() {
-        state.value.clone()
-    } else {
-        LockHolder::of(state).and_then(|holder| holder.owner)
-    };
+    let value = if key.is_data() { state.value.clone() } else { LockHolder::of(state).and_then(|holder| holder.owner) };
     value.as_deref().unwrap_or("tombstone").to_owned()
 }

@@ -63,30 +63,18 @@ pub(crate) fn parse(source: &str, without: Option<Switch>) -> Result<Script, Lin
                 }
             }
             "it" => {
-                return Err(error(missing_context(
-                    "it",
-                    "a text, and a title, about, hint or note in the line above",
-                )));
+                return Err(error(missing_context("it", "a text, and a title, about, hint or note in the line above")));
             }
             _ => {
                 let code = content.split_once('#').map_or(content, |(code, _comment)| code);
                 if !code.is_empty() {
-                    code_lines.push((
-                        line,
-                        code.split_whitespace().collect::<Vec<_>>().join(" ").to_lowercase(),
-                    ));
+                    code_lines.push((line, code.split_whitespace().collect::<Vec<_>>().join(" ").to_lowercase()));
                     add_line(script, line, code, &code_lines).map_err(error)?;
                 }
             }
         }
     }
-    let Task {
-        without,
-        goals,
-        allowed,
-        definition,
-        ..
-    } = &script.task;
+    let Task { without, goals, allowed, definition, .. } = &script.task;
     if definition.is_empty() && (without.is_some() || !goals.is_empty() || !allowed.is_empty()) {
         let last = code_lines.last().map_or(1, |(line, _)| *line);
         return Err(LineError::new(
@@ -118,14 +106,8 @@ fn lines(source: &str) -> Result<Vec<String>, LineError> {
     let text = head.trim_start_matches('\u{feff}').replace("\r\n", "\n");
     let lines: Vec<String> = text.split(['\n', '\r']).map(str::to_owned).collect();
     if source.len() > MAX_SCRIPT_BYTES {
-        let message = format!(
-            "the script has {} bytes, expected at most {MAX_SCRIPT_BYTES}",
-            source.len()
-        );
-        return Err(LineError {
-            line: lines.len(),
-            message,
-        });
+        let message = format!("the script has {} bytes, expected at most {MAX_SCRIPT_BYTES}", source.len());
+        return Err(LineError { line: lines.len(), message });
     }
     for (line, content) in (1..).zip(&lines) {
         // Notes are printed, and must not control the reader's terminal.
@@ -173,10 +155,7 @@ fn add_line(script: &mut Script, line: usize, code: &str, code_lines: &[(usize, 
             }
         }
         "start" if task.name.is_none() || task.goals.is_empty() => {
-            return Err(missing_context(
-                "start",
-                "\"challenge NAME\" and a goal before it; \"restart\" starts a node",
-            ));
+            return Err(missing_context("start", "\"challenge NAME\" and a goal before it; \"restart\" starts a node"));
         }
         "start" => {
             task.setup = mem::take(&mut script.instructions);
@@ -216,9 +195,7 @@ impl<'a> Words<'a> {
 
     fn switch(&mut self) -> Result<Switch, SyntaxError> {
         let names: Vec<_> = Switch::ALL.iter().map(|switch| switch.rule().name).collect();
-        self.take(&format!("one of {}", names.join(", ")), |word| {
-            word.to_ascii_lowercase().parse().ok()
-        })
+        self.take(&format!("one of {}", names.join(", ")), |word| word.to_ascii_lowercase().parse().ok())
     }
 
     fn goal(&mut self) -> Result<Goal, SyntaxError> {
@@ -230,17 +207,11 @@ impl<'a> Words<'a> {
         }
         let node = self.node()?;
         self.keyword("holds")?;
-        Ok(Goal::Holds {
-            node,
-            key: Key::data(self.name()?),
-            value: self.value("a value")?,
-        })
+        Ok(Goal::Holds { node, key: Key::data(self.name()?), value: self.value("a value")? })
     }
 
     fn response_goal(&mut self, follows: bool) -> Result<Goal, SyntaxError> {
-        let client = self
-            .0
-            .next_if(|word| proposer(word).is_some_and(|id| id != ProposerId::REPAIR));
+        let client = self.0.next_if(|word| proposer(word).is_some_and(|id| id != ProposerId::REPAIR));
         let mut words: Vec<_> = client.map(str::to_ascii_lowercase).into_iter().collect();
         words.extend(self.skip("retry").then(|| "retry".to_owned()));
         let target = self.request()?;
@@ -250,21 +221,12 @@ impl<'a> Words<'a> {
             let number = word.parse::<u32>().ok().map(|number| number.to_string());
             number.or_else(|| one_of(&RESPONSES, word).map(str::to_owned))
         })?;
-        Ok(Goal::Returns {
-            follows,
-            request: words.join(" "),
-            target,
-            response,
-        })
+        Ok(Goal::Returns { follows, request: words.join(" "), target, response })
     }
 
     fn allowance(&mut self) -> Result<(&'static str, Option<usize>), SyntaxError> {
         let verb = self.take(&format!("one of {}", MOVES.join(", ")), |word| one_of(MOVES, word))?;
-        let limit = self
-            .0
-            .peek()
-            .is_some()
-            .then(|| self.take("a number of moves", |word| word.parse().ok()));
+        let limit = self.0.peek().is_some().then(|| self.take("a number of moves", |word| word.parse().ok()));
         Ok((verb, limit.transpose()?))
     }
 
@@ -287,9 +249,7 @@ impl<'a> Words<'a> {
             "deadline" => Action::Deadline(self.take("ann, bob, cleo or repair", proposer)?),
             "wait" => {
                 let expected = format!("a time such as 200ms or 10s, up to {}s", MAX_WAIT_MS / 1_000);
-                Action::Wait {
-                    ms: self.take(&expected, duration_ms)?,
-                }
+                Action::Wait { ms: self.take(&expected, duration_ms)? }
             }
             "handoff" => Action::Repair(Job::Handoff, self.key_or_lock()?),
             "collect" => Action::Repair(Job::Collect, self.key_or_lock()?),
@@ -312,20 +272,12 @@ impl<'a> Words<'a> {
             Some("unlock") => (self.name()?, Verb::Unlock),
             Some("put") => {
                 let (name, value) = (self.name()?, self.value("a value")?);
-                let put = if self.skip("fenced") {
-                    Verb::FencedPut
-                } else {
-                    Verb::Put
-                };
+                let put = if self.skip("fenced") { Verb::FencedPut } else { Verb::Put };
                 (name, put(value))
             }
             Some("cas") => {
                 let name = self.name()?;
-                let expected = if self.skip("none") {
-                    None
-                } else {
-                    Some(self.value("none or an old value")?)
-                };
+                let expected = if self.skip("none") { None } else { Some(self.value("none or an old value")?) };
                 let new = self.value("a new value")?;
                 (name, Verb::Cas { expected, new })
             }
@@ -366,24 +318,15 @@ impl<'a> Words<'a> {
     }
 
     fn keyword(&mut self, word: &str) -> Result<(), SyntaxError> {
-        self.skip(word)
-            .then_some(())
-            .ok_or_else(|| unexpected(&format!("{word:?}"), self.0.next()))
+        self.skip(word).then_some(()).ok_or_else(|| unexpected(&format!("{word:?}"), self.0.next()))
     }
 
     fn node(&mut self) -> Result<NodeId, SyntaxError> {
-        self.take("n1, n2 or n3", |word| {
-            NodeId::ALL
-                .into_iter()
-                .find(|node| node.name().eq_ignore_ascii_case(word))
-        })
+        self.take("n1, n2 or n3", |word| NodeId::ALL.into_iter().find(|node| node.name().eq_ignore_ascii_case(word)))
     }
 
     fn name(&mut self) -> Result<&'a str, SyntaxError> {
-        self.take(
-            &format!("a name of up to {MAX_KEY_CHARS} letters, digits, - and _"),
-            name,
-        )
+        self.take(&format!("a name of up to {MAX_KEY_CHARS} letters, digits, - and _"), name)
     }
 
     fn key_or_lock(&mut self) -> Result<Key, SyntaxError> {
@@ -420,9 +363,7 @@ fn lane(word: &str) -> Option<Lane> {
 }
 
 fn proposer(word: &str) -> Option<ProposerId> {
-    ProposerId::ALL
-        .into_iter()
-        .find(|proposer| proposer.name().eq_ignore_ascii_case(word))
+    ProposerId::ALL.into_iter().find(|proposer| proposer.name().eq_ignore_ascii_case(word))
 }
 
 fn message(word: &str) -> Option<MessageId> {

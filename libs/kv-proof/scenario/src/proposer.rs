@@ -30,14 +30,7 @@ pub(crate) enum Machine {
 
 impl Machine {
     pub(crate) fn operation(key: Key, command: Command, retry: Retry) -> Self {
-        Self::Operation(Box::new(Operation::new(
-            key,
-            command,
-            retry,
-            Consistency::Quorum,
-            members(),
-            true,
-        )))
+        Self::Operation(Box::new(Operation::new(key, command, retry, Consistency::Quorum, members(), true)))
     }
 }
 
@@ -118,17 +111,9 @@ pub(crate) struct Proposer {
 impl Proposer {
     pub(crate) fn new(id: ProposerId) -> Self {
         // Without jitter nothing is random. Without memory there is no fast path, so each CAS shows both rounds.
-        let limits = Limits {
-            backoff_ms: 0,
-            ..Limits::default()
-        };
+        let limits = Limits { backoff_ms: 0, ..Limits::default() };
         let coordinator = Coordinator::new(id.incarnation(), 0, limits, 0).with_memory(MemoryLimits::NONE);
-        Self {
-            id,
-            coordinator,
-            machines_started: 0,
-            running: None,
-        }
+        Self { id, coordinator, machines_started: 0, running: None }
     }
 
     pub(crate) fn machine(&self) -> Option<&Machine> {
@@ -145,10 +130,7 @@ impl Proposer {
 
     /// The nodes that have not replied in the current round.
     pub(crate) fn awaited(&self) -> impl Iterator<Item = NodeId> {
-        self.running
-            .iter()
-            .flat_map(|running| &running.awaited)
-            .map(|rank| NodeId(*rank))
+        self.running.iter().flat_map(|running| &running.awaited).map(|rank| NodeId(*rank))
     }
 
     /// Whether a message belongs to the current round.
@@ -160,27 +142,16 @@ impl Proposer {
     }
 
     pub(crate) fn timer(&self, kind: TimerKind) -> Option<Timer> {
-        self.running
-            .as_ref()?
-            .timers
-            .iter()
-            .copied()
-            .find(|timer| timer.kind == kind)
+        self.running.as_ref()?.timers.iter().copied().find(|timer| timer.kind == kind)
     }
 
     pub(crate) fn next_timer(&self) -> Option<Timer> {
-        self.running
-            .as_ref()?
-            .timers
-            .iter()
-            .copied()
-            .min_by_key(|timer| timer.due_ms)
+        self.running.as_ref()?.timers.iter().copied().min_by_key(|timer| timer.due_ms)
     }
 
     /// Whether the deadline of its operation has passed, so that any event ends it.
     pub(crate) fn is_overdue(&self, now_ms: u64) -> bool {
-        self.timer(TimerKind::Deadline)
-            .is_some_and(|timer| timer.due_ms < now_ms)
+        self.timer(TimerKind::Deadline).is_some_and(|timer| timer.due_ms < now_ms)
     }
 
     pub(crate) fn crash(&mut self) {
@@ -206,11 +177,7 @@ impl Proposer {
     pub(crate) fn receive(&mut self, packet: &Packet, now_ms: u64) -> Output {
         let (round, rank) = (packet.round, packet.node.0);
         let is_current = self.awaits(packet);
-        let Some(running) = self
-            .running
-            .as_mut()
-            .filter(|_| packet.machine == self.machines_started)
-        else {
+        let Some(running) = self.running.as_mut().filter(|_| packet.machine == self.machines_started) else {
             return Output::ignored();
         };
         running.was_refused |= is_current && packet.reply.is_none();
@@ -220,10 +187,7 @@ impl Proposer {
             None => failure(round, rank, false),
         };
         match self.handle(vec![event], now_ms) {
-            Output {
-                reaction: Reaction::Waits,
-                ..
-            } if !is_current => Output::ignored(),
+            Output { reaction: Reaction::Waits, .. } if !is_current => Output::ignored(),
             output => output,
         }
     }
@@ -235,11 +199,7 @@ impl Proposer {
         running.timers.retain(|armed| armed.kind != timer.kind);
         let events = match timer.number {
             Some(timer) => vec![Event::Wake { timer }],
-            None => running
-                .awaited
-                .iter()
-                .map(|rank| failure(running.round, *rank, true))
-                .collect(),
+            None => running.awaited.iter().map(|rank| failure(running.round, *rank, true)).collect(),
         };
         self.handle(events, now_ms)
     }
@@ -276,17 +236,10 @@ impl Proposer {
                         running.end_round();
                         reaction = Reaction::BacksOff;
                     }
-                    running.timers.push(Timer {
-                        kind,
-                        due_ms: now_ms + after_ms,
-                        number: Some(timer),
-                    });
+                    running.timers.push(Timer { kind, due_ms: now_ms + after_ms, number: Some(timer) });
                 }
                 Action::Done(outcome) => {
-                    return Output {
-                        reaction: Reaction::Responds(outcome),
-                        sent,
-                    };
+                    return Output { reaction: Reaction::Responds(outcome), sent };
                 }
             }
         }
@@ -295,9 +248,7 @@ impl Proposer {
             Some(Ended::Done(is_done)) => reaction = Reaction::EndsJob { is_done },
             Some(Ended::Settle) => {
                 let settle = Operation::settle(running.key.clone(), SETTLE_ID, members());
-                sent = self
-                    .start(running.key, Machine::Operation(Box::new(settle)), now_ms)
-                    .sent;
+                sent = self.start(running.key, Machine::Operation(Box::new(settle)), now_ms).sent;
                 reaction = Reaction::Settles;
             }
         }
@@ -355,16 +306,9 @@ impl Running {
         let previous = self.end_round().map(Box::new);
         (self.round, self.request) = (round, Some(request.clone()));
         if !matches!(self.machine, Machine::Operation(_)) {
-            self.timers.push(Timer {
-                kind: TimerKind::Round,
-                due_ms: job_timeout_ms,
-                number: None,
-            });
+            self.timers.push(Timer { kind: TimerKind::Round, due_ms: job_timeout_ms, number: None });
         }
-        Reaction::StartsRound {
-            request: request.clone(),
-            previous,
-        }
+        Reaction::StartsRound { request: request.clone(), previous }
     }
 
     fn outage_pause_ms(&mut self) -> u64 {
@@ -386,18 +330,10 @@ impl Running {
 
 impl Output {
     fn ignored() -> Self {
-        Self {
-            reaction: Reaction::Ignores,
-            sent: Vec::new(),
-        }
+        Self { reaction: Reaction::Ignores, sent: Vec::new() }
     }
 }
 
 fn failure(round: u32, rank: usize, delivered: bool) -> Event {
-    Event::Failed {
-        round,
-        rank,
-        delivered,
-        reason: "no reply".to_owned(),
-    }
+    Event::Failed { round, rank, delivered, reason: "no reply".to_owned() }
 }

@@ -27,11 +27,7 @@ struct Walk {
 
 fn walks() -> impl Strategy<Value = Walk> {
     let picks = collection::vec((select(PREFIXES), any::<Index>()), 0..100);
-    (any::<Index>(), any::<Index>(), picks).prop_map(|(lesson, leaves_at, picks)| Walk {
-        lesson,
-        leaves_at,
-        picks,
-    })
+    (any::<Index>(), any::<Index>(), picks).prop_map(|(lesson, leaves_at, picks)| Walk { lesson, leaves_at, picks })
 }
 
 impl Walk {
@@ -61,16 +57,9 @@ fn execute(runner: &mut Runner, choice: &str) {
 }
 
 fn is_correct(trace: &Trace) -> bool {
-    let mut responses = trace
-        .operations
-        .iter()
-        .filter_map(|operation| operation.response.as_deref());
+    let mut responses = trace.operations.iter().filter_map(|operation| operation.response.as_deref());
     let has_result = responses.any(|response| !["unknown", "unavailable"].contains(&response));
-    let expected = if has_result {
-        VerdictKind::Linearizable
-    } else {
-        VerdictKind::Undecided
-    };
+    let expected = if has_result { VerdictKind::Linearizable } else { VerdictKind::Undecided };
     trace.verdict.kind == expected && !trace.steps.iter().any(|step| step.violates_invariant)
 }
 
@@ -85,16 +74,11 @@ pub(crate) fn counterexample(mut runner: TestRunner, without: Option<Switch>) ->
         trace if is_correct(&trace) => Ok(()),
         trace => Err(TestCaseError::fail(format!("The script:{}\n\n{trace}", script(&trace)))),
     });
-    result
-        .err()
-        .map(|(TestError::Fail(reason, _) | TestError::Abort(reason))| reason.to_string())
+    result.err().map(|(TestError::Fail(reason, _) | TestError::Abort(reason))| reason.to_string())
 }
 
 fn config() -> ProptestConfig {
-    ProptestConfig {
-        failure_persistence: None,
-        ..ProptestConfig::default()
-    }
+    ProptestConfig { failure_persistence: None, ..ProptestConfig::default() }
 }
 
 #[test]
@@ -107,11 +91,7 @@ fn with_all_rules_no_choices_give_a_wrong_history() {
 #[test]
 fn the_walks_notice_each_removed_rule() {
     for switch in Switch::ALL {
-        let config = ProptestConfig {
-            cases: 2_000,
-            max_shrink_iters: 0,
-            ..config()
-        };
+        let config = ProptestConfig { cases: 2_000, max_shrink_iters: 0, ..config() };
         let runner = TestRunner::new_with_rng(config, TestRunner::deterministic().new_rng());
         let report = counterexample(runner, Some(*switch)).unwrap_or_default();
         assert!(report.contains("Not linearizable"), "{}: {report}", switch.rule().name);

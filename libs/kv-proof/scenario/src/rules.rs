@@ -61,10 +61,7 @@ pub(crate) static MAJORITY: Rule = Rule {
 
 pub(crate) static WRITE_BACK: Rule = Rule {
     name: "write-back",
-    title: Text::new(
-        "A read writes back before it responds",
-        "Una lettura riscrive prima di rispondere",
-    ),
+    title: Text::new("A read writes back before it responds", "Una lettura riscrive prima di rispondere"),
     why: Text::new(
         "A value on only one node can be missed by the next read, which would then return an older one. So a read returns a value only \
          once a quorum has it.",
@@ -78,10 +75,7 @@ pub(crate) static WRITE_BACK: Rule = Rule {
 
 pub(crate) static HANDOFF: Rule = Rule {
     name: "handoff",
-    title: Text::new(
-        "Keep a hint until both homes have it",
-        "Tenere l’hint finché entrambe le case lo hanno",
-    ),
+    title: Text::new("Keep a hint until both homes have it", "Tenere l’hint finché entrambe le case lo hanno"),
     why: Text::new(
         "The hint is one of the write’s two copies. If the spare dropped it early, a quorum could miss the write.",
         "L’hint è una delle due copie della scrittura. Se la riserva lo eliminasse prima, la scrittura potrebbe sfuggire a un quorum.",
@@ -120,10 +114,7 @@ pub(crate) static FENCE: Rule = Rule {
 
 pub(crate) static REQUEST_ID: Rule = Rule {
     name: "request-id",
-    title: Text::new(
-        "A retry takes effect once",
-        "Una richiesta ripetuta ha effetto una volta",
-    ),
+    title: Text::new("A retry takes effect once", "Una richiesta ripetuta ha effetto una volta"),
     why: Text::new(
         "A value carries the ids of its latest changes. A retry that finds its own id returns the first result, and changes nothing.",
         "Un valore porta con sé gli id delle ultime modifiche. Una richiesta ripetuta che trova il proprio id restituisce il primo \
@@ -136,10 +127,7 @@ pub(crate) static REQUEST_ID: Rule = Rule {
 
 pub(crate) static TOMBSTONE: Rule = Rule {
     name: "tombstone",
-    title: Text::new(
-        "Keep a tombstone until all nodes agree",
-        "Tenere la tombstone finché tutti i nodi concordano",
-    ),
+    title: Text::new("Keep a tombstone until all nodes agree", "Tenere la tombstone finché tutti i nodi concordano"),
     why: Text::new(
         "A node that missed the delete still has the old value. Without the tombstone, that copy would be the newest again.",
         "Un nodo che ha perso la cancellazione ha ancora il vecchio valore. Senza la tombstone, quella copia tornerebbe a essere la \
@@ -178,10 +166,7 @@ pub(crate) static LAST_WRITE_WINS: Rule = Rule {
 
 pub(crate) static READ: Rule = Rule {
     name: "read",
-    title: Text::new(
-        "Read the newest copy of a quorum",
-        "Leggere la copia più recente di un quorum",
-    ),
+    title: Text::new("Read the newest copy of a quorum", "Leggere la copia più recente di un quorum"),
     why: Text::new(
         "One node may be stale. Of two copies, the one with the higher ballot is at least as new as the last completed write.",
         "Un nodo può essere rimasto indietro. Tra due copie, quella con il ballot più alto è recente almeno quanto l’ultima scrittura \
@@ -308,10 +293,7 @@ pub(crate) static RESTORE: Rule = Rule {
 
 pub(crate) static SETTLE: Rule = Rule {
     name: "settle",
-    title: Text::new(
-        "Commit the same value at a new ballot",
-        "Confermare lo stesso valore con un nuovo ballot",
-    ),
+    title: Text::new("Commit the same value at a new ballot", "Confermare lo stesso valore con un nuovo ballot"),
     why: Text::new(
         "Two rounds that change no value supersede all older promises and unfinished writes.",
         "Due round che non cambiano il valore superano tutte le promesse precedenti e le scritture incompiute.",

@@ -38,20 +38,11 @@ pub fn attempt(challenge: &Challenge, solution: &str) -> Result<Trace, LineError
 }
 
 fn play(script: Script, without: Option<Switch>) -> Result<Trace, LineError> {
-    let Script {
-        title,
-        about,
-        instructions,
-        subject,
-        mut task,
-    } = script;
+    let Script { title, about, instructions, subject, mut task } = script;
     if let (Some(name), Some(switch)) = (&task.name, without)
         && without != task.without
     {
-        let message = format!(
-            "the challenge {name} does not allow removing the rule {}",
-            switch.rule().name
-        );
+        let message = format!("the challenge {name} does not allow removing the rule {}", switch.rule().name);
         return Err(LineError::new(task.start_line, message));
     }
     let mut runner = Runner::new(without.or(task.without), &task.goals);
@@ -59,14 +50,8 @@ fn play(script: Script, without: Option<Switch>) -> Result<Trace, LineError> {
         runner.execute(line, instruction)?;
     }
     let start_step = runner.steps.len() - 1;
-    let stopped = instructions
-        .into_iter()
-        .find_map(|(line, instruction)| runner.execute(line, instruction).err());
-    let mut trace = Trace {
-        title,
-        about,
-        ..runner.finish(stopped)
-    };
+    let stopped = instructions.into_iter().find_map(|(line, instruction)| runner.execute(line, instruction).err());
+    let mut trace = Trace { title, about, ..runner.finish(stopped) };
     if let Some(switch) = without
         && ![Subject::Unstated, Subject::WithAndWithout(switch)].contains(&subject)
     {
@@ -120,11 +105,9 @@ impl Runner {
                 Ok(())
             }
             Instruction::Action(action) => self.step(&action),
-            Instruction::OnOldest { from, to, action } => self
-                .cluster
-                .network
-                .oldest(from, to)
-                .and_then(|id| self.step(&action(id))),
+            Instruction::OnOldest { from, to, action } => {
+                self.cluster.network.oldest(from, to).and_then(|id| self.step(&action(id)))
+            }
             Instruction::Run(scope) => self.deliver_all(&scope),
         };
         result.map_err(|error| LineError::new(line, error.to_string()))
@@ -135,9 +118,7 @@ impl Runner {
             conclusion.append_to(&mut last.note);
         }
         let verdict = verdict(&self.cluster.history);
-        let wrong = verdict
-            .operation
-            .and_then(|index| self.cluster.history.operations[index].returned);
+        let wrong = verdict.operation.and_then(|index| self.cluster.history.operations[index].returned);
         let without = self.cluster.without.map(|switch| switch.rule().name);
         for (number, step) in self.steps.iter_mut().enumerate() {
             // A removed rule decides nothing, and an intact one must not look like the cause of the wrong response.
@@ -211,10 +192,7 @@ impl Runner {
             Some(Action::Repair(..)) => (StepKind::Repair, None),
         };
         let is_last = self.steps.len() == MAX_STEPS;
-        let mut waiting: Vec<_> = ProposerId::ALL
-            .into_iter()
-            .filter_map(|id| self.cluster.wait_of(id))
-            .collect();
+        let mut waiting: Vec<_> = ProposerId::ALL.into_iter().filter_map(|id| self.cluster.wait_of(id)).collect();
         if is_last {
             waiting.iter_mut().for_each(|wait| wait.moves.clear());
         }
@@ -231,11 +209,7 @@ impl Runner {
             violates_invariant: sentence.analysis.violated.is_some(),
             clock_ms: self.cluster.now_ms,
             nodes: self.cluster.node_states(),
-            choices: if is_last {
-                Vec::new()
-            } else {
-                choices(&self.cluster, &self.goal_requests)
-            },
+            choices: if is_last { Vec::new() } else { choices(&self.cluster, &self.goal_requests) },
             waiting,
         });
     }

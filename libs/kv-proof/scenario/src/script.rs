@@ -173,10 +173,7 @@ impl fmt::Display for ClientRequest {
             Verb::FencedPut(value) => write!(f, "put {key} {value} fenced"),
             Verb::Delete => write!(f, "delete {key}"),
             Verb::Cas { expected: None, new } => write!(f, "cas {key} none {new}"),
-            Verb::Cas {
-                expected: Some(old),
-                new,
-            } => write!(f, "cas {key} {old} {new}"),
+            Verb::Cas { expected: Some(old), new } => write!(f, "cas {key} {old} {new}"),
             Verb::Incr => write!(f, "incr {key}"),
             Verb::Lock => write!(f, "lock {key}"),
             Verb::Unlock => write!(f, "unlock {key}"),

@@ -36,14 +36,10 @@ impl FromStr for Switch {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        Self::ALL
-            .iter()
-            .copied()
-            .find(|switch| switch.0.name == name)
-            .ok_or_else(|| {
-                let names: Vec<_> = Self::ALL.iter().map(|switch| switch.0.name).collect();
-                format!("expected one of {}", names.join(", "))
-            })
+        Self::ALL.iter().copied().find(|switch| switch.0.name == name).ok_or_else(|| {
+            let names: Vec<_> = Self::ALL.iter().map(|switch| switch.0.name).collect();
+            format!("expected one of {}", names.join(", "))
+        })
     }
 }
 

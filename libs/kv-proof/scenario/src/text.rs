@@ -17,17 +17,11 @@ pub struct Text {
 
 impl Text {
     pub(crate) const fn new(en: &'static str, it: &'static str) -> Self {
-        Self {
-            en: Cow::Borrowed(en),
-            it: Cow::Borrowed(it),
-        }
+        Self { en: Cow::Borrowed(en), it: Cow::Borrowed(it) }
     }
 
     pub(crate) fn formatted(en: std::fmt::Arguments<'_>, it: std::fmt::Arguments<'_>) -> Self {
-        Self {
-            en: en.to_string().into(),
-            it: it.to_string().into(),
-        }
+        Self { en: en.to_string().into(), it: it.to_string().into() }
     }
 
     pub(crate) fn join(mut self, separator: &str, next: &Self) -> Self {
@@ -38,9 +32,7 @@ impl Text {
 
     /// The items joined by "and", if there are any.
     pub(crate) fn list(items: impl IntoIterator<Item = Self>) -> Option<Self> {
-        items
-            .into_iter()
-            .reduce(|list, next| list.join(" ", &Self::new("and", "e")).join(" ", &next))
+        items.into_iter().reduce(|list, next| list.join(" ", &Self::new("and", "e")).join(" ", &next))
     }
 
     /// Adds this text to the end of a paragraph, which may not exist yet.

@@ -277,10 +277,7 @@ pub struct LineError {
 
 impl LineError {
     pub(crate) fn new(line: usize, message: impl Into<String>) -> Self {
-        Self {
-            line,
-            message: message.into(),
-        }
+        Self { line, message: message.into() }
     }
 }
 

@@ -27,11 +27,7 @@ impl fmt::Display for Trace {
         for (index, operation) in self.operations.iter().enumerate() {
             let returned = operation.returned.map(|step| step.to_string()).unwrap_or_default();
             let response = operation.response.as_deref().unwrap_or("(no response yet)");
-            let mark = if self.verdict.operation == Some(index) {
-                "  ✗"
-            } else {
-                ""
-            };
+            let mark = if self.verdict.operation == Some(index) { "  ✗" } else { "" };
             let (called, client, request) = (operation.called, operation.client, &operation.request);
             writeln!(f, "{called:>3}..{returned:<3} {client} {request} → {response}{mark}")?;
         }

@@ -22,11 +22,7 @@ pub(crate) fn verdict(history: &History) -> Verdict {
         };
     }
     match Checker::with_budget(CHECKER_BUDGET).check(&entries) {
-        Ok(_) => Verdict {
-            kind: VerdictKind::Linearizable,
-            operation: None,
-            text: linearizable(&entries, operations),
-        },
+        Ok(_) => Verdict { kind: VerdictKind::Linearizable, operation: None, text: linearizable(&entries, operations) },
         Err(violation) => wrong_response(&violation, operations).unwrap_or_else(|| Verdict {
             kind: VerdictKind::Undecided,
             operation: None,
@@ -74,10 +70,7 @@ fn last_overlap(entries: &[Entry], operations: &[Operation]) -> Option<Text> {
 }
 
 fn wrong_response(violation: &Violation, operations: &[Operation]) -> Option<Verdict> {
-    let stuck = violation
-        .stuck
-        .first()
-        .filter(|_| violation.kind == ViolationKind::NotLinearizable)?;
+    let stuck = violation.stuck.first().filter(|_| violation.kind == ViolationKind::NotLinearizable)?;
     let Entry { called, returned, .. } = violation.history[*stuck];
     let index = returned_at(operations, returned)?;
     let (request, response) = (quoted(&operations[index]), operations[index].response.as_ref()?);
@@ -95,18 +88,12 @@ fn wrong_response(violation: &Violation, operations: &[Operation]) -> Option<Ver
         );
         text = text.join(" ", &context);
     }
-    Some(Verdict {
-        kind: VerdictKind::Violation,
-        operation: Some(index),
-        text,
-    })
+    Some(Verdict { kind: VerdictKind::Violation, operation: Some(index), text })
 }
 
 /// The index of the operation that got its response at this step.
 fn returned_at(operations: &[Operation], step: Time) -> Option<usize> {
-    operations
-        .iter()
-        .position(|operation| operation.returned.is_some_and(|returned| returned as Time == step))
+    operations.iter().position(|operation| operation.returned.is_some_and(|returned| returned as Time == step))
 }
 
 fn quoted(operation: &Operation) -> String {

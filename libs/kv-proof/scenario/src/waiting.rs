@@ -33,9 +33,7 @@ impl Outage {
         }
         let quorum = if has(&rules::MAJORITY) { NODES / 2 + 1 } else { 1 };
         let is_lost = NODES - causes.len() < quorum;
-        Text::list(causes)
-            .filter(|_| is_lost)
-            .map(|causes| Self { causes, down })
+        Text::list(causes).filter(|_| is_lost).map(|causes| Self { causes, down })
     }
 }
 
@@ -46,9 +44,7 @@ pub(crate) fn explain(
     outage: Option<Outage>,
     now_ms: u64,
 ) -> Wait {
-    let in_flight = network
-        .with_fate(Fate::InFlight)
-        .filter(|(_, packet)| proposer.awaits(packet));
+    let in_flight = network.with_fate(Fate::InFlight).filter(|(_, packet)| proposer.awaits(packet));
     let mut moves: Vec<_> = in_flight.map(|(message, _)| Action::Deliver(message)).collect();
     let nodes = Text::list(proposer.awaited().map(|node| text!("{node}", "{node}")));
     let is_overdue = proposer.is_overdue(now_ms);
@@ -61,29 +57,18 @@ pub(crate) fn explain(
             "{id} waits for {en}, but the request or its reply was lost. Only a timer ends this wait.",
             "{id} attende {it}, ma la richiesta o la sua risposta è andata persa. Solo un timer pone fine all’attesa."
         ),
-        Some(Text { en, it }) => text!(
-            "{id} waits for a reply from {en}.",
-            "{id} attende una risposta da {it}."
-        ),
+        Some(Text { en, it }) => text!("{id} waits for a reply from {en}.", "{id} attende una risposta da {it}."),
         None => text!(
             "{id} waits for a timer, because the last round has failed.",
             "{id} attende un timer, perché l’ultimo round è fallito."
         ),
     };
-    if let Some(Outage {
-        causes: Text { en, it },
-        down,
-    }) = outage.filter(|_| !is_overdue)
-    {
+    if let Some(Outage { causes: Text { en, it }, down }) = outage.filter(|_| !is_overdue) {
         let reason = text!("No quorum is available: {en}.", "Nessun quorum è disponibile: {it}.");
         text = text.join(" ", &reason);
         moves.extend(down.into_iter().map(Action::Restart).chain([Action::Deadline(id)]));
     } else if moves.is_empty() {
         moves.push(Action::Timeout(id));
     }
-    Wait {
-        client: id.name(),
-        text,
-        moves: moves.iter().map(Action::to_string).collect(),
-    }
+    Wait { client: id.name(), text, moves: moves.iter().map(Action::to_string).collect() }
 }

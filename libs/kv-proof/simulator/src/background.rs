@@ -52,12 +52,7 @@ impl World<'_> {
     }
 
     fn has_room_for_tasks(&self, front: usize) -> bool {
-        self.fronts[front].tasks
-            < if self.keeps_making_passes() && self.liveness.is_none() {
-                TASKS_MAX
-            } else {
-                1
-            }
+        self.fronts[front].tasks < if self.keeps_making_passes() && self.liveness.is_none() { TASKS_MAX } else { 1 }
     }
 
     /// A coordinator's background task has ended.

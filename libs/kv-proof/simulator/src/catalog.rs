@@ -6,19 +6,11 @@ use crate::kind::Kind;
 use crate::mutants::{Catalogued, ShellMutant, Wrong};
 
 const fn protocol(mutant: Mutant, shown_by: &'static [&'static str], often: bool) -> Catalogued {
-    Catalogued {
-        wrong: Wrong::Protocol(mutant),
-        shown_by,
-        often,
-    }
+    Catalogued { wrong: Wrong::Protocol(mutant), shown_by, often }
 }
 
 const fn shell(mutant: ShellMutant, shown_by: &'static [&'static str], often: bool) -> Catalogued {
-    Catalogued {
-        wrong: Wrong::Shell(mutant),
-        shown_by,
-        often,
-    }
+    Catalogued { wrong: Wrong::Shell(mutant), shown_by, often }
 }
 
 /// Every mutant, with the kinds of worlds that reveal it, and whether CI also finds it from fresh seeds. `scripts/simulate-kv --mutants`
@@ -29,11 +21,7 @@ pub const MUTANTS: &[Catalogued] = &[
     protocol(Mutant::ForgetWithoutFloor, &["first-start", "five", "many-keys"], true),
     protocol(Mutant::ForgetBeforeHome, &["retries", "plain", "restarts"], true),
     protocol(Mutant::ForgottenWitnessInRead, &["fences"], false),
-    protocol(
-        Mutant::ForgottenWitnessInPrepare,
-        &["five", "first-start", "many-keys"],
-        true,
-    ),
+    protocol(Mutant::ForgottenWitnessInPrepare, &["five", "first-start", "many-keys"], true),
     protocol(Mutant::FloorClearedByPromise, &["five", "two", "retries"], true),
     protocol(Mutant::ReservationNotGranted, &["apart", "reserved"], true),
     protocol(Mutant::ReservationByRepetition, &["apart", "reserved"], true),
@@ -97,11 +85,7 @@ pub const MUTANTS: &[Catalogued] = &[
     protocol(Mutant::EmptyClusterFounded, &["unmounted"], true),
     protocol(Mutant::OldReplyCounted, &["snapshots"], true),
     shell(ShellMutant::PromiseNotPersisted, &["crashes"], false),
-    shell(
-        ShellMutant::AckBeforeFsync,
-        &["many-keys", "first-start", "restarts"],
-        true,
-    ),
+    shell(ShellMutant::AckBeforeFsync, &["many-keys", "first-start", "restarts"], true),
     shell(ShellMutant::FloorNotPersisted, &["late-changes"], true),
     shell(ShellMutant::ReadsUncommitted, &["slow-disks"], true),
     shell(ShellMutant::IncarnationReused, &["coarse-clocks"], true),
@@ -122,9 +106,7 @@ pub const MUTANTS: &[Catalogued] = &[
 #[must_use]
 pub fn pinned(wrong: Wrong) -> Option<(&'static Kind, u64)> {
     let name = wrong.to_string();
-    let line = PINS
-        .lines()
-        .find_map(|line| line.strip_prefix(&name)?.strip_prefix(' '))?;
+    let line = PINS.lines().find_map(|line| line.strip_prefix(&name)?.strip_prefix(' '))?;
     let (kind, seed) = line.split_once(' ')?;
     Some((Kind::named(kind)?, seed.parse().ok()?))
 }

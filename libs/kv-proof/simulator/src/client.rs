@@ -61,13 +61,7 @@ impl World<'_> {
     pub(crate) fn call(&mut self, client: usize, key: usize, then: u32) {
         let number = self.new_number();
         let seen = self.clients[client].seen[key];
-        let NextCall {
-            op,
-            command,
-            consistency,
-            fence,
-            ends_after_ms,
-        } = self.choose(key, number, seen);
+        let NextCall { op, command, consistency, fence, ends_after_ms } = self.choose(key, number, seen);
         let (client_no, key_no) = (u32::from(small(client)), u32::from(crate::ids::small_key(key)));
         let now = self.now_us;
         let mut entry = Entry::new(client_no, key_no, now, NEVER, op);
@@ -79,11 +73,7 @@ impl World<'_> {
         if let Some(ttl_ms) = ends_after_ms {
             let from = now + (ttl_ms * US_PER_MS).saturating_sub(CLOCKS_APART_US);
             // A counter keeps its expiry while its value changes, so for the checker it may be deleted whatever its value is.
-            let end = if self.is_counter(key) {
-                Op::Write(None)
-            } else {
-                Op::End(number)
-            };
+            let end = if self.is_counter(key) { Op::Write(None) } else { Op::End(number) };
             self.history().push(Entry::new(client_no, key_no, from, NEVER, end));
         }
         let call = Call {
@@ -114,10 +104,7 @@ impl World<'_> {
         } else {
             self.rng.index(self.fronts.len())
         };
-        let what = SimEvent::Called {
-            call: id,
-            front: small(front),
-        };
+        let what = SimEvent::Called { call: id, front: small(front) };
         if self.fronts[front].paused {
             self.after(0, what);
         } else {
@@ -131,13 +118,7 @@ impl World<'_> {
             // The coordinator rejects the call at once, and the client later tries a random coordinator.
             let front = self.rng.index(self.fronts.len());
             let after = self.rng.range(US_PER_MS, RECONNECT_WITHIN_US);
-            return self.after(
-                after,
-                SimEvent::Called {
-                    call: id,
-                    front: small(front),
-                },
-            );
+            return self.after(after, SimEvent::Called { call: id, front: small(front) });
         }
         if self.liveness.is_some() && !self.pass_admission(id, front) {
             return;
@@ -164,25 +145,10 @@ impl World<'_> {
             return true;
         }
         if self.wall_ms(0) < called_ms + ADMISSION_WAIT_MS {
-            self.after(
-                ADMISSION_POLL_US,
-                SimEvent::Called {
-                    call: id,
-                    front: small(front),
-                },
-            );
+            self.after(ADMISSION_POLL_US, SimEvent::Called { call: id, front: small(front) });
         } else {
             let (silent, reason) = Default::default();
-            self.call_ended(
-                id,
-                Outcome::Unavailable {
-                    answered: 0,
-                    needed: 0,
-                    of: 0,
-                    silent,
-                    reason,
-                },
-            );
+            self.call_ended(id, Outcome::Unavailable { answered: 0, needed: 0, of: 0, silent, reason });
         }
         false
     }
@@ -226,29 +192,18 @@ impl World<'_> {
         match outcome {
             // The entry stays pending: an earlier attempt may have acquired a lock that has ended since. The response only describes the
             // current state, as an inspection does.
-            Outcome::Answered {
-                answer: Answer::LockHeld { owner, fence, .. },
-                ..
-            } if was_tried_before => {
+            Outcome::Answered { answer: Answer::LockHeld { owner, fence, .. }, .. } if was_tried_before => {
                 let op = Op::Inspect(fence.map(|fence| holder(owner.as_deref(), fence)));
-                let Entry {
-                    client, key, called, ..
-                } = self.history()[index];
+                let Entry { client, key, called, .. } = self.history()[index];
                 self.history().push(Entry::new(client, key, called, now, op));
             }
-            Outcome::Answered {
-                answer: Answer::NotRenewed,
-                ..
-            } if was_tried_before => {}
+            Outcome::Answered { answer: Answer::NotRenewed, .. } if was_tried_before => {}
             Outcome::Answered { answer, .. } => {
                 let mut entry = self.history()[index];
                 entry.returned = now;
                 match record_response(&mut entry, &call.command, &answer) {
                     Some(seen) => self.remember(client, key, &entry.op, seen),
-                    None => self.fail(WorldError::Inconsistent(format!(
-                        "{:?} was answered with {answer:?}",
-                        entry.op
-                    ))),
+                    None => self.fail(WorldError::Inconsistent(format!("{:?} was answered with {answer:?}", entry.op))),
                 }
                 self.history()[index] = entry;
             }
@@ -339,10 +294,7 @@ fn record_response(entry: &mut Entry, command: &Command, answer: &Answer) -> Opt
                 Some(text) => Some(number(text)?),
                 None => None,
             };
-            entry.op = Op::CasMissed {
-                expected: *expected,
-                found,
-            };
+            entry.op = Op::CasMissed { expected: *expected, found };
             (found, *version)
         }
         (Op::Acquire { took, token, .. }, Answer::Locked { fence, .. }) => {

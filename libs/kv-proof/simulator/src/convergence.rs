@@ -76,10 +76,7 @@ impl World<'_> {
         let view = self.newest_view();
         let id = view.id();
         if view.document.stage() != Stage::Settled {
-            return Some(format!(
-                "the change of the ring does not end: {id:?} is {:?}",
-                view.document.stage()
-            ));
+            return Some(format!("the change of the ring does not end: {id:?} is {:?}", view.document.stage()));
         }
         if let Some(front) = self.fronts.iter().position(|front| front.following.document != id) {
             return Some(format!("coordinator {front} has not learnt {id:?}"));
@@ -91,15 +88,8 @@ impl World<'_> {
         if let Some(node) = silent {
             return Some(format!("node {node} does not vote: {:?}", self.nodes[node].disk.status));
         }
-        if let Some(node) = view
-            .members
-            .iter()
-            .find(|node| !self.nodes[*node].disk.damaged.is_empty())
-        {
-            return Some(format!(
-                "node {node} still abstains: {:?}",
-                self.nodes[node].disk.damaged
-            ));
+        if let Some(node) = view.members.iter().find(|node| !self.nodes[*node].disk.damaged.is_empty()) {
+            return Some(format!("node {node} still abstains: {:?}", self.nodes[node].disk.damaged));
         }
         (0..self.placements.len()).find_map(|key| self.key_divergence(key))
     }
@@ -131,14 +121,9 @@ impl World<'_> {
         };
         let mut others = (0..self.nodes.len()).filter(knows_its_ring).map(small);
         if let Some(node) = others.find(|node| !ranked.nodes.contains(node) && record(*node).is_some()) {
-            return Some(format!(
-                "node {node} still holds key {key}, and is not in its list:{}",
-                all()
-            ));
+            return Some(format!("node {node} still holds key {key}, and is not in its list:{}", all()));
         }
-        let dead = homes
-            .iter()
-            .any(|home| record(*home).is_some_and(|record| record.state.is_none()));
+        let dead = homes.iter().any(|home| record(*home).is_some_and(|record| record.state.is_none()));
         let collectable = held(homes[0]).is_some_and(|(accepted, state)| {
             register::repair::tombstone_gc::may_be_collected(&placement.key, accepted, state)
         });
@@ -160,9 +145,7 @@ impl World<'_> {
         for key in 0..self.placements.len() {
             let placement = &self.placements[key];
             let home = usize::from(self.newest_view().keys[key].nodes[0]);
-            let state = self.nodes[home].disk.records[key]
-                .as_ref()
-                .and_then(|record| record.state.as_ref());
+            let state = self.nodes[home].disk.records[key].as_ref().and_then(|record| record.state.as_ref());
             let value = state.and_then(|state| state.value.as_ref());
             let op = if placement.is_lock {
                 let found = state.and_then(LockHolder::of);
@@ -173,9 +156,6 @@ impl World<'_> {
             let (now, key) = (self.now_us, u32::from(small(key)));
             self.history().push(Entry::new(LAST_READER, key, now, now + 1, op));
         }
-        debug_assert!(
-            LONG_TTL_MS * US_PER_MS > self.now_us,
-            "no lock may have ended by itself"
-        );
+        debug_assert!(LONG_TTL_MS * US_PER_MS > self.now_us, "no lock may have ended by itself");
     }
 }

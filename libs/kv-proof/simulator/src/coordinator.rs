@@ -39,9 +39,7 @@ impl World<'_> {
         Members {
             lists: ranked.lists.clone(),
             names: ranked.names.clone(),
-            suspected: self
-                .compare_nodes(front, key)
-                .map_or(suspected, |(_, bypassed)| bypassed),
+            suspected: self.compare_nodes(front, key).map_or(suspected, |(_, bypassed)| bypassed),
         }
     }
 
@@ -57,10 +55,7 @@ impl World<'_> {
     fn advance_key_queue(&mut self, front: usize, key: u16, began: TurnStart, ended: &Operation) {
         let name = self.placements[usize::from(key)].key.clone();
         let copies = self.view_of(front).keys[usize::from(key)].lists.fewest_for_quorum();
-        for (call, answer) in self.fronts[front]
-            .key_queues
-            .take_rejected(&name, began, ended, |_| false)
-        {
+        for (call, answer) in self.fronts[front].key_queues.take_rejected(&name, began, ended, |_| false) {
             self.trace_line(format_args!("  f{front} refuses a call that waits: {answer:?}"));
             self.call_ended(call, Outcome::Answered { answer, copies });
         }
@@ -127,17 +122,10 @@ impl World<'_> {
             front: small(front),
             key,
             document: view.id(),
-            ranked_by: if task.knows_two_lists() {
-                view.id()
-            } else {
-                view.settled_id()
-            },
+            ranked_by: if task.knows_two_lists() { view.id() } else { view.settled_id() },
             running: Running::Task(task),
         };
-        let to = Address {
-            front: small(front),
-            machine: self.machines().insert(machine),
-        };
+        let to = Address { front: small(front), machine: self.machines().insert(machine) };
         let after = self.delay_us();
         self.after(after, SimEvent::Begin { to });
         self.after(after + TASK_TIMEOUT_US, SimEvent::GiveUp { to });
@@ -149,12 +137,7 @@ impl World<'_> {
 
     /// Aborts a task whose messages were lost. The next pass does it again.
     pub(crate) fn abort_task(&mut self, to: Address) {
-        if let Some(Machine {
-            front,
-            running: Running::Task(task),
-            ..
-        }) = self.machines().remove(to.machine)
-        {
+        if let Some(Machine { front, running: Running::Task(task), .. }) = self.machines().remove(to.machine) {
             self.task_ended(usize::from(front), &task, false);
         }
     }
@@ -174,21 +157,14 @@ impl World<'_> {
     }
 
     pub(crate) fn failed(&mut self, to: Address, round: u32, rank: u8, delivered: bool) {
-        let failed = Event::Failed {
-            round,
-            rank: usize::from(rank),
-            delivered,
-            reason: String::new(),
-        };
+        let failed = Event::Failed { round, rank: usize::from(rank), delivered, reason: String::new() };
         self.dispatch(to.machine, failed);
     }
 
     fn dispatch(&mut self, id: Id, event: Event) {
         match self.machines().get_mut(id).map(|machine| &machine.running) {
             Some(Running::Operation(..)) => {
-                self.advance(id, |operation, coordinator, now_ms| {
-                    operation.handle(coordinator, now_ms, event)
-                });
+                self.advance(id, |operation, coordinator, now_ms| operation.handle(coordinator, now_ms, event));
             }
             Some(Running::Task(_)) => self.dispatch_to_task(id, event),
             None => {}
@@ -198,13 +174,8 @@ impl World<'_> {
     /// Lets an operation take a step, and carries out its actions.
     fn advance(&mut self, id: Id, step: impl FnOnce(&mut Operation, &mut Coordinator, u64) -> Vec<Action>) {
         let (now_us, step_ms) = (self.now_us, self.kind.tilt.clock_step_ms);
-        let Some(Machine {
-            front,
-            key,
-            document,
-            ranked_by,
-            running: Running::Operation(operation, _),
-        }) = self.arena.machines.get_mut(id)
+        let Some(Machine { front, key, document, ranked_by, running: Running::Operation(operation, _) }) =
+            self.arena.machines.get_mut(id)
         else {
             return;
         };
@@ -222,21 +193,14 @@ impl World<'_> {
     }
 
     fn operation_ended(&mut self, id: Id, outcome: Outcome) {
-        let Some(Machine {
-            front,
-            key,
-            running: Running::Operation(ended, owner),
-            ..
-        }) = self.machines().remove(id)
+        let Some(Machine { front, key, running: Running::Operation(ended, owner), .. }) = self.machines().remove(id)
         else {
             return;
         };
         let front = usize::from(front);
         self.trace_line(format_args!("  f{front} {id} ends: {outcome:?}"));
         if let Outcome::Corrupt { ballot } = &outcome {
-            self.fail(WorldError::Corrupt(format!(
-                "a coordinator found two states under {ballot}"
-            )));
+            self.fail(WorldError::Corrupt(format!("a coordinator found two states under {ballot}")));
         }
         match owner {
             Owner::Call(call, turn) => {
@@ -285,19 +249,12 @@ impl World<'_> {
         machine.ranked_by = view.id();
         let key = usize::from(machine.key);
         let members = self.members(front, key);
-        self.advance(to.machine, |operation, coordinator, now_ms| {
-            operation.move_to(coordinator, now_ms, members)
-        });
+        self.advance(to.machine, |operation, coordinator, now_ms| operation.move_to(coordinator, now_ms, members));
     }
 
     fn dispatch_to_task(&mut self, id: Id, event: Event) {
-        let Some(Machine {
-            front,
-            key,
-            document,
-            ranked_by,
-            running: Running::Task(task),
-        }) = self.machines().get_mut(id)
+        let Some(Machine { front, key, document, ranked_by, running: Running::Task(task) }) =
+            self.machines().get_mut(id)
         else {
             return;
         };
@@ -321,11 +278,7 @@ impl World<'_> {
                 Some(liveness) if is_handoff => liveness.queue_settle(usize::from(front), key),
                 _ => self.settle(usize::from(front), key),
             }
-            if let Some(Machine {
-                running: Running::Task(task),
-                ..
-            }) = self.machines().remove(id)
-            {
+            if let Some(Machine { running: Running::Task(task), .. }) = self.machines().remove(id) {
                 self.task_ended(usize::from(front), &task, ended == Ended::Done(true));
             }
         }
@@ -370,11 +323,7 @@ impl World<'_> {
         let fresh = self.new_incarnation();
         let seed = self.rng.next();
         let front = &mut self.fronts[index];
-        let incarnation = if self.rules.renews_incarnation() {
-            fresh
-        } else {
-            front.coordinator.clock.incarnation()
-        };
+        let incarnation = if self.rules.renews_incarnation() { fresh } else { front.coordinator.clock.incarnation() };
         front.coordinator = self.kind.coordinator(incarnation, front.limits, seed);
         front.paused = false;
         front.deferred.clear();
@@ -399,10 +348,8 @@ impl World<'_> {
         // Its messages are still in flight, but their responses find no receiver.
         let aborted = self.machines().ids(|machine| usize::from(machine.front) == index);
         for id in aborted {
-            if let Some(Machine {
-                running: Running::Operation(_, Owner::Call(call, _)),
-                ..
-            }) = self.machines().remove(id)
+            if let Some(Machine { running: Running::Operation(_, Owner::Call(call, _)), .. }) =
+                self.machines().remove(id)
             {
                 self.call_ended(call, Outcome::Unknown { reason: String::new() });
             }

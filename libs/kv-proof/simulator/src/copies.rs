@@ -34,21 +34,14 @@ impl World<'_> {
 
     fn commit_again(&mut self, front: usize, survey: &Survey) {
         let Survey { filling, key, .. } = *survey;
-        if let Some(current) = self.fronts[front]
-            .filling
-            .as_ref()
-            .filter(|current| current.number == filling)
-        {
+        if let Some(current) = self.fronts[front].filling.as_ref().filter(|current| current.number == filling) {
             let machine = Refill::in_lists(current.above, survey.lists.clone(), survey.target);
             self.begin_soon(front, small_key(key), Task::Refill { machine, filling, key });
         }
     }
 
     pub(crate) fn survey_ended(&mut self, front: usize, survey: &Survey, is_at_rest: bool) {
-        let Some(filling) = self.fronts[front]
-            .filling
-            .as_ref()
-            .filter(|filling| filling.number == survey.filling)
+        let Some(filling) = self.fronts[front].filling.as_ref().filter(|filling| filling.number == survey.filling)
         else {
             return;
         };
@@ -59,16 +52,8 @@ impl World<'_> {
         if survey.accepted.is_none() || survey.target >= survey.lists.homes() {
             return self.refill_ended(front, survey.filling, true);
         }
-        for (front, after) in [
-            (Some(front), self.delay_us()),
-            (None, self.rng.range(1, DUPLICATE_WITHIN_US)),
-        ] {
-            let what = SentCopy {
-                survey: survey.clone(),
-                node,
-                incarnation,
-                front,
-            };
+        for (front, after) in [(Some(front), self.delay_us()), (None, self.rng.range(1, DUPLICATE_WITHIN_US))] {
+            let what = SentCopy { survey: survey.clone(), node, incarnation, front };
             self.after(after, SimEvent::Copy(Box::new(Under { document, what })));
         }
     }

@@ -89,9 +89,7 @@ impl World<'_> {
     /// Whether a member still lacks a key of a lost disk.
     pub(crate) fn has_unfilled_keys(&self) -> bool {
         let members = self.newest_view().members.iter();
-        members
-            .flat_map(|node| self.nodes[node].disk.damaged.values())
-            .any(|damage| damage.unreadable.is_none())
+        members.flat_map(|node| self.nodes[node].disk.damaged.values()).any(|damage| damage.unreadable.is_none())
     }
 
     /// Makes the records readable again that the protocol cannot restore for lack of a quorum.

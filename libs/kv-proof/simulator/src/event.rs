@@ -76,21 +76,9 @@ pub(crate) enum SimEvent {
     /// A node's writer commits.
     Commit { node: u8, start: u32 },
     /// A response reaches a coordinator.
-    Response {
-        to: Address,
-        round: u32,
-        rank: u8,
-        clock: HlcTime,
-        reply: Box<Reply>,
-        progress: Option<Box<Progress>>,
-    },
+    Response { to: Address, round: u32, rank: u8, clock: HlcTime, reply: Box<Reply>, progress: Option<Box<Progress>> },
     /// A coordinator learns that no response will come.
-    Fail {
-        to: Address,
-        round: u32,
-        rank: u8,
-        delivered: bool,
-    },
+    Fail { to: Address, round: u32, rank: u8, delivered: bool },
     /// A coordinator's timer fires.
     Wake { to: Address, timer: u32 },
     /// A client continues with its next call.
@@ -106,12 +94,7 @@ pub(crate) enum SimEvent {
     /// A coordinator that has just started requests a node's clock.
     Hello { front: u8, start: u32, node: u8 },
     /// The node's clock arrives.
-    HelloBack {
-        front: u8,
-        start: u32,
-        node: u8,
-        clock: HlcTime,
-    },
+    HelloBack { front: u8, start: u32, node: u8, clock: HlcTime },
     /// A coordinator requests the status of all nodes.
     NodePass { front: u8, start: u32 },
     /// A membership request reaches a node.

@@ -68,10 +68,7 @@ impl World<'_> {
     }
 
     fn is_broken(&self, node: usize) -> bool {
-        let cut_off = self
-            .fronts
-            .iter()
-            .all(|front| (front.requests_cut | front.responses_cut) >> node & 1 == 1);
+        let cut_off = self.fronts.iter().all(|front| (front.requests_cut | front.responses_cut) >> node & 1 == 1);
         let node = &self.nodes[node];
         let wrong_clock = node.offset_ms.unsigned_abs() > MAX_OFFSET_MS;
         !node.votes() || node.paused || node.full || wrong_clock || cut_off
@@ -129,14 +126,7 @@ impl World<'_> {
             self.fronts[front].requests_cut |= requests;
             self.fronts[front].responses_cut |= answers;
             let front = small(front);
-            self.after(
-                lasts_us,
-                SimEvent::Heal(Heal::Link {
-                    front,
-                    requests,
-                    answers,
-                }),
-            );
+            self.after(lasts_us, SimEvent::Heal(Heal::Link { front, requests, answers }));
         }
         true
     }
@@ -193,9 +183,7 @@ impl World<'_> {
         }
         let view = self.newest_view();
         let is_current = |node: usize| self.nodes[node].disk.document() >= view.settled_id();
-        let mut rings = [Some(&view.document.ring), view.document.next_ring()]
-            .into_iter()
-            .flatten();
+        let mut rings = [Some(&view.document.ring), view.document.next_ring()].into_iter().flatten();
         let is_tolerated = rings.all(|ring| ring.may_be_missing() > 0);
         if !view.members.contains(node) {
             // Until a member has stored the end of the change, only the old nodes can tell that it was chosen.
@@ -271,11 +259,7 @@ impl World<'_> {
             Heal::Record { node, key } => self.nodes[usize::from(node)].disk.make_readable(usize::from(key)),
             Heal::NodeClock(node) => self.nodes[usize::from(node)].offset_ms = 0,
             Heal::FrontClock(front) => self.fronts[usize::from(front)].offset_ms = 0,
-            Heal::Link {
-                front,
-                requests,
-                answers,
-            } => {
+            Heal::Link { front, requests, answers } => {
                 let front = &mut self.fronts[usize::from(front)];
                 front.requests_cut &= !requests;
                 front.responses_cut &= !answers;

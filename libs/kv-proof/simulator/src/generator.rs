@@ -25,20 +25,11 @@ pub(crate) struct NextCall {
 
 impl NextCall {
     fn new(op: Op, command: Command) -> Self {
-        Self {
-            op,
-            command,
-            consistency: Consistency::Quorum,
-            fence: None,
-            ends_after_ms: None,
-        }
+        Self { op, command, consistency: Consistency::Quorum, fence: None, ends_after_ms: None }
     }
 }
 
-const DELETE: Command = Command::Delete {
-    version: None,
-    fence: None,
-};
+const DELETE: Command = Command::Delete { version: None, fence: None };
 
 /// Values that are written to a counter are this far apart, so that increments do not reach the next one.
 const COUNTER_SPACING: u32 = 10_000;
@@ -71,39 +62,18 @@ impl World<'_> {
             0 => NextCall::new(Op::Read(None), Command::Get),
             1 => {
                 let ttl_ms = self.rng.per_mille(work.ttl_per_mille).then_some(work.ttl_ms);
-                let put = Command::Put {
-                    value: text,
-                    ttl_ms,
-                    fence,
-                };
-                NextCall {
-                    fence,
-                    ends_after_ms: ttl_ms,
-                    ..NextCall::new(Op::Write(Some(number)), put)
-                }
+                let put = Command::Put { value: text, ttl_ms, fence };
+                NextCall { fence, ends_after_ms: ttl_ms, ..NextCall::new(Op::Write(Some(number)), put) }
             }
             2 => NextCall::new(Op::Write(None), DELETE),
-            3 => NextCall {
-                fence,
-                ..cas(seen, number, text, false, fence)
-            },
+            3 => NextCall { fence, ..cas(seen, number, text, false, fence) },
             // A delete by version needs a version that the client has seen.
             _ if seen.version.is_some() && seen.value.is_some() && self.rng.per_mille(300) => {
-                let op = Op::Cas {
-                    expected: seen.value,
-                    new: None,
-                    swapped: None,
-                };
-                let delete = Command::Delete {
-                    version: seen.version,
-                    fence: None,
-                };
+                let op = Op::Cas { expected: seen.value, new: None, swapped: None };
+                let delete = Command::Delete { version: seen.version, fence: None };
                 NextCall::new(op, delete)
             }
-            _ => NextCall {
-                fence,
-                ..cas(seen, number, text, true, fence)
-            },
+            _ => NextCall { fence, ..cas(seen, number, text, true, fence) },
         };
         if chosen.fence.is_none() && self.rng.per_mille(work.one_per_mille) {
             chosen.consistency = Consistency::One;
@@ -125,19 +95,11 @@ impl World<'_> {
             3 => (Op::Write(Some(start)), Command::Put { value, ttl_ms, fence }),
             _ => {
                 let by = NonZeroU32::MIN.saturating_add(2 * u32::from(self.rng.per_mille(300)));
-                let increment = Command::Increment {
-                    by: by.get().into(),
-                    ttl_ms,
-                    fence,
-                };
+                let increment = Command::Increment { by: by.get().into(), ttl_ms, fence };
                 (Op::Incr { by, result: None }, increment)
             }
         };
-        NextCall {
-            fence,
-            ends_after_ms: ttl_ms,
-            ..NextCall::new(op, command)
-        }
+        NextCall { fence, ends_after_ms: ttl_ms, ..NextCall::new(op, command) }
     }
 
     /// A condition that only one value meets is a compare-and-swap for the checker. One that many values meet is a write, or a read if it
@@ -146,11 +108,7 @@ impl World<'_> {
         let work = self.kind.work;
         let new = self.rng.per_mille(800).then_some(number);
         let ttl_ms = (new.is_some() && self.rng.per_mille(work.ttl_per_mille)).then_some(work.ttl_ms);
-        let swap_from = |expected| Op::Cas {
-            expected,
-            new,
-            swapped: None,
-        };
+        let swap_from = |expected| Op::Cas { expected, new, swapped: None };
         let versions = |one_of, none_of| Expect::Versions(Precondition { one_of, none_of });
         // No value has the version zero.
         let listed = seen.value.and(seen.version);
@@ -161,22 +119,12 @@ impl World<'_> {
             (2, _) => (Op::Write(new), versions(Some(VersionSet::Any), None)),
             (3, _) => (swap_from(None), versions(None, Some(VersionSet::Any))),
             _ => {
-                let text = seen
-                    .value
-                    .map_or_else(|| "null".to_owned(), |value| format!("{value}.0"));
+                let text = seen.value.map_or_else(|| "null".to_owned(), |value| format!("{value}.0"));
                 (swap_from(seen.value), Expect::Exact(ExactJson::new(&text)))
             }
         };
-        let command = Command::WriteIf {
-            expect,
-            new: new.map(|number| self.arena.text(number)),
-            ttl_ms,
-            fence: None,
-        };
-        NextCall {
-            ends_after_ms: ttl_ms,
-            ..NextCall::new(op, command)
-        }
+        let command = Command::WriteIf { expect, new: new.map(|number| self.arena.text(number)), ttl_ms, fence: None };
+        NextCall { ends_after_ms: ttl_ms, ..NextCall::new(op, command) }
     }
 
     /// Fences grow with time. The random part makes those of several clients overlap.
@@ -188,27 +136,16 @@ impl World<'_> {
         let ttl_ms = self.kind.work.lock_ttl_ms;
         match (self.rng.below(100), seen.value) {
             (0..25, Some(own_token)) => {
-                let release = Command::Release {
-                    token: Some(self.arena.text(own_token)),
-                };
-                let op = Op::Release {
-                    token: Some(own_token),
-                    freed: None,
-                };
+                let release = Command::Release { token: Some(self.arena.text(own_token)) };
+                let op = Op::Release { token: Some(own_token), freed: None };
                 NextCall::new(op, release)
             }
             (25..45, Some(token)) => {
-                let renew = Command::Renew {
-                    token: self.arena.text(token),
-                    ttl_ms,
-                };
+                let renew = Command::Renew { token: self.arena.text(token), ttl_ms };
                 NextCall::new(Op::Renew { token, held: None }, renew)
             }
             (45..50, _) => {
-                let op = Op::Release {
-                    token: None,
-                    freed: None,
-                };
+                let op = Op::Release { token: None, freed: None };
                 NextCall::new(op, Command::Release { token: None })
             }
             (random, _) => {
@@ -218,15 +155,8 @@ impl World<'_> {
                     owner: owned.then(|| self.arena.text(number)),
                     ttl_ms,
                 };
-                let op = Op::Acquire {
-                    token: number,
-                    owned,
-                    took: None,
-                };
-                NextCall {
-                    ends_after_ms: (ttl_ms < LONG_TTL_MS).then_some(ttl_ms),
-                    ..NextCall::new(op, acquire)
-                }
+                let op = Op::Acquire { token: number, owned, took: None };
+                NextCall { ends_after_ms: (ttl_ms < LONG_TTL_MS).then_some(ttl_ms), ..NextCall::new(op, acquire) }
             }
         }
     }
@@ -243,11 +173,7 @@ fn cas(seen: LastSeen, number: u32, new: Arc<str>, by_version: bool, fence: Opti
     } else {
         Expect::Value(seen.value.map_or(serde_json::Value::Null, Into::into))
     };
-    let op = Op::Cas {
-        expected: seen.value,
-        new: Some(number),
-        swapped: None,
-    };
+    let op = Op::Cas { expected: seen.value, new: Some(number), swapped: None };
     NextCall::new(op, Command::Cas { expect, new, fence })
 }
 

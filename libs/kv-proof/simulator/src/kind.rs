@@ -56,12 +56,7 @@ impl Kind {
         fronts: (2, 3),
         clients: (3, 6),
         calls: (10, 40),
-        work: Work {
-            batch_per_mille: 100,
-            retry_per_mille: 300,
-            lock_per_mille: 250,
-            ..Work::PLAIN
-        },
+        work: Work { batch_per_mille: 100, retry_per_mille: 300, lock_per_mille: 250, ..Work::PLAIN },
         always: "",
         nemeses: "ludcpiwbfkhsra",
         first_start: false,

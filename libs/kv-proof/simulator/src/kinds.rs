@@ -11,30 +11,12 @@ use crate::{liveness, ring};
 /// Quorums that differ from round to round, and quick restorations whose last step may be late.
 const GAPS: Tilt = Tilt {
     requests: &[
-        Burden {
-            lost_per_mille: 200,
-            ..Burden::on(Sort::Accept)
-        },
-        Burden {
-            lost_per_mille: 100,
-            ..Burden::on(Sort::Read)
-        },
-        Burden {
-            lost_per_mille: 100,
-            ..Burden::on(Sort::Prepare)
-        },
-        Burden {
-            late_per_mille: 300,
-            late_ms: (10, 300),
-            ..Burden::on(Sort::Install)
-        },
+        Burden { lost_per_mille: 200, ..Burden::on(Sort::Accept) },
+        Burden { lost_per_mille: 100, ..Burden::on(Sort::Read) },
+        Burden { lost_per_mille: 100, ..Burden::on(Sort::Prepare) },
+        Burden { late_per_mille: 300, late_ms: (10, 300), ..Burden::on(Sort::Install) },
     ],
-    limits: Some(Limits {
-        deadline_ms: 2_000,
-        phase_ms: 60,
-        spare_after_ms: 10,
-        backoff_ms: 4,
-    }),
+    limits: Some(Limits { deadline_ms: 2_000, phase_ms: 60, spare_after_ms: 10, backoff_ms: 4 }),
     background_ms: Some(40),
     commit_ms: Some(1),
     think_ms: Some(60),
@@ -48,14 +30,7 @@ const COPIES: Kind = Kind {
     about: "refills copy quiet keys, whose accepts travel for longer than a node takes to lose its disk and be filled",
     keys: (6, 12),
     calls: (6, 14),
-    work: Work {
-        get: 70,
-        put: 15,
-        delete: 5,
-        cas: 10,
-        cas_version: 0,
-        ..Work::PLAIN
-    },
+    work: Work { get: 70, put: 15, delete: 5, cas: 10, cas_version: 0, ..Work::PLAIN },
     always: "w",
     nemeses: "lur",
     tilt: Tilt {
@@ -65,12 +40,7 @@ const COPIES: Kind = Kind {
             late_ms: (500, 4_000),
             ..Burden::on(Sort::Accept)
         }],
-        limits: Some(Limits {
-            deadline_ms: 8_000,
-            phase_ms: 6_000,
-            spare_after_ms: 3_000,
-            backoff_ms: 4,
-        }),
+        limits: Some(Limits { deadline_ms: 8_000, phase_ms: 6_000, spare_after_ms: 3_000, backoff_ms: 4 }),
         background_ms: Some(5_000),
         think_ms: Some(1_000),
         fault_pause_ms: Some(1_500),
@@ -144,10 +114,7 @@ impl Kind {
             about: "values that expire",
             keys: (1, 3),
             calls: (3, 10),
-            work: Work {
-                ttl_per_mille: 800,
-                ..Work::PLAIN
-            },
+            work: Work { ttl_per_mille: 800, ..Work::PLAIN },
             always: "ludr",
             nemeses: "cik",
             ..Self::DEFAULT
@@ -157,15 +124,7 @@ impl Kind {
             about: "writes with fences",
             keys: (1, 2),
             calls: (3, 8),
-            work: Work {
-                get: 25,
-                put: 40,
-                delete: 0,
-                cas: 35,
-                cas_version: 0,
-                fence_per_mille: 700,
-                ..Work::PLAIN
-            },
+            work: Work { get: 25, put: 40, delete: 0, cas: 35, cas_version: 0, fence_per_mille: 700, ..Work::PLAIN },
             always: "ludr",
             nemeses: "ci",
             ..Self::DEFAULT
@@ -175,10 +134,7 @@ impl Kind {
             about: "locks that never expire",
             keys: (1, 2),
             calls: (3, 8),
-            work: Work {
-                lock_per_mille: 1_000,
-                ..Work::PLAIN
-            },
+            work: Work { lock_per_mille: 1_000, ..Work::PLAIN },
             always: "ludr",
             nemeses: "ci",
             ..Self::DEFAULT
@@ -188,11 +144,7 @@ impl Kind {
             about: "locks that expire",
             keys: (1, 2),
             calls: (3, 8),
-            work: Work {
-                lock_per_mille: 1_000,
-                lock_ttl_ms: 3_000,
-                ..Work::PLAIN
-            },
+            work: Work { lock_per_mille: 1_000, lock_ttl_ms: 3_000, ..Work::PLAIN },
             always: "lud",
             nemeses: "cik",
             ..Self::DEFAULT
@@ -202,12 +154,7 @@ impl Kind {
             about: "consistency one: only the final convergence is checked",
             keys: (1, 3),
             calls: (3, 10),
-            work: Work {
-                cas: 0,
-                cas_version: 0,
-                one_per_mille: 700,
-                ..Work::PLAIN
-            },
+            work: Work { cas: 0, cas_version: 0, one_per_mille: 700, ..Work::PLAIN },
             always: "ludr",
             nemeses: "ci",
             ..Self::DEFAULT
@@ -217,10 +164,7 @@ impl Kind {
             about: "changes whose answers are lost are sent again, and take effect once",
             keys: (1, 3),
             calls: (3, 10),
-            work: Work {
-                retry_per_mille: 800,
-                ..Work::PLAIN
-            },
+            work: Work { retry_per_mille: 800, ..Work::PLAIN },
             always: "ludr",
             nemeses: "cis",
             ..Self::DEFAULT
@@ -230,14 +174,7 @@ impl Kind {
             about: "keys are created and deleted constantly, while their tombstones are collected",
             keys: (1, 2),
             calls: (4, 12),
-            work: Work {
-                get: 30,
-                put: 20,
-                delete: 30,
-                cas: 15,
-                cas_version: 5,
-                ..Work::PLAIN
-            },
+            work: Work { get: 30, put: 20, delete: 30, cas: 15, cas_version: 5, ..Work::PLAIN },
             always: "lud",
             nemeses: "cirp",
             ..Self::DEFAULT
@@ -247,14 +184,7 @@ impl Kind {
             about: "nodes crash all the time, and are back soon",
             keys: (1, 2),
             calls: (8, 20),
-            work: Work {
-                get: 30,
-                put: 10,
-                delete: 10,
-                cas: 50,
-                cas_version: 0,
-                ..Work::PLAIN
-            },
+            work: Work { get: 30, put: 10, delete: 10, cas: 50, cas_version: 0, ..Work::PLAIN },
             always: "cd",
             nemeses: "lua",
             ..Self::DEFAULT
@@ -265,14 +195,7 @@ impl Kind {
             keys: (1, 1),
             clients: (2, 4),
             calls: (5, 14),
-            work: Work {
-                get: 40,
-                put: 0,
-                delete: 0,
-                cas: 60,
-                cas_version: 0,
-                ..Work::PLAIN
-            },
+            work: Work { get: 40, put: 0, delete: 0, cas: 60, cas_version: 0, ..Work::PLAIN },
             always: "d",
             nemeses: "luip",
             ..Self::DEFAULT
@@ -283,14 +206,7 @@ impl Kind {
             keys: (1, 1),
             clients: (2, 3),
             calls: (4, 10),
-            work: Work {
-                get: 25,
-                put: 10,
-                delete: 40,
-                cas: 25,
-                cas_version: 0,
-                ..Work::PLAIN
-            },
+            work: Work { get: 25, put: 10, delete: 40, cas: 25, cas_version: 0, ..Work::PLAIN },
             always: "lud",
             nemeses: "cir",
             ..Self::DEFAULT
@@ -300,14 +216,7 @@ impl Kind {
             about: "coordinators die all the time, and clocks jump",
             keys: (1, 1),
             calls: (6, 16),
-            work: Work {
-                get: 30,
-                put: 30,
-                delete: 0,
-                cas: 40,
-                cas_version: 0,
-                ..Work::PLAIN
-            },
+            work: Work { get: 30, put: 30, delete: 0, cas: 40, cas_version: 0, ..Work::PLAIN },
             always: "rk",
             nemeses: "ld",
             ..Self::DEFAULT
@@ -386,21 +295,11 @@ impl Kind {
             about: "coordinators that share an incarnation and a coarse clock, so that their ballots collide; every change is prepared",
             keys: (1, 2),
             calls: (4, 12),
-            work: Work {
-                get: 25,
-                put: 0,
-                delete: 0,
-                cas: 50,
-                cas_version: 25,
-                ..Work::PLAIN
-            },
+            work: Work { get: 25, put: 0, delete: 0, cas: 50, cas_version: 25, ..Work::PLAIN },
             always: "",
             nemeses: "ludcpisa",
             ballots_meet: true,
-            tilt: Tilt {
-                clock_step_ms: 64,
-                ..Tilt::NONE
-            },
+            tilt: Tilt { clock_step_ms: 64, ..Tilt::NONE },
             ..Self::DEFAULT
         },
         Self {
@@ -409,14 +308,7 @@ impl Kind {
             keys: (1, 1),
             clients: (2, 4),
             calls: (5, 14),
-            work: Work {
-                get: 40,
-                put: 0,
-                delete: 0,
-                cas: 60,
-                cas_version: 0,
-                ..Work::PLAIN
-            },
+            work: Work { get: 40, put: 0, delete: 0, cas: 60, cas_version: 0, ..Work::PLAIN },
             always: "dk",
             nemeses: "usr",
             ..Self::DEFAULT
@@ -428,28 +320,13 @@ impl Kind {
             keys: (1, 1),
             clients: (2, 4),
             calls: (4, 12),
-            work: Work {
-                get: 35,
-                put: 10,
-                delete: 20,
-                cas: 35,
-                cas_version: 0,
-                ..Work::PLAIN
-            },
+            work: Work { get: 35, put: 10, delete: 20, cas: 35, cas_version: 0, ..Work::PLAIN },
             always: "",
             nemeses: "lr",
             tilt: Tilt {
                 requests: &[
-                    Burden {
-                        lost_per_mille: 150,
-                        ..Burden::on(Sort::Prepare)
-                    },
-                    Burden {
-                        lost_per_mille: 200,
-                        late_per_mille: 300,
-                        late_ms: (5, 200),
-                        ..Burden::on(Sort::Accept)
-                    },
+                    Burden { lost_per_mille: 150, ..Burden::on(Sort::Prepare) },
+                    Burden { lost_per_mille: 200, late_per_mille: 300, late_ms: (5, 200), ..Burden::on(Sort::Accept) },
                     Burden {
                         lost_per_mille: 100,
                         late_per_mille: 1_000,
@@ -457,12 +334,7 @@ impl Kind {
                         ..Burden::on(Sort::Collect)
                     },
                 ],
-                limits: Some(Limits {
-                    deadline_ms: 2_000,
-                    phase_ms: 300,
-                    spare_after_ms: 50,
-                    backoff_ms: 4,
-                }),
+                limits: Some(Limits { deadline_ms: 2_000, phase_ms: 300, spare_after_ms: 50, backoff_ms: 4 }),
                 background_ms: Some(60),
                 think_ms: Some(20),
                 ..Tilt::NONE
@@ -476,42 +348,16 @@ impl Kind {
             fronts: (3, 4),
             clients: (2, 3),
             calls: (3, 6),
-            work: Work {
-                get: 30,
-                put: 20,
-                delete: 20,
-                cas: 30,
-                cas_version: 0,
-                ..Work::PLAIN
-            },
+            work: Work { get: 30, put: 20, delete: 20, cas: 30, cas_version: 0, ..Work::PLAIN },
             always: "",
             nemeses: "ulr",
             tilt: Tilt {
                 requests: &[
-                    Burden {
-                        rank: Some(1),
-                        late_per_mille: 500,
-                        late_ms: (10, 60),
-                        ..Burden::on(Sort::Prepare)
-                    },
-                    Burden {
-                        rank: Some(1),
-                        lost_per_mille: 800,
-                        ..Burden::on(Sort::Accept)
-                    },
-                    Burden {
-                        rank: Some(1),
-                        late_per_mille: 1_000,
-                        late_ms: (200, 3_000),
-                        ..Burden::on(Sort::Install)
-                    },
+                    Burden { rank: Some(1), late_per_mille: 500, late_ms: (10, 60), ..Burden::on(Sort::Prepare) },
+                    Burden { rank: Some(1), lost_per_mille: 800, ..Burden::on(Sort::Accept) },
+                    Burden { rank: Some(1), late_per_mille: 1_000, late_ms: (200, 3_000), ..Burden::on(Sort::Install) },
                 ],
-                limits: Some(Limits {
-                    deadline_ms: 2_000,
-                    phase_ms: 100,
-                    spare_after_ms: 5,
-                    backoff_ms: 4,
-                }),
+                limits: Some(Limits { deadline_ms: 2_000, phase_ms: 100, spare_after_ms: 5, backoff_ms: 4 }),
                 background_ms: Some(100),
                 think_ms: Some(200),
                 ..Tilt::NONE
@@ -525,14 +371,7 @@ impl Kind {
             keys: (3, 8),
             clients: (3, 6),
             calls: (2, 5),
-            work: Work {
-                get: 30,
-                put: 50,
-                delete: 0,
-                cas: 20,
-                cas_version: 0,
-                ..Work::PLAIN
-            },
+            work: Work { get: 30, put: 50, delete: 0, cas: 20, cas_version: 0, ..Work::PLAIN },
             always: "w",
             nemeses: "lr",
             tilt: Tilt {
@@ -542,12 +381,7 @@ impl Kind {
                     late_ms: (500, 4_000),
                     ..Burden::on(Sort::Accept)
                 }],
-                limits: Some(Limits {
-                    deadline_ms: 8_000,
-                    phase_ms: 6_000,
-                    spare_after_ms: 3_000,
-                    backoff_ms: 4,
-                }),
+                limits: Some(Limits { deadline_ms: 8_000, phase_ms: 6_000, spare_after_ms: 3_000, backoff_ms: 4 }),
                 background_ms: Some(1_000),
                 think_ms: Some(200),
                 fault_pause_ms: Some(500),
@@ -563,27 +397,12 @@ impl Kind {
             keys: (1, 2),
             clients: (2, 4),
             calls: (6, 12),
-            work: Work {
-                get: 50,
-                put: 20,
-                delete: 0,
-                cas: 30,
-                cas_version: 0,
-                ..Work::PLAIN
-            },
+            work: Work { get: 50, put: 20, delete: 0, cas: 30, cas_version: 0, ..Work::PLAIN },
             always: "c",
             nemeses: "lda",
             tilt: Tilt {
-                requests: &[Burden {
-                    lost_per_mille: 250,
-                    ..Burden::on(Sort::Accept)
-                }],
-                limits: Some(Limits {
-                    deadline_ms: 2_000,
-                    phase_ms: 300,
-                    spare_after_ms: 100,
-                    backoff_ms: 20,
-                }),
+                requests: &[Burden { lost_per_mille: 250, ..Burden::on(Sort::Accept) }],
+                limits: Some(Limits { deadline_ms: 2_000, phase_ms: 300, spare_after_ms: 100, backoff_ms: 20 }),
                 background_ms: Some(1_000),
                 commit_ms: Some(100),
                 think_ms: Some(20),
@@ -600,14 +419,7 @@ impl Kind {
             keys: (1, 1),
             clients: (2, 4),
             calls: (4, 10),
-            work: Work {
-                get: 20,
-                put: 40,
-                delete: 0,
-                cas: 40,
-                cas_version: 0,
-                ..Work::PLAIN
-            },
+            work: Work { get: 20, put: 40, delete: 0, cas: 40, cas_version: 0, ..Work::PLAIN },
             always: "r",
             nemeses: "ldk",
             tilt: Tilt {
@@ -631,28 +443,12 @@ impl Kind {
             keys: (1, 1),
             clients: (2, 3),
             calls: (2, 4),
-            work: Work {
-                get: 20,
-                put: 40,
-                delete: 40,
-                cas: 0,
-                cas_version: 0,
-                ..Work::PLAIN
-            },
+            work: Work { get: 20, put: 40, delete: 40, cas: 0, cas_version: 0, ..Work::PLAIN },
             always: "c",
             nemeses: "ul",
             tilt: Tilt {
-                requests: &[Burden {
-                    late_per_mille: 250,
-                    late_ms: (300, 3_000),
-                    ..Burden::on(Sort::Accept)
-                }],
-                limits: Some(Limits {
-                    deadline_ms: 2_000,
-                    phase_ms: 100,
-                    spare_after_ms: 50,
-                    backoff_ms: 4,
-                }),
+                requests: &[Burden { late_per_mille: 250, late_ms: (300, 3_000), ..Burden::on(Sort::Accept) }],
+                limits: Some(Limits { deadline_ms: 2_000, phase_ms: 100, spare_after_ms: 50, backoff_ms: 4 }),
                 background_ms: Some(100),
                 think_ms: Some(600),
                 fault_pause_ms: Some(800),
@@ -666,12 +462,7 @@ impl Kind {
             about: "writes and deletes with sets of versions or an exact value as their condition, some with an expiry",
             keys: (1, 2),
             calls: (3, 10),
-            work: Work {
-                write_if_per_mille: 500,
-                ttl_per_mille: 300,
-                retry_per_mille: 300,
-                ..Work::PLAIN
-            },
+            work: Work { write_if_per_mille: 500, ttl_per_mille: 300, retry_per_mille: 300, ..Work::PLAIN },
             always: "ludr",
             nemeses: "cik",
             turns: true,
@@ -693,12 +484,7 @@ impl Kind {
             keys: (1, 2),
             clients: (4, 8),
             calls: (5, 14),
-            work: Work {
-                fence_per_mille: 100,
-                ttl_per_mille: 50,
-                batch_per_mille: 100,
-                ..Work::COUNTERS
-            },
+            work: Work { fence_per_mille: 100, ttl_per_mille: 50, batch_per_mille: 100, ..Work::COUNTERS },
             nemeses: "ludcpirsakwb",
             turns: true,
             ..Self::DEFAULT
@@ -708,10 +494,7 @@ impl Kind {
             about: "locks that expire are inspected all the time",
             keys: (1, 2),
             calls: (4, 12),
-            work: Work {
-                lock_ttl_ms: 3_000,
-                ..Work::INSPECTIONS
-            },
+            work: Work { lock_ttl_ms: 3_000, ..Work::INSPECTIONS },
             always: "lud",
             nemeses: "cikrs",
             ..Self::DEFAULT
@@ -729,11 +512,7 @@ impl Kind {
             nodes: 5,
             keys: (1, 3),
             calls: (5, 14),
-            work: Work {
-                fence_per_mille: 300,
-                ttl_per_mille: 100,
-                ..Work::PLAIN
-            },
+            work: Work { fence_per_mille: 300, ttl_per_mille: 100, ..Work::PLAIN },
             always: "x",
             nemeses: "ludcpirsakwb",
             ..Self::DEFAULT
@@ -754,22 +533,10 @@ impl Kind {
             about: "the same with fences, which a half-done blind write does not know",
             keys: (1, 2),
             calls: (4, 10),
-            work: Work {
-                get: 10,
-                put: 70,
-                delete: 0,
-                cas: 20,
-                cas_version: 0,
-                fence_per_mille: 500,
-                ..Work::PLAIN
-            },
+            work: Work { get: 10, put: 70, delete: 0, cas: 20, cas_version: 0, fence_per_mille: 500, ..Work::PLAIN },
             always: "x",
             nemeses: "ur",
-            tilt: Tilt {
-                background_ms: Some(10),
-                fault_pause_ms: Some(100),
-                ..GAPS
-            },
+            tilt: Tilt { background_ms: Some(10), fault_pause_ms: Some(100), ..GAPS },
             ..Self::DEFAULT
         },
         Self {
@@ -777,10 +544,7 @@ impl Kind {
             about: "disks are lost while other nodes cannot read some records",
             keys: (3, 8),
             calls: (8, 20),
-            work: Work {
-                get: 100,
-                ..Work::PLAIN
-            },
+            work: Work { get: 100, ..Work::PLAIN },
             always: "xw",
             nemeses: "ubr",
             tilt: Tilt {
@@ -824,11 +588,7 @@ impl Kind {
             work: Work::PLAIN,
             always: "u",
             nemeses: "lcw",
-            tilt: Tilt {
-                commit_ms: Some(1),
-                think_ms: Some(10),
-                ..Tilt::NONE
-            },
+            tilt: Tilt { commit_ms: Some(1), think_ms: Some(10), ..Tilt::NONE },
             ..Self::DEFAULT
         },
         Self {
@@ -854,34 +614,15 @@ impl Kind {
             keys: (1, 1),
             clients: (1, 2),
             calls: (20, 40),
-            work: Work {
-                get: 65,
-                put: 35,
-                delete: 0,
-                cas: 0,
-                cas_version: 0,
-                fence_per_mille: 400,
-                ..Work::PLAIN
-            },
+            work: Work { get: 65, put: 35, delete: 0, cas: 0, cas_version: 0, fence_per_mille: 400, ..Work::PLAIN },
             always: "uc",
             nemeses: "",
             tilt: Tilt {
                 requests: &[
-                    Burden {
-                        lost_per_mille: 400,
-                        ..Burden::on(Sort::Prepare)
-                    },
-                    Burden {
-                        lost_per_mille: 200,
-                        ..Burden::on(Sort::Read)
-                    },
+                    Burden { lost_per_mille: 400, ..Burden::on(Sort::Prepare) },
+                    Burden { lost_per_mille: 200, ..Burden::on(Sort::Read) },
                 ],
-                limits: Some(Limits {
-                    deadline_ms: 50,
-                    phase_ms: 50,
-                    spare_after_ms: 15,
-                    backoff_ms: 4,
-                }),
+                limits: Some(Limits { deadline_ms: 50, phase_ms: 50, spare_after_ms: 15, backoff_ms: 4 }),
                 background_ms: Some(200),
                 think_ms: Some(600),
                 fault_pause_ms: Some(2_000),
@@ -895,12 +636,7 @@ impl Kind {
             about: "all nodes restart on empty disks, or two beside a silent one, until their real disks return",
             always: "a",
             nemeses: "luk",
-            tilt: Tilt {
-                think_ms: Some(600),
-                fault_pause_ms: Some(10_000),
-                fault_lasts_ms: Some(3_000),
-                ..GAPS
-            },
+            tilt: Tilt { think_ms: Some(600), fault_pause_ms: Some(10_000), fault_lasts_ms: Some(3_000), ..GAPS },
             ..Self::DEFAULT
         },
         Self {
@@ -912,19 +648,8 @@ impl Kind {
             ..Self::DEFAULT
         },
         COPIES,
-        Self {
-            name: "copies-five",
-            about: "the same with three homes and two spares",
-            homes: 3,
-            nodes: 5,
-            ..COPIES
-        },
-        Self {
-            name: "copies-homes",
-            about: "the same with three homes and no spare",
-            homes: 3,
-            ..COPIES
-        },
+        Self { name: "copies-five", about: "the same with three homes and two spares", homes: 3, nodes: 5, ..COPIES },
+        Self { name: "copies-homes", about: "the same with three homes and no spare", homes: 3, ..COPIES },
         Self {
             name: "copies-mixed",
             about: "refills copy keys of a typical workload, while disks are also rolled back or damaged",
@@ -932,12 +657,7 @@ impl Kind {
             calls: (5, 12),
             always: "w",
             nemeses: "bbxxludcpifksr",
-            tilt: Tilt {
-                requests: &[],
-                limits: None,
-                background_ms: Some(500),
-                ..COPIES.tilt
-            },
+            tilt: Tilt { requests: &[], limits: None, background_ms: Some(500), ..COPIES.tilt },
             ..Self::DEFAULT
         },
     ];
@@ -971,10 +691,7 @@ impl Kind {
 
     /// Whether refills copy the keys at rest. The other kinds rewrite their keys so often that few are.
     pub(crate) fn copies_keys(&self) -> bool {
-        matches!(
-            self.name,
-            "copies" | "copies-five" | "copies-homes" | "copies-mixed" | "ring-copies"
-        )
+        matches!(self.name, "copies" | "copies-five" | "copies-homes" | "copies-mixed" | "ring-copies")
     }
 
     /// Whether nodes that crash together start without their disks.

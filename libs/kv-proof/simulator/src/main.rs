@@ -92,22 +92,11 @@ fn main() -> ExitCode {
         print_line(&list());
         return ExitCode::SUCCESS;
     }
-    let limits = Limits {
-        clients: options.clients,
-        calls: options.calls,
-        faults: options.faults,
-    };
+    let limits = Limits { clients: options.clients, calls: options.calls, faults: options.faults };
     if let (Some(kind), Some(seed), true) = (options.kind, options.seed, options.trace || limits != Limits::NONE) {
         return run_one(
             &options,
-            &Spec {
-                kind,
-                seed,
-                nemeses: options.nemesis,
-                limits,
-                wrong: options.mutant,
-                traced: options.trace,
-            },
+            &Spec { kind, seed, nemeses: options.nemesis, limits, wrong: options.mutant, traced: options.trace },
         );
     }
     let seed = options.seed.unwrap_or_else(seed_from_clock);
@@ -135,10 +124,7 @@ fn main() -> ExitCode {
     // A panic counts as a failure of its world and is reported with it.
     std::panic::set_hook(Box::new(|_| {}));
     let swept = sweep.run();
-    print_line(&format!(
-        "seeds from {seed}: {}",
-        summary(&swept.counts, swept.took, sweep.jobs)
-    ));
+    print_line(&format!("seeds from {seed}: {}", summary(&swept.counts, swept.took, sweep.jobs)));
     if let Some((spec, failure)) = swept.failures.first() {
         report_failure(&options, spec, failure);
     }
@@ -222,11 +208,7 @@ fn measure_mutants(options: &Options, seed: u64, cores: usize) -> ExitCode {
         all_found &= measured.found.iter().all(Option::is_some);
         print_line(&measured.row());
     }
-    if all_found {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    }
+    if all_found { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Operations to run while searching for a world that reveals a mutant, if the options do not say otherwise.
@@ -242,10 +224,7 @@ fn write_pins(options: &Options, cores: usize) -> ExitCode {
         return ExitCode::FAILURE;
     }
     let names: Vec<String> = missing.iter().map(ToString::to_string).collect();
-    print_line(&format!(
-        "{PINS_FILE} is written; no world was found for: {}",
-        names.join(", ")
-    ));
+    print_line(&format!("{PINS_FILE} is written; no world was found for: {}", names.join(", ")));
     ExitCode::SUCCESS
 }
 
@@ -261,9 +240,7 @@ fn seed_from_clock() -> u64 {
 }
 
 fn list() -> String {
-    let kinds = Kind::all()
-        .into_iter()
-        .map(|kind| format!("  {:<18}{}", kind.name, kind.about));
+    let kinds = Kind::all().into_iter().map(|kind| format!("  {:<18}{}", kind.name, kind.about));
     let letters = LETTERS.iter().map(|(letter, about)| format!("  {letter}  {about}"));
     let mutants = Wrong::all().map(|wrong| format!("  {wrong}"));
     let lines = ["kinds of worlds:".to_owned()]

@@ -64,10 +64,7 @@ pub fn measure(mutant: &Catalogued, effort: &Effort) -> Measured {
             operations: swept.counts.operations,
         })
     };
-    Measured {
-        wrong: mutant.wrong,
-        found: (0..effort.rounds).map(round).collect(),
-    }
+    Measured { wrong: mutant.wrong, found: (0..effort.rounds).map(round).collect() }
 }
 
 impl Measured {
@@ -85,9 +82,7 @@ impl Measured {
             // Writing to a string cannot fail.
             let _ = write!(row, " {text} |");
         }
-        let first = found
-            .first()
-            .map_or_else(|| "–".to_owned(), |found| format!("{} {}", found.kind, found.seed));
+        let first = found.first().map_or_else(|| "–".to_owned(), |found| format!("{} {}", found.kind, found.seed));
         let _ = write!(row, " {first} |");
         row
     }
@@ -132,17 +127,10 @@ pub fn repin(operations: u64, jobs: usize) -> (String, Vec<Wrong>) {
 }
 
 fn find_seed(mutant: &Catalogued, operations: u64, jobs: usize) -> Option<(&'static Kind, u64)> {
-    let sweep = Sweep {
-        operations,
-        jobs,
-        wrong: Some(mutant.wrong),
-        ..Sweep::new(mutant.kinds(), PIN_SEED)
-    };
+    let sweep = Sweep { operations, jobs, wrong: Some(mutant.wrong), ..Sweep::new(mutant.kinds(), PIN_SEED) };
     let swept = sweep.run();
     let worlds = swept.failures.iter().map(|(spec, _)| (spec.kind, spec.seed));
-    worlds
-        .into_iter()
-        .find(|(kind, seed)| detects(mutant.wrong, kind, *seed))
+    worlds.into_iter().find(|(kind, seed)| detects(mutant.wrong, kind, *seed))
 }
 
 /// Whether a world fails with a mutant, and passes without it.

@@ -79,11 +79,7 @@ impl World<'_> {
 
     /// How long a coordinator collects responses in one pass.
     pub(crate) fn listen_us(&mut self) -> u64 {
-        if self.kind.changes.is_some() && self.rng.per_mille(900) {
-            LISTEN_BRIEFLY_US
-        } else {
-            LISTEN_US
-        }
+        if self.kind.changes.is_some() && self.rng.per_mille(900) { LISTEN_BRIEFLY_US } else { LISTEN_US }
     }
 
     /// Called when a coordinator adopts a newer ring document, because a status poll or a refill must not span two documents.
@@ -123,10 +119,7 @@ impl World<'_> {
             pass: self.fronts[front].pass,
             node: small(node),
             clock: self.fronts[front].clock().tick(wall_ms),
-            request: Box::new(Under {
-                document: self.fronts[front].following.document,
-                what: (request, amendment),
-            }),
+            request: Box::new(Under { document: self.fronts[front].following.document, what: (request, amendment) }),
         };
         if !self.chance(self.plan.loss_per_mille) {
             let after = self.delay_us();
@@ -185,10 +178,7 @@ impl World<'_> {
             node,
             clock: shell.reading(wall_ms),
             raised,
-            status: Box::new(Under {
-                document,
-                what: shell.disk.status.clone(),
-            }),
+            status: Box::new(Under { document, what: shell.disk.status.clone() }),
         };
         let cut = self.fronts[from].responses_cut >> index & 1 == 1;
         if !cut && !self.chance(self.plan.loss_per_mille) {
@@ -259,20 +249,14 @@ impl World<'_> {
         // `above` bounds all existing ballots: none is further ahead than two machines' clocks can differ. It is based on the hybrid clock
         // too, because the wall clock may just have jumped back.
         let now_ms = wall_ms.max(self.fronts[index].clock().last().unix_ms());
-        let above = Ballot {
-            time: HlcTime::from_unix_ms(now_ms + 2 * MAX_SKEW_MS),
-            incarnation: 0,
-        };
+        let above = Ballot { time: HlcTime::from_unix_ms(now_ms + 2 * MAX_SKEW_MS), incarnation: 0 };
         let shell = &self.fronts[index];
         hide_empty_nodes(&mut seen, shell.has_seen_voter || view.document.number > 1);
         let known = |node: &usize| shell.commits.get(*node).copied().unwrap_or_default();
         let known: Vec<_> = members.iter().map(known).collect();
         let plan = plan(&seen, &known, &view.document, above);
-        let all_vote = seen.iter().all(|seen| {
-            seen.status
-                .as_ref()
-                .is_some_and(|status| status.standing == Standing::Voting)
-        });
+        let all_vote =
+            seen.iter().all(|seen| seen.status.as_ref().is_some_and(|status| status.standing == Standing::Voting));
         for (position, request) in plan.requests {
             self.send_amended(index, members[position], request, plan.amendments[position]);
         }
@@ -309,15 +293,8 @@ impl World<'_> {
             |filling: &Filling| (filling.node, filling.incarnation, filling.above) == (node, incarnation, above);
         if !self.fronts[front].filling.as_ref().is_some_and(is_same) {
             let number = self.new_number();
-            self.fronts[front].filling = Some(Filling {
-                number,
-                node,
-                incarnation,
-                above,
-                raised: 1 << node,
-                in_flight: None,
-                again: false,
-            });
+            self.fronts[front].filling =
+                Some(Filling { number, node, incarnation, above, raised: 1 << node, in_flight: None, again: false });
         }
         let Some(filling) = &self.fronts[front].filling else {
             return;
@@ -400,10 +377,7 @@ impl World<'_> {
             return;
         };
         let (again, node) = (filling.again, filling.node);
-        let vote = NodeRequest::Vote {
-            incarnation: filling.incarnation,
-            above: filling.above,
-        };
+        let vote = NodeRequest::Vote { incarnation: filling.incarnation, above: filling.above };
         filling.in_flight = None;
         // Before losing its disk, the node may have voted under a newer, already chosen document. It must not vote under the previous one.
         let may_have_proposal =
@@ -421,11 +395,8 @@ impl World<'_> {
         let Some(backup) = &self.nodes[node].backup else {
             return false;
         };
-        let (generation, incarnation, commit) = (
-            backup.status.generation,
-            backup.status.incarnation,
-            backup.status.commit,
-        );
+        let (generation, incarnation, commit) =
+            (backup.status.generation, backup.status.incarnation, backup.status.commit);
         let beyond = |peer: &Peer| {
             peer.name == name
                 && (peer.generation > generation || peer.incarnation == incarnation && peer.commit > commit)

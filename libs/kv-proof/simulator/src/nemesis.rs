@@ -12,25 +12,16 @@ pub struct Nemesis(u8);
 pub const LETTERS: [(char, &str); 15] = [
     ('l', "messages are lost"),
     ('u', "messages arrive a second time, much later"),
-    (
-        'd',
-        "messages are delayed for up to seconds, and so overtake each other",
-    ),
+    ('d', "messages are delayed for up to seconds, and so overtake each other"),
     ('c', "a node crashes, losing what was not durable, and starts again"),
     ('p', "a node is paused: it does nothing, and then everything at once"),
-    (
-        'i',
-        "links are cut: between a coordinator and a node or a node and all, both ways or one way",
-    ),
+    ('i', "links are cut: between a coordinator and a node or a node and all, both ways or one way"),
     ('w', "a node's disk is lost, and it starts with an empty one"),
     ('b', "a node's disk goes back to an older copy"),
     ('f', "a node's disk is full for a while"),
     ('k', "clocks are up to 150 ms off and jump"),
     ('h', "one machine's clock jumps by up to an hour, ahead or back"),
-    (
-        's',
-        "a coordinator is paused: its timers fire late, and its responses are stale",
-    ),
+    ('s', "a coordinator is paused: its timers fire late, and its responses are stale"),
     ('r', "a coordinator dies, and its successor knows nothing"),
     ('a', "all nodes crash at once"),
     ('x', "a node cannot read a record, for a while or for good"),
@@ -65,10 +56,7 @@ impl Nemeses {
     }
 
     pub(crate) fn iter(self) -> impl Iterator<Item = Nemesis> {
-        (0_u8..)
-            .take(LETTERS.len())
-            .filter(move |position| self.0 >> position & 1 == 1)
-            .map(Nemesis)
+        (0_u8..).take(LETTERS.len()).filter(move |position| self.0 >> position & 1 == 1).map(Nemesis)
     }
 }
 

@@ -56,12 +56,8 @@ impl World<'_> {
 
     pub(crate) fn report_failure(&mut self, message: &Message, after_us: u64, undelivered: bool) {
         if message.is_answered {
-            let what = SimEvent::Fail {
-                to: message.to,
-                round: message.round,
-                rank: message.rank,
-                delivered: !undelivered,
-            };
+            let what =
+                SimEvent::Fail { to: message.to, round: message.round, rank: message.rank, delivered: !undelivered };
             self.after(after_us, what);
         }
     }
@@ -111,10 +107,8 @@ impl World<'_> {
             return;
         }
         let node = &self.nodes[usize::from(message.node)];
-        let is_final = is_rejection_final(
-            node.disk.document() > message.document,
-            node.may_be_duplicate(message, is_recorded),
-        );
+        let is_final =
+            is_rejection_final(node.disk.document() > message.document, node.may_be_duplicate(message, is_recorded));
         match self.reject(usize::from(message.node), usize::from(message.to.front)) {
             Some(after) => self.report_failure(message, after, is_final),
             None => self.maybe_report_loss(message),
@@ -124,11 +118,7 @@ impl World<'_> {
     /// Delivers the same message again later. By then anything may have happened. The sender gets the response to either copy.
     fn send_duplicate(&mut self, message: &mut Message) {
         message.is_answered = self.rng.per_mille(500);
-        let copy = Message {
-            is_duplicate: true,
-            is_answered: !message.is_answered,
-            ..message.clone()
-        };
+        let copy = Message { is_duplicate: true, is_answered: !message.is_answered, ..message.clone() };
         let mut after = self.delay_us() + self.delay_us();
         if message.is_answered && self.rng.per_mille(500) {
             // Long enough for a fault to end, or for a repair.
@@ -142,29 +132,15 @@ impl World<'_> {
         let mut after = 0;
         while self.plan.duplicates_per_mille > 0 && self.chance(800) {
             after += self.plan.fault_lasts_us(&mut self.rng);
-            let copy = Message {
-                is_duplicate: true,
-                is_answered: false,
-                ..message.clone()
-            };
+            let copy = Message { is_duplicate: true, is_answered: false, ..message.clone() };
             self.after(after, SimEvent::Arrive(Box::new(copy)));
         }
     }
 
     fn commit_later(&mut self, node: usize) {
-        let after = if self.liveness.is_some() {
-            0
-        } else {
-            self.plan.commit_us(&mut self.rng)
-        };
+        let after = if self.liveness.is_some() { 0 } else { self.plan.commit_us(&mut self.rng) };
         let start = self.nodes[node].start;
-        self.after(
-            after,
-            SimEvent::Commit {
-                node: small(node),
-                start,
-            },
-        );
+        self.after(after, SimEvent::Commit { node: small(node), start });
     }
 
     /// Decides all queued requests, makes the changes durable, and responds.
@@ -176,9 +152,7 @@ impl World<'_> {
         if self.liveness.is_some() && node.committing.is_none() {
             return self.begin_slow_commit(index, start);
         }
-        let later = node
-            .waiting
-            .split_off(node.committing.take().unwrap_or(node.waiting.len()));
+        let later = node.waiting.split_off(node.committing.take().unwrap_or(node.waiting.len()));
         let mut batch = std::mem::take(&mut node.waiting);
         // A crash right after a commit would lose the responses. Lost messages have the same effect, so there is no separate fault for it.
         for message in batch.drain(..) {
@@ -210,13 +184,7 @@ impl World<'_> {
         let node = &mut self.nodes[index];
         node.committing = Some(node.waiting.len());
         let after = if node.needs_sync() { self.sync_us(index) } else { 0 };
-        self.after(
-            after,
-            SimEvent::Commit {
-                node: small(index),
-                start,
-            },
-        );
+        self.after(after, SimEvent::Commit { node: small(index), start });
     }
 
     fn reply(&mut self, message: &Message, reply: Reply) {
@@ -240,11 +208,7 @@ impl World<'_> {
             clock,
             reply: Box::new(reply),
             progress: message.known.as_deref().map(|at_send| {
-                Box::new(Progress {
-                    node: index,
-                    status: self.nodes[index].disk.status.clone(),
-                    at_send: *at_send,
-                })
+                Box::new(Progress { node: index, status: self.nodes[index].disk.status.clone(), at_send: *at_send })
             }),
         };
         let after = self.delay_us();
@@ -260,14 +224,6 @@ impl World<'_> {
         let wall_ms = self.wall_ms(self.nodes[index].offset_ms);
         let clock = self.nodes[index].reading(wall_ms);
         let after = self.delay_us();
-        self.after(
-            after,
-            SimEvent::HelloBack {
-                front,
-                start,
-                node,
-                clock,
-            },
-        );
+        self.after(after, SimEvent::HelloBack { front, start, node, clock });
     }
 }

@@ -58,10 +58,7 @@ pub(crate) struct Disk {
 impl Disk {
     /// An empty database with this incarnation.
     pub(crate) fn new(keys: usize, incarnation: u64) -> Self {
-        let status = NodeStatus {
-            incarnation,
-            ..NodeStatus::default()
-        };
+        let status = NodeStatus { incarnation, ..NodeStatus::default() };
         Self {
             records: vec![None; keys + 1],
             damaged: BTreeMap::new(),
@@ -95,10 +92,7 @@ impl Disk {
 
     /// Makes the node abstain for a key.
     pub(crate) fn mark_damaged(&mut self, key: usize, unreadable: Option<Record>) {
-        let above = Ballot {
-            time: self.clock.max(self.status.floor.time),
-            incarnation: u64::MAX,
-        };
+        let above = Ballot { time: self.clock.max(self.status.floor.time), incarnation: u64::MAX };
         self.records[key] = None;
         self.changed_keys.push(key);
         self.damaged.insert(key, Damage { above, unreadable });
@@ -116,15 +110,9 @@ impl Disk {
     fn decide(&self, key: usize, request: &Request) -> Decision {
         if self.is_stale(key) {
             let reason = "stale partition".to_owned();
-            return Decision {
-                reply: Reply::Failed { reason },
-                change: Change::Nothing,
-            };
+            return Decision { reply: Reply::Failed { reason }, change: Change::Nothing };
         }
-        let rules = self
-            .place
-            .as_ref()
-            .map_or_else(RingRules::default, |place| place.document.rules());
+        let rules = self.place.as_ref().map_or_else(RingRules::default, |place| place.document.rules());
         let rules = with_bar(rules, self.bar);
         match self.damage(key) {
             Some(damage) => rules.decide_damaged(self.status.standing, damage.above, self.status.floor, request),
@@ -229,9 +217,7 @@ impl Node {
     /// Decides a change and applies it.
     pub(crate) fn change(&mut self, key: usize, request: &Request) -> Reply {
         if self.full {
-            return Reply::Failed {
-                reason: "disk full".to_owned(),
-            };
+            return Reply::Failed { reason: "disk full".to_owned() };
         }
         let decision = self.disk.decide(key, request);
         if decision.change != Change::Nothing {
@@ -244,8 +230,7 @@ impl Node {
 
     /// Like [`Self::change`], but a crash before [`Self::made_durable`] undoes it. Only a mutant uses this.
     pub(crate) fn change_in_memory(&mut self, key: usize, request: &Request) -> Reply {
-        self.undo
-            .push((key, self.disk.records[key].clone(), self.disk.status.floor));
+        self.undo.push((key, self.disk.records[key].clone(), self.disk.status.floor));
         self.change(key, request)
     }
 
@@ -311,8 +296,7 @@ impl Node {
 
     /// See [`Deliveries::may_be_duplicate`].
     pub(crate) fn may_be_duplicate(&self, message: &Message, is_recorded: bool) -> bool {
-        self.deliveries
-            .may_be_duplicate(message.id(), is_recorded, self.disk.status.standing)
+        self.deliveries.may_be_duplicate(message.id(), is_recorded, self.disk.status.standing)
     }
 
     /// Applies a membership decision.
@@ -325,22 +309,14 @@ impl Node {
         }
         // A damaged record stays, but must not escape the decision by becoming readable later.
         for damage in self.disk.damaged.values_mut() {
-            let dropped = damage
-                .unreadable
-                .take_if(|record| drop.drops(record.accepted, record.promised));
+            let dropped = damage.unreadable.take_if(|record| drop.drops(record.accepted, record.promised));
             if let (Some(_), DropRecords::Promises { up_to }) = (dropped, drop) {
                 let floor = self.disk.status.floor.max(up_to);
-                damage.unreadable = Some(Record {
-                    promised: floor,
-                    ..Record::empty(floor)
-                });
+                damage.unreadable = Some(Record { promised: floor, ..Record::empty(floor) });
             }
         }
         for place in &mut self.disk.records {
-            if place
-                .as_ref()
-                .is_some_and(|record| drop.drops(record.accepted, record.promised))
-            {
+            if place.as_ref().is_some_and(|record| drop.drops(record.accepted, record.promised)) {
                 *place = None;
             }
         }

@@ -101,13 +101,7 @@ impl Sort {
 impl Burden {
     /// No faults yet, for this type of request to any node.
     pub(crate) const fn on(of: Sort) -> Self {
-        Self {
-            of,
-            rank: None,
-            lost_per_mille: 0,
-            late_per_mille: 0,
-            late_ms: (0, 0),
-        }
+        Self { of, rank: None, lost_per_mille: 0, late_per_mille: 0, late_ms: (0, 0) }
     }
 
     /// Draws the extra delay of a delayed request.

@@ -70,21 +70,9 @@ impl Plan {
                 spare_after_ms: [5, 50, 100, 1_000][rng.index(4)],
                 backoff_ms: [4, 20][rng.index(2)],
             },
-            loss_per_mille: if nemeses.has('l') {
-                chance(rng, &[20, 50, 100])
-            } else {
-                chance(rng, &[0, 5])
-            },
-            duplicates_per_mille: if nemeses.has('u') {
-                chance(rng, &[30, 100, 300])
-            } else {
-                0
-            },
-            slow_per_mille: if slow {
-                chance(rng, &[100, 300, 600])
-            } else {
-                chance(rng, &[0, 20])
-            },
+            loss_per_mille: if nemeses.has('l') { chance(rng, &[20, 50, 100]) } else { chance(rng, &[0, 5]) },
+            duplicates_per_mille: if nemeses.has('u') { chance(rng, &[30, 100, 300]) } else { 0 },
+            slow_per_mille: if slow { chance(rng, &[100, 300, 600]) } else { chance(rng, &[0, 20]) },
             slowest_us: if slow { 3_500 * US_PER_MS } else { 100 * US_PER_MS },
             commit_us: [1, 5, 20][rng.index(3)] * US_PER_MS,
             think_us: think_ms * US_PER_MS,

@@ -15,12 +15,7 @@ pub(crate) struct Queue<T> {
 
 impl<T> Default for Queue<T> {
     fn default() -> Self {
-        Self {
-            heap: BinaryHeap::new(),
-            slots: Vec::new(),
-            free: Vec::new(),
-            order: 0,
-        }
+        Self { heap: BinaryHeap::new(), slots: Vec::new(), free: Vec::new(), order: 0 }
     }
 }
 

@@ -27,10 +27,7 @@ pub fn explain(spec: &Spec, failure: &Failure) -> Report {
     let _ = writeln!(text, "seed {} of kind {} fails", spec.seed, spec.kind.name);
     let _ = writeln!(text, "replay: {}", command(spec));
     if smallest != spec.limits {
-        let smallest = Spec {
-            limits: smallest,
-            ..*spec
-        };
+        let smallest = Spec { limits: smallest, ..*spec };
         let _ = writeln!(text, "smaller: {}", command(&smallest));
     }
     let Failure::History(violation) = &failure else {
@@ -41,29 +38,18 @@ pub fn explain(spec: &Spec, failure: &Failure) -> Report {
         }
         return Report { text, svg: None };
     };
-    let key: Vec<Entry> = violation
-        .history
-        .iter()
-        .filter(|entry| entry.key == violation.key)
-        .copied()
-        .collect();
+    let key: Vec<Entry> = violation.history.iter().filter(|entry| entry.key == violation.key).copied().collect();
     let _ = writeln!(text, "{violation}");
     let shortest = shrink(&key);
     let _ = writeln!(text, "the shortest history that is wrong for the same reason:\n");
     text.push_str(&timeline::text(&shortest));
-    Report {
-        text,
-        svg: Some(timeline::svg(&shortest)),
-    }
+    Report { text, svg: Some(timeline::svg(&shortest)) }
 }
 
 /// The command that replays a world.
 #[must_use]
 pub fn command(spec: &Spec) -> String {
-    let mut command = format!(
-        "scripts/simulate-kv --kind {} --seed {} --seeds 1",
-        spec.kind.name, spec.seed
-    );
+    let mut command = format!("scripts/simulate-kv --kind {} --seed {} --seeds 1", spec.kind.name, spec.seed);
     let mut option = |name: &str, value: &dyn std::fmt::Display| {
         let _ = write!(command, " --{name} {value}");
     };
@@ -73,11 +59,7 @@ pub fn command(spec: &Spec) -> String {
     if let Some(wrong) = spec.wrong {
         option("mutant", &wrong);
     }
-    let limits = [
-        ("clients", spec.limits.clients),
-        ("calls", spec.limits.calls),
-        ("faults", spec.limits.faults),
-    ];
+    let limits = [("clients", spec.limits.clients), ("calls", spec.limits.calls), ("faults", spec.limits.faults)];
     for (name, most) in limits {
         if most != u32::MAX {
             option(name, &most);

@@ -30,18 +30,9 @@ impl World<'_> {
     pub(crate) fn resume_snapshot(&mut self, index: usize) -> bool {
         let node = &mut self.nodes[index];
         let incarnation = node.disk.status.incarnation;
-        let known = self
-            .fronts
-            .iter()
-            .map(|front| front.commits[index].highest(incarnation))
-            .min()
-            .flatten();
+        let known = self.fronts.iter().map(|front| front.commits[index].highest(incarnation)).min().flatten();
         let is_detected = |disk: &Disk| disk.status.incarnation == incarnation && known > Some(disk.status.commit);
-        let Some(disk) = node
-            .backup
-            .take()
-            .filter(|disk| disk.status.has_data() && is_detected(disk))
-        else {
+        let Some(disk) = node.backup.take().filter(|disk| disk.status.has_data() && is_detected(disk)) else {
             return false;
         };
         node.crash(self.rules);
@@ -61,14 +52,8 @@ impl World<'_> {
             known.rolled_back() == Some(status.incarnation) || known.highest(status.incarnation) > Some(commit)
         };
         let next_commit = status.commit + u64::from(!message.request.is_read());
-        !(message
-            .known
-            .as_ref()
-            .is_some_and(|known| notices(known, status.commit))
-            && self
-                .fronts
-                .iter()
-                .all(|front| notices(&front.commits[index], next_commit)))
+        !(message.known.as_ref().is_some_and(|known| notices(known, status.commit))
+            && self.fronts.iter().all(|front| notices(&front.commits[index], next_commit)))
     }
 
     /// Restarts all nodes on empty disks, except that the node `silent` may stay down. Their real disks return one by one.
@@ -107,14 +92,7 @@ impl World<'_> {
     /// Whether all other nodes know the node's present incarnation.
     fn is_recorded(&self, node: usize) -> bool {
         let incarnation = self.nodes[node].disk.status.incarnation;
-        let knows = |other: &&Node| {
-            other
-                .disk
-                .status
-                .peers
-                .iter()
-                .any(|peer| peer.incarnation == incarnation)
-        };
+        let knows = |other: &&Node| other.disk.status.peers.iter().any(|peer| peer.incarnation == incarnation);
         self.nodes.iter().filter(knows).count() == self.nodes.len() - 1
     }
 }

@@ -36,14 +36,7 @@ impl Spec {
     /// The complete world of this kind and seed.
     #[must_use]
     pub fn new(kind: &'static Kind, seed: u64, wrong: Option<Wrong>) -> Self {
-        Self {
-            kind,
-            seed,
-            nemeses: None,
-            limits: Limits::NONE,
-            wrong,
-            traced: false,
-        }
+        Self { kind, seed, nemeses: None, limits: Limits::NONE, wrong, traced: false }
     }
 }
 

@@ -40,18 +40,10 @@ impl World<'_> {
             };
             self.send_scan(Step::Request, exchange);
         }
-        let scan = Scan {
-            key,
-            view,
-            merged: cached.merged,
-            round: Round::default(),
-        };
+        let scan = Scan { key, view, merged: cached.merged, round: Round::default() };
         self.fronts[front].scans.waiting.insert(call, scan);
         let front = small(front);
-        self.after(
-            self.plan.limits.phase_ms * US_PER_MS,
-            SimEvent::ScanTimeout { front, call },
-        );
+        self.after(self.plan.limits.phase_ms * US_PER_MS, SimEvent::ScanTimeout { front, call });
     }
 
     fn send_scan(&mut self, step: Step, exchange: Exchange) {
@@ -82,9 +74,7 @@ impl World<'_> {
             return self.after(after, SimEvent::Scan(Step::Read, Box::new(exchange)));
         };
         if cached.records != fresh.records || cached.end && !fresh.end {
-            self.fail(WorldError::Inconsistent(format!(
-                "node {node} confirms {cached:?}, but has {fresh:?}"
-            )));
+            self.fail(WorldError::Inconsistent(format!("node {node} confirms {cached:?}, but has {fresh:?}")));
         }
         cached.validation = validation;
         self.send_scan(Step::Response, exchange);
@@ -116,12 +106,7 @@ impl World<'_> {
         let node = &mut self.nodes[node];
         let lag = usize::from(!self.rules.logs_changes_atomically());
         let logged = node.disk.changed_keys.len().saturating_sub(lag);
-        for placement in node
-            .disk
-            .changed_keys
-            .drain(..logged)
-            .filter_map(|key| self.placements.get(key))
-        {
+        for placement in node.disk.changed_keys.drain(..logged).filter_map(|key| self.placements.get(key)) {
             node.changes.record(placement.key.clone());
         }
         node.changes.validate(&range, condition.as_ref())
@@ -134,11 +119,7 @@ impl World<'_> {
             None => disk.damage(key).map(|_| (key, Replica::Damaged)),
         };
         let mut records = ((key + 1).saturating_sub(PAGE_RECORDS)..self.placements.len()).filter_map(replica);
-        Page {
-            records: records.by_ref().take(PAGE_RECORDS).collect(),
-            end: records.next().is_none(),
-            validation,
-        }
+        Page { records: records.by_ref().take(PAGE_RECORDS).collect(), end: records.next().is_none(), validation }
     }
 
     fn on_page(&mut self, exchange: Exchange) {
@@ -158,15 +139,9 @@ impl World<'_> {
         };
         let now_ms = self.wall_ms(self.fronts[front].offset_ms);
         let fresh = scan.resolve(now_ms);
-        let reused = scan
-            .merged
-            .as_ref()
-            .and_then(|merged| merged.reuse(scan.counts(), now_ms))
-            .cloned();
+        let reused = scan.merged.as_ref().and_then(|merged| merged.reuse(scan.counts(), now_ms)).cloned();
         if reused.is_some() && reused != fresh {
-            self.fail(WorldError::Inconsistent(format!(
-                "a scan reuses {reused:?}, but its pages give {fresh:?}"
-            )));
+            self.fail(WorldError::Inconsistent(format!("a scan reuses {reused:?}, but its pages give {fresh:?}")));
         }
         if let Some(answer) = reused.or(fresh) {
             let copies = scan.round.pages.len();
@@ -212,9 +187,7 @@ impl Scan {
         };
         let voters = 0..ranked.lists.voters();
         let Some(first) = voters.clone().filter_map(replica).find(|replica| **replica != empty) else {
-            return (0..ranked.lists.homes())
-                .all(|rank| replica(rank).is_some())
-                .then_some(Answer::Absent);
+            return (0..ranked.lists.homes()).all(|rank| replica(rank).is_some()).then_some(Answer::Absent);
         };
         let holders = voters.filter(|rank| replica(*rank) == Some(first));
         let state = first.state().filter(|_| ranked.lists.is_quorum(holders))?;
@@ -222,9 +195,6 @@ impl Scan {
             return Some(Answer::Absent);
         };
         let version = state.version;
-        state
-            .expires_at_ms
-            .is_none_or(|at| now_ms < at)
-            .then_some(Answer::Value { value, version })
+        state.expires_at_ms.is_none_or(|at| now_ms < at).then_some(Answer::Value { value, version })
     }
 }

@@ -42,10 +42,7 @@ pub(crate) enum Task {
 impl Task {
     /// Whether its ranks are those of both lists while the ring changes. The other tasks know only the settled ring.
     pub(crate) fn knows_two_lists(&self) -> bool {
-        matches!(
-            self,
-            Self::Copy(_) | Self::Give { .. } | Self::Refill { .. } | Self::Restore(_)
-        )
+        matches!(self, Self::Copy(_) | Self::Give { .. } | Self::Refill { .. } | Self::Restore(_))
     }
 }
 
@@ -58,19 +55,11 @@ impl Maintenance for Task {
             Self::Copy(machine) => machine.handle(event),
             Self::Refill { machine, .. } | Self::Restore(machine) => machine.handle(event),
             Self::Give { rank, copy } => vec![match event {
-                Event::Start => Action::Send {
-                    round: 1,
-                    rank: *rank,
-                    request: copy.clone(),
-                },
+                Event::Start => Action::Send { round: 1, rank: *rank, request: copy.clone() },
                 _ => Action::End(Ended::Done(true)),
             }],
             Self::DropPromise { ballot, rank } => vec![match event {
-                Event::Start => Action::Send {
-                    round: 1,
-                    rank: *rank,
-                    request: Request::Collect { ballot: *ballot },
-                },
+                Event::Start => Action::Send { round: 1, rank: *rank, request: Request::Collect { ballot: *ballot } },
                 Event::Reply { reply, .. } => Action::End(Ended::Done(reply == Reply::Forgotten)),
                 Event::Failed { .. } | Event::Wake { .. } => Action::End(Ended::Done(false)),
             }],

@@ -15,22 +15,10 @@ impl World<'_> {
     pub(crate) fn trace_event(&mut self, what: &SimEvent) {
         let text = match what {
             SimEvent::Arrive(message) => arrive(message),
-            SimEvent::Response {
-                to, round, rank, reply, ..
-            } => {
-                format!(
-                    "  to f{} {}: round {round} rank {rank}: {}",
-                    to.front,
-                    to.machine,
-                    reply_text(reply)
-                )
+            SimEvent::Response { to, round, rank, reply, .. } => {
+                format!("  to f{} {}: round {round} rank {rank}: {}", to.front, to.machine, reply_text(reply))
             }
-            SimEvent::Fail {
-                to,
-                round,
-                rank,
-                delivered,
-            } => {
+            SimEvent::Fail { to, round, rank, delivered } => {
                 let what = if *delivered { "no answer" } else { "not delivered" };
                 format!("  to f{} {}: round {round} rank {rank}: {what}", to.front, to.machine)
             }
@@ -63,10 +51,7 @@ fn arrive(message: &Message) -> String {
         message.to.front,
         message.to.machine,
         message.round,
-        Under {
-            document: message.document,
-            what: format_args!("{words}")
-        }
+        Under { document: message.document, what: format_args!("{words}") }
     )
 }
 
@@ -89,11 +74,7 @@ fn state(state: &State) -> String {
 fn reply_text(reply: &Reply) -> String {
     match reply {
         Reply::Holds(held) | Reply::Promised(held) => {
-            let word = if matches!(reply, Reply::Holds(_)) {
-                "holds"
-            } else {
-                "promised"
-            };
+            let word = if matches!(reply, Reply::Holds(_)) { "holds" } else { "promised" };
             format!(
                 "{word} {} {}, promised {}, floor {}",
                 short(held.accepted),

@@ -59,31 +59,15 @@ impl Work {
     };
 
     /// Mostly increments, many of them retried.
-    pub(crate) const COUNTERS: Self = Self {
-        get: 22,
-        put: 4,
-        delete: 4,
-        cas: 5,
-        cas_version: 0,
-        incr: 65,
-        retry_per_mille: 700,
-        ..Self::PLAIN
-    };
+    pub(crate) const COUNTERS: Self =
+        Self { get: 22, put: 4, delete: 4, cas: 5, cas_version: 0, incr: 65, retry_per_mille: 700, ..Self::PLAIN };
 
     /// Locks, half of whose operations are inspections.
-    pub(crate) const INSPECTIONS: Self = Self {
-        lock_per_mille: 1_000,
-        inspect_per_mille: 500,
-        retry_per_mille: 300,
-        ..Self::PLAIN
-    };
+    pub(crate) const INSPECTIONS: Self =
+        Self { lock_per_mille: 1_000, inspect_per_mille: 500, retry_per_mille: 300, ..Self::PLAIN };
 
     /// Mostly reads, so that cached pages of scans are often current. Some values expire.
-    pub(crate) const SCANS: Self = Self {
-        get: 200,
-        ttl_per_mille: 300,
-        ..Self::PLAIN
-    };
+    pub(crate) const SCANS: Self = Self { get: 200, ttl_per_mille: 300, ..Self::PLAIN };
 
     /// Whether the key with this index is a lock.
     pub(crate) fn is_lock(&self, key: usize, keys: usize) -> bool {

@@ -63,11 +63,7 @@ pub struct Limits {
 
 impl Limits {
     /// The whole world.
-    pub const NONE: Self = Self {
-        clients: u32::MAX,
-        calls: u32::MAX,
-        faults: u32::MAX,
-    };
+    pub const NONE: Self = Self { clients: u32::MAX, calls: u32::MAX, faults: u32::MAX };
 }
 
 /// Memory that is passed from one world to the next. Allocating it anew would cost more than running a small world.
@@ -215,9 +211,7 @@ impl<'a> World<'a> {
         for front in 0..usize::from(self.plan.fronts) {
             let incarnation = self.new_incarnation();
             let offset_ms = self.plan.offset_ms(&mut self.rng);
-            let coordinator = self
-                .kind
-                .coordinator(incarnation, self.plan.limits, seed ^ front as u64);
+            let coordinator = self.kind.coordinator(incarnation, self.plan.limits, seed ^ front as u64);
             self.fronts.push(SimCoordinator::new(coordinator, offset_ms));
             self.background_soon(front);
             self.ring_pass_soon(front);
@@ -228,12 +222,7 @@ impl<'a> World<'a> {
             let calls = self.plan.calls(&mut self.rng).min(self.limits.calls);
             self.clients.push(Client::new(keys, calls));
             let after = self.rng.below(self.plan.think_us);
-            self.after(
-                after,
-                SimEvent::Step {
-                    client: small(client as usize),
-                },
-            );
+            self.after(after, SimEvent::Step { client: small(client as usize) });
         }
         self.busy_clients = self.clients.len();
         for nemesis in self.plan.nemeses.iter() {
@@ -325,23 +314,11 @@ impl<'a> World<'a> {
         match what {
             SimEvent::Arrive(message) => self.arrive(*message),
             SimEvent::Commit { node, start } => self.commit(usize::from(node), start),
-            SimEvent::Response {
-                to,
-                round,
-                rank,
-                clock,
-                reply,
-                progress,
-            } => match progress {
+            SimEvent::Response { to, round, rank, clock, reply, progress } => match progress {
                 Some(progress) if self.is_discarded(to.front.into(), &progress) => self.failed(to, round, rank, true),
                 _ => self.on_response(to, round, rank, clock, *reply),
             },
-            SimEvent::Fail {
-                to,
-                round,
-                rank,
-                delivered,
-            } => self.failed(to, round, rank, delivered),
+            SimEvent::Fail { to, round, rank, delivered } => self.failed(to, round, rank, delivered),
             SimEvent::Wake { to, timer } => self.wake(to, timer),
             SimEvent::Step { client } => self.client_step(usize::from(client)),
             SimEvent::Called { call, front } => self.called(call, usize::from(front)),
@@ -349,30 +326,14 @@ impl<'a> World<'a> {
             SimEvent::Begin { to } => self.begin(to),
             SimEvent::GiveUp { to } => self.abort_task(to),
             SimEvent::Hello { front, start, node } => self.on_clock_request(front, start, node),
-            SimEvent::HelloBack {
-                front,
-                start,
-                node,
-                clock,
-            } => self.on_clock_response(front, start, node, clock),
+            SimEvent::HelloBack { front, start, node, clock } => self.on_clock_response(front, start, node, clock),
             SimEvent::NodePass { front, start } => self.node_pass(front, start),
-            SimEvent::NodeAsk {
-                front,
-                start,
-                pass,
-                node,
-                clock,
-                request,
-            } => self.on_node_request(front, (start, pass), node, clock, &request),
-            SimEvent::NodeTold {
-                front,
-                start,
-                pass,
-                node,
-                clock,
-                raised,
-                status,
-            } => self.on_node_response(front, (start, pass), node, clock, raised, *status),
+            SimEvent::NodeAsk { front, start, pass, node, clock, request } => {
+                self.on_node_request(front, (start, pass), node, clock, &request)
+            }
+            SimEvent::NodeTold { front, start, pass, node, clock, raised, status } => {
+                self.on_node_response(front, (start, pass), node, clock, raised, *status)
+            }
             SimEvent::RingAtNode { node, what } => self.ring_at_node(usize::from(node), what),
             SimEvent::RingAtFront { front, start, what } => self.ring_at_front(usize::from(front), start, what),
             SimEvent::NodePlan { front, start } => self.node_plan(front, start),

@@ -64,34 +64,18 @@ fn name(node: usize) -> Arc<str> {
 
 impl Front {
     fn new(routes: Vec<usize>) -> Self {
-        Self {
-            granted: vec![None; routes.len()],
-            routes,
-            known: Vec::new(),
-        }
+        Self { granted: vec![None; routes.len()], routes, known: Vec::new() }
     }
 }
 
 impl World {
     fn new(seed: u64) -> Self {
         let size = if seed.is_multiple_of(4) { 5 } else { 3 };
-        let nodes = (0..size)
-            .map(|node| Member {
-                name: name(node),
-                url: name(node),
-                seat: name(node),
-            })
-            .collect();
+        let nodes = (0..size).map(|node| Member { name: name(node), url: name(node), seat: name(node) }).collect();
         let mut world = Self {
             random: seed,
             size,
-            ring: Document::first(
-                Layout {
-                    nodes,
-                    rf: size.div_ceil(2),
-                },
-                EPOCH,
-            ),
+            ring: Document::first(Layout { nodes, rf: size.div_ceil(2) }, EPOCH),
             nodes: Vec::new(),
             fronts: vec![Front::new((0..size).collect()); FRONTS],
             in_flight: Vec::new(),
@@ -104,10 +88,7 @@ impl World {
             _ => (world.cluster(true), Some(ClusterId::Founded(world.draw()))),
         };
         for (node, mut report) in others.into_iter().enumerate() {
-            report.identity = id.map(|cluster| Identity {
-                cluster,
-                name: Some(name(node)),
-            });
+            report.identity = id.map(|cluster| Identity { cluster, name: Some(name(node)) });
             report.process = Some(ProcessId(world.draw()));
             world.nodes.push(report);
         }
@@ -126,12 +107,7 @@ impl World {
     /// Empty nodes, or those that a release without identities has set up.
     fn cluster(&mut self, is_set_up: bool) -> Vec<IdentityReport> {
         let peers: Vec<_> = (0..self.size)
-            .map(|node| Peer {
-                name: name(node),
-                generation: 1,
-                incarnation: self.draw(),
-                commit: 0,
-            })
+            .map(|node| Peer { name: name(node), generation: 1, incarnation: self.draw(), commit: 0 })
             .collect();
         let report = |own: &Peer| {
             let mut report = IdentityReport::default();
@@ -150,13 +126,8 @@ impl World {
     fn coordinate(&mut self, sender: usize, loses: bool) {
         let responds: Vec<_> = (0..self.size).map(|_| !loses || self.below(3) > 0).collect();
         let front = &mut self.fronts[sender];
-        let reports: Vec<_> = (0..self.size)
-            .map(|to| responds[to].then(|| &self.nodes[front.routes[to]]))
-            .collect();
-        let reached: Vec<_> = reports
-            .iter()
-            .map(|report| report.map_or(Reached::Nobody, Reached::Node))
-            .collect();
+        let reports: Vec<_> = (0..self.size).map(|to| responds[to].then(|| &self.nodes[front.routes[to]])).collect();
+        let reached: Vec<_> = reports.iter().map(|report| report.map_or(Reached::Nobody, Reached::Node)).collect();
         let survey = identify(&self.ring, &reached, &front.known);
         front.known = survey.known;
         for (to, verdict) in survey.verdicts.into_iter().enumerate() {
@@ -171,12 +142,7 @@ impl World {
             check_addressee(reports[to]?.identity.as_ref(), front.granted[to].as_ref()?).ok()?;
             Some(reports[to]?.status.clone())
         };
-        let seen: Vec<_> = (0..self.size)
-            .map(|to| ObservedNode {
-                name: name(to),
-                status: status(to),
-            })
-            .collect();
+        let seen: Vec<_> = (0..self.size).map(|to| ObservedNode { name: name(to), status: status(to) }).collect();
         for (to, request) in membership::plan(&seen, self.ring.ring.may_be_missing(), Ballot::ZERO) {
             let addressee = front.granted[to].clone().expect("it has responded");
             self.in_flight.push((sender, to, Message::Request(addressee, request)));
@@ -200,11 +166,7 @@ impl World {
             }
             _ => return Ok(()),
         }
-        if receiver == to {
-            Ok(())
-        } else {
-            Err(Violation::WrongRecipient { receiver, to })
-        }
+        if receiver == to { Ok(()) } else { Err(Violation::WrongRecipient { receiver, to }) }
     }
 
     /// Most addresses stay with the cluster. Otherwise nothing could tell a starting coordinator which one is meant.
@@ -233,11 +195,8 @@ impl World {
             0 | 1 => self.coordinate(front, true),
             choice if !self.in_flight.is_empty() => {
                 let position = self.below(self.in_flight.len());
-                let message = if choice == 2 {
-                    self.in_flight[position].clone()
-                } else {
-                    self.in_flight.swap_remove(position)
-                };
+                let message =
+                    if choice == 2 { self.in_flight[position].clone() } else { self.in_flight.swap_remove(position) };
                 if self.below(8) > 0 {
                     self.deliver(message)?;
                 }
@@ -249,9 +208,7 @@ impl World {
 
     fn finish_round(&mut self, front: usize) -> Checked {
         self.coordinate(front, false);
-        std::mem::take(&mut self.in_flight)
-            .into_iter()
-            .try_for_each(|message| self.deliver(message))
+        std::mem::take(&mut self.in_flight).into_iter().try_for_each(|message| self.deliver(message))
     }
 
     fn run(mut self) -> Checked {
@@ -270,11 +227,7 @@ impl World {
             let is_used = self.fronts.iter().all(|front| front.granted[position] == node.identity);
             is_used && node.status.standing == Standing::Voting && node.cluster() == own[0].cluster()
         });
-        if is_whole {
-            Ok(())
-        } else {
-            Err(Violation::NoRecovery { nodes: own.to_vec() })
-        }
+        if is_whole { Ok(()) } else { Err(Violation::NoRecovery { nodes: own.to_vec() }) }
     }
 }
 

@@ -13,11 +13,7 @@ fn a_reader_that_stops_early_is_no_error() {
         .output()
         .expect("the program starts");
     let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        output.status.success() && errors.is_empty(),
-        "{}: {errors}",
-        output.status
-    );
+    assert!(output.status.success() && errors.is_empty(), "{}: {errors}", output.status);
 }
 
 #[test]

@@ -7,33 +7,21 @@ use simulator::{Counts, Failure, Kind, MUTANTS, Runner, Spec, Sweep, Wrong, comm
 /// Worlds that once failed, each with its mistake. Three older mistakes have no seed here: `a write-back asked a node that held the state
 /// already`, and two with fences. The kinds `plain` and `fences` reveal them.
 const REGRESSIONS: [(&str, u64, &str); 13] = [
-    (
-        "fences",
-        59,
-        "a fence was seen of a write that then was refused: counts as used from when it is seen",
-    ),
+    ("fences", 59, "a fence was seen of a write that then was refused: counts as used from when it is seen"),
     ("fences", 11_102, "the same of a compare-and-swap that missed"),
     (
         "disks",
         3_926,
         "a disk that went back to a time when it was being filled counted for what it had been given by then",
     ),
-    (
-        "disks",
-        14_466,
-        "a key could not be given to a node whose floor had risen above it while it was being filled",
-    ),
+    ("disks", 14_466, "a key could not be given to a node whose floor had risen above it while it was being filled"),
     (
         "default",
         31_371,
         "a node was filled above a floor that a coordinator's clock, just an hour back, had made too low",
     ),
     ("default", 1_000_526, "a late admission let an old copy of a disk vote"),
-    (
-        "disks",
-        317,
-        "an acquisition that was made and is over was told as refused to who asked again",
-    ),
+    ("disks", 317, "an acquisition that was made and is over was told as refused to who asked again"),
     (
         "ring-absent",
         7_000_033,
@@ -74,17 +62,11 @@ const FRESH_SEED: u64 = 42_000_000;
 const OFTEN_OPERATIONS: u64 = 400_000;
 
 fn spec(kind: &str, seed: u64, wrong: Option<Wrong>) -> Spec {
-    Spec::new(
-        Kind::named(kind).unwrap_or_else(|| panic!("no kind {kind}")),
-        seed,
-        wrong,
-    )
+    Spec::new(Kind::named(kind).unwrap_or_else(|| panic!("no kind {kind}")), seed, wrong)
 }
 
 fn assert_clean(runner: &mut Runner, spec: &Spec) -> Counts {
-    runner
-        .run(spec)
-        .unwrap_or_else(|failed| panic!("{}", explain(spec, &failed.0).text))
+    runner.run(spec).unwrap_or_else(|failed| panic!("{}", explain(spec, &failed.0).text))
 }
 
 #[test]
@@ -120,30 +102,17 @@ fn every_mutant_is_in_the_catalog() {
         assert_eq!(count, 1, "{wrong}");
     }
     for mutant in MUTANTS {
-        assert_eq!(
-            mutant.kinds().len(),
-            mutant.shown_by.len(),
-            "{}: a kind is unknown",
-            mutant.wrong
-        );
+        assert_eq!(mutant.kinds().len(), mutant.shown_by.len(), "{}: a kind is unknown", mutant.wrong);
     }
 }
 
 #[test]
 fn common_mutants_are_found_from_fresh_seeds() {
     for mutant in MUTANTS.iter().filter(|mutant| mutant.often) {
-        let sweep = Sweep {
-            operations: OFTEN_OPERATIONS,
-            wrong: Some(mutant.wrong),
-            ..Sweep::new(mutant.kinds(), FRESH_SEED)
-        };
+        let sweep =
+            Sweep { operations: OFTEN_OPERATIONS, wrong: Some(mutant.wrong), ..Sweep::new(mutant.kinds(), FRESH_SEED) };
         let swept = sweep.run();
-        assert!(
-            !swept.failures.is_empty(),
-            "{}: not found in {} operations",
-            mutant.wrong,
-            swept.counts.operations
-        );
+        assert!(!swept.failures.is_empty(), "{}: not found in {} operations", mutant.wrong, swept.counts.operations);
     }
 }
 
@@ -151,10 +120,7 @@ fn common_mutants_are_found_from_fresh_seeds() {
 fn one_seed_is_one_run() {
     let mut runner = Runner::new();
     for kind in Kind::all() {
-        let traced = Spec {
-            traced: true,
-            ..spec(kind.name, 7, None)
-        };
+        let traced = Spec { traced: true, ..spec(kind.name, 7, None) };
         let first = assert_clean(&mut runner, &traced);
         let (history, trace) = (runner.history().to_vec(), runner.trace().to_owned());
         // Run another world in between: what it leaves in the runner's memory must have no effect.
@@ -169,43 +135,28 @@ fn one_seed_is_one_run() {
 #[test]
 fn fresh_seeds_of_all_kinds() {
     let seconds = std::env::var("SIMULATE_SEC").map_or(DEFAULT_SEC, |text| {
-        text.parse()
-            .unwrap_or_else(|_| panic!("SIMULATE_SEC: {text:?} is no number of seconds"))
+        text.parse().unwrap_or_else(|_| panic!("SIMULATE_SEC: {text:?} is no number of seconds"))
     });
     let jobs = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    let sweep = Sweep {
-        time: Duration::from_secs(seconds.div_ceil(jobs as u64)),
-        jobs,
-        ..Sweep::new(Kind::all(), FRESH_SEED)
-    };
+    let sweep =
+        Sweep { time: Duration::from_secs(seconds.div_ceil(jobs as u64)), jobs, ..Sweep::new(Kind::all(), FRESH_SEED) };
     let swept = sweep.run();
     if let Some((spec, failure)) = swept.failures.first() {
         panic!("{}", explain(spec, failure).text);
     }
     println!("{:?}", swept.counts);
-    assert!(
-        swept.counts.operations > 1_000,
-        "hardly anything was run: {:?}",
-        swept.counts
-    );
+    assert!(swept.counts.operations > 1_000, "hardly anything was run: {:?}", swept.counts);
 }
 
 /// If no operation succeeded, the checks would prove nothing.
 #[test]
 fn enough_operations_of_each_kind_succeed() {
     for kind in Kind::all() {
-        let sweep = Sweep {
-            seeds: 60,
-            ..Sweep::new(vec![kind], 1)
-        };
+        let sweep = Sweep { seeds: 60, ..Sweep::new(vec![kind], 1) };
         let counts = sweep.run().counts;
         // Fewer may succeed if a kind adds faults to certain requests, or if its coordinators die ten times a second.
         let fifths = if kind.tilt.requests.is_empty() { 2 } else { 3 };
-        assert!(
-            (counts.unknown + counts.unavailable) * 5 < counts.operations * fifths,
-            "{}: {counts:?}",
-            kind.name
-        );
+        assert!((counts.unknown + counts.unavailable) * 5 < counts.operations * fifths, "{}: {counts:?}", kind.name);
     }
 }
 
@@ -213,10 +164,7 @@ fn enough_operations_of_each_kind_succeed() {
 #[test]
 fn rings_change_in_every_way_that_is_counted() {
     let kinds = ["ring-rf", "ring-disks", "ring-asleep"].map(|name| Kind::named(name).unwrap());
-    let sweep = Sweep {
-        seeds: 180,
-        ..Sweep::new(kinds.to_vec(), FRESH_SEED)
-    };
+    let sweep = Sweep { seeds: 180, ..Sweep::new(kinds.to_vec(), FRESH_SEED) };
     let swept = sweep.run();
     if let Some((spec, failure)) = swept.failures.first() {
         panic!("{}", explain(spec, failure).text);
@@ -230,19 +178,10 @@ fn rings_change_in_every_way_that_is_counted() {
 #[test]
 fn refills_copy_keys_in_each_kind_that_is_meant_for_it() {
     let mut runner = Runner::new();
-    for kind in Kind::all()
-        .into_iter()
-        .filter(|kind| kind.name.starts_with("copies") || kind.name == "ring-copies")
-    {
+    for kind in Kind::all().into_iter().filter(|kind| kind.name.starts_with("copies") || kind.name == "ring-copies") {
         let mut copies = 0;
         for seed in 0..40 {
-            assert_clean(
-                &mut runner,
-                &Spec {
-                    traced: true,
-                    ..Spec::new(kind, seed, None)
-                },
-            );
+            assert_clean(&mut runner, &Spec { traced: true, ..Spec::new(kind, seed, None) });
             copies += runner.trace().matches("stores a copy").count();
         }
         println!("{}: {copies} copies", kind.name);

@@ -43,17 +43,11 @@ impl ScenarioRequest {
     /// If the rule is unknown, or the script is rejected.
     pub fn run(&self) -> Result<Trace, InvalidField> {
         let without = self.without.as_deref().map(switch).transpose()?;
-        scenario::run(&self.script, without).map_err(|error| InvalidField {
-            field: "script",
-            issue: error.to_string(),
-        })
+        scenario::run(&self.script, without).map_err(|error| InvalidField { field: "script", issue: error.to_string() })
     }
 }
 
 fn switch(name: &str) -> Result<Switch, InvalidField> {
     let found = text::shorten::to_chars(name, MAX_QUOTED_CHARS);
-    name.parse().map_err(|expected| InvalidField {
-        field: "without",
-        issue: format!("{expected}, found {found:?}"),
-    })
+    name.parse().map_err(|expected| InvalidField { field: "without", issue: format!("{expected}, found {found:?}") })
 }

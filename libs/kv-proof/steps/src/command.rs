@@ -65,11 +65,7 @@ pub fn exit_code(result: anyhow::Result<u8>) -> ExitCode {
         Ok(code) => code.into(),
         Err(error) if error.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::BrokenPipe) => ExitCode::SUCCESS,
         Err(error) => {
-            drop(writeln!(
-                io::stderr(),
-                "error: {}",
-                format!("{error:#}").replace(char::is_control, " ")
-            ));
+            drop(writeln!(io::stderr(), "error: {}", format!("{error:#}").replace(char::is_control, " ")));
             FAILED.into()
         }
     }
@@ -81,20 +77,12 @@ fn run(args: &Args, out: &mut dyn Write) -> anyhow::Result<u8> {
     for path in &args.challenge {
         let challenge = load_challenge(path, &catalog)?;
         if challenges.iter().any(|other| other.name == challenge.name) {
-            bail!(
-                "--challenge {}: expected distinct names, found {} twice",
-                path.display(),
-                challenge.name
-            );
+            bail!("--challenge {}: expected distinct names, found {} twice", path.display(), challenge.name);
         }
         challenges.push(challenge);
     }
     if let Some(folder) = &args.grade {
-        let graded = if challenges.is_empty() {
-            &catalog.challenges
-        } else {
-            &challenges
-        };
+        let graded = if challenges.is_empty() { &catalog.challenges } else { &challenges };
         let grades = Grades::of(folder, graded).with_context(|| format!("--grade {}", folder.display()))?;
         if args.totals {
             grades.write_totals(out)?;
@@ -144,22 +132,14 @@ fn list(catalog: &Catalog, out: &mut dyn Write) -> io::Result<()> {
     for lesson in &catalog.lessons {
         writeln!(out, "  {:<17}{}", lesson.name, lesson.title.en)?;
     }
-    writeln!(
-        out,
-        "\nChallenges (save NAME --script as a file, add your moves, and run it):"
-    )?;
+    writeln!(out, "\nChallenges (save NAME --script as a file, add your moves, and run it):")?;
     for challenge in &catalog.challenges {
         writeln!(out, "  {:<17}{}", challenge.name, challenge.title.en)?;
     }
     writeln!(out, "\nRules to remove, each with the lesson that then goes wrong:")?;
     for rule in catalog.rules {
         if let Some(lesson) = rule.lesson {
-            writeln!(
-                out,
-                "  {:<36}{}",
-                format!("{lesson} --without {}", rule.name),
-                rule.title.en
-            )?;
+            writeln!(out, "  {:<36}{}", format!("{lesson} --without {}", rule.name), rule.title.en)?;
         }
     }
     Ok(())
@@ -169,11 +149,7 @@ fn list_rules_used(trace: &Trace, catalog: &Catalog, out: &mut dyn Write) -> io:
     writeln!(out)?;
     for rule in catalog.rules {
         if trace.steps.iter().any(|step| step.rule == Some(rule.name)) {
-            writeln!(
-                out,
-                "[{}] {}: `{}` in {}",
-                rule.name, rule.title.en, rule.function, rule.file
-            )?;
+            writeln!(out, "[{}] {}: `{}` in {}", rule.name, rule.title.en, rule.function, rule.file)?;
         }
     }
     Ok(())

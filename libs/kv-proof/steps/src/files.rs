@@ -10,10 +10,7 @@ use scenario::{Catalog, Challenge, MAX_SCRIPT_BYTES};
 /// A file takes precedence over a lesson or challenge of the same name.
 pub(crate) fn load(path: &Path, catalog: &Catalog) -> anyhow::Result<String> {
     let lessons = catalog.lessons.iter().map(|lesson| (lesson.name, lesson.script));
-    let challenges = catalog
-        .challenges
-        .iter()
-        .map(|challenge| (&*challenge.name, &*challenge.script));
+    let challenges = catalog.challenges.iter().map(|challenge| (&*challenge.name, &*challenge.script));
     Ok(match lessons.chain(challenges).find(|(name, _)| path == *name) {
         Some((_, script)) if !path.is_file() => script.to_owned(),
         _ if path == "-" => read(io::stdin(), MAX_SCRIPT_BYTES)?,

@@ -40,24 +40,9 @@ impl Cluster {
             security: security.clone(),
             identity: Arc::clone(&identity),
         };
-        let members: Vec<_> = addresses
-            .into_iter()
-            .enumerate()
-            .map(endpoint)
-            .map(Member::new)
-            .collect();
-        let health = members
-            .iter()
-            .map(|member| Health {
-                url: member.url(),
-                ..Health::default()
-            })
-            .collect();
-        Self {
-            members,
-            identity,
-            health: watch::Sender::new(health),
-        }
+        let members: Vec<_> = addresses.into_iter().enumerate().map(endpoint).map(Member::new).collect();
+        let health = members.iter().map(|member| Health { url: member.url(), ..Health::default() }).collect();
+        Self { members, identity, health: watch::Sender::new(health) }
     }
 
     /// Each member's health. Updates wait while the result is held.
@@ -81,11 +66,7 @@ impl Cluster {
 
     /// Waits until one member's request for quota and clock has ended, successfully or not.
     pub async fn measured(&self) {
-        let _ = self
-            .health
-            .subscribe()
-            .wait_for(|all| all.iter().any(|health| health.is_measured))
-            .await;
+        let _ = self.health.subscribe().wait_for(|all| all.iter().any(|health| health.is_measured)).await;
     }
 
     async fn follow_status(&self, member: usize, own_key: &Bytes) {
@@ -146,8 +127,7 @@ impl Cluster {
     /// See [`Error`].
     pub async fn call<C: Call>(&self, request: &C) -> Result<C::Response, Error> {
         let member = best(&self.health());
-        self.unless_down(member, self.members[member].call(request, CALL_TIMEOUT))
-            .await
+        self.unless_down(member, self.members[member].call(request, CALL_TIMEOUT)).await
     }
 
     /// Begins a watch. It has a connection of its own, so that a slow reader holds up no other call.
@@ -157,26 +137,14 @@ impl Cluster {
     pub async fn watch(&self, request: WatchCreateRequest) -> Result<Watch<'_>, Error> {
         let member = best(&self.health());
         let connection = self.unless_down(member, self.members[member].open()).await?;
-        let responses = timeout(
-            CALL_TIMEOUT,
-            connection.stream(&WatchRequest {
-                create_request: Some(request),
-            }),
-        )
-        .await;
+        let responses = timeout(CALL_TIMEOUT, connection.stream(&WatchRequest { create_request: Some(request) })).await;
         let responses = responses.map_err(|late| Error::Lost(late.to_string()))??;
-        Ok(Watch {
-            cluster: self,
-            member,
-            responses,
-            _connection: connection,
-        })
+        Ok(Watch { cluster: self, member, responses, _connection: connection })
     }
 
     /// Gives up waiting for a member once it is down and another one is up.
     async fn unless_down<T>(&self, member: usize, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-        self.unless(|all| !all[member].is_up() && all.iter().any(Health::is_up), call)
-            .await
+        self.unless(|all| !all[member].is_up() && all.iter().any(Health::is_up), call).await
     }
 
     async fn unless<T>(
@@ -199,12 +167,7 @@ fn best(all: &[Health]) -> usize {
 
 /// A leader that is cut off believes in its own term for a while, so the term counts first.
 fn rank(health: &Health) -> impl Ord + use<> {
-    (
-        health.is_up(),
-        health.error.is_none(),
-        health.status.raft_term,
-        health.is_leader(),
-    )
+    (health.is_up(), health.error.is_none(), health.status.raft_term, health.is_leader())
 }
 
 /// A watch at one member.

@@ -173,8 +173,7 @@ impl Connection {
 
     /// One request and its stream of responses.
     pub(crate) async fn stream<C: Call>(&self, request: &C) -> Result<ResponseStream, Error> {
-        self.start(C::PATH, request.needs_leader(), framed(request), false)
-            .await
+        self.start(C::PATH, request.needs_leader(), framed(request), false).await
     }
 
     fn start(
@@ -201,17 +200,11 @@ impl Connection {
             }
             let unsent = |error: h2::Error| Error::Unreachable(format!("{}: {error}", self.address));
             let mut send = self.send.clone().ready().await.map_err(unsent)?;
-            let (response, mut requests) = send
-                .send_request(request.body(()).map_err(unreadable)?, false)
-                .map_err(unsent)?;
+            let (response, mut requests) =
+                send.send_request(request.body(()).map_err(unreadable)?, false).map_err(unsent)?;
             requests.send_data(message, is_last)?;
             let (head, body) = response.await?.into_parts();
-            Ok(ResponseStream {
-                head: head.headers,
-                body,
-                buffer: BytesMut::new(),
-                _requests: requests,
-            })
+            Ok(ResponseStream { head: head.headers, body, buffer: BytesMut::new(), _requests: requests })
         })
     }
 }
@@ -238,10 +231,7 @@ impl ResponseStream {
                     self.buffer.advance(PREFIX_BYTES);
                     let message = self.buffer.split_to(length).freeze();
                     let header = AnyResponse::decode(&*message).map_err(unreadable)?.header;
-                    return Ok((
-                        M::decode(message).map_err(unreadable)?,
-                        header.unwrap_or_default().cluster_id,
-                    ));
+                    return Ok((M::decode(message).map_err(unreadable)?, header.unwrap_or_default().cluster_id));
                 }
             }
             if !self.read_more().await? {

@@ -40,15 +40,8 @@ impl Endpoint {
 
     /// Connects and asks for the cluster.
     pub(crate) async fn connect(&self) -> Result<Connection, Error> {
-        let identified = async {
-            Connection::connect(&self.address, &self.security)
-                .await?
-                .identify()
-                .await
-        };
-        timeout(CONNECT_TIMEOUT, identified)
-            .await
-            .map_err(|_| self.no_connection())?
+        let identified = async { Connection::connect(&self.address, &self.security).await?.identify().await };
+        timeout(CONNECT_TIMEOUT, identified).await.map_err(|_| self.no_connection())?
     }
 
     async fn log_in(&self, connection: Connection) -> Result<Connection, Error> {
@@ -57,10 +50,7 @@ impl Endpoint {
     }
 
     async fn admit(&self, connection: &Connection) -> Result<(), Error> {
-        let shown = Shown {
-            cluster: connection.cluster,
-            is_current: leads_to(&self.address, connection.peer).await,
-        };
+        let shown = Shown { cluster: connection.cluster, is_current: leads_to(&self.address, connection.peer).await };
         let is_news = self.identity.record(self.number, shown);
         self.identity.admit(shown).await.map_err(|reason| {
             if is_news {

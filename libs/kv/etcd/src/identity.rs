@@ -55,17 +55,11 @@ impl State {
 
     /// Takes a member's cluster as the first one, unless another member disputes it. Returns whether it did.
     fn begin_with(&mut self, shown: Shown) -> bool {
-        let is_undisputed = self
-            .shown
-            .iter()
-            .all(|other| [0, shown.cluster].contains(&other.cluster));
+        let is_undisputed = self.shown.iter().all(|other| [0, shown.cluster].contains(&other.cluster));
         let may_begin = self.ours.is_none() && is_undisputed && shown.is_current;
         if may_begin {
             self.ours = Some(shown.cluster);
-            tracing::warn!(
-                "most etcd members do not respond; using the cluster {:x} of the others",
-                shown.cluster
-            );
+            tracing::warn!("most etcd members do not respond; using the cluster {:x} of the others", shown.cluster);
         }
         may_begin
     }
@@ -133,11 +127,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_first_to_respond_does_not_decide() {
         let identity = Identity::new(3);
-        let admitted = tokio::join!(
-            admits(&identity, 0, 9, true),
-            admits(&identity, 1, 1, true),
-            admits(&identity, 2, 1, true)
-        );
+        let admitted =
+            tokio::join!(admits(&identity, 0, 9, true), admits(&identity, 1, 1, true), admits(&identity, 2, 1, true));
         assert_eq!(admitted, (false, true, true));
     }
 

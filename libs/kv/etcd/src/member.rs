@@ -45,20 +45,12 @@ impl Health {
     /// Whether it is the leader.
     #[must_use]
     pub fn is_leader(&self) -> bool {
-        self.is_up()
-            && self
-                .status
-                .header
-                .as_ref()
-                .is_some_and(|header| header.member_id == self.status.leader)
+        self.is_up() && self.status.header.as_ref().is_some_and(|header| header.member_id == self.status.leader)
     }
 
     /// The cluster's alarms that it knows, such as `NOSPACE`.
     pub fn alarms(&self) -> impl Iterator<Item = &str> {
-        self.status
-            .errors
-            .iter()
-            .filter_map(|error| error.split_once("alarm:")?.1.split_whitespace().next())
+        self.status.errors.iter().filter_map(|error| error.split_once("alarm:")?.1.split_whitespace().next())
     }
 }
 
@@ -77,10 +69,7 @@ pub(crate) struct Member {
 
 impl Member {
     pub(crate) fn new(endpoint: Endpoint) -> Self {
-        Self {
-            session: Session::new(endpoint),
-            substitute: Mutex::default(),
-        }
+        Self { session: Session::new(endpoint), substitute: Mutex::default() }
     }
 
     pub(crate) fn url(&self) -> String {
@@ -104,12 +93,7 @@ impl Member {
             endpoint.check_response(cluster)?;
             Ok(response)
         };
-        let late = |_| {
-            Err(Error::Lost(format!(
-                "{} did not respond within {within:?}",
-                endpoint.address
-            )))
-        };
+        let late = |_| Err(Error::Lost(format!("{} did not respond within {within:?}", endpoint.address)));
         let response = timeout(within, checked).await.unwrap_or_else(late);
         if let Err(error) = &response
             && error.needs_new_connection()
@@ -127,10 +111,7 @@ impl Member {
             self.substitute().is_needed &= status.is_err();
             return status;
         }
-        let read = RangeRequest {
-            key: own_key.clone(),
-            ..RangeRequest::default()
-        };
+        let read = RangeRequest { key: own_key.clone(), ..RangeRequest::default() };
         let header = self.call(&read, within).await?.header.unwrap_or_default();
         let substitute = &mut *self.substitute();
         substitute.is_needed = true;
@@ -138,11 +119,7 @@ impl Member {
         Ok(StatusResponse {
             version: metrics.version.clone(),
             db_size: metrics.db_bytes.unwrap_or(0).cast_signed(),
-            leader: if metrics.is_leader {
-                header.member_id
-            } else {
-                SOME_LEADER
-            },
+            leader: if metrics.is_leader { header.member_id } else { SOME_LEADER },
             raft_term: header.raft_term,
             errors: alarms.iter().map(|alarm| format!("alarm:{alarm}")).collect(),
             is_learner: false,

@@ -1,10 +1,7 @@
 //! The messages of etcd's v3 API that we use, with the published field numbers. Fields that are not read
 //! are left out: the decoder skips unknown ones.
 
-#![expect(
-    missing_docs,
-    reason = "the names are those of etcd's rpc.proto, which documents them"
-)]
+#![expect(missing_docs, reason = "the names are those of etcd's rpc.proto, which documents them")]
 
 use bytes::Bytes;
 use prost::{Message, Oneof};
@@ -337,64 +334,40 @@ impl Call for WatchRequest {
 impl Compare {
     #[must_use]
     pub fn absent(key: Bytes) -> Self {
-        Self {
-            result: EQUAL,
-            target: TARGET_CREATE,
-            key,
-            to: Some(TargetUnion::CreateRevision(0)),
-        }
+        Self { result: EQUAL, target: TARGET_CREATE, key, to: Some(TargetUnion::CreateRevision(0)) }
     }
 
     #[must_use]
     pub fn changed_at(key: Bytes, revision: i64) -> Self {
-        Self {
-            result: EQUAL,
-            target: TARGET_MOD,
-            key,
-            to: Some(TargetUnion::ModRevision(revision)),
-        }
+        Self { result: EQUAL, target: TARGET_MOD, key, to: Some(TargetUnion::ModRevision(revision)) }
     }
 
     /// It also holds for an absent key.
     #[must_use]
     pub fn unchanged_since(key: Bytes, revision: i64) -> Self {
-        Self {
-            result: LESS,
-            ..Self::changed_at(key, revision + 1)
-        }
+        Self { result: LESS, ..Self::changed_at(key, revision + 1) }
     }
 }
 
 impl RequestOp {
     #[must_use]
     pub fn get(key: Bytes) -> Self {
-        Self {
-            request: Some(RequestUnion::Range(RangeRequest {
-                key,
-                ..RangeRequest::default()
-            })),
-        }
+        Self { request: Some(RequestUnion::Range(RangeRequest { key, ..RangeRequest::default() })) }
     }
 
     #[must_use]
     pub fn put(key: Bytes, value: Bytes) -> Self {
-        Self {
-            request: Some(RequestUnion::Put(PutRequest { key, value })),
-        }
+        Self { request: Some(RequestUnion::Put(PutRequest { key, value })) }
     }
 
     #[must_use]
     pub fn delete(key: Bytes) -> Self {
-        Self {
-            request: Some(RequestUnion::Delete(DeleteRangeRequest { key })),
-        }
+        Self { request: Some(RequestUnion::Delete(DeleteRangeRequest { key })) }
     }
 
     #[must_use]
     pub fn nested(request: TxnRequest) -> Self {
-        Self {
-            request: Some(RequestUnion::Txn(request)),
-        }
+        Self { request: Some(RequestUnion::Txn(request)) }
     }
 
     /// Its size in a request.

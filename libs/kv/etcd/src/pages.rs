@@ -59,13 +59,7 @@ pub(crate) async fn alarms(url: &str, security: &Security) -> Option<Vec<String>
 }
 
 fn client(security: &Security) -> Client {
-    let credentials = Credentials {
-        authorization: None,
-        tls: security.tls.clone().unwrap_or_default(),
-    };
-    let options = Options {
-        is_foreign: true,
-        ..Options::new(TIMEOUT, TIMEOUT)
-    };
+    let credentials = Credentials { authorization: None, tls: security.tls.clone().unwrap_or_default() };
+    let options = Options { is_foreign: true, ..Options::new(TIMEOUT, TIMEOUT) };
     Client::new(&credentials, options)
 }

@@ -40,10 +40,7 @@ struct Inner {
 
 impl Inner {
     fn pause(&mut self, error: &Error) {
-        self.state = State::Paused {
-            error: error.clone(),
-            until: Instant::now() + self.backoff.next_pause(),
-        };
+        self.state = State::Paused { error: error.clone(), until: Instant::now() + self.backoff.next_pause() };
     }
 }
 
@@ -54,10 +51,8 @@ pub(crate) struct Session {
 
 impl Session {
     pub(crate) fn new(endpoint: Endpoint) -> Self {
-        let inner = Mutex::new(Inner {
-            state: State::Closed,
-            backoff: Backoff::new(LOGIN_PAUSE_FIRST, LOGIN_PAUSE_MAX),
-        });
+        let inner =
+            Mutex::new(Inner { state: State::Closed, backoff: Backoff::new(LOGIN_PAUSE_FIRST, LOGIN_PAUSE_MAX) });
         Self { endpoint, inner }
     }
 

@@ -41,18 +41,9 @@ impl Etcd {
         let member = |_| {
             let ports = [reserved_port(), reserved_port()];
             let [client, peer] = ports.each_ref().map(|port| port.local_addr().unwrap());
-            Member {
-                client,
-                peer,
-                advertised: peer,
-                process: None,
-                _ports: ports,
-            }
+            Member { client, peer, advertised: peer, process: None, _ports: ports }
         };
-        Some(Self {
-            members: (0..members).map(member).collect(),
-            dir: tempfile::tempdir().unwrap(),
-        })
+        Some(Self { members: (0..members).map(member).collect(), dir: tempfile::tempdir().unwrap() })
     }
 
     /// Starts the members that do not run, and waits until all serve.
@@ -68,16 +59,9 @@ impl Etcd {
 
     /// Starts the members that do not run. A flag that is given here replaces the usual one.
     pub fn spawn(&mut self, flags: &[&str]) {
-        let all: Vec<_> = (0..)
-            .zip(&self.members)
-            .map(|(n, member)| format!("{n}=http://{}", member.advertised))
-            .collect();
-        for (n, member) in self
-            .members
-            .iter_mut()
-            .enumerate()
-            .filter(|(_, member)| member.process.is_none())
-        {
+        let all: Vec<_> =
+            (0..).zip(&self.members).map(|(n, member)| format!("{n}=http://{}", member.advertised)).collect();
+        for (n, member) in self.members.iter_mut().enumerate().filter(|(_, member)| member.process.is_none()) {
             let mut command = Command::new("etcd");
             command.current_dir(&self.dir).args([
                 format!("--name={n}"),
@@ -88,13 +72,7 @@ impl Etcd {
                 format!("--initial-advertise-peer-urls=http://{}", member.advertised),
             ]);
             member.process = Some(
-                command
-                    .arg("--pre-vote")
-                    .args(flags)
-                    .stdout(Stdio::null())
-                    .stderr(Stdio::null())
-                    .spawn()
-                    .unwrap(),
+                command.arg("--pre-vote").args(flags).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap(),
             );
         }
     }
@@ -110,25 +88,13 @@ impl Etcd {
     /// # Errors
     /// Its error output, if it fails.
     pub fn control(&self, args: &[&str]) -> Result<String, String> {
-        let output = Command::new("etcdctl")
-            .args(["--endpoints", &self.endpoints()])
-            .args(args)
-            .output()
-            .unwrap();
+        let output = Command::new("etcdctl").args(["--endpoints", &self.endpoints()]).args(args).output().unwrap();
         let text = |bytes| String::from_utf8(bytes).unwrap();
-        if output.status.success() {
-            Ok(text(output.stdout))
-        } else {
-            Err(text(output.stderr))
-        }
+        if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
     }
 
     fn endpoints(&self) -> String {
-        self.members
-            .iter()
-            .map(|member| member.client.to_string())
-            .collect::<Vec<_>>()
-            .join(",")
+        self.members.iter().map(|member| member.client.to_string()).collect::<Vec<_>>().join(",")
     }
 }
 
@@ -144,13 +110,7 @@ impl Member {
     /// Sends a signal, like `kill -NAME`.
     pub fn signal(&self, name: &str) {
         let pid = self.process.as_ref().unwrap().id().to_string();
-        assert!(
-            Command::new("kill")
-                .args(["-s", name, &pid])
-                .status()
-                .unwrap()
-                .success()
-        );
+        assert!(Command::new("kill").args(["-s", name, &pid]).status().unwrap().success());
     }
 }
 

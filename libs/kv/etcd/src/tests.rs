@@ -62,10 +62,7 @@ async fn relay_call(
         respond.send_response(Response::builder().header("grpc-status", "7").body(())?, true)?;
         return Ok(());
     }
-    let (response, mut sending) = member
-        .ready()
-        .await?
-        .send_request(Request::from_parts(head, ()), false)?;
+    let (response, mut sending) = member.ready().await?.send_request(Request::from_parts(head, ()), false)?;
     sending.send_data(message, true)?;
     let (head, mut body) = response.await?.into_parts();
     let mut sending = respond.send_response(Response::from_parts(head, ()), false)?;
@@ -95,10 +92,7 @@ async fn size_and_alarm_are_known(denied: Denied) {
     etcd.start(&["--quota-backend-bytes=500000"]);
     let address = proxy(etcd.members[0].client, denied).await;
     let cluster = Cluster::new(vec![address.to_string()], &Security::default());
-    let put = PutRequest {
-        key: "k".into(),
-        value: vec![0; 50_000].into(),
-    };
+    let put = PutRequest { key: "k".into(), value: vec![0; 50_000].into() };
     let scenario = async {
         until(&cluster, |health| health.is_leader() && health.status.db_size > 0).await;
         assert_eq!(cluster.health()[0].alarms().count(), 0);
@@ -107,10 +101,7 @@ async fn size_and_alarm_are_known(denied: Denied) {
             return;
         }
         while !cluster.call(&put).await.is_err_and(|error| error.is_no_space()) {}
-        until(&cluster, |health| {
-            health.alarms().eq(["NOSPACE"]) && health.status.db_size > 250_000
-        })
-        .await;
+        until(&cluster, |health| health.alarms().eq(["NOSPACE"]) && health.status.db_size > 250_000).await;
         etcd.control(&["alarm", "disarm"]).unwrap();
         until(&cluster, |health| health.alarms().count() == 0).await;
     };
@@ -134,16 +125,11 @@ async fn size_and_alarm_are_known_without_any_maintenance_call() {
 
 /// A proxy like `etcd grpc-proxy`: once the flag is set, calls go to the second member, also those on open connections.
 async fn switching_proxy(members: [SocketAddr; 2]) -> (String, Arc<AtomicBool>) {
-    let (listener, is_switched) = (
-        TcpListener::bind("127.0.0.1:0").await.unwrap(),
-        Arc::new(AtomicBool::new(false)),
-    );
+    let (listener, is_switched) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::new(AtomicBool::new(false)));
     let result = (listener.local_addr().unwrap().to_string(), Arc::clone(&is_switched));
     let mut senders = Vec::new();
     for member in members {
-        let (sender, traffic) = h2::client::handshake(TcpStream::connect(member).await.unwrap())
-            .await
-            .unwrap();
+        let (sender, traffic) = h2::client::handshake(TcpStream::connect(member).await.unwrap()).await.unwrap();
         tokio::spawn(traffic);
         senders.push(sender);
     }
@@ -177,10 +163,7 @@ async fn calls_go_to_another_cluster_only_once_most_members_show_it() {
     }
     let (addresses, switches): (Vec<_>, Vec<_>) = proxies.into_iter().unzip();
     let (cluster, key) = (Cluster::new(addresses, &Security::default()), Bytes::from("owner"));
-    let read = crate::messages::RangeRequest {
-        key: key.clone(),
-        ..Default::default()
-    };
+    let read = crate::messages::RangeRequest { key: key.clone(), ..Default::default() };
     let owner = async || Some(cluster.call(&read).await.ok()?.kvs.remove(0).value);
     let scenario = async {
         test_support::until("all are up", async || cluster.health().iter().all(Health::is_up)).await;
@@ -191,15 +174,9 @@ async fn calls_go_to_another_cluster_only_once_most_members_show_it() {
             format!("{:?}", cluster.health()[2].error).contains("belongs to another cluster")
         })
         .await;
-        test_support::until("ours serves", async || {
-            owner().await.is_some_and(|owner| owner == "ours")
-        })
-        .await;
+        test_support::until("ours serves", async || owner().await.is_some_and(|owner| owner == "ours")).await;
         switches[1].store(true, Ordering::Relaxed);
-        test_support::until("theirs serves", async || {
-            owner().await.is_some_and(|owner| owner == "theirs")
-        })
-        .await;
+        test_support::until("theirs serves", async || owner().await.is_some_and(|owner| owner == "theirs")).await;
         until(&cluster, |health| !health.is_up()).await;
     };
     tokio::select! {

@@ -22,12 +22,7 @@ impl AnswerError {
     /// Names only the result's variant, because its fields may hold a lock's token.
     #[must_use]
     pub fn unexpected(answer: &Answer) -> Self {
-        Self::Unexpected(
-            format!("{answer:?}")
-                .chars()
-                .take_while(char::is_ascii_alphanumeric)
-                .collect(),
-        )
+        Self::Unexpected(format!("{answer:?}").chars().take_while(char::is_ascii_alphanumeric).collect())
     }
 }
 
@@ -50,13 +45,7 @@ impl PutAnswer {
             Answer::FenceTooLow { seen } => (0, None, Some(seen)),
             other => return Err(AnswerError::unexpected(&other)),
         };
-        Ok(Self {
-            ok: fence_seen.is_none(),
-            written,
-            rf,
-            version,
-            fence_seen,
-        })
+        Ok(Self { ok: fence_seen.is_none(), written, rf, version, fence_seen })
     }
 }
 
@@ -89,21 +78,13 @@ impl CasAnswer {
                 current: Some(stored_value(current.as_deref().unwrap_or("null"))?),
                 ..Self::new(false, version)
             }),
-            Answer::FenceTooLow { seen } => Ok(Self {
-                fence_seen: Some(seen),
-                ..Self::new(false, None)
-            }),
+            Answer::FenceTooLow { seen } => Ok(Self { fence_seen: Some(seen), ..Self::new(false, None) }),
             other => Err(AnswerError::unexpected(&other)),
         }
     }
 
     fn new(ok: bool, version: Option<Ballot>) -> Self {
-        Self {
-            ok,
-            current: None,
-            version: version.map(Into::into),
-            fence_seen: None,
-        }
+        Self { ok, current: None, version: version.map(Into::into), fence_seen: None }
     }
 }
 
@@ -127,39 +108,22 @@ impl LockAnswer {
     /// See [`AnswerError`].
     pub fn of_lock(answer: Answer) -> Result<Self, AnswerError> {
         Ok(match answer {
-            Answer::Locked {
-                token,
-                fence,
-                expires_at_ms,
-                expires_in_ms,
-            } => Self {
+            Answer::Locked { token, fence, expires_at_ms, expires_in_ms } => Self {
                 token: Some(token.to_string().into()),
                 fence: Some(fence),
                 ..until(true, expires_at_ms, expires_in_ms)
             },
-            Answer::LockHeld {
-                owner,
-                fence,
-                expires_at_ms,
-                expires_in_ms,
-                ..
-            } => Self {
+            Answer::LockHeld { owner, fence, expires_at_ms, expires_in_ms, .. } => Self {
                 owner: owner.map(|owner| owner.to_string()),
                 fence,
                 ..until(false, expires_at_ms, expires_in_ms)
             },
-            Answer::Inspected {
-                holder: Some(holder),
-                expires_in_ms,
-            } => Self {
+            Answer::Inspected { holder: Some(holder), expires_in_ms } => Self {
                 owner: holder.owner.map(|owner| owner.to_string()),
                 fence: Some(holder.fence),
                 ..until(false, holder.expires_at_ms, expires_in_ms)
             },
-            Answer::Renewed {
-                expires_at_ms,
-                expires_in_ms,
-            } => until(true, expires_at_ms, expires_in_ms),
+            Answer::Renewed { expires_at_ms, expires_in_ms } => until(true, expires_at_ms, expires_in_ms),
             Answer::NotRenewed => Self::default(),
             other => return Err(AnswerError::unexpected(&other)),
         })
@@ -175,10 +139,7 @@ fn until(ok: bool, expires_at_ms: u64, expires_in_ms: u64) -> LockAnswer {
     }
 }
 
-#[expect(
-    clippy::cast_precision_loss,
-    reason = "exact to the millisecond for the next 285,000 years"
-)]
+#[expect(clippy::cast_precision_loss, reason = "exact to the millisecond for the next 285,000 years")]
 pub(crate) fn seconds(ms: u64) -> f64 {
     ms as f64 / 1_000.0
 }
@@ -189,12 +150,7 @@ mod tests {
 
     #[test]
     fn an_unexpected_result_is_named_without_its_fields() {
-        let answer = Answer::Locked {
-            token: "s3cret".into(),
-            fence: 1,
-            expires_at_ms: 2,
-            expires_in_ms: 3,
-        };
+        let answer = Answer::Locked { token: "s3cret".into(), fence: 1, expires_at_ms: 2, expires_in_ms: 3 };
         let error = CasAnswer::of_cas(answer).unwrap_err();
         assert_eq!(error.to_string(), "unexpected outcome Locked");
         assert!(!format!("{error:?}").contains("s3cret"), "{error:?}");

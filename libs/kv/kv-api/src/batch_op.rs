@@ -159,12 +159,9 @@ impl<'de> Deserialize<'de> for NamedOp {
         let ReceivedOp { op, request_id, .. } = ReceivedOp::deserialize(deserializer)?;
         let op = match op {
             Operation::Get(key) => BatchOp::Get { key },
-            Operation::Put(key, body) => BatchOp::Put {
-                key,
-                value: body.value,
-                ttl_sec: body.ttl_sec,
-                fence: body.fence,
-            },
+            Operation::Put(key, body) => {
+                BatchOp::Put { key, value: body.value, ttl_sec: body.ttl_sec, fence: body.fence }
+            }
             Operation::Cas(body) => {
                 let old = body.old.map(|old| serde_json::from_str(old.get())).transpose();
                 BatchOp::Cas {
@@ -175,25 +172,12 @@ impl<'de> Deserialize<'de> for NamedOp {
                     fence: body.fence,
                 }
             }
-            Operation::Incr(body) => BatchOp::Incr {
-                key: body.key,
-                by: body.by,
-                ttl_sec: body.ttl_sec,
-                fence: body.fence,
-            },
-            Operation::Delete(key, query) => BatchOp::Delete {
-                key,
-                version: query.version,
-            },
-            Operation::Lock(key, query) => BatchOp::Lock {
-                key,
-                ttl_sec: query.ttl_sec,
-                owner: query.owner,
-            },
-            Operation::Unlock(key, query) => BatchOp::Unlock {
-                key,
-                token: query.token,
-            },
+            Operation::Incr(body) => {
+                BatchOp::Incr { key: body.key, by: body.by, ttl_sec: body.ttl_sec, fence: body.fence }
+            }
+            Operation::Delete(key, query) => BatchOp::Delete { key, version: query.version },
+            Operation::Lock(key, query) => BatchOp::Lock { key, ttl_sec: query.ttl_sec, owner: query.owner },
+            Operation::Unlock(key, query) => BatchOp::Unlock { key, token: query.token },
         };
         Ok(Self { op, request_id })
     }
@@ -218,24 +202,11 @@ mod tests {
         let text = r#"{"op":"cas","key":"k","version":null,"new":{"a":[1,2.5]},"request_id":"x"}"#;
         let named: NamedOp = serde_json::from_str(text).unwrap();
         assert_eq!(named.request_id.as_deref(), Some("x"));
-        assert!(matches!(
-            &named.op,
-            BatchOp::Cas {
-                version: Some(None),
-                old: None,
-                ..
-            }
-        ));
+        assert!(matches!(&named.op, BatchOp::Cas { version: Some(None), old: None, .. }));
         let plain: NamedOp = serde_json::from_str(r#"{"op":"get","key":"k"}"#).unwrap();
         assert_eq!(serde_json::to_string(&plain).unwrap(), r#"{"op":"get","key":"k"}"#);
         let back: BatchOp = serde_json::from_str(&serde_json::to_string(&named).unwrap()).unwrap();
-        assert!(matches!(
-            back,
-            BatchOp::Cas {
-                version: Some(None),
-                ..
-            }
-        ));
+        assert!(matches!(back, BatchOp::Cas { version: Some(None), .. }));
     }
 
     #[test]
@@ -271,10 +242,7 @@ mod tests {
             (r#"{"op":"get"}"#, "missing field `key`"),
             (r#"{"op":"put","key":"k"}"#, "missing field `value`"),
             (r#"{"op":"cas","key":"k","value":1}"#, "missing field `new`"),
-            (
-                r#"{"op":"put","key":"k","value":1,"ttl_sec":"x"}"#,
-                "ttl_sec: invalid type",
-            ),
+            (r#"{"op":"put","key":"k","value":1,"ttl_sec":"x"}"#, "ttl_sec: invalid type"),
             (r#"{"op":"delete","key":"k","version":3}"#, "version: invalid type"),
         ] {
             let error = read(text).unwrap_err();

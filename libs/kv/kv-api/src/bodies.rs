@@ -198,9 +198,7 @@ fn flag<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<bool, D::Er
     match Cow::<str>::deserialize(deserializer)?.as_ref() {
         "1" | "true" => Ok(true),
         "0" | "false" => Ok(false),
-        other => Err(serde::de::Error::custom(format!(
-            "got {other:?}; true, false, 1 or 0 is expected"
-        ))),
+        other => Err(serde::de::Error::custom(format!("got {other:?}; true, false, 1 or 0 is expected"))),
     }
 }
 
@@ -304,10 +302,7 @@ mod tests {
         let cas = |text| serde_json::from_str::<CasBody>(text).unwrap();
         assert_eq!(cas(r#"{"key":"k","old":null,"new":1}"#).version, None);
         assert_eq!(cas(r#"{"key":"k","version":null,"new":1}"#).version, Some(None));
-        assert!(
-            serde_json::from_str::<CasBody>(r#"{"key":"k"}"#).is_err(),
-            "`new` has to be there"
-        );
+        assert!(serde_json::from_str::<CasBody>(r#"{"key":"k"}"#).is_err(), "`new` has to be there");
         assert_eq!(cas(r#"{"key":"k","new":null}"#).new.get(), "null");
         let rejected: CasAnswer = serde_json::from_str(r#"{"ok":false,"current":null}"#).unwrap();
         assert_eq!(rejected.current.unwrap().get(), "null");

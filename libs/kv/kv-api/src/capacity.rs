@@ -49,12 +49,7 @@ pub struct Capacity {
 impl From<&NodeReport> for Capacity {
     fn from(report: &NodeReport) -> Self {
         let records = report.records;
-        let memory = report
-            .max_records
-            .map(|max_records| MemoryStatus { records, max_records });
-        Self {
-            disk: report.disk,
-            memory: memory.filter(|memory| memory.needs_warning()),
-        }
+        let memory = report.max_records.map(|max_records| MemoryStatus { records, max_records });
+        Self { disk: report.disk, memory: memory.filter(|memory| memory.needs_warning()) }
     }
 }

@@ -11,10 +11,7 @@ const MAX_LOCK_RECORD_BYTES: usize = 8_192;
 /// either.
 #[must_use]
 pub fn is_lock_record(key: &str, json: &str) -> bool {
-    let is_session = |id| {
-        json.strip_prefix(r#"{"id":""#)
-            .is_some_and(|rest| rest.split('"').next() == Some(id))
-    };
+    let is_session = |id| json.strip_prefix(r#"{"id":""#).is_some_and(|rest| rest.split('"').next() == Some(id));
     json.len() <= MAX_LOCK_RECORD_BYTES
         && (key.strip_prefix(SESSION_PREFIX).is_some_and(is_session)
             || key.starts_with(KEY_PREFIX) && json.contains(r#""holder":{"session":"#))

@@ -61,11 +61,6 @@ impl IncrAnswer {
             Answer::FenceTooLow { seen } => (None, None, Some(seen)),
             other => return Err(AnswerError::unexpected(&other)),
         };
-        Ok(Self {
-            ok: fence_seen.is_none(),
-            value,
-            version,
-            fence_seen,
-        })
+        Ok(Self { ok: fence_seen.is_none(), value, version, fence_seen })
     }
 }

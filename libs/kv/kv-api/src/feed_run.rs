@@ -21,10 +21,7 @@ impl FeedRun {
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let (id, began_after) = text.split_once('/')?;
-        Some(Self {
-            id: id.parse().ok()?,
-            began_after: began_after.parse().ok()?,
-        })
+        Some(Self { id: id.parse().ok()?, began_after: began_after.parse().ok()? })
     }
 }
 

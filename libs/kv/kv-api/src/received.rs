@@ -185,10 +185,7 @@ fn forbid_foreign_fields(schema: &mut Schema) {
     let all = variants.iter().filter_map(|variant| variant["properties"].as_object());
     let all: BTreeSet<String> = all.flat_map(|fields| fields.keys().cloned()).collect();
     for variant in variants.iter_mut().filter_map(serde_json::Value::as_object_mut) {
-        let foreign: Vec<_> = all
-            .iter()
-            .filter(|name| variant["properties"].get(name).is_none())
-            .collect();
+        let foreign: Vec<_> = all.iter().filter(|name| variant["properties"].get(name).is_none()).collect();
         variant.insert("propertyNames".to_owned(), json!({"not": {"enum": foreign}}));
         // Those of the single request lack `op`.
         variant.remove("examples");
@@ -242,9 +239,7 @@ impl RawFields {
     /// `None` if the field is missing, `Some(None)` if it is null. An error includes the field's name.
     fn take_given<T: DeserializeOwned, E: Error>(&mut self, name: &'static str) -> Result<Option<Option<T>>, E> {
         let parsed = self.take_raw::<E>(name)?.map(|raw| serde_json::from_str(raw.get()));
-        parsed
-            .transpose()
-            .map_err(|error| E::custom(format_args!("{name}: {error}")))
+        parsed.transpose().map_err(|error| E::custom(format_args!("{name}: {error}")))
     }
 
     fn take<T: DeserializeOwned, E: Error>(&mut self, name: &'static str) -> Result<Option<T>, E> {
@@ -293,10 +288,7 @@ impl RawFields {
 
     fn into_ignored(self) -> Vec<IgnoredField> {
         let value = self.value.map(|raw| ("value".to_owned(), raw));
-        let ignored = |(name, raw): (String, Box<RawValue>)| IgnoredField {
-            name,
-            is_null: raw.get() == "null",
-        };
+        let ignored = |(name, raw): (String, Box<RawValue>)| IgnoredField { name, is_null: raw.get() == "null" };
         value.into_iter().chain(self.others).map(ignored).collect()
     }
 }
@@ -354,10 +346,7 @@ mod tests {
             let op = json!({"op": variant["properties"]["op"]["const"], "key": "k", "value": 1, "new": 1});
             let read: ReceivedOp = serde_json::from_str(&op.to_string()).unwrap();
             let described = variant["properties"].as_object().unwrap().keys().map(String::as_str);
-            assert_eq!(
-                BTreeSet::from_iter(described),
-                read.op.field_names().iter().copied().collect()
-            );
+            assert_eq!(BTreeSet::from_iter(described), read.op.field_names().iter().copied().collect());
         }
     }
 }

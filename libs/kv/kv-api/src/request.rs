@@ -79,11 +79,7 @@ impl FromStr for RequestName {
         let digits: String = text.chars().filter(|c| *c != '-').collect();
         let bits = u128::from_str_radix(&digits, 16).map_err(|_| ParseRequestNameError)?;
         let is_v7 = bits >> 76 & 0xf == Self::VERSION && bits >> 62 & 0b11 == Self::VARIANT;
-        if is_shaped && is_v7 {
-            Ok(Self(bits))
-        } else {
-            Err(ParseRequestNameError)
-        }
+        if is_shaped && is_v7 { Ok(Self(bits)) } else { Err(ParseRequestNameError) }
     }
 }
 

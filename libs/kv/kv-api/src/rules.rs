@@ -95,9 +95,7 @@ pub fn encode_key(key: &str) -> String {
 /// # Errors
 /// When it is not UTF-8, empty or too long.
 pub fn decode_key(raw: &str) -> Result<Cow<'_, str>, ApiRuleError> {
-    let key = percent_decode_str(raw)
-        .decode_utf8()
-        .map_err(|_| ApiRuleError::KeyNotUtf8)?;
+    let key = percent_decode_str(raw).decode_utf8().map_err(|_| ApiRuleError::KeyNotUtf8)?;
     check_key(&key).map(|()| key)
 }
 
@@ -105,11 +103,7 @@ pub fn decode_key(raw: &str) -> Result<Cow<'_, str>, ApiRuleError> {
 ///
 /// # Errors
 /// [`ApiRuleError::Ttl`].
-#[expect(
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "checked to lie between 0 and ten years"
-)]
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "checked to lie between 0 and ten years")]
 pub fn ttl_ms(ttl_sec: f64) -> Result<u64, ApiRuleError> {
     if ttl_sec > 0.0 && ttl_sec <= MAX_TTL_SEC {
         Ok(((ttl_sec * 1_000.0).round() as u64).max(1))
@@ -133,14 +127,7 @@ pub fn lock_wait(wait_sec: f64) -> Result<Duration, ApiRuleError> {
 /// # Errors
 /// [`ApiRuleError::LongName`].
 pub fn check_name(field: &'static str, text: &str) -> Result<(), ApiRuleError> {
-    if text.len() <= MAX_OWNER_BYTES {
-        Ok(())
-    } else {
-        Err(ApiRuleError::LongName {
-            field,
-            bytes: text.len(),
-        })
-    }
+    if text.len() <= MAX_OWNER_BYTES { Ok(()) } else { Err(ApiRuleError::LongName { field, bytes: text.len() }) }
 }
 
 #[cfg(test)]
@@ -149,17 +136,7 @@ mod tests {
 
     #[test]
     fn keys_round_trip_through_percent_encoding() {
-        for key in [
-            "delivery:1",
-            "a/b",
-            "ü ?#%",
-            "...",
-            ".a",
-            "a/../b",
-            "x y",
-            "%2F",
-            "~-_.",
-        ] {
+        for key in ["delivery:1", "a/b", "ü ?#%", "...", ".a", "a/../b", "x y", "%2F", "~-_."] {
             assert_eq!(decode_key(&encode_key(key)).unwrap(), key);
             assert!(!encode_key(key).contains(['/', ':', '?', '#', ' ']));
         }

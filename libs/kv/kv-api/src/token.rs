@@ -59,21 +59,10 @@ mod tests {
         assert_eq!(&*renew.token, "s3cret");
         assert_eq!(serde_json::to_string(&renew).unwrap(), r#"{"token":"s3cret"}"#);
         let unlock: BatchOp = serde_json::from_str(r#"{"op":"unlock","key":"k","token":"s3cret"}"#).unwrap();
-        let answer = LockAnswer {
-            token: Some("s3cret".into()),
-            ..LockAnswer::default()
-        };
+        let answer = LockAnswer { token: Some("s3cret".into()), ..LockAnswer::default() };
         let mistaken = serde_json::from_str::<BatchOp>(r#"{"op":"unlock","key":"k","token":53}"#).unwrap_err();
-        for shown in [
-            format!("{renew:?}"),
-            format!("{unlock:?}"),
-            format!("{answer:?}"),
-            mistaken.to_string(),
-        ] {
-            assert!(
-                shown.contains("oken") && !shown.contains("s3cret") && !shown.contains("53"),
-                "{shown}"
-            );
+        for shown in [format!("{renew:?}"), format!("{unlock:?}"), format!("{answer:?}"), mistaken.to_string()] {
+            assert!(shown.contains("oken") && !shown.contains("s3cret") && !shown.contains("53"), "{shown}");
         }
     }
 }

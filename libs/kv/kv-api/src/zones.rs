@@ -67,14 +67,7 @@ impl ZonedStatus {
     #[must_use]
     pub fn zone_of(&self, name: &str) -> Option<&str> {
         let is_joining = (self.nodes.iter()).any(|node| node.name == name && node.role == NodeRole::Joining);
-        zone_in(
-            if is_joining {
-                self.goal_zones()
-            } else {
-                self.settled_zones()
-            },
-            name,
-        )
+        zone_in(if is_joining { self.goal_zones() } else { self.settled_zones() }, name)
     }
 }
 

@@ -50,17 +50,10 @@ impl Kv {
     /// # Errors
     /// See [`KvError`]. It is not an error if somebody else holds the lock; [`Self::acquire`] can wait for it, and reports the holder.
     pub async fn lock(&self, name: &str, owner: &str, ttl: Duration) -> Result<Acquired, KvError> {
-        let request = LockRequest {
-            name,
-            owner,
-            ttl,
-            wait: Duration::ZERO,
-        };
+        let request = LockRequest { name, owner, ttl, wait: Duration::ZERO };
         Ok(match self.acquire(request).await? {
             Acquisition::Granted(guard) => Acquired::Yes(guard),
-            Acquisition::Held(holder) => Acquired::No(Held {
-                expires_in: holder.expires_in,
-            }),
+            Acquisition::Held(holder) => Acquired::No(Held { expires_in: holder.expires_in }),
         })
     }
 
@@ -104,9 +97,7 @@ impl Kv {
         check_key(name)?;
         check_name("owner", owner)?;
         if wait.as_secs_f64() > MAX_LOCK_WAIT_SEC {
-            return Err(KvError::invalid(format!(
-                "wait: got {wait:?}; at most {MAX_LOCK_WAIT_SEC} s are expected"
-            )));
+            return Err(KvError::invalid(format!("wait: got {wait:?}; at most {MAX_LOCK_WAIT_SEC} s are expected")));
         }
         let route = format!("/lock/acquire/{}", encode_key(name));
         let path = format!("{route}?ttl_sec={}&owner={}", checked_ttl_sec(ttl)?, encode_key(owner));
@@ -122,15 +113,10 @@ impl Kv {
             }));
         }
         let (Some(token), Some(fence)) = (body.token, body.fence) else {
-            return Err(KvError::decode(
-                &format!("lock {name:?}"),
-                "`ok` is true, but `token` or `fence` is missing",
-            ));
+            return Err(KvError::decode(&format!("lock {name:?}"), "`ok` is true, but `token` or `fence` is missing"));
         };
         // The time to live began no earlier than this. The response to a retry has the remaining time.
-        let waited = duration(body.waited_sec)
-            .unwrap_or_default()
-            .min(response.sent_at.elapsed());
+        let waited = duration(body.waited_sec).unwrap_or_default().min(response.sent_at.elapsed());
         let expires = response.sent_at + waited + expires_in.map_or(ttl, |left| left.min(ttl));
         let guard = LockGuard::new(self.clone(), name.to_owned(), token, fence, requested_at, expires);
         Ok(Acquisition::Granted(guard))

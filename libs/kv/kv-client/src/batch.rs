@@ -76,10 +76,7 @@ impl OpResult {
                 Ok(Some(Versioned { value, version, key }))
             }
             Self::Failed(error) => Err(error),
-            other => Err(KvError::decode(
-                "batch",
-                format_args!("the result of a get was expected, not {other:?}"),
-            )),
+            other => Err(KvError::decode("batch", format_args!("the result of a get was expected, not {other:?}"))),
         }
     }
 
@@ -91,10 +88,7 @@ impl OpResult {
         match self {
             Self::Cas(swap) => Ok(swap),
             Self::Failed(error) => Err(error),
-            other => Err(KvError::decode(
-                "batch",
-                format_args!("the result of a cas was expected, not {other:?}"),
-            )),
+            other => Err(KvError::decode("batch", format_args!("the result of a cas was expected, not {other:?}"))),
         }
     }
 }
@@ -104,15 +98,8 @@ pub(crate) fn effect(ops: &[BatchOp]) -> Effect {
     if ops.iter().all(|op| matches!(op, BatchOp::Get { .. })) {
         Effect::Read
     } else {
-        let coordinates = |op| {
-            matches!(
-                op,
-                &BatchOp::Lock { .. } | &BatchOp::Unlock { .. } | &BatchOp::Incr { .. }
-            )
-        };
-        Effect::NamedBatch {
-            needs_kvfront: ops.iter().any(coordinates),
-        }
+        let coordinates = |op| matches!(op, &BatchOp::Lock { .. } | &BatchOp::Unlock { .. } | &BatchOp::Incr { .. });
+        Effect::NamedBatch { needs_kvfront: ops.iter().any(coordinates) }
     }
 }
 
@@ -173,13 +160,7 @@ fn parse_success(op: &BatchOp, what: &str, result: &RawValue) -> Result<OpResult
         BatchOp::Cas { .. } => OpResult::Cas(Swap::of(what, parse::<CasAnswer>(what, result)?)?),
         BatchOp::Delete { .. } => {
             let response: CasAnswer = parse(what, result)?;
-            if response.ok {
-                OpResult::Deleted
-            } else {
-                OpResult::DeleteRefused {
-                    version: response.version,
-                }
-            }
+            if response.ok { OpResult::Deleted } else { OpResult::DeleteRefused { version: response.version } }
         }
         BatchOp::Incr { .. } => OpResult::Incr(Incr::of(what, parse(what, result)?)?),
         BatchOp::Lock { .. } => OpResult::Lock(parse(what, result)?),

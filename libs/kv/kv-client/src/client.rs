@@ -100,9 +100,7 @@ pub struct Page<T> {
 impl<T> Page<T> {
     /// The readable items. The others are logged as warnings.
     pub fn into_good(self) -> impl Iterator<Item = Versioned<T>> {
-        self.items
-            .into_iter()
-            .filter_map(|item| item.inspect_err(|bad| tracing::warn!(%bad, "skipped")).ok())
+        self.items.into_iter().filter_map(|item| item.inspect_err(|bad| tracing::warn!(%bad, "skipped")).ok())
     }
 }
 
@@ -121,9 +119,7 @@ impl Kv {
     /// # Errors
     /// Like [`Self::new`].
     pub fn with_credentials(base_url: &str, options: Options, credentials: &Credentials) -> Result<Self, KvError> {
-        Ok(Self {
-            transport: Transport::new(base_url, options, credentials)?,
-        })
+        Ok(Self { transport: Transport::new(base_url, options, credentials)? })
     }
 
     /// Makes this client and its clones fail with [`KvError::Unavailable`] until they have seen the KV without an unfinished restore.
@@ -144,10 +140,7 @@ impl Kv {
     /// # Errors
     /// [`KvError::Decode`] if the value is not a `T`. Never [`KvError::Unknown`].
     pub async fn get<T: DeserializeOwned>(&self, key: &str) -> Result<Option<Versioned<T>>, KvError> {
-        let item: Option<Item> = self
-            .transport
-            .call(Effect::Read, Method::GET, &path_of(key)?, NONE)
-            .await?;
+        let item: Option<Item> = self.transport.call(Effect::Read, Method::GET, &path_of(key)?, NONE).await?;
         item.map(Versioned::of_item).transpose()
     }
 
@@ -197,11 +190,7 @@ impl Kv {
         value: &T,
         options: PutOptions,
     ) -> Result<Put, KvError> {
-        let body = PutBody {
-            value: raw(key, value)?,
-            ttl_sec: options.ttl_sec()?,
-            fence: options.fence,
-        };
+        let body = PutBody { value: raw(key, value)?, ttl_sec: options.ttl_sec()?, fence: options.fence };
         let path = path_of(key)?;
         let response: PutAnswer = self.write(Method::PUT, &path, Some(&body)).await?;
         Put::of(&format!("PUT {key:?}"), response)
@@ -257,10 +246,7 @@ impl Kv {
     /// See [`KvError`].
     pub async fn delete(&self, key: &str) -> Result<(), KvError> {
         // A 404 means success here.
-        let _: Option<OkAnswer> = self
-            .transport
-            .call(Effect::Write, Method::DELETE, &path_of(key)?, NONE)
-            .await?;
+        let _: Option<OkAnswer> = self.transport.call(Effect::Write, Method::DELETE, &path_of(key)?, NONE).await?;
         Ok(())
     }
 
@@ -274,10 +260,7 @@ impl Kv {
             Some(OpResult::Deleted) => Ok(true),
             Some(OpResult::DeleteRefused { .. }) => Ok(false),
             Some(OpResult::Failed(error)) => Err(error),
-            other => Err(KvError::decode(
-                "batch",
-                format_args!("the result of a delete was expected, not {other:?}"),
-            )),
+            other => Err(KvError::decode("batch", format_args!("the result of a delete was expected, not {other:?}"))),
         }
     }
 
@@ -300,9 +283,7 @@ impl Kv {
         let is_cas = |op: &BatchOp| matches!(op, BatchOp::Cas { .. });
         if let Some((op, _)) = ops.iter().find(|(op, ttl)| ttl.is_some() && !is_cas(op)) {
             let key = op.target().0;
-            return Err(KvError::invalid(format!(
-                "ops: {key:?} has a time to live; expected one only beside a cas"
-            )));
+            return Err(KvError::invalid(format!("ops: {key:?} has a time to live; expected one only beside a cas")));
         }
         let (ops, ttls): (_, Vec<_>) = ops.into_iter().unzip();
         let results = self.send_batch(ops, &ttls, false).await?;
@@ -321,39 +302,23 @@ impl Kv {
         }
         if ops.len() > MAX_BATCH_OPS {
             let len = ops.len();
-            return Err(KvError::invalid(format!(
-                "ops: {len} operations; at most {MAX_BATCH_OPS} are allowed"
-            )));
+            return Err(KvError::invalid(format!("ops: {len} operations; at most {MAX_BATCH_OPS} are allowed")));
         }
         for op in &ops {
             check_key(op.target().0)?;
         }
         let effect = effect(&ops);
-        let with_id = |op: BatchOp| NamedOp {
-            request_id: self.name_of(&op).map(|name| name.to_string()),
-            op,
-        };
+        let with_id = |op: BatchOp| NamedOp { request_id: self.name_of(&op).map(|name| name.to_string()), op };
         let mut ttls = ttls.iter().copied();
-        let sent = |op| SentOp {
-            named: with_id(op),
-            ttl_sec: ttls.next().flatten().as_ref().map(Duration::as_secs_f64),
-        };
-        let body = SentBatch {
-            ops: ops.into_iter().map(sent).collect(),
-            ordered,
-        };
+        let sent =
+            |op| SentOp { named: with_id(op), ttl_sec: ttls.next().flatten().as_ref().map(Duration::as_secs_f64) };
+        let body = SentBatch { ops: ops.into_iter().map(sent).collect(), ordered };
         let front = self.transport.fronts.current();
-        let response: Option<Results> = self
-            .transport
-            .call(effect, Method::POST, "/kv/batch", Some(&body))
-            .await?;
+        let response: Option<Results> = self.transport.call(effect, Method::POST, "/kv/batch", Some(&body)).await?;
         let results = response.ok_or_else(|| missing_route("POST /kv/batch"))?.results;
         if results.len() != body.ops.len() {
             let (got, requested) = (results.len(), body.ops.len());
-            return Err(KvError::decode(
-                "POST /kv/batch",
-                format_args!("{got} results for {requested} operations"),
-            ));
+            return Err(KvError::decode("POST /kv/batch", format_args!("{got} results for {requested} operations")));
         }
         let results: Vec<_> = body.ops.into_iter().map(|sent| sent.named.op).zip(results).collect();
         // A batch returns 200 even from a kvfront that reaches no node.
@@ -397,10 +362,7 @@ impl Kv {
         }
         let response: Option<ScanAnswer> = self.transport.call(Effect::Read, Method::GET, &path, NONE).await?;
         let response = response.ok_or_else(|| missing_route("GET /kv"))?;
-        Ok(Page {
-            items: response.items.into_iter().map(item_of).collect(),
-            next: response.next,
-        })
+        Ok(Page { items: response.items.into_iter().map(item_of).collect(), next: response.next })
     }
 
     /// All keys that start with `prefix`, in key order, up to `max`. If there are more, [`Page::next`] is set. The pages are read one after
@@ -426,10 +388,7 @@ impl Kv {
     ) -> Result<Page<T>, KvError> {
         // If the range has no last key, only an incomplete page shows that the end was reached. So request one more.
         let expected = expected + usize::from(range.through.is_none());
-        let mut all = Page {
-            items: Vec::new(),
-            next: None,
-        };
+        let mut all = Page { items: Vec::new(), next: None };
         let mut after = range.after.clone();
         loop {
             let left = max.saturating_sub(all.items.len());
@@ -507,9 +466,7 @@ impl Kv {
 
 impl<T: DeserializeOwned> Versioned<T> {
     pub(crate) fn of_item(item: Item) -> Result<Self, KvError> {
-        item_of(item).map_err(|bad| KvError::Decode {
-            detail: bad.to_string(),
-        })
+        item_of(item).map_err(|bad| KvError::Decode { detail: bad.to_string() })
     }
 }
 
@@ -521,11 +478,7 @@ fn item_of<T: DeserializeOwned>(item: Item) -> Result<Versioned<T>, BadItem> {
     };
     match serde_json::from_str(value.get()) {
         Ok(value) => Ok(Versioned { value, version, key }),
-        Err(error) => Err(BadItem {
-            key,
-            version: Some(version),
-            reason: error.to_string(),
-        }),
+        Err(error) => Err(BadItem { key, version: Some(version), reason: error.to_string() }),
     }
 }
 

@@ -14,12 +14,7 @@ impl Kv {
     /// amount may have been added, so calling again may count twice; the retries of [`crate::Options::write_retries`] never do.
     pub async fn incr(&self, key: &str, by: i64, options: PutOptions) -> Result<Incr, KvError> {
         check_key(key)?;
-        let body = IncrRequest {
-            key: key.to_owned(),
-            by: Some(by),
-            ttl_sec: options.ttl_sec()?,
-            fence: options.fence,
-        };
+        let body = IncrRequest { key: key.to_owned(), by: Some(by), ttl_sec: options.ttl_sec()?, fence: options.fence };
         let response = self.write(Method::POST, INCR_ROUTE, Some(&body)).await?;
         Incr::of(&format!("incr {key:?}"), response)
     }

@@ -68,9 +68,7 @@ impl KvError {
     }
 
     pub(crate) fn decode(what: &str, detail: impl std::fmt::Display) -> Self {
-        Self::Decode {
-            detail: format!("{what}: {detail}"),
-        }
+        Self::Decode { detail: format!("{what}: {detail}") }
     }
 }
 

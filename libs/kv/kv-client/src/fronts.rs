@@ -41,11 +41,7 @@ impl Fronts {
             silent_at: vec![None; urls.len()],
             served_late_at: vec![None; urls.len()],
         });
-        Self {
-            ended: urls.iter().map(|_| AtomicUsize::new(0)).collect(),
-            urls,
-            choice,
-        }
+        Self { ended: urls.iter().map(|_| AtomicUsize::new(0)).collect(), urls, choice }
     }
 
     pub(crate) fn current(&self) -> usize {
@@ -60,13 +56,7 @@ impl Fronts {
 
     /// All kvfronts with their numbers, the current one first.
     pub(crate) fn in_order(&self) -> impl Iterator<Item = (usize, &str)> {
-        self.urls
-            .iter()
-            .map(String::as_str)
-            .enumerate()
-            .cycle()
-            .skip(self.current())
-            .take(self.urls.len())
+        self.urls.iter().map(String::as_str).enumerate().cycle().skip(self.current()).take(self.urls.len())
     }
 
     /// Waits for a call, and leaves its kvfront if that falls silent. The call's own timeout would come too late: callers may give up first.
@@ -92,8 +82,7 @@ impl Fronts {
     /// Records the latency of a successful call.
     pub(crate) fn record_success(&self, front: usize, latency: Duration) {
         if latency >= SILENT_AFTER {
-            self.choice
-                .send_modify(|choice| choice.served_late_at[front] = Some(Instant::now()));
+            self.choice.send_modify(|choice| choice.served_late_at[front] = Some(Instant::now()));
         }
     }
 
@@ -119,11 +108,7 @@ impl Fronts {
         if let Some(next) = next.filter(|_| choice.current == front)
             && choice.silent_at[next].is_none_or(|at| at.elapsed() >= avoid_for)
         {
-            tracing::debug!(
-                from = self.urls[front],
-                to = self.urls[next],
-                "failing over to another kvfront"
-            );
+            tracing::debug!(from = self.urls[front], to = self.urls[next], "failing over to another kvfront");
             choice.current = next;
         }
     }
@@ -194,11 +179,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_kvfront_that_has_served_late_gets_more_time_for_a_while() {
         let late = SILENT_AFTER * 3 / 2;
-        for (ago, takes, current) in [
-            (Duration::ZERO, late, 0),
-            (Duration::ZERO, 2 * late, 1),
-            (SLOW_FOR, late, 1),
-        ] {
+        for (ago, takes, current) in [(Duration::ZERO, late, 0), (Duration::ZERO, 2 * late, 1), (SLOW_FOR, late, 1)] {
             let fronts = fronts(2);
             fronts.record_success(0, late);
             tokio::time::advance(ago).await;

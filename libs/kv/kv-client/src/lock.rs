@@ -57,15 +57,7 @@ pub struct LockGuard {
 
 impl LockGuard {
     pub(crate) fn new(kv: Kv, name: String, token: Token, fence: u64, requested_at: Moment, expires: Instant) -> Self {
-        Self {
-            kv,
-            name,
-            token,
-            fence,
-            expires,
-            requested_at,
-            released: false,
-        }
+        Self { kv, name, token, fence, expires, requested_at, released: false }
     }
 
     /// The lock's name.

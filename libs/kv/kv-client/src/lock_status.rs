@@ -24,11 +24,7 @@ impl Kv {
     /// # Errors
     /// See [`KvError`]; never [`KvError::Unknown`].
     pub async fn locks(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<LockPage, KvError> {
-        let path = format!(
-            "/locks?{}&limit={}",
-            query(prefix, after),
-            limit.clamp(1, MAX_SCAN_LIMIT)
-        );
+        let path = format!("/locks?{}&limit={}", query(prefix, after), limit.clamp(1, MAX_SCAN_LIMIT));
         let response = self.transport.call(Effect::Read, Method::GET, &path, NONE).await?;
         response.ok_or_else(|| missing_route("GET /locks"))
     }

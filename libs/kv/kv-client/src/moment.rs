@@ -18,10 +18,7 @@ pub(crate) struct Moment {
 impl Moment {
     pub(crate) fn now() -> Self {
         static WALL: LazyLock<WallClock> = LazyLock::new(system_clock);
-        Self {
-            unix_ms: WALL(),
-            instant: Instant::now(),
-        }
+        Self { unix_ms: WALL(), instant: Instant::now() }
     }
 
     /// The time from `now` to `end`, less any sleep since this moment.
@@ -44,11 +41,7 @@ mod tests {
                 unix_ms: start.unix_ms.saturating_add_signed(wall_sec * 1_000),
                 instant: start.instant + sec(2),
             };
-            assert_eq!(
-                start.time_left(now, start.instant + sec(30)),
-                sec(left_sec),
-                "{wall_sec}"
-            );
+            assert_eq!(start.time_left(now, start.instant + sec(30)), sec(left_sec), "{wall_sec}");
         }
     }
 }

@@ -20,12 +20,7 @@ pub fn get(key: impl Into<String>) -> BatchOp {
 pub fn put<T: Serialize + ?Sized>(key: impl Into<String>, value: &T) -> Result<BatchOp, KvError> {
     let key = key.into();
     let value = raw(&key, value)?;
-    Ok(BatchOp::Put {
-        key,
-        value,
-        ttl_sec: None,
-        fence: None,
-    })
+    Ok(BatchOp::Put { key, value, ttl_sec: None, fence: None })
 }
 
 /// Like [`put`], for a value that expires after `ttl`.
@@ -55,42 +50,25 @@ pub fn cas<T: Serialize + ?Sized>(
 ) -> Result<BatchOp, KvError> {
     let key = key.into();
     let new = raw(&key, new)?;
-    Ok(BatchOp::Cas {
-        key,
-        old: None,
-        version: Some(expected.cloned()),
-        new,
-        fence: None,
-    })
+    Ok(BatchOp::Cas { key, old: None, version: Some(expected.cloned()), new, fence: None })
 }
 
 /// Adds `by` to the integer in `key`.
 #[must_use]
 pub fn incr(key: impl Into<String>, by: i64) -> BatchOp {
-    BatchOp::Incr {
-        key: key.into(),
-        by: Some(by),
-        ttl_sec: None,
-        fence: None,
-    }
+    BatchOp::Incr { key: key.into(), by: Some(by), ttl_sec: None, fence: None }
 }
 
 /// Deletes `key`, whatever it holds.
 #[must_use]
 pub fn delete(key: impl Into<String>) -> BatchOp {
-    BatchOp::Delete {
-        key: key.into(),
-        version: None,
-    }
+    BatchOp::Delete { key: key.into(), version: None }
 }
 
 /// Deletes `key` if it still has this version.
 #[must_use]
 pub fn delete_version(key: impl Into<String>, version: &Version) -> BatchOp {
-    BatchOp::Delete {
-        key: key.into(),
-        version: Some(version.clone()),
-    }
+    BatchOp::Delete { key: key.into(), version: Some(version.clone()) }
 }
 
 fn raw<T: Serialize + ?Sized>(key: &str, value: &T) -> Result<Box<RawValue>, KvError> {

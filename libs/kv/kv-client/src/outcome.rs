@@ -64,10 +64,7 @@ impl Swap {
             (true, Some(version), _) => Ok(Self::Done(version)),
             (true, None, _) => Err(KvError::decode(what, "`ok` is true, but `version` is missing")),
             (false, _, Some(seen)) => Ok(Self::FenceTooLow { seen }),
-            (false, version, None) => Ok(Self::Refused {
-                current: response.current,
-                version,
-            }),
+            (false, version, None) => Ok(Self::Refused { current: response.current, version }),
         }
     }
 
@@ -82,19 +79,11 @@ impl Swap {
     /// # Errors
     /// [`KvError::Decode`] if the value is not a `T`.
     pub fn found<T: DeserializeOwned>(&self, key: &str) -> Result<Option<Versioned<T>>, KvError> {
-        let Self::Refused {
-            current: Some(current),
-            version: Some(version),
-        } = self
-        else {
+        let Self::Refused { current: Some(current), version: Some(version) } = self else {
             return Ok(None);
         };
         let value = serde_json::from_str(current.get()).map_err(|error| KvError::decode(key, error))?;
-        Ok(Some(Versioned {
-            value,
-            version: version.clone(),
-            key: key.to_owned(),
-        }))
+        Ok(Some(Versioned { value, version: version.clone(), key: key.to_owned() }))
     }
 }
 
@@ -119,10 +108,7 @@ impl Incr {
     pub(crate) fn of(what: &str, response: IncrAnswer) -> Result<Self, KvError> {
         match (response.ok, response.value.zip(response.version), response.fence_seen) {
             (true, Some((value, version)), _) => Ok(Self::Done { value, version }),
-            (true, None, _) => Err(KvError::decode(
-                what,
-                "`ok` is true, but `value` or `version` is missing",
-            )),
+            (true, None, _) => Err(KvError::decode(what, "`ok` is true, but `value` or `version` is missing")),
             (false, _, Some(seen)) => Ok(Self::FenceTooLow { seen }),
             (false, _, None) => Err(KvError::decode(what, "`ok` is false, but no fence is given")),
         }

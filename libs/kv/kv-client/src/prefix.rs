@@ -54,10 +54,7 @@ impl Kv {
             return Err(failed(KvError::invalid(detail)));
         }
         let path = format!("/kv?{}", query(prefix, after));
-        let response = self
-            .transport
-            .slow(Effect::Write, &Method::DELETE, &path, EXTRA_TIME)
-            .await;
+        let response = self.transport.slow(Effect::Write, &Method::DELETE, &path, EXTRA_TIME).await;
         let response = response.map_err(|failure| InterruptedDelete {
             deleted: serde_json::from_slice::<DeletePrefixFailure>(&failure.body).map_or(0, |known| known.deleted),
             error: failure.error,

@@ -42,10 +42,7 @@ impl ConnectionCheck for NoKvstore {
     fn check<'a>(&'a self, connection: &'a mut NewConnection<'_>) -> Pending<'a, ()> {
         Box::pin(async move {
             let json = |body: &[u8]| serde_json::from_slice::<Value>(body).unwrap_or_default();
-            let base = self
-                .bases
-                .iter()
-                .find(|base| base.authority() == connection.authority());
+            let base = self.bases.iter().find(|base| base.authority() == connection.authority());
             let prefix = base.map_or("", |base| base.path().trim_end_matches('/'));
             let health = connection.get(&format!("{prefix}/health")).await?;
             let is_kvstore = match health.headers().get(SERVICE_HEADER) {
@@ -101,9 +98,7 @@ pub async fn probe(client: &Client, url: &str) -> Result<Probe, KvError> {
     if may_be_kvstore(status, &health) {
         match get(client, format!("{url}/ready/voting")).await {
             Ok((status, body)) if is_voting_report(status, &body) => {
-                return Err(wrong(
-                    "it is a kvstore, which holds one replica and whose locks exclude nobody",
-                ));
+                return Err(wrong("it is a kvstore, which holds one replica and whose locks exclude nobody"));
             }
             Ok((status, _)) => return Ok(Probe::of(status)),
             Err(error) => return Ok(Probe::Silent(error)),
@@ -114,11 +109,7 @@ pub async fn probe(client: &Client, url: &str) -> Result<Probe, KvError> {
 
 impl Probe {
     fn of(status: StatusCode) -> Self {
-        if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
-            Self::Failing
-        } else {
-            Self::Serving
-        }
+        if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS { Self::Failing } else { Self::Serving }
     }
 }
 

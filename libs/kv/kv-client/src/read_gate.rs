@@ -41,11 +41,7 @@ impl Kv {
     /// A gate for the keys that start with `prefix`. It connects at the first call of [`ReadGate::is_due`].
     #[must_use]
     pub fn read_gate(&self, prefix: &str) -> ReadGate {
-        ReadGate {
-            kv: Some(self.clone()),
-            prefix: prefix.to_owned(),
-            ..ReadGate::default()
-        }
+        ReadGate { kv: Some(self.clone()), prefix: prefix.to_owned(), ..ReadGate::default() }
     }
 }
 
@@ -117,19 +113,12 @@ mod tests {
     /// A gate, and the means to send it events.
     fn scripted() -> (ReadGate, impl Fn(Result<WatchEvent, KvError>)) {
         let (sender, events) = mpsc::channel(EVENTS_MAX);
-        let gate = ReadGate {
-            events: Some(events),
-            ..ReadGate::default()
-        };
+        let gate = ReadGate { events: Some(events), ..ReadGate::default() };
         (gate, move |event| sender.try_send(event).unwrap())
     }
 
     fn change(key: &str) -> WatchEvent {
-        WatchEvent::Change(Change {
-            key: key.to_owned(),
-            value: None,
-            version: Version("1".to_owned()),
-        })
+        WatchEvent::Change(Change { key: key.to_owned(), value: None, version: Version("1".to_owned()) })
     }
 
     /// The number of reads in three iterations of a loop.
@@ -149,13 +138,9 @@ mod tests {
         let (mut gate, send) = scripted();
         assert_eq!(reads(&mut gate), 3, "the watch has not begun");
         let gap = WatchEvent::Gap { reason: String::new() };
-        for (event, expected) in [
-            (WatchEvent::Alive, 1),
-            (WatchEvent::Alive, 0),
-            (change("other"), 1),
-            (change("own"), 0),
-            (gap, 1),
-        ] {
+        for (event, expected) in
+            [(WatchEvent::Alive, 1), (WatchEvent::Alive, 0), (change("other"), 1), (change("own"), 0), (gap, 1)]
+        {
             send(Ok(event.clone()));
             assert_eq!(reads(&mut gate), expected, "{event:?}");
         }

@@ -87,10 +87,7 @@ impl Registration {
     /// # Errors
     /// See [`KvError`]. It is safe to call again after any error.
     pub async fn refresh(&mut self) -> Result<Refreshed, KvError> {
-        let options = PutOptions {
-            ttl: Some(self.ttl),
-            fence: None,
-        };
+        let options = PutOptions { ttl: Some(self.ttl), fence: None };
         for attempt in 0..SWAPS_MAX {
             let expected = self.version.as_ref().map_or(Expected::Absent, Expected::Version);
             // Set beforehand, because the caller may stop waiting.
@@ -122,16 +119,11 @@ impl Registration {
                 }
                 Swap::FenceTooLow { .. } => {
                     let what = format!("CAS {:?}", self.key);
-                    return Err(KvError::decode(
-                        &what,
-                        "rejected by a fence, but the request had no fence",
-                    ));
+                    return Err(KvError::decode(&what, "rejected by a fence, but the request had no fence"));
                 }
             }
         }
-        Err(KvError::Unavailable {
-            detail: format!("CAS {:?}: the key keeps changing", self.key),
-        })
+        Err(KvError::Unavailable { detail: format!("CAS {:?}: the key keeps changing", self.key) })
     }
 
     /// Deletes the key, unless another writer has it.
@@ -162,10 +154,7 @@ impl Registration {
         }
         // Only an export shows the expiry. If the key has gone meanwhile, the next conditional write finds that out.
         match self.kv.export_prefix(&self.key, "").await {
-            Ok(page) => Ok(page
-                .items
-                .iter()
-                .all(|item| item.key != self.key || item.expires_at_ms.is_some())),
+            Ok(page) => Ok(page.items.iter().all(|item| item.key != self.key || item.expires_at_ms.is_some())),
             Err(error) if error.is_outage() => Err(error),
             Err(_) => Ok(false),
         }

@@ -65,12 +65,7 @@ struct Attempt {
 
 impl Attempt {
     fn first(name: Option<RequestName>, context: Context) -> Self {
-        Self {
-            name,
-            number: 1,
-            context,
-            extra_time: Duration::ZERO,
-        }
+        Self { name, number: 1, context, extra_time: Duration::ZERO }
     }
 }
 
@@ -109,10 +104,7 @@ pub(crate) struct Failure {
 
 impl From<KvError> for Failure {
     fn from(error: KvError) -> Self {
-        Self {
-            error,
-            body: Vec::new(),
-        }
+        Self { error, body: Vec::new() }
     }
 }
 
@@ -149,11 +141,7 @@ impl Transport {
             max_idle_connections: options.max_idle_connections,
             ..http_client::Options::new(options.connect_timeout, options.request_timeout)
         };
-        let endless = http_client::Options {
-            timeout: STREAM_SILENCE,
-            is_streaming: true,
-            ..limits
-        };
+        let endless = http_client::Options { timeout: STREAM_SILENCE, is_streaming: true, ..limits };
         let client = |limits| kvfront_client(bases.iter().map(String::as_str), credentials, limits);
         Ok(Arc::new(Self {
             http: client(limits),
@@ -261,11 +249,7 @@ impl Transport {
             // A busy key forgets a request id within milliseconds, and then the outcome cannot be determined.
             let is_urgent = error.is_outcome_unknown() && unknown.is_none() && self.fronts.has_failed_over(sent_at);
             let delay = backoff.next_delay();
-            let wait = if is_urgent {
-                Duration::ZERO
-            } else {
-                delay.mul_f64(rand::random_range(0.5..1.5))
-            };
+            let wait = if is_urgent { Duration::ZERO } else { delay.mul_f64(rand::random_range(0.5..1.5)) };
             if sent > retries || started.elapsed() + wait >= self.options.request_timeout {
                 // An unknown outcome stays unknown until an attempt succeeds.
                 return Err(unknown.filter(|_| !error.is_outcome_unknown()).unwrap_or(error));
@@ -302,9 +286,7 @@ impl Transport {
                 .request(method.clone(), format!("{base}{path}"))
                 .timeout(longest.saturating_add(attempt.extra_time));
             if let Some(body) = &body {
-                request = request
-                    .header(http_client::header::CONTENT_TYPE, "application/json")
-                    .body(body.clone());
+                request = request.header(http_client::header::CONTENT_TYPE, "application/json").body(body.clone());
             }
             if let Some(name) = attempt.name {
                 request = request.header(REQUEST_ID_HEADER, name.to_string());
@@ -358,16 +340,10 @@ impl Transport {
                 Err(error) => return Err(connection_error(effect, what, base, &error).into()),
             }
         }
-        if let Some(error) = unreachable
-            .iter()
-            .find_map(|(base, error)| self.wrong_url(effect, path, base, error))
-        {
+        if let Some(error) = unreachable.iter().find_map(|(base, error)| self.wrong_url(effect, path, base, error)) {
             return Err(error.into());
         }
-        let reasons: Vec<_> = unreachable
-            .iter()
-            .map(|(base, reason)| format!("{base}: {reason}"))
-            .collect();
+        let reasons: Vec<_> = unreachable.iter().map(|(base, reason)| format!("{base}: {reason}")).collect();
         let detail = format!("{what}: {}", reasons.join("; "));
         Err(KvError::Unreachable { detail }.into())
     }
@@ -397,9 +373,7 @@ impl Transport {
         let mut last = None;
         for (front, base) in self.fronts.in_order() {
             let sent_at = Instant::now();
-            let opening = self
-                .fronts
-                .waiting_for(front, self.streams.get(format!("{base}{path}")).send());
+            let opening = self.fronts.waiting_for(front, self.streams.get(format!("{base}{path}")).send());
             let opened = timeout(self.options.request_timeout, opening).await;
             let error = match opened.unwrap_or(Err(Error::Timeout)) {
                 Ok(response) if response.status().is_success() => {
@@ -470,10 +444,7 @@ pub(crate) fn call_name(method: &Method, path: &str) -> String {
 
 /// The error for a route that the server lacks, such as a kvfront of an earlier release.
 pub(crate) fn missing_route(what: &str) -> KvError {
-    KvError::Rejected {
-        status: 404,
-        detail: unknown_route(what),
-    }
+    KvError::Rejected { status: 404, detail: unknown_route(what) }
 }
 
 fn unknown_route(what: &str) -> String {
@@ -535,10 +506,7 @@ pub(crate) fn failure(effect: Effect, what: &str, status: StatusCode, body: &[u8
             KvError::Unknown { detail }
         }
         (StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS, _) => KvError::Unavailable { detail },
-        _ if status.is_client_error() => KvError::Rejected {
-            status: status.as_u16(),
-            detail,
-        },
+        _ if status.is_client_error() => KvError::Rejected { status: status.as_u16(), detail },
         // 500, 502, 504 and other statuses that kvfront never sends: something between client and kvfront failed.
         (_, Effect::Read) => KvError::Unavailable { detail },
         (_, Effect::Write | Effect::NamedBatch { .. }) => KvError::Unknown { detail },

@@ -81,11 +81,7 @@ impl Kv {
     pub fn watch(&self, prefix: &str) -> Watch {
         self.feed("/watch", prefix, |data| {
             let change: WatchChange = serde_json::from_str(data)?;
-            Ok(Change {
-                value: (!change.deleted).then_some(change.value),
-                key: change.key,
-                version: change.version,
-            })
+            Ok(Change { value: (!change.deleted).then_some(change.value), key: change.key, version: change.version })
         })
     }
 
@@ -123,21 +119,11 @@ impl<C> Watch<C> {
             Err(_) => self.broken(),
         }
         // The first event of a new feed is its position, so the gap replaces no change.
-        event.map(|event| {
-            self.pending_gap
-                .take()
-                .map_or(event, |reason| WatchEvent::Gap { reason })
-        })
+        event.map(|event| self.pending_gap.take().map_or(event, |reason| WatchEvent::Gap { reason }))
     }
 
     async fn try_next(&mut self) -> Result<WatchEvent<C>, KvError> {
-        let Some(Feed {
-            response,
-            events,
-            front,
-            opened_at,
-        }) = &mut self.feed
-        else {
+        let Some(Feed { response, events, front, opened_at }) = &mut self.feed else {
             return self.open().await;
         };
         loop {
@@ -194,9 +180,7 @@ impl<C> Watch<C> {
 }
 
 fn unavailable(route: &str, reason: &str) -> KvError {
-    KvError::Unavailable {
-        detail: format!("GET {route}: {reason}"),
-    }
+    KvError::Unavailable { detail: format!("GET {route}: {reason}") }
 }
 
 /// Parses the event in `text` and sets `after` to its id.
@@ -205,9 +189,7 @@ fn read<C>(text: &str, parse: Parse<C>, after: &mut Option<String>) -> serde_jso
     let data = data.unwrap_or_default();
     let event = match kind {
         Some("change") => WatchEvent::Change(parse(data)?),
-        Some("gap") => WatchEvent::Gap {
-            reason: serde_json::from_str::<WatchGap>(data)?.reason,
-        },
+        Some("gap") => WatchEvent::Gap { reason: serde_json::from_str::<WatchGap>(data)?.reason },
         _ => WatchEvent::Alive,
     };
     if let Some(id) = id.filter(|id| !id.is_empty()) {

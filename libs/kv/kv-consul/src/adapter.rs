@@ -45,24 +45,9 @@ impl Adapter {
         tasks: &Tasks,
         stop: Shutdown,
     ) -> Arc<Self> {
-        let keys = Arc::new(Keys::new(
-            store,
-            options.max_clock_difference,
-            options.max_list_bytes,
-            metrics,
-        ));
-        let queries = Arc::new(Queries::new(
-            Arc::clone(&keys),
-            options.max_blocking_queries,
-            metrics,
-            stop,
-        ));
-        let adapter = Arc::new(Self {
-            reaper: Reaper::new(Arc::clone(&keys)),
-            queries,
-            keys,
-            options,
-        });
+        let keys = Arc::new(Keys::new(store, options.max_clock_difference, options.max_list_bytes, metrics));
+        let queries = Arc::new(Queries::new(Arc::clone(&keys), options.max_blocking_queries, metrics, stop));
+        let adapter = Arc::new(Self { reaper: Reaper::new(Arc::clone(&keys)), queries, keys, options });
         let running = Arc::clone(&adapter);
         tasks.spawn("consul", Duration::MAX, |beat, stop| async move {
             beat.ok();

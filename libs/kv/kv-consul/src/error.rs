@@ -38,10 +38,7 @@ pub(crate) enum Error {
 
 impl Error {
     pub(crate) fn invalid(field: &str, value: &str, expected: &str) -> Self {
-        Self::Invalid(format!(
-            "{field}: got {:?}; {expected} is expected",
-            format!("{value:.100}")
-        ))
+        Self::Invalid(format!("{field}: got {:?}; {expected} is expected", format!("{value:.100}")))
     }
 
     pub(crate) fn unavailable(reason: impl Into<String>) -> Self {

@@ -34,10 +34,7 @@ pub(crate) struct Reaper {
 
 impl Reaper {
     pub(crate) fn new(keys: Arc<Keys>) -> Self {
-        Self {
-            keys,
-            wake: Notify::new(),
-        }
+        Self { keys, wake: Notify::new() }
     }
 
     pub(crate) fn check_now(&self, session: SessionId) {
@@ -50,9 +47,7 @@ impl Reaper {
         loop {
             let _ = timeout(TICK, self.wake.notified()).await;
             let due = locked(&self.keys.held).take_due();
-            stream::iter(due)
-                .for_each_concurrent(PARALLEL_KEYS, |session| self.check(session))
-                .await;
+            stream::iter(due).for_each_concurrent(PARALLEL_KEYS, |session| self.check(session)).await;
         }
     }
 

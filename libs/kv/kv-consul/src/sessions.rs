@@ -32,12 +32,8 @@ pub(crate) enum Update {
 impl Sessions {
     pub(crate) async fn create(&self, spec: SessionSpec) -> Result<SessionId> {
         let now_ms = self.store.now_ms();
-        let session = Session {
-            id: SessionId(Uuid::new_v4()),
-            index: self.indexes.next(now_ms, 0),
-            renewed_at_ms: now_ms,
-            spec,
-        };
+        let session =
+            Session { id: SessionId(Uuid::new_v4()), index: self.indexes.next(now_ms, 0), renewed_at_ms: now_ms, spec };
         match self.save(&session, None).await? {
             Swap::Done(_) => Ok(session.id),
             Swap::Conflict(_) => Err(Error::contended()),
@@ -47,10 +43,7 @@ impl Sessions {
     /// `None` if the session has ended.
     pub(crate) async fn get(&self, id: SessionId) -> Result<Option<Session>> {
         let key = id.stored();
-        self.failures
-            .observe(self.store.get(&key).await)?
-            .map(|found| decode(&key, &found.json))
-            .transpose()
+        self.failures.observe(self.store.get(&key).await)?.map(|found| decode(&key, &found.json)).transpose()
     }
 
     /// Returns the session, or `None` if it had ended before.
@@ -59,10 +52,7 @@ impl Sessions {
         let mut current = self.store.get(&key).await?;
         for _ in 0..MAX_ATTEMPTS {
             let Some(found) = current else { return Ok(None) };
-            let session = Session {
-                renewed_at_ms: self.store.now_ms(),
-                ..decode(&key, &found.json)?
-            };
+            let session = Session { renewed_at_ms: self.store.now_ms(), ..decode(&key, &found.json)? };
             scope.check(&session)?;
             let swap = match update {
                 Update::Renew if session.spec.lifetime.is_none() => return Ok(Some(session)),
@@ -103,9 +93,6 @@ impl Sessions {
 
     async fn save(&self, session: &Session, expected: Option<Version>) -> Result<Swap> {
         let (key, json) = (session.id.stored(), encode(session).into());
-        Ok(self
-            .store
-            .swap(&key, expected, Some(json), session.spec.lifetime)
-            .await?)
+        Ok(self.store.swap(&key, expected, Some(json), session.spec.lifetime).await?)
     }
 }

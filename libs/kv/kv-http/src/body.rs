@@ -22,11 +22,7 @@ impl<S: Send + Sync> FromRequest<S> for NoBody {
 
     async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
         let warnings = Warnings::of(request.extensions());
-        let call = if request.method().is_safe() {
-            Call::List
-        } else {
-            Call::Delete
-        };
+        let call = if request.method().is_safe() { Call::List } else { Call::Delete };
         let mut search = Search::default();
         for (name, value) in fields(request, &warnings).await? {
             search.field(call, &name, &value)?;
@@ -76,10 +72,8 @@ impl<T: LockOptions, S: Send + Sync> FromRequest<S> for QueryOrBody<T> {
     async fn from_request(request: Request, state: &S) -> Result<Self, ApiError> {
         let (uri, warnings) = (request.uri().clone(), Warnings::of(request.extensions()));
         warnings.parameters(T::NAMES);
-        let (mut options, unknown): (Vec<_>, Vec<_>) = fields(request, &warnings)
-            .await?
-            .into_iter()
-            .partition(|(name, _)| T::NAMES.contains(&name.as_str()));
+        let (mut options, unknown): (Vec<_>, Vec<_>) =
+            fields(request, &warnings).await?.into_iter().partition(|(name, _)| T::NAMES.contains(&name.as_str()));
         let mut search = Search::default();
         for (name, value) in unknown {
             search.field(T::CALL, &name, &value)?;
@@ -99,9 +93,7 @@ impl<T: LockOptions, S: Send + Sync> FromRequest<S> for QueryOrBody<T> {
             options.extend(form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()).into_owned());
             options.sort_unstable();
             options.dedup();
-            let query = form_urlencoded::Serializer::new(String::new())
-                .extend_pairs(options)
-                .finish();
+            let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(options).finish();
             let merged = format!("/?{query}").parse();
             merged.map_err(|_| ApiError::too_large("the options in the request body are too long"))?
         };
@@ -135,9 +127,7 @@ fn parse_fields(packed: Packed, bytes: &[u8], warnings: &Warnings) -> Result<Vec
             serde_json::from_slice(text).map_err(|error| service::http::not_json(text, &error))?;
         let as_text = |json: &str| serde_json::from_str(json).unwrap_or_else(|_| json.to_owned());
         let given = object.into_iter();
-        return Ok(given
-            .filter_map(|(name, value)| Some((name, as_text(value?.get()))))
-            .collect());
+        return Ok(given.filter_map(|(name, value)| Some((name, as_text(value?.get())))).collect());
     }
     if text.contains(&b'=') {
         return Ok(form_urlencoded::parse(text).into_owned().collect());

@@ -133,8 +133,7 @@ impl Checks {
             for (field, instead) in ITEM_FIELDS {
                 if let Some(at) = unknown.iter().position(|name| name == field) {
                     unknown.remove(at);
-                    self.warnings
-                        .add(format!("{field} has no effect in a put; use {instead}"));
+                    self.warnings.add(format!("{field} has no effect in a put; use {instead}"));
                 }
             }
         }

@@ -41,25 +41,17 @@ const AMOUNT: Limit = Limit {
     ],
 };
 
-const OWNER: Limit = Limit {
-    names: &["owner"],
-    synonyms: &["holder"],
-};
+const OWNER: Limit = Limit { names: &["owner"], synonyms: &["holder"] };
 
-const TOKEN: Limit = Limit {
-    names: &["token"],
-    synonyms: &["locktoken"],
-};
+const TOKEN: Limit = Limit { names: &["token"], synonyms: &["locktoken"] };
 
 const ORDER: Limit = Limit {
     names: &["ordered", "atomic"],
     synonyms: &["transaction", "txn", "tx", "sequential", "stoponerror", "allornothing"],
 };
 
-const PREFIX: Limit = Limit {
-    names: &["prefix"],
-    synonyms: &["key", "keys", "keyprefix", "startswith", "match", "pattern", "filter"],
-};
+const PREFIX: Limit =
+    Limit { names: &["prefix"], synonyms: &["key", "keys", "keyprefix", "startswith", "match", "pattern", "filter"] };
 
 /// Consul's conditions on a write. They must be the whole name: `release_date` does not match.
 const LOCK_CONDITIONS: [&str; 2] = ["acquire", "release"];

@@ -42,9 +42,7 @@ pub fn precondition_failed(current: Option<Ballot>) -> ApiError {
 pub(crate) fn if_match(headers: &HeaderMap, warnings: &Warnings) -> Result<VersionSet, ApiError> {
     versions(headers, MATCH, |tag| {
         if tag.is_weak {
-            warnings.add(format!(
-                "{MATCH}: a weak tag never matches; send the version without W/"
-            ));
+            warnings.add(format!("{MATCH}: a weak tag never matches; send the version without W/"));
         }
         !tag.is_weak
     })
@@ -99,9 +97,6 @@ fn parse_tags(mut list: &str) -> Option<Vec<Tag>> {
             list = rest;
             Some(text.parse().ok()?)
         };
-        tags.push(Tag {
-            version,
-            is_weak: weak.is_some(),
-        });
+        tags.push(Tag { version, is_weak: weak.is_some() });
     }
 }

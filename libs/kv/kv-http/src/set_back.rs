@@ -37,11 +37,7 @@ impl SetBack {
     #[must_use]
     pub fn detect(hybrid_ms: u64, wall_ms: u64, max_skew_ms: u64) -> Option<Self> {
         let lead_ms = hybrid_ms.saturating_sub(wall_ms);
-        (lead_ms > max_skew_ms).then_some(Self {
-            hybrid_ms,
-            lead_ms,
-            max_skew_ms,
-        })
+        (lead_ms > max_skew_ms).then_some(Self { hybrid_ms, lead_ms, max_skew_ms })
     }
 
     /// Whether the lead is large enough for [`SetAside`].
@@ -55,9 +51,6 @@ impl fmt::Display for SetBack {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let end = Timestamp::from_millis(self.hybrid_ms.next_multiple_of(1_000).cast_signed());
         let lead_sec = self.lead_ms.div_ceil(1_000);
-        write!(
-            f,
-            "the node's clock was set back, and its versions are {lead_sec} s ahead of it; that ends at {end}"
-        )
+        write!(f, "the node's clock was set back, and its versions are {lead_sec} s ahead of it; that ends at {end}")
     }
 }

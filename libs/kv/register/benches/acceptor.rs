@@ -16,10 +16,7 @@ const VALUE_BYTES: usize = 256;
 const NOW_MS: u64 = 1_800_000_000_000;
 
 fn ballot(ms: u64) -> Ballot {
-    Ballot {
-        time: HlcTime::from_unix_ms(NOW_MS + ms),
-        incarnation: 7,
-    }
+    Ballot { time: HlcTime::from_unix_ms(NOW_MS + ms), incarnation: 7 }
 }
 
 /// A state of so many changes, the newest of them made at `ms`.
@@ -29,13 +26,7 @@ fn state(changes: usize, ms: u64) -> State {
     for change in (1..changes).rev() {
         lineage.push(ballot(ms - change as u64), RequestId(change as u64 + 1));
     }
-    State {
-        value: Some(Arc::from("x".repeat(VALUE_BYTES))),
-        version: newest,
-        fence: 0,
-        expires_at_ms: None,
-        lineage,
-    }
+    State { value: Some(Arc::from("x".repeat(VALUE_BYTES))), version: newest, fence: 0, expires_at_ms: None, lineage }
 }
 
 fn record(changes: usize) -> Record {
@@ -79,24 +70,14 @@ struct Case<'a> {
 }
 
 fn cases(held: &Record, changes: usize) -> [Case<'_>; 6] {
-    let on_held = |name, request, expected| Case {
-        name,
-        record: Some(held),
-        request,
-        expected,
-    };
+    let on_held = |name, request, expected| Case { name, record: Some(held), request, expected };
     [
         on_held("read", Request::Read, is_reported),
         on_held("prepare", Request::Prepare { ballot: ballot(200) }, is_taken),
         on_held("prepare, refused", Request::Prepare { ballot: ballot(50) }, is_rejected),
         on_held("accept, blind", accept(true, false, 1, 200), is_taken),
         on_held("accept with a reservation", accept(false, true, changes, 200), is_taken),
-        Case {
-            name: "accept of a new key",
-            record: None,
-            request: accept(false, true, 1, 200),
-            expected: is_taken,
-        },
+        Case { name: "accept of a new key", record: None, request: accept(false, true, 1, 200), expected: is_taken },
     ]
 }
 

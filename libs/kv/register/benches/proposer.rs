@@ -37,15 +37,11 @@ impl Cluster {
         let mut cluster = Self {
             coordinator: Coordinator::new(7, 500, Limits::default(), 7),
             records: vec![[const { None }; NODES]; keys],
-            keys: (0..keys)
-                .map(|number| Key::data(&format!("bench-{number:08}")))
-                .collect(),
+            keys: (0..keys).map(|number| Key::data(&format!("bench-{number:08}"))).collect(),
             value: Arc::from(format!("\"{}\"", "x".repeat(VALUE_BYTES - 2))),
             members: Members {
                 lists: register::Lists::one(HOMES, NODES),
-                names: (0..NODES)
-                    .map(|node| Arc::from(format!("http://kvstore_{node}:9000")))
-                    .collect(),
+                names: (0..NODES).map(|node| Arc::from(format!("http://kvstore_{node}:9000"))).collect(),
                 suspected: vec![false; NODES],
             },
             operations: 0,
@@ -61,19 +57,11 @@ impl Cluster {
     }
 
     fn put(&self) -> Command {
-        Command::Put {
-            value: Arc::clone(&self.value),
-            ttl_ms: None,
-            fence: None,
-        }
+        Command::Put { value: Arc::clone(&self.value), ttl_ms: None, fence: None }
     }
 
     fn cas(&self, version: Option<Ballot>) -> Command {
-        Command::Cas {
-            expect: Expect::Version(version),
-            new: Arc::clone(&self.value),
-            fence: None,
-        }
+        Command::Cas { expect: Expect::Version(version), new: Arc::clone(&self.value), fence: None }
     }
 
     /// Runs one command on the key of this number to its end.
@@ -152,9 +140,7 @@ fn main() {
     });
     group.bench_function("cas-update", |bencher| {
         let (mut cluster, mut number) = (Cluster::new(KNOWN), 0);
-        let mut versions: Vec<_> = (0..KNOWN)
-            .map(|key| written(&cluster.run(key, cluster.put())))
-            .collect();
+        let mut versions: Vec<_> = (0..KNOWN).map(|key| written(&cluster.run(key, cluster.put()))).collect();
         bencher.iter(|| {
             number = (number + 1) % KNOWN;
             versions[number] = written(&cluster.run(number, cluster.cas(Some(versions[number]))));

@@ -22,13 +22,7 @@ pub fn request(request: &Request, epoch_ms: u64, state: impl Fn(&State) -> Strin
         Request::Read => "read".to_owned(),
         Request::ReadDigest => "read digest".to_owned(),
         Request::Prepare { ballot } => format!("prepare {}", short(*ballot)),
-        Request::Accept {
-            ballot,
-            state: to,
-            blind,
-            reserve,
-            ..
-        } => {
+        Request::Accept { ballot, state: to, blind, reserve, .. } => {
             let blind = if *blind { ", blind" } else { "" };
             let reserve = reserve.map_or_else(String::new, |ballot| format!(", reserve {}", short(ballot)));
             format!("accept {} = {}{blind}{reserve}", short(*ballot), state(to))
@@ -48,10 +42,8 @@ mod tests {
 
     #[test]
     fn a_request_names_its_ballots_and_what_it_writes() {
-        let at = |ms: u64, counter: u64| Ballot {
-            time: HlcTime::from_bits((1_000 + ms) << 16 | counter),
-            incarnation: 7,
-        };
+        let at =
+            |ms: u64, counter: u64| Ballot { time: HlcTime::from_bits((1_000 + ms) << 16 | counter), incarnation: 7 };
         let state = State {
             value: Some("5".into()),
             version: at(3, 1),
@@ -59,15 +51,10 @@ mod tests {
             expires_at_ms: None,
             lineage: crate::state::Lineage::default(),
         };
-        let ranks = Request::Install {
-            ballot: at(3, 1),
-            state,
-        };
+        let ranks = Request::Install { ballot: at(3, 1), state };
         let value = |state: &State| state.value.as_deref().unwrap_or("∅").to_owned();
         assert_eq!(request(&ranks, 1_000, value), "install 3.1/7 = 5");
-        let first = Request::Prepare {
-            ballot: Ballot::default(),
-        };
+        let first = Request::Prepare { ballot: Ballot::default() };
         assert_eq!(request(&first, 1_000, value), "prepare 0");
     }
 }

@@ -38,11 +38,7 @@ impl Deliveries {
     /// Remembers the latest `capacity` messages. `stored_clock` is the node's clock at its start, which covers all that it has accepted.
     #[must_use]
     pub const fn new(capacity: usize, stored_clock: HlcTime) -> Self {
-        Self {
-            copies: BTreeMap::new(),
-            capacity,
-            forgotten_up_to: stored_clock,
-        }
+        Self { copies: BTreeMap::new(), capacity, forgotten_up_to: stored_clock }
     }
 
     /// Records a copy, after its clock and ring have passed and before it is decided.
@@ -77,9 +73,9 @@ impl Deliveries {
 /// Turns a rejection into a failure if its message [may be a duplicate](Deliveries::may_be_duplicate).
 pub fn withhold_rejection(reply: Reply, may_be_duplicate: impl Fn() -> bool) -> Reply {
     match reply {
-        Reply::Refused { .. } | Reply::Fenced { .. } if may_be_duplicate() => Reply::Failed {
-            reason: "this node may have accepted another copy of the message".to_owned(),
-        },
+        Reply::Refused { .. } | Reply::Fenced { .. } if may_be_duplicate() => {
+            Reply::Failed { reason: "this node may have accepted another copy of the message".to_owned() }
+        }
         reply => reply,
     }
 }

@@ -38,9 +38,7 @@ impl Failure {
         if reason.starts_with(Self::InvariantViolated.reason()) {
             return Some(Self::InvariantViolated);
         }
-        [Self::Damaged, Self::NotRefilled]
-            .into_iter()
-            .find(|failure| failure.reason() == reason)
+        [Self::Damaged, Self::NotRefilled].into_iter().find(|failure| failure.reason() == reason)
     }
 
     /// Whether the node has lost its record or its whole disk. Waiting does not help then: only the other nodes can give it the key.
@@ -116,12 +114,7 @@ mod tests {
     #[test]
     fn other_replies_have_no_known_cause() {
         let damaged = Failure::Damaged.reason();
-        for reason in [
-            "",
-            "the disk is full",
-            &format!("k: {damaged}"),
-            &format!("{damaged}: k"),
-        ] {
+        for reason in ["", "the disk is full", &format!("k: {damaged}"), &format!("{damaged}: k")] {
             assert_eq!(Decision::failed(reason).reply.failure(), None, "{reason}");
         }
         assert_eq!(Reply::Installed.failure(), None);

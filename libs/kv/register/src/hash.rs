@@ -7,9 +7,7 @@ use crate::paxos::ballot::Ballot;
 pub fn stable_hash(bytes: &[u8]) -> u64 {
     const FNV_OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
     const FNV_PRIME: u64 = 0x0000_0100_0000_01b3;
-    let fnv = bytes.iter().fold(FNV_OFFSET, |hash, &byte| {
-        (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME)
-    });
+    let fnv = bytes.iter().fold(FNV_OFFSET, |hash, &byte| (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME));
     finalise(fnv)
 }
 
@@ -58,9 +56,8 @@ impl Digest {
     #[must_use]
     pub fn bytes(self, bytes: &[u8]) -> Self {
         let (words, rest) = bytes.as_chunks::<8>();
-        let digest = words.iter().fold(self.number(bytes.len() as u64), |digest, word| {
-            digest.number(u64::from_le_bytes(*word))
-        });
+        let digest =
+            words.iter().fold(self.number(bytes.len() as u64), |digest, word| digest.number(u64::from_le_bytes(*word)));
         let mut last = [0; 8];
         last[..rest.len()].copy_from_slice(rest);
         digest.number(u64::from_le_bytes(last))

@@ -72,12 +72,7 @@ pub struct Peer {
 impl Peer {
     /// The entry for a node with this status.
     pub(crate) fn of(name: Arc<str>, status: &NodeStatus) -> Self {
-        Self {
-            name,
-            generation: status.generation.max(1),
-            incarnation: status.incarnation,
-            commit: status.commit,
-        }
+        Self { name, generation: status.generation.max(1), incarnation: status.incarnation, commit: status.commit }
     }
 }
 
@@ -120,15 +115,9 @@ impl NodeStatus {
     #[must_use]
     pub fn after_restart(self) -> Self {
         match self.standing {
-            Standing::Voting => Self {
-                standing: standing_after_restart(),
-                ..self
-            },
+            Standing::Voting => Self { standing: standing_after_restart(), ..self },
             // It keeps its generation, which distinguishes it from a new node.
-            Standing::Filling { .. } => Self {
-                standing: Standing::Blank,
-                ..self
-            },
+            Standing::Filling { .. } => Self { standing: Standing::Blank, ..self },
             _ => self,
         }
     }
@@ -225,17 +214,10 @@ pub fn decide(node: &NodeStatus, request: &NodeRequest, fresh_incarnation: u64, 
         status: (status != *node).then_some(status),
         drop: DropRecords::None,
     };
-    let rejected = NodeDecision {
-        done: false,
-        status: None,
-        drop: DropRecords::None,
-    };
+    let rejected = NodeDecision { done: false, status: None, drop: DropRecords::None };
     match request {
         NodeRequest::Status => changed(node.clone()),
-        NodeRequest::Remember { peers } => changed(NodeStatus {
-            peers: remember(&node.peers, peers),
-            ..node.clone()
-        }),
+        NodeRequest::Remember { peers } => changed(NodeStatus { peers: remember(&node.peers, peers), ..node.clone() }),
         NodeRequest::Admit { incarnation, commit } => match node.standing {
             // A late request: these files have lost their vote since.
             Standing::Blank if node.generation > 0 => rejected,
@@ -251,12 +233,7 @@ pub fn decide(node: &NodeStatus, request: &NodeRequest, fresh_incarnation: u64, 
             Standing::Voting if node.incarnation == *incarnation => changed(node.clone()),
             _ => rejected,
         },
-        NodeRequest::Refill {
-            incarnation,
-            if_commit_below,
-            generation,
-            above,
-        } => {
+        NodeRequest::Refill { incarnation, if_commit_below, generation, above } => {
             let behind = if_commit_below.is_none_or(|commit| node.commit < commit);
             // Several coordinators may request the same refill, and a request may arrive late. Without these checks, each would start the
             // refill over, or take the vote from a node that has finished it.
@@ -279,20 +256,13 @@ pub fn decide(node: &NodeStatus, request: &NodeRequest, fresh_incarnation: u64, 
             // The node checks a key that has a record against that record's promise, not against its floor. So records that hold only a
             // promise up to the new floor are dropped, or they would still let a delayed accept through.
             let (floor, drop) = raise_floor(node.floor, *floor);
-            NodeDecision {
-                drop,
-                ..changed(NodeStatus { floor, ..node.clone() })
-            }
+            NodeDecision { drop, ..changed(NodeStatus { floor, ..node.clone() }) }
         }
         NodeRequest::Vote { incarnation, above } => match node.standing {
             // The request must name this very refill. One from an earlier refill would let the node vote before it has its keys.
             Standing::Filling { above: mine } if node.incarnation == *incarnation && mine == *above => NodeDecision {
                 drop: DropRecords::Accepted { up_to: *above },
-                ..changed(NodeStatus {
-                    standing: Standing::Voting,
-                    floor: node.floor.max(*above),
-                    ..node.clone()
-                })
+                ..changed(NodeStatus { standing: Standing::Voting, floor: node.floor.max(*above), ..node.clone() })
             },
             // A repeated `Vote` must drop nothing. The node has served since the first, and a copy for which it has given a new promise
             // would now look like a record from before the refill.
@@ -349,10 +319,7 @@ pub fn may_set_up<'a>(
 /// Hides the nodes that [may not be set up](may_set_up) from [`plan`]. Returns whether there are any.
 pub fn hide_empty_nodes(nodes: &mut [ObservedNode], knows_cluster: bool) -> bool {
     let members: Vec<NodeStatus> = nodes.iter().filter_map(|node| node.status.clone()).collect();
-    let hide = |node: &mut ObservedNode| {
-        node.status
-            .take_if(|own| !may_set_up(own, knows_cluster, members.iter()))
-    };
+    let hide = |node: &mut ObservedNode| node.status.take_if(|own| !may_set_up(own, knows_cluster, members.iter()));
     nodes.iter_mut().filter_map(hide).count() > 0
 }
 

@@ -75,11 +75,7 @@ impl ChangeLog {
     /// A log of the last `capacity` changes. `id` must differ between nodes, and between starts of a node.
     #[must_use]
     pub fn new(id: u64, capacity: usize) -> Self {
-        Self {
-            end: Mark { log: id, changes: 0 },
-            keys: VecDeque::new(),
-            capacity,
-        }
+        Self { end: Mark { log: id, changes: 0 }, keys: VecDeque::new(), capacity }
     }
 
     /// Records that a key's record was written, dropped or found damaged.
@@ -110,10 +106,7 @@ impl ChangeLog {
                 && self.remembers(missed)
                 && !changed.any(|key| condition.covers(range, key.as_text()))
         });
-        Validation {
-            mark: self.end,
-            is_confirmed,
-        }
+        Validation { mark: self.end, is_confirmed }
     }
 
     /// Rule: a restart voids all of a node's marks. Otherwise the node could confirm records that it no longer has, because its log begins
@@ -184,12 +177,8 @@ mod tests {
 
     /// The names whose change outdates a page of the prefix `k`.
     fn covered(after: &str, last_key: &str, reverse: bool, end: bool) -> Vec<&'static str> {
-        let range = ScanRange {
-            prefix: "dk".to_owned(),
-            after: Some(after.to_owned()),
-            reverse,
-            tell: Partitions::default(),
-        };
+        let range =
+            ScanRange { prefix: "dk".to_owned(), after: Some(after.to_owned()), reverse, tell: Partitions::default() };
         let mut log = ChangeLog::new(1, 2);
         let outdates = |name: &&str| {
             let condition = Condition::new(log.validate(&range, None).mark, Some(last_key), end);
@@ -197,10 +186,7 @@ mod tests {
             log.record(Key::lock(name));
             !log.validate(&range, Some(&condition)).is_confirmed
         };
-        ["j", "k1", "k2", "k3", "k4", "k5", "l"]
-            .into_iter()
-            .filter(outdates)
-            .collect()
+        ["j", "k1", "k2", "k3", "k4", "k5", "l"].into_iter().filter(outdates).collect()
     }
 
     #[test]

@@ -205,25 +205,14 @@ mod tests {
         for partition in [0, 7, 8, PARTITIONS - 1, PARTITIONS] {
             some.insert(partition);
         }
-        let held: Vec<usize> = (0..PARTITIONS + 9)
-            .filter(|&partition| some.contains(partition))
-            .collect();
+        let held: Vec<usize> = (0..PARTITIONS + 9).filter(|&partition| some.contains(partition)).collect();
         assert_eq!(held, [0, 7, 8, PARTITIONS - 1]);
     }
 
     #[test]
     fn ballots_as_bytes_order_like_ballots() {
-        let ballot = |time, incarnation| Ballot {
-            time: HlcTime::from_bits(time),
-            incarnation,
-        };
-        let rising = [
-            ballot(0, 1),
-            ballot(1, 0),
-            ballot(1, 256),
-            ballot(256, 0),
-            ballot(u64::MAX, u64::MAX),
-        ];
+        let ballot = |time, incarnation| Ballot { time: HlcTime::from_bits(time), incarnation };
+        let rising = [ballot(0, 1), ballot(1, 0), ballot(1, 256), ballot(256, 0), ballot(u64::MAX, u64::MAX)];
         let bytes = rising.map(Ballot::to_bytes);
         let mut before = BallotBytes::ZERO;
         for (ballot, bytes) in rising.iter().zip(&bytes) {

@@ -65,8 +65,7 @@ impl Key {
     /// A key from its text form; `None` when the namespace is unknown.
     #[must_use]
     pub fn from_text(text: &str) -> Option<Self> {
-        text.starts_with([Self::DATA, Self::LOCK, Self::RING])
-            .then(|| Self(text.into()))
+        text.starts_with([Self::DATA, Self::LOCK, Self::RING]).then(|| Self(text.into()))
     }
 
     /// The text form, namespace included.
@@ -168,10 +167,7 @@ impl Lineage {
     /// The lineage of a blind write at `ballot`, which knows nothing of earlier states.
     #[must_use]
     pub fn blind(ballot: Ballot, request: RequestId) -> Self {
-        Self {
-            since: ballot,
-            changes: vec![(ballot, request)],
-        }
+        Self { since: ballot, changes: vec![(ballot, request)] }
     }
 
     /// Adds the newest change, dropping those that are too old or too many.
@@ -248,11 +244,7 @@ impl Lineage {
         let mut before = self.since;
         for (ballot, request) in &self.changes {
             let other = ballot.incarnation != before.incarnation;
-            push_step(
-                &mut bytes,
-                ballot.time.to_bits().wrapping_sub(before.time.to_bits()),
-                other,
-            );
+            push_step(&mut bytes, ballot.time.to_bits().wrapping_sub(before.time.to_bits()), other);
             if other {
                 bytes.extend(ballot.incarnation.to_be_bytes());
             }
@@ -404,13 +396,7 @@ impl Record {
     /// A record that holds nothing yet, made on a node whose floor is `floor`.
     #[must_use]
     pub fn empty(floor: Ballot) -> Self {
-        Self {
-            accepted: Ballot::ZERO,
-            state: None,
-            promised: Ballot::ZERO,
-            floor,
-            hint_for: None,
-        }
+        Self { accepted: Ballot::ZERO, state: None, promised: Ballot::ZERO, floor, hint_for: None }
     }
 
     /// The ballot that the node's floor must reach when this record is dropped.
@@ -437,10 +423,7 @@ mod tests {
         // Few incarnations and close times, as on a busy key, and anything else.
         let time = prop_oneof![any::<u64>(), 1_u64 << 40..(1 << 40) + 100_000];
         let incarnation = prop_oneof![any::<u64>(), 1_u64..3];
-        (time, incarnation).prop_map(|(time, incarnation)| Ballot {
-            time: HlcTime::from_bits(time),
-            incarnation,
-        })
+        (time, incarnation).prop_map(|(time, incarnation)| Ballot { time: HlcTime::from_bits(time), incarnation })
     }
 
     fn lineages() -> impl Strategy<Value = Lineage> {

@@ -25,20 +25,13 @@ fn main() {
     // It is stored and checked like a key, and needs no server to make it.
     let token = runtime.block_on(access.login_token()).unwrap().unwrap();
     let (guard, header) = (access.guard().unwrap(), http_client::bearer(&token).unwrap());
-    let request = || {
-        http::Request::post("/session")
-            .header("authorization", &header)
-            .body(Body::empty())
-            .unwrap()
-    };
+    let request = || http::Request::post("/session").header("authorization", &header).body(Body::empty()).unwrap();
     let next = || -> Next { Box::new(|_| Box::pin(async { ().into_response() })) };
 
     runtime.block_on(Arc::clone(&guard).protect(Right::AnyKey, request(), next()));
 
     let mut criterion = Criterion::default().configure_from_args();
-    criterion.bench_function("request without the guard", |b| {
-        b.iter(|| next()(request()).now_or_never())
-    });
+    criterion.bench_function("request without the guard", |b| b.iter(|| next()(request()).now_or_never()));
     criterion.bench_function("request with the guard", |b| {
         b.iter(|| {
             let answer = Arc::clone(&guard).protect(Right::AnyKey, request(), next());

@@ -173,19 +173,10 @@ struct Queue {
 
 impl AuditLog {
     pub(crate) fn new(service: &'static str, store: Store, keep_days: u16) -> Self {
-        let queue = Queue {
-            entries: Vec::new(),
-            refusals: Vec::new(),
-            dropped: 0,
-            refused_at: LruCache::new(ADDRESSES_MAX),
-        };
+        let queue =
+            Queue { entries: Vec::new(), refusals: Vec::new(), dropped: 0, refused_at: LruCache::new(ADDRESSES_MAX) };
         let keep_for = Duration::from_hours(24 * u64::from(keep_days.max(1)));
-        Self {
-            service,
-            store,
-            keep_for,
-            queue: Mutex::new(queue),
-        }
+        Self { service, store, keep_for, queue: Mutex::new(queue) }
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
@@ -286,51 +277,24 @@ impl AuditLog {
             ttl_sec: Some(REFUSAL_GAP.as_secs_f64() - 2.0),
             owner: None,
         };
-        let locks = self
-            .store
-            .kv
-            .batch(refusals.iter().map(lock).collect(), false)
-            .await
-            .unwrap_or_default();
+        let locks = self.store.kv.batch(refusals.iter().map(lock).collect(), false).await.unwrap_or_default();
         let is_taken = |index: usize| matches!(locks.get(index), Some(OpResult::Lock(answer)) if !answer.ok);
-        entries.extend(
-            refusals
-                .into_iter()
-                .enumerate()
-                .filter(|(index, _)| !is_taken(*index))
-                .map(|(_, entry)| entry),
-        );
+        entries.extend(refusals.into_iter().enumerate().filter(|(index, _)| !is_taken(*index)).map(|(_, entry)| entry));
         if dropped > 0 {
-            let entry = self.entry(
-                Event::Dropped,
-                &Call::default(),
-                &Identity::default(),
-                StatusCode::SERVICE_UNAVAILABLE,
-            );
-            entries.push(Entry {
-                what: format!("{dropped} entries did not fit into the queue"),
-                ..entry
-            });
+            let entry =
+                self.entry(Event::Dropped, &Call::default(), &Identity::default(), StatusCode::SERVICE_UNAVAILABLE);
+            entries.push(Entry { what: format!("{dropped} entries did not fit into the queue"), ..entry });
         }
         entries
     }
 
     /// Up to `limit` entries, the last written first, and where the next list continues. An entry's id is `RECORD.INDEX`.
     pub(crate) async fn read(&self, after: Option<&str>, limit: usize) -> Result<AuditPage, ApiError> {
-        let page_of = |items: Vec<_>, next| AuditPage {
-            count: items.len(),
-            items,
-            next,
-        };
+        let page_of = |items: Vec<_>, next| AuditPage { count: items.len(), items, next };
         // A record's key sorts before the ids of its entries, so a scan backwards from an id begins with that record.
         let (mut items, mut next) = (Vec::new(), after.map(|id| format!("{AUDIT_PREFIX}{id}")));
         for _ in 0..PAGES_MAX {
-            let page = self
-                .store
-                .kv
-                .scan(AUDIT_PREFIX, next.as_deref(), PAGE, true)
-                .await
-                .map_err(unavailable)?;
+            let page = self.store.kv.scan(AUDIT_PREFIX, next.as_deref(), PAGE, true).await.map_err(unavailable)?;
             for record in page.items.iter().flatten() {
                 let entries: Vec<Entry<String>> = self.store.open(record).unwrap_or_default();
                 for (index, entry) in entries.into_iter().enumerate().rev() {

@@ -72,16 +72,10 @@ impl Authenticator {
         });
         let stored = store.map(|store| {
             let audit = AuditLog::new(name, store.clone(), settings.audit_keep_days);
-            Arc::new(KvParts {
-                mirror: Mirror::new(store.clone()),
-                audit,
-                store,
-            })
+            Arc::new(KvParts { mirror: Mirror::new(store.clone()), audit, store })
         });
         let key = secret.key(COORDINATOR, DEFAULT_TENANT);
-        let coordinator = token::id_of(&key)
-            .and_then(|id| secret.identify(id, &key))
-            .map(Principal::from);
+        let coordinator = token::id_of(&key).and_then(|id| secret.identify(id, &key)).map(Principal::from);
         Self {
             coordinator: (key, coordinator),
             proxy_proof: text::hex(&secret.derive("proxy")[..16]),
@@ -95,10 +89,7 @@ impl Authenticator {
     /// Starts the background loops. The server's readiness depends on the key mirror only if `needs_keys` is set.
     pub(crate) fn start(&self, tasks: &Tasks, needs_keys: bool) {
         if let Some(stored) = self.stored.clone() {
-            let (audited, silence) = (
-                Arc::clone(&stored),
-                if needs_keys { STALE_AFTER } else { Duration::MAX },
-            );
+            let (audited, silence) = (Arc::clone(&stored), if needs_keys { STALE_AFTER } else { Duration::MAX });
             tasks.spawn("keys", silence, async move |beat, shutdown| {
                 if !needs_keys {
                     beat.ok();
@@ -110,9 +101,7 @@ impl Authenticator {
             });
         }
         if let Some(issuer) = self.issuer.clone() {
-            tasks.spawn("jwt", Duration::MAX, async move |beat, shutdown| {
-                issuer.follow(beat, shutdown).await
-            });
+            tasks.spawn("jwt", Duration::MAX, async move |beat, shutdown| issuer.follow(beat, shutdown).await);
         }
     }
 
@@ -135,27 +124,19 @@ impl Authenticator {
         if let (key, Some(principal)) = &self.coordinator
             && token::is_same(credential, key)
         {
-            return Ok(Authentication {
-                principal: principal.clone(),
-                expires_at: None,
-            });
+            return Ok(Authentication { principal: principal.clone(), expires_at: None });
         }
         if let Some(issuer) = self.issuer.as_ref().filter(|_| !credential.starts_with(KEY_PREFIX)) {
             return match Box::pin(issuer.verify(credential)).await {
-                Ok(claims) => Ok(Authentication {
-                    principal: claims.principal,
-                    expires_at: Some(claims.expires_at),
-                }),
+                Ok(claims) => Ok(Authentication { principal: claims.principal, expires_at: Some(claims.expires_at) }),
                 Err(JwtError::Invalid(reason)) => Err(unauthorized(&format!("the JWT is not valid: {reason}"))),
-                Err(JwtError::NoKeys) => Err(cannot_check(
-                    "the keys of JWT_ISSUER are not known; the server's log says why",
-                )),
+                Err(JwtError::NoKeys) => {
+                    Err(cannot_check("the keys of JWT_ISSUER are not known; the server's log says why"))
+                }
             };
         }
         if credential.starts_with(JWT_PREFIX) {
-            return Err(unauthorized(
-                "this server accepts no JWT, because JWT_ISSUER is not set; expected an API key",
-            ));
+            return Err(unauthorized("this server accepts no JWT, because JWT_ISSUER is not set; expected an API key"));
         }
         let id = token::id_of(credential)
             .ok_or_else(|| unauthorized("the key is incomplete or mistyped; expected dd_ID_SECRET"))?;
@@ -163,15 +144,10 @@ impl Authenticator {
             let identity = self.secret.identify(id, credential);
             let identity =
                 identity.ok_or_else(|| unauthorized("the key was derived from another SECRET than this server has"))?;
-            return Ok(Authentication {
-                principal: identity.into(),
-                expires_at: None,
-            });
+            return Ok(Authentication { principal: identity.into(), expires_at: None });
         }
         if id.starts_with(LINK) && !is_login {
-            return Err(unauthorized(
-                "the token of a log-in link is valid only for POST /session",
-            ));
+            return Err(unauthorized("the token of a log-in link is valid only for POST /session"));
         }
         self.stored()?.check(id, &token::sha256(credential)).await
     }
@@ -206,10 +182,7 @@ impl KvParts {
         if self.mirror.lags() && Box::pin(self.mirror.is_revoked(id, sha256, &entry)).await {
             return Err(unauthorized(UNKNOWN_KEY));
         }
-        Ok(Authentication {
-            principal: entry.principal.clone(),
-            expires_at: entry.record.expires_at,
-        })
+        Ok(Authentication { principal: entry.principal.clone(), expires_at: entry.record.expires_at })
     }
 }
 

@@ -32,8 +32,7 @@ pub fn key<'a>(header: impl Fn(&HeaderName) -> Option<&'a [u8]>) -> Option<Cow<'
     let both = String::from_utf8(BASE64_STANDARD.decode(value.trim_start()).ok()?).ok()?;
     let (user, password) = both.split_once(':').unwrap_or((&both, ""));
     let ours = [password, user].into_iter().find(|part| part.starts_with(KEY_PREFIX));
-    ours.or((user == "key").then_some(password))
-        .map(|key| key.to_owned().into())
+    ours.or((user == "key").then_some(password)).map(|key| key.to_owned().into())
 }
 
 /// The session's cookie, if our own page sends it.
@@ -45,13 +44,7 @@ pub fn cookie<'a>(header: impl Fn(&HeaderName) -> Option<&'a [u8]>) -> Option<&'
         return None;
     }
     let mut cookies = header(&COOKIE)?.split(|byte| *byte == b';');
-    cookies.find_map(|cookie| {
-        std::str::from_utf8(cookie)
-            .ok()?
-            .trim()
-            .strip_prefix(COOKIE_NAME)?
-            .strip_prefix('=')
-    })
+    cookies.find_map(|cookie| std::str::from_utf8(cookie).ok()?.trim().strip_prefix(COOKIE_NAME)?.strip_prefix('='))
 }
 
 /// A header's first value. Requests have few headers, and comparing them is faster than hashing a name that is no standard one.
@@ -70,9 +63,7 @@ mod tests {
     use base64::Engine as _;
 
     fn found(headers: &[(&str, &str)]) -> Option<String> {
-        let headers = headers
-            .iter()
-            .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
+        let headers = headers.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
         super::of(&headers.collect()).map(String::from)
     }
 
@@ -82,38 +73,22 @@ mod tests {
 
     #[test]
     fn a_key_is_found_wherever_clients_put_it() {
-        for value in [
-            "Bearer dd_k",
-            "bearer  dd_k ",
-            &basic("key:dd_k"),
-            &basic("me:dd_k"),
-            &basic("dd_k:"),
-        ] {
+        for value in ["Bearer dd_k", "bearer  dd_k ", &basic("key:dd_k"), &basic("me:dd_k"), &basic("dd_k:")] {
             assert_eq!(found(&[("authorization", value)]).unwrap(), "dd_k", "{value}");
         }
         for value in ["", "Bearer", "Basic !", "Digest dd_k", &basic("proxy:password")] {
             assert_eq!(found(&[("authorization", value)]), None, "{value}");
-            assert_eq!(
-                found(&[("authorization", value), ("x-api-key", "dd_k")]).unwrap(),
-                "dd_k"
-            );
+            assert_eq!(found(&[("authorization", value), ("x-api-key", "dd_k")]).unwrap(), "dd_k");
         }
     }
 
     #[test]
     fn the_cookie_counts_only_for_our_own_page() {
         let cookie = ("cookie", "a=b; dronedispatch_session_old=x; dronedispatch_session=dd_s");
-        for other in [
-            ("sec-fetch-site", "same-origin"),
-            ("authorization", &basic("proxy:password")),
-        ] {
+        for other in [("sec-fetch-site", "same-origin"), ("authorization", &basic("proxy:password"))] {
             assert_eq!(found(&[cookie, other]).unwrap(), "dd_s");
         }
-        for other in [
-            ("sec-fetch-site", "same-site"),
-            ("sec-fetch-site", "cross-site"),
-            ("upgrade", "websocket"),
-        ] {
+        for other in [("sec-fetch-site", "same-site"), ("sec-fetch-site", "cross-site"), ("upgrade", "websocket")] {
             assert_eq!(found(&[cookie, other]), None);
         }
     }

@@ -36,12 +36,7 @@ pub(crate) struct RouteGuard {
 
 impl Guard for RouteGuard {
     fn protect(self: Arc<Self>, right: Right, request: Request, next: Next) -> Answer {
-        let is_coordinator = || {
-            request
-                .extensions()
-                .get::<Peer>()
-                .is_some_and(|peer| peer.is_coordinator)
-        };
+        let is_coordinator = || request.extensions().get::<Peer>().is_some_and(|peer| peer.is_coordinator);
         if right == Right::Replicate && self.has_certificates && !is_coordinator() {
             let detail = format!("this needs a certificate with the DNS name {COORDINATOR}");
             return Box::pin(async { ApiError::new(StatusCode::FORBIDDEN, detail).into_response() });
@@ -60,10 +55,7 @@ impl Authenticator {
         let is_login = head.method == Method::POST && head.uri.path() == "/session";
         let checked = self.check(credential.as_deref(), is_login);
         let principal = if right == Right::Public {
-            let accepted = Box::pin(tokio::time::timeout(PUBLIC_PATIENCE, checked))
-                .await
-                .ok()
-                .and_then(Result::ok);
+            let accepted = Box::pin(tokio::time::timeout(PUBLIC_PATIENCE, checked)).await.ok().and_then(Result::ok);
             accepted.map_or_else(|| Identity::default().into(), |accepted| accepted.principal)
         } else {
             match checked.await {
@@ -92,10 +84,7 @@ impl Authenticator {
     /// Extracts the request's details for the audit log.
     pub(crate) fn call(&self, head: &Parts) -> Call {
         let named_by_lb = || -> Option<IpAddr> {
-            let (proof, address) = credential::header(&head.headers, &CLIENT)?
-                .to_str()
-                .ok()?
-                .split_once(' ')?;
+            let (proof, address) = credential::header(&head.headers, &CLIENT)?.to_str().ok()?.split_once(' ')?;
             token::is_same(proof, &self.proxy_proof).then(|| address.parse().ok())?
         };
         Call::new(head, named_by_lb().or_else(|| Some(head.extensions.get::<Peer>()?.ip)))
@@ -110,9 +99,7 @@ impl Authenticator {
 
     fn note_change(&self, call: &Call, who: &Identity, response: Response) -> Response {
         if let (None, Some(stored)) = (response.extensions().get::<Audited>(), &self.stored) {
-            stored
-                .audit
-                .add(stored.audit.entry(call.event(), call, who, response.status()));
+            stored.audit.add(stored.audit.entry(call.event(), call, who, response.status()));
         }
         response
     }

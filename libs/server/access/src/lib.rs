@@ -91,27 +91,15 @@ impl Access {
     ) -> Result<Self, SettingError> {
         let settings = &door.security;
         settings.validate()?;
-        let mut credentials = Credentials {
-            authorization: None,
-            tls: settings.tls.load()?,
-        };
+        let mut credentials = Credentials { authorization: None, tls: settings.tls.load()? };
         let mut authenticator = None;
         if settings.is_on() {
             let secret = Secret::new(settings.secret.required()?);
             credentials.authorization = Some(secret.authorization(name, DEFAULT_TENANT));
             let kv = source.client(credentials.clone())?;
-            let for_issuer = Credentials {
-                authorization: None,
-                tls: issuer_tls()?.unwrap_or_else(|| credentials.tls.clone()),
-            };
-            authenticator = Some(Arc::new(Authenticator::new(
-                name,
-                settings,
-                secret,
-                kv,
-                &for_issuer,
-                clock,
-            )));
+            let for_issuer =
+                Credentials { authorization: None, tls: issuer_tls()?.unwrap_or_else(|| credentials.tls.clone()) };
+            authenticator = Some(Arc::new(Authenticator::new(name, settings, secret, kv, &for_issuer, clock)));
         }
         Ok(Self {
             name: Some(name),
@@ -143,21 +131,14 @@ impl Access {
     /// The guard that checks each request; `None` without both authentication and mutual TLS.
     #[must_use]
     pub fn guard(&self) -> Option<Arc<dyn Guard>> {
-        let guard = RouteGuard {
-            authenticator: self.authenticator.clone(),
-            has_certificates: self.tls().is_mutual(),
-        };
+        let guard = RouteGuard { authenticator: self.authenticator.clone(), has_certificates: self.tls().is_mutual() };
         (self.is_closed() || guard.has_certificates).then(|| Arc::new(guard) as _)
     }
 
     /// The default server limits, with this server's name, `DoorArgs` and certificate.
     #[must_use]
     pub fn limits(&self) -> Limits {
-        Limits {
-            service: self.name,
-            tls: self.tls().clone(),
-            ..Limits::from(DoorArgs::clone(&self.door))
-        }
+        Limits { service: self.name, tls: self.tls().clone(), ..Limits::from(DoorArgs::clone(&self.door)) }
     }
 
     /// `/keys`, `/session` and `/audit`. An open installation answers them with 404.
@@ -235,8 +216,7 @@ impl KeySource<'_> {
             }
         };
         let kv = Kv::with_credentials(&url, Options::default(), &credentials);
-        kv.map(Some)
-            .map_err(|error| SettingError::refused("KV_URL (--kv-url)", &url, &error, "http://host:port"))
+        kv.map(Some).map_err(|error| SettingError::refused("KV_URL (--kv-url)", &url, &error, "http://host:port"))
     }
 }
 

@@ -94,11 +94,7 @@ impl Mirror {
     /// The entry that accepts the token with this id and hash.
     pub(crate) fn find(&self, id: &str, sha256: &str, now: u64) -> Option<Arc<Entry>> {
         let copy = self.copy();
-        let accepting = |id, sha256| {
-            copy.entries
-                .get(&key_of(id))
-                .filter(|entry| entry.record.accepts(sha256, now))
-        };
+        let accepting = |id, sha256| copy.entries.get(&key_of(id)).filter(|entry| entry.record.accepts(sha256, now));
         let entry = accepting(id, sha256)?;
         if let Some(key_sha256) = &entry.record.key_sha256 {
             accepting(&entry.principal.id, key_sha256)?;
@@ -117,10 +113,7 @@ impl Mirror {
             return Ok(None);
         };
         match &entry.record.key_sha256 {
-            Some(key_sha256) => Ok(self
-                .read_accepting(&entry.principal.id, key_sha256)
-                .await?
-                .and(Some(entry))),
+            Some(key_sha256) => Ok(self.read_accepting(&entry.principal.id, key_sha256).await?.and(Some(entry))),
             None => Ok(Some(entry)),
         }
     }
@@ -144,11 +137,7 @@ impl Mirror {
             return false;
         }
         let (begun, mut is_unchanged) = (Instant::now(), false);
-        let key = entry
-            .record
-            .key_sha256
-            .as_deref()
-            .map(|sha256| (entry.principal.id.as_str(), sha256));
+        let key = entry.record.key_sha256.as_deref().map(|sha256| (entry.principal.id.as_str(), sha256));
         for (id, sha256) in std::iter::once((id, sha256)).chain(key) {
             match timeout(DIRECT_READ_TIMEOUT, self.store.get::<Record>(&key_of(id))).await {
                 Ok(Ok(Some((record, version)))) if record.accepts(sha256, self.store.now()) => {
@@ -201,15 +190,9 @@ impl Mirror {
         let now = self.store.now();
         let set_cannot_scan = |to| self.copy.write().unwrap_or_else(PoisonError::into_inner).cannot_scan = to;
         let revision = self.store.kv.get::<IgnoredAny>(REVISION).await;
-        let revision = revision
-            .inspect_err(|_| set_cannot_scan(false))?
-            .map(|item| item.version);
+        let revision = revision.inspect_err(|_| set_cannot_scan(false))?.map(|item| item.version);
         let is_current = matches!(scanned, Some((at, known)) if *known == revision && at.elapsed() < SCAN_EVERY);
-        let found = if is_current {
-            None
-        } else {
-            Some(self.scan().await.inspect_err(|_| set_cannot_scan(true))?)
-        };
+        let found = if is_current { None } else { Some(self.scan().await.inspect_err(|_| set_cannot_scan(true))?) };
         let mut copy = self.copy.write().unwrap_or_else(PoisonError::into_inner);
         if let Some(found) = found {
             let count = found.foreign.len();
@@ -229,11 +212,7 @@ impl Mirror {
     async fn scan(&self) -> Result<Snapshot, KvError> {
         let (mut found, mut after) = (Snapshot::default(), None);
         loop {
-            let page = self
-                .store
-                .kv
-                .scan::<Box<RawValue>>(AUTH_PREFIX, after.as_deref(), PAGE, false)
-                .await?;
+            let page = self.store.kv.scan::<Box<RawValue>>(AUTH_PREFIX, after.as_deref(), PAGE, false).await?;
             for item in page.items.into_iter().flatten() {
                 let key = item.key.clone();
                 if let Some(entry) = self.entry(item) {
@@ -251,12 +230,7 @@ impl Mirror {
 
     /// Most records have not changed, and need not be opened again.
     fn entry(&self, item: Versioned<Box<RawValue>>) -> Option<Arc<Entry>> {
-        if let Some(known) = self
-            .copy()
-            .entries
-            .get(&item.key)
-            .filter(|known| known.version == item.version)
-        {
+        if let Some(known) = self.copy().entries.get(&item.key).filter(|known| known.version == item.version) {
             return Some(Arc::clone(known));
         }
         let record: Record = self.store.open(&item)?;

@@ -42,17 +42,7 @@ impl Record {
     pub(crate) fn new(id: &str, identity: Identity, now: u64, expires_at: Option<u64>) -> (Self, String) {
         let token = token::generate(id);
         let sha256 = token::sha256(&token);
-        (
-            Self {
-                identity,
-                created_at: now,
-                expires_at,
-                sha256,
-                previous: None,
-                key_sha256: None,
-            },
-            token,
-        )
+        (Self { identity, created_at: now, expires_at, sha256, previous: None, key_sha256: None }, token)
     }
 
     /// Whether the token with this hash is valid at `now`.

@@ -38,10 +38,7 @@ impl Secret {
 
     pub(crate) fn derive(&self, purpose: &str) -> [u8; 32] {
         let mut bytes = [0; 32];
-        let filled = self
-            .0
-            .expand(&[purpose.as_bytes()], hkdf::HKDF_SHA256)
-            .and_then(|key| key.fill(&mut bytes));
+        let filled = self.0.expand(&[purpose.as_bytes()], hkdf::HKDF_SHA256).and_then(|key| key.fill(&mut bytes));
         filled.expect("SHA-256 gives 32 bytes");
         bytes
     }

@@ -31,11 +31,7 @@ pub(crate) struct Store {
 
 impl Store {
     pub(crate) fn new(kv: Kv, secret: &Secret, clock: WallClock) -> Self {
-        Self {
-            kv,
-            clock,
-            key: secret.sealing_key(),
-        }
+        Self { kv, clock, key: secret.sealing_key() }
     }
 
     /// Unix seconds.
@@ -69,11 +65,7 @@ impl Store {
 
     pub(crate) async fn put(&self, key: &str, record: &impl Serialize, ttl: Option<Duration>) -> Result<(), ApiError> {
         let (sealed, options) = (self.seal(key, record), PutOptions { ttl, fence: None });
-        self.kv
-            .put_with(key, &sealed, options)
-            .await
-            .map(drop)
-            .map_err(unavailable)
+        self.kv.put_with(key, &sealed, options).await.map(drop).map_err(unavailable)
     }
 
     /// Writes a record if the key still has this version. Returns whether it had.

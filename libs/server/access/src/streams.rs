@@ -27,19 +27,12 @@ pub(crate) fn supervise(
     mut response: Response,
 ) -> Response {
     let upgrade = response.extensions_mut().remove::<Upgrade>();
-    if upgrade.is_none()
-        && response
-            .headers()
-            .get(CONTENT_TYPE)
-            .is_none_or(|kind| kind != "text/event-stream")
-    {
+    if upgrade.is_none() && response.headers().get(CONTENT_TYPE).is_none_or(|kind| kind != "text/event-stream") {
         return response;
     }
     let Some(place) = take_place(&authenticator, principal) else {
         let detail = format!("this key has {STREAMS_PER_KEY} open streams here already");
-        return ApiError::new(StatusCode::TOO_MANY_REQUESTS, detail)
-            .retry_after_sec(5)
-            .into_response();
+        return ApiError::new(StatusCode::TOO_MANY_REQUESTS, detail).retry_after_sec(5).into_response();
     };
     let ended = async move {
         while authenticator.check(credential.as_deref(), false).await.is_ok() {
@@ -57,8 +50,6 @@ pub(crate) fn supervise(
 fn take_place(authenticator: &Authenticator, principal: &Principal) -> Option<Arc<()>> {
     let mut streams = authenticator.streams.lock().unwrap_or_else(PoisonError::into_inner);
     streams.retain(|_, places| Arc::strong_count(places) > 1);
-    let places = streams
-        .entry((principal.tenant.clone(), principal.id.clone()))
-        .or_default();
+    let places = streams.entry((principal.tenant.clone(), principal.id.clone())).or_default();
     (principal.may(Right::View) || Arc::strong_count(places) <= STREAMS_PER_KEY).then(|| Arc::clone(places))
 }

@@ -62,12 +62,7 @@ impl Installation {
             .post("/backup/snapshot", Right::Admin, async || "{}")
             .post("/backup/restore", Right::Admin, async || "{}");
         let router = Server::new(tasks.clone(), Metrics::new("test"), 4_096, access.guard()).router(routes);
-        Self {
-            url: serve(router, access.limits()).await,
-            access,
-            now_sec,
-            tasks,
-        }
+        Self { url: serve(router, access.limits()).await, access, now_sec, tasks }
     }
 
     fn pass(&self, sec: u64) {
@@ -112,29 +107,13 @@ async fn keys_overlap_after_a_rotation_and_then_expire() {
     let [id, old] = server.key(Some(10 * HOUR)).await;
     let session = server.log_in(&old).await.unwrap();
     server.pass(HOUR);
-    let rotated = server
-        .admin(
-            Method::POST,
-            &format!("/keys/{id}/rotate?overlap_sec={HOUR}"),
-            &Value::Null,
-        )
-        .await;
+    let rotated = server.admin(Method::POST, &format!("/keys/{id}/rotate?overlap_sec={HOUR}"), &Value::Null).await;
     let new = rotated["key"].as_str().unwrap();
-    for (sec, expected) in [
-        (HOUR - 1, [200, 200, 200]),
-        (1, [200, 401, 401]),
-        (9 * HOUR - 1, [200, 401, 401]),
-        (1, [401; 3]),
-    ] {
+    for (sec, expected) in
+        [(HOUR - 1, [200, 200, 200]), (1, [200, 401, 401]), (9 * HOUR - 1, [200, 401, 401]), (1, [401; 3])]
+    {
         server.pass(sec);
-        assert_eq!(
-            [
-                server.status(new).await,
-                server.status(&old).await,
-                server.status(&session).await
-            ],
-            expected
-        );
+        assert_eq!([server.status(new).await, server.status(&old).await, server.status(&session).await], expected);
     }
 }
 
@@ -167,10 +146,7 @@ async fn a_mirror_without_news_for_thirty_seconds_answers_503() {
     assert_eq!(server.status(&key).await, 200);
     server.pass(1);
     assert_eq!(server.status(&key).await, 503);
-    assert_eq!(
-        server.status(&Secret::new(SECRET).key(crate::METRICS, "default")).await,
-        200
-    );
+    assert_eq!(server.status(&Secret::new(SECRET).key(crate::METRICS, "default")).await, 200);
 }
 
 #[tokio::test]
@@ -186,10 +162,7 @@ async fn a_revocation_does_not_wait_for_the_scan_of_other_records() {
     kv.delay(std::time::Duration::from_millis(50));
     server.admin(Method::DELETE, &format!("/keys/{id}"), &Value::Null).await;
     for revoked in [key, session] {
-        eventually("it is rejected", async || {
-            (server.status(&revoked).await == 401).then_some(())
-        })
-        .await;
+        eventually("it is rejected", async || (server.status(&revoked).await == 401).then_some(())).await;
     }
     assert_eq!(server.status(&other).await, 200);
 }
@@ -204,10 +177,7 @@ async fn a_server_that_cannot_scan_reads_each_key_and_sees_its_revocation() {
     let server = Installation::start(&kv, None).await;
     for expected in [200, 401] {
         for credential in [&key, &session] {
-            eventually("it is checked", async || {
-                (server.status(credential).await == expected).then_some(())
-            })
-            .await;
+            eventually("it is checked", async || (server.status(credential).await == expected).then_some(())).await;
         }
         kv.with(|store| store.remove(&crate::record::key_of(&id)));
     }
@@ -219,19 +189,10 @@ async fn the_audit_log_is_read_in_pages_without_gaps() {
     let kv = FakeKv::start().await;
     let server = Installation::start(&kv, None).await;
     for number in 0..25 {
-        server
-            .admin(Method::DELETE, &format!("/keys/{number}"), &Value::Null)
-            .await;
+        server.admin(Method::DELETE, &format!("/keys/{number}"), &Value::Null).await;
     }
-    let read = async |query: &str| {
-        server
-            .admin(Method::GET, &format!("/audit?{query}"), &Value::Null)
-            .await
-    };
-    let all = eventually("all entries", async || {
-        Some(read("").await).filter(|all| all["count"] == 25)
-    })
-    .await;
+    let read = async |query: &str| server.admin(Method::GET, &format!("/audit?{query}"), &Value::Null).await;
+    let all = eventually("all entries", async || Some(read("").await).filter(|all| all["count"] == 25)).await;
     let (mut paged, mut query) = (Vec::new(), Some("limit=4".to_owned()));
     while let Some(next) = query {
         let page = read(&next).await;
@@ -266,27 +227,15 @@ async fn an_issuers_keys_are_read_rarely_and_kept_for_a_day() {
     publish(1);
     let kv = FakeKv::start().await;
     let server = Installation::start(&kv, Some(&url)).await;
-    eventually("the copy", async || {
-        kv.client().get::<Value>("auth:jwks").await.unwrap()
-    })
-    .await;
-    assert_eq!(
-        (server.status(&token(1)).await, server.status(&token(2)).await),
-        (200, 401)
-    );
+    eventually("the copy", async || kv.client().get::<Value>("auth:jwks").await.unwrap()).await;
+    assert_eq!((server.status(&token(1)).await, server.status(&token(2)).await), (200, 401));
 
     publish(2);
     let before = reads.load(Ordering::Relaxed);
     server.pass(29);
-    assert_eq!(
-        (server.status(&token(2)).await, reads.load(Ordering::Relaxed)),
-        (401, before)
-    );
+    assert_eq!((server.status(&token(2)).await, reads.load(Ordering::Relaxed)), (401, before));
     server.pass(1);
-    assert_eq!(
-        (server.status(&token(2)).await, server.status(&token(1)).await),
-        (200, 401)
-    );
+    assert_eq!((server.status(&token(2)).await, server.status(&token(1)).await), (200, 401));
 
     *document.lock().unwrap() = Value::Null;
     assert_eq!(
@@ -321,21 +270,10 @@ async fn settings_name_the_claims_of_roles_and_tenant() {
         .await;
         (claims["iss"], claims["aud"]) = (json!(url), json!("us"));
         (claims["sub"], claims["exp"]) = (json!("s"), json!(2 * START_SEC));
-        let signed = [json!({"alg": "EdDSA"}), claims]
-            .map(|part| encode(part.to_string().as_bytes()))
-            .join(".");
+        let signed = [json!({"alg": "EdDSA"}), claims].map(|part| encode(part.to_string().as_bytes())).join(".");
         let token = format!("{signed}.{}", encode(pair.sign(signed.as_bytes()).as_ref()));
-        eventually("the issuer's keys", async || {
-            (server.status(&token).await != 503).then_some(())
-        })
-        .await;
-        let checked = server
-            .access
-            .authenticator
-            .as_ref()
-            .unwrap()
-            .check(Some(&token), false)
-            .await;
+        eventually("the issuer's keys", async || (server.status(&token).await != 503).then_some(())).await;
+        let checked = server.access.authenticator.as_ref().unwrap().check(Some(&token), false).await;
         server.tasks.stop().await;
         match checked {
             Ok(accepted) => format!("{} of {}", json!(accepted.principal.roles), accepted.principal.tenant),
@@ -352,24 +290,9 @@ async fn settings_name_the_claims_of_roles_and_tenant() {
     });
     let entra = json!({"scp": "User.Read customer", "roles": ["operator"], "tid": "72f9-88bf"});
     for (roles, tenant, claims, expected) in [
-        (
-            "",
-            None,
-            json!({"scope": "openid customer", "roles": ["admin"]}),
-            r#"["customer"] of default"#,
-        ),
-        (
-            "",
-            None,
-            json!({"scope": ["openid viewer"], "tenant": "a"}),
-            r#"["viewer"] of a"#,
-        ),
-        (
-            "scp, roles",
-            Some("tid"),
-            entra.clone(),
-            r#"["customer","operator"] of 72f9-88bf"#,
-        ),
+        ("", None, json!({"scope": "openid customer", "roles": ["admin"]}), r#"["customer"] of default"#),
+        ("", None, json!({"scope": ["openid viewer"], "tenant": "a"}), r#"["viewer"] of a"#),
+        ("scp, roles", Some("tid"), entra.clone(), r#"["customer","operator"] of 72f9-88bf"#),
         (
             "realm_access.roles,resource_access.fleet.example.roles",
             Some("organization"),
@@ -394,12 +317,7 @@ async fn settings_name_the_claims_of_roles_and_tenant() {
 
 #[test]
 fn a_claim_setting_that_cannot_work_is_rejected() {
-    for (issuer, name) in [
-        (true, "scp roles"),
-        (true, "realm_access."),
-        (true, ""),
-        (false, "roles"),
-    ] {
+    for (issuer, name) in [(true, "scp roles"), (true, "realm_access."), (true, ""), (false, "roles")] {
         let mut settings = SecurityArgs {
             secure: Some(true),
             jwt_issuer: issuer.then(|| "https://issuer.example".to_owned()),
@@ -417,10 +335,7 @@ fn a_claim_setting_that_cannot_work_is_rejected() {
 async fn a_jwt_for_a_server_without_an_issuer_says_so() {
     let kv = FakeKv::start().await;
     let server = Installation::start(&kv, None).await;
-    let checked = server
-        .access
-        .check(Some("eyJhbGciOiJSUzI1NiJ9.e30.c2ln"), Right::Metrics)
-        .await;
+    let checked = server.access.check(Some("eyJhbGciOiJSUzI1NiJ9.e30.c2ln"), Right::Metrics).await;
     let error = checked.unwrap_err();
     assert_eq!(error.status, 401);
     assert!(error.detail.contains("JWT_ISSUER is not set"), "{}", error.detail);
@@ -492,14 +407,7 @@ fn a_document_built_by_hand_gets_these_routes() {
 
     use crate::openapi::{TAG, with_paths, with_schemas};
 
-    let about = About {
-        title: "Test",
-        version: "1",
-        summary: "",
-        description: "",
-        tags: &[TAG],
-        errors: &[],
-    };
+    let about = About { title: "Test", version: "1", summary: "", description: "", tags: &[TAG], errors: &[] };
     let schemas = with_schemas(json!({"Error": error(json!({"own": {}}))}));
     assert_eq!(schemas["Error"]["required"], json!(["detail"]));
     assert!(schemas["Error"]["properties"]["own"].is_object() && schemas["ApiKey"].is_object());

@@ -54,10 +54,7 @@ pub(crate) fn sha256(token: &str) -> String {
 pub(crate) fn is_same(one: &str, other: &str) -> bool {
     let ((words, rest), (other_words, other_rest)) = (one.as_bytes().as_chunks(), other.as_bytes().as_chunks());
     // Each `ct_eq` costs a function call, so compare eight bytes at a time.
-    let words = words
-        .iter()
-        .zip(other_words)
-        .map(|(a, b)| u64::from_ne_bytes(*a).ct_eq(&u64::from_ne_bytes(*b)));
+    let words = words.iter().zip(other_words).map(|(a, b)| u64::from_ne_bytes(*a).ct_eq(&u64::from_ne_bytes(*b)));
     one.len() == other.len() && words.fold(rest.ct_eq(other_rest), |all, word| all & word).into()
 }
 

@@ -63,12 +63,7 @@ fn read_or_create(path: &Path) -> io::Result<Vault> {
         }
         text => text?,
     };
-    let unusable = || {
-        io::Error::new(
-            ErrorKind::InvalidData,
-            "it is not a key: 32 bytes in base64 are expected",
-        )
-    };
+    let unusable = || io::Error::new(ErrorKind::InvalidData, "it is not a key: 32 bytes in base64 are expected");
     Vault::new(text.trim()).ok_or_else(unusable)
 }
 
@@ -76,10 +71,7 @@ fn read_or_create(path: &Path) -> io::Result<Vault> {
 fn create(path: &Path) -> io::Result<()> {
     let text = new_key().map_err(io::Error::other)?;
     let mut unfinished = path.as_os_str().to_owned();
-    unfinished.push(format!(
-        ".{}",
-        u64::from_le_bytes(random_bytes().map_err(io::Error::other)?)
-    ));
+    unfinished.push(format!(".{}", u64::from_le_bytes(random_bytes().map_err(io::Error::other)?)));
     let unfinished = Path::new(&unfinished);
     service::files::write_private(unfinished, &text)?;
     // Unlike renaming, a link never replaces a file.
@@ -105,11 +97,7 @@ mod tests {
         assert!(!format!("{sealed:?}").contains("whsec"));
         let again = read_or_create(&mine).unwrap();
         assert_eq!(again.open_text(&sealed).unwrap(), "whsec_1");
-        assert_ne!(
-            again.seal_text("whsec_1").unwrap(),
-            sealed,
-            "equal secrets do not look equal"
-        );
+        assert_ne!(again.seal_text("whsec_1").unwrap(), sealed, "equal secrets do not look equal");
         let (other, damaged) = (read_or_create(&other).unwrap(), serde_json::from_str("\"x\"").unwrap());
         assert!(other.open_text(&sealed).is_err() && other.open_text(&damaged).is_err());
         std::fs::write(&bad, "password").unwrap();

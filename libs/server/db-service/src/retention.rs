@@ -41,10 +41,7 @@ pub struct SizeLimit {
 }
 
 impl SizeLimit {
-    #[expect(
-        clippy::cast_possible_truncation,
-        reason = "the cast saturates, and no file is that large"
-    )]
+    #[expect(clippy::cast_possible_truncation, reason = "the cast saturates, and no file is that large")]
     pub(crate) fn from_gb(max_gb: f64) -> Self {
         let max_bytes = (max_gb * 1e9) as i64;
         Self { max_bytes }
@@ -103,17 +100,11 @@ impl<R: Retention> Sweeper<R> {
             if let Err(error) = self.retention.after_sweep(&self.db, now).await {
                 beat.failed(error);
             }
-            if let Err(error) = self
-                .figures
-                .update(&self.db, now.as_millis(), self.limit.max_bytes)
-                .await
-            {
+            if let Err(error) = self.figures.update(&self.db, now.as_millis(), self.limit.max_bytes).await {
                 beat.failed(error);
             }
             let has_room = *self.has_room.borrow();
-            shutdown
-                .sleep(if has_room { R::INTERVAL } else { R::INTERVAL_WHEN_FULL })
-                .await;
+            shutdown.sleep(if has_room { R::INTERVAL } else { R::INTERVAL_WHEN_FULL }).await;
         }
     }
 
@@ -184,9 +175,7 @@ mod tests {
         assert_eq!((notes.recv().await, *room.borrow()), (Some(3), false));
 
         drop(notes);
-        db.write(|tx| tx.send("UPDATE notes SET has_ended = 1", &[]))
-            .await
-            .unwrap();
+        db.write(|tx| tx.send("UPDATE notes SET has_ended = 1", &[])).await.unwrap();
         let freed = tokio::time::timeout(Duration::from_secs(30), room.wait_for(|has_room| *has_room));
         drop(freed.await.unwrap().unwrap());
         let left = db.read(|tx| tx.query_as::<i64>("SELECT id FROM notes ORDER BY id", &[]));

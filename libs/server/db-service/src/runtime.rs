@@ -104,12 +104,8 @@ impl Runtime {
     ) -> BoxFuture<'a, anyhow::Result<Option<Self>>> {
         Box::pin(async move {
             let db = settings.open_database().await?;
-            let snapshots = Snapshots::new(
-                settings.service,
-                db.clone(),
-                settings.migrations,
-                settings.self_filled_tables,
-            );
+            let snapshots =
+                Snapshots::new(settings.service, db.clone(), settings.migrations, settings.self_filled_tables);
             if settings.for_restore || snapshots.is_half_restored().await? {
                 snapshots.serve_restore(listener, access, shutdown).await;
                 db.close().await;
@@ -140,8 +136,7 @@ impl Runtime {
     pub fn spawn_worker(&self, name: &'static str, handler: impl Handler, places: Places) {
         let Store { db, wake } = self.store.clone();
         let worker = Worker::new(db, Arc::new(handler), self.clock.clone(), wake).with_places(places);
-        self.tasks
-            .spawn(name, WORKER_MAX_SILENCE, |beat, shutdown| worker.run(beat, shutdown));
+        self.tasks.spawn(name, WORKER_MAX_SILENCE, |beat, shutdown| worker.run(beat, shutdown));
     }
 
     /// Deletes rows as `retention` says, and updates the metrics of the queue and of the database's size.
@@ -154,8 +149,7 @@ impl Runtime {
             figures: Figures::new(&self.metrics),
             has_room: self.has_room.clone(),
         };
-        self.tasks
-            .spawn("sweep", OPTIONAL, |beat, shutdown| sweeper.run(beat, shutdown));
+        self.tasks.spawn("sweep", OPTIONAL, |beat, shutdown| sweeper.run(beat, shutdown));
     }
 
     /// Serves `routes` and the backup routes until shutdown. Then it stops the loops and closes the database.
@@ -177,11 +171,7 @@ impl Runtime {
             let server = Server::new(self.tasks.clone(), self.metrics, body_max_bytes, access.guard());
             let router = with_coded_errors(server.router(routes.merge(self.snapshots.routes())));
             let second = second(router.clone());
-            join(
-                serve_router(self.listener, router, access.limits(), self.shutdown),
-                second,
-            )
-            .await;
+            join(serve_router(self.listener, router, access.limits(), self.shutdown), second).await;
             self.tasks.stop().await;
             self.store.db.close().await;
         })

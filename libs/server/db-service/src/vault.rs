@@ -70,19 +70,13 @@ impl Vault {
     #[must_use]
     pub fn new(key: &str) -> Option<Self> {
         let key = UnboundKey::new(&AES_256_GCM, &BASE64_STANDARD.decode(key).ok()?).ok()?;
-        Some(Self {
-            key: Some(LessSafeKey::new(key)),
-            encrypts_payloads: false,
-        })
+        Some(Self { key: Some(LessSafeKey::new(key)), encrypts_payloads: false })
     }
 
     /// Sets whether new payloads are encrypted.
     #[must_use]
     pub fn encrypting_payloads(self, encrypts_payloads: bool) -> Self {
-        Self {
-            encrypts_payloads,
-            ..self
-        }
+        Self { encrypts_payloads, ..self }
     }
 
     /// Encrypts a secret.
@@ -214,10 +208,6 @@ mod tests {
             }
             assert!(other.open_payload(sealed.clone()).is_err() && keyless.open_payload(sealed).is_err());
         }
-        assert_eq!(
-            off.seal_payload("[1]").unwrap().0,
-            "[1]",
-            "as earlier releases store it"
-        );
+        assert_eq!(off.seal_payload("[1]").unwrap().0, "[1]", "as earlier releases store it");
     }
 }

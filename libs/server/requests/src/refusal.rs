@@ -45,10 +45,7 @@ impl From<Refusal> for DbError {
 impl Refusal {
     /// [`Refusal::Invalid`]
     pub fn invalid(field: impl Into<String>, issue: impl Into<String>) -> Self {
-        Self::Invalid {
-            field: field.into(),
-            issue: issue.into(),
-        }
+        Self::Invalid { field: field.into(), issue: issue.into() }
     }
 
     /// [`Refusal::Failed`]

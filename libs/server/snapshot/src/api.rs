@@ -72,11 +72,7 @@ impl Snapshots {
     pub fn new(service: Service, db: Database, migrations: Migrations, self_filled: &'static [&'static str]) -> Self {
         Self {
             service,
-            schema: Schema {
-                migrations,
-                self_filled,
-                is_postgres: db.is_shared(),
-            },
+            schema: Schema { migrations, self_filled, is_postgres: db.is_shared() },
             db,
             exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
             accepts_restore: false,
@@ -103,10 +99,7 @@ impl Snapshots {
 
     /// Serves backups and restores until `shutdown`. The service is not ready, and the rest of its API responds with 503.
     pub fn serve_restore(self, listener: TcpListener, access: &Access, shutdown: Shutdown) -> BoxFuture<'_, ()> {
-        let snapshots = Self {
-            accepts_restore: true,
-            ..self
-        };
+        let snapshots = Self { accepts_restore: true, ..self };
         Box::pin(serve_restore(snapshots, listener, access, shutdown))
     }
 }
@@ -121,17 +114,15 @@ fn backup_routes(service: Service) -> Routes<Snapshots> {
     let path = |route| format!("{}{route}", service.path());
     let routes = [
         get(&path(""), Right::Admin, status).doc("getBackupStatus", "Get the state of the database"),
-        post(&path("/hold"), Right::Admin, hold)
-            .doc("holdResults", "Pause the recording of job results")
-            .content(200, "text/plain", "Line breaks. Closing the connection ends the hold"),
+        post(&path("/hold"), Right::Admin, hold).doc("holdResults", "Pause the recording of job results").content(
+            200,
+            "text/plain",
+            "Line breaks. Closing the connection ends the hold",
+        ),
         post(&path("/snapshot"), Right::Admin, snapshot)
             .effect(Effect::Read)
             .doc("takeSnapshot", "Read all rows as of one moment")
-            .content(
-                200,
-                "text/plain",
-                "Lines of JSON: one `head`, any number of `page`, and `end` or `failed`",
-            ),
+            .content(200, "text/plain", "Lines of JSON: one `head`, any number of `page`, and `end` or `failed`"),
     ];
     Routes::new().group(TAG.0, routes)
 }
@@ -143,10 +134,7 @@ fn restore_routes(service: Service) -> Routes<Snapshots> {
         post(&path("rows"), Right::Admin, add_rows).doc("restoreRows", "Add rows to a restore"),
         post(&path("finish"), Right::Admin, finish).doc("finishRestore", "Finish a restore"),
     ];
-    Routes::new().group(
-        TAG.0,
-        routes.map(|route| route.effect(Effect::Bulk).errors(&[404, 409])),
-    )
+    Routes::new().group(TAG.0, routes.map(|route| route.effect(Effect::Bulk).errors(&[404, 409])))
 }
 
 async fn serve_restore(snapshots: Snapshots, listener: TcpListener, access: &Access, shutdown: Shutdown) {
@@ -235,10 +223,7 @@ async fn snapshot(State(snapshots): State<Snapshots>) -> Result<Response, ApiErr
 fn streamed(lines: impl Stream<Item = Vec<u8>> + Send + 'static) -> Response {
     let body = Body::from_stream(lines.map(Ok::<_, Infallible>));
     // Without the second header, nginx would hold the lines back.
-    let headers = [
-        ("content-type", "text/plain; charset=utf-8"),
-        ("x-accel-buffering", "no"),
-    ];
+    let headers = [("content-type", "text/plain; charset=utf-8"), ("x-accel-buffering", "no")];
     (headers, body).into_response()
 }
 

@@ -69,10 +69,7 @@ impl Client {
     /// `base_url` is that of the service or of lb. Nothing is connected yet.
     #[must_use]
     pub fn new(service: Service, base_url: &str, credentials: &Credentials) -> Self {
-        let options = Options {
-            is_streaming: true,
-            ..Options::new(CONNECT_TIMEOUT, SILENCE_MAX)
-        };
+        let options = Options { is_streaming: true, ..Options::new(CONNECT_TIMEOUT, SILENCE_MAX) };
         let base_url = base_url.trim_end_matches('/').trim_end_matches("/api/v1");
         Self {
             // An lb without a route asks a gateway, whose 404 tells that the service is absent.
@@ -98,9 +95,7 @@ impl Client {
 
     /// Keeps the service from recording results until the hold is dropped, or for [`HOLD_MAX_SEC`].
     pub fn hold(&self) -> BoxFuture<'_, Result<Hold, Error>> {
-        let request = HoldRequest {
-            timeout_sec: HOLD_MAX_SEC,
-        };
+        let request = HoldRequest { timeout_sec: HOLD_MAX_SEC };
         self.post("/hold", &request).map_ok(Hold).boxed()
     }
 
@@ -231,9 +226,7 @@ impl Lines {
             }
             self.searched = self.buffer.len();
             if self.searched > PAGE_MAX_BYTES {
-                return Err(Error::Incomplete(format!(
-                    "a line has more than {PAGE_MAX_BYTES} bytes"
-                )));
+                return Err(Error::Incomplete(format!("a line has more than {PAGE_MAX_BYTES} bytes")));
             }
             let chunk = self.response.chunk().await?;
             let chunk = chunk.ok_or_else(|| Error::Incomplete("the response has ended early".to_owned()))?;

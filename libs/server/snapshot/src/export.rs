@@ -24,9 +24,7 @@ impl Output {
         if let Line::Page(Page { table, .. }) = line
             && bytes.len() > PAGE_MAX_BYTES
         {
-            return Err(Error::internal(format!(
-                "a row of the table {table} has more than {PAGE_MAX_BYTES} bytes"
-            )));
+            return Err(Error::internal(format!("a row of the table {table} has more than {PAGE_MAX_BYTES} bytes")));
         }
         let sent = self.0.blocking_send(Ok(bytes));
         sent.map_err(|_| Error::conflict("the client has closed the connection"))
@@ -43,9 +41,7 @@ pub(crate) fn encode(line: &Line) -> Vec<u8> {
 pub(crate) fn run(tx: &mut dyn Transaction, schema: Schema, output: &Output) -> Result<(), Error> {
     let version = stored_version(tx)?;
     if import::is_unfinished(tx, schema)? {
-        return Err(Error::conflict(
-            "the database holds only a part of a backup; finish that restore first",
-        ));
+        return Err(Error::conflict("the database holds only a part of a backup; finish that restore first"));
     }
     let is_empty = schema.is_empty(tx)?;
     output.send(&Line::Head(Head { version, is_empty }))?;
@@ -58,13 +54,8 @@ pub(crate) fn run(tx: &mut dyn Transaction, schema: Schema, output: &Output) -> 
 
 /// Returns the number of rows.
 fn send_table(tx: &mut dyn Transaction, schema: Schema, table: &Table, output: &Output) -> Result<u64, Error> {
-    let send = |rows| {
-        output.send(&Line::Page(Page {
-            table: table.name.clone(),
-            columns: table.columns.clone(),
-            rows,
-        }))
-    };
+    let send =
+        |rows| output.send(&Line::Page(Page { table: table.name.clone(), columns: table.columns.clone(), rows }));
     let mut cursor = Cursor::open(tx, schema, table)?;
     let (mut rows, mut bytes, mut count) = (Vec::new(), 0, 0);
     while let Some(fetched) = cursor.fetch(tx)? {

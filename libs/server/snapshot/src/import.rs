@@ -24,11 +24,7 @@ pub(crate) struct Progress {
 }
 
 impl From<Progress> for Restore {
-    fn from(
-        Progress {
-            backup, is_finished, ..
-        }: Progress,
-    ) -> Self {
+    fn from(Progress { backup, is_finished, .. }: Progress) -> Self {
         Self { backup, is_finished }
     }
 }
@@ -73,10 +69,7 @@ pub(crate) fn begin(tx: &mut dyn Transaction, schema: Schema, begin: &Begin) -> 
     tx.execute(&format!("CREATE TABLE IF NOT EXISTS {PROGRESS} ({columns})"), &[])?;
     db::internal::provide_replica_identities(tx)?;
     tx.execute(&format!("DELETE FROM {PROGRESS}"), &[])?;
-    tx.execute(
-        &format!("INSERT INTO {PROGRESS} SELECT $1, 0, version, 0 FROM schema_version"),
-        params![begin.backup],
-    )?;
+    tx.execute(&format!("INSERT INTO {PROGRESS} SELECT $1, 0, version, 0 FROM schema_version"), params![begin.backup])?;
     Ok(())
 }
 

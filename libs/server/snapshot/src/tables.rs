@@ -42,20 +42,13 @@ impl Schema {
 
     /// All tables, including those that an administrator has put beside the service's.
     pub(crate) fn catalog(self, tx: &mut dyn Transaction) -> Result<Vec<Table>, DbError> {
-        let sql = if self.is_postgres {
-            POSTGRES_CATALOG
-        } else {
-            SQLITE_CATALOG
-        };
+        let sql = if self.is_postgres { POSTGRES_CATALOG } else { SQLITE_CATALOG };
         let mut tables: Vec<Table> = Vec::new();
         for row in tx.query_as::<CatalogRow>(sql, &[])? {
             let (name, column) = (row.table_name, row.column_name);
             match tables.last_mut() {
                 Some(table) if table.name == name => table.columns.push(column),
-                _ => tables.push(Table {
-                    name,
-                    columns: vec![column],
-                }),
+                _ => tables.push(Table { name, columns: vec![column] }),
             }
         }
         Ok(tables)
@@ -98,11 +91,7 @@ fn table_names(migrations: Migrations) -> Vec<String> {
     let sql = migrations.statements().collect::<Vec<_>>().join(" ");
     let words = sql.split(|c: char| !c.is_alphanumeric() && c != '_');
     let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
-    let precedes_name = |word: &str| {
-        ["TABLE", "EXISTS", "TO"]
-            .iter()
-            .any(|key| word.eq_ignore_ascii_case(key))
-    };
+    let precedes_name = |word: &str| ["TABLE", "EXISTS", "TO"].iter().any(|key| word.eq_ignore_ascii_case(key));
     let pairs = words.windows(2).filter(|pair| precedes_name(pair[0]));
     pairs.map(|pair| pair[1].to_owned()).collect()
 }

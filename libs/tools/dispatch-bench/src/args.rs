@@ -142,13 +142,7 @@ pub struct Args {
     pub seeds: u64,
 
     /// Policies to compare, comma-separated
-    #[arg(
-        long,
-        default_value = "unmoved,all",
-        value_enum,
-        value_delimiter = ',',
-        value_name = "POLICY,…"
-    )]
+    #[arg(long, default_value = "unmoved,all", value_enum, value_delimiter = ',', value_name = "POLICY,…")]
     pub policy: Vec<PolicyChoice>,
 
     /// Flight minutes that reassigning an order before pick-up must save, from 0 to 10000 (never) [default: 0.3 for

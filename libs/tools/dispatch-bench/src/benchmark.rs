@@ -56,17 +56,11 @@ pub(crate) fn main(args: &Args, instance: &Instance, path: &Path) -> anyhow::Res
             ..Settings::plain(instance.speed, &demand)
         };
         let before = requests * solved.len();
-        let run = world::run_watched(policy.as_ref(), &online.orders, &starts, &settings, |done| {
-            bar.show(before + done)
-        });
+        let run =
+            world::run_watched(policy.as_ref(), &online.orders, &starts, &settings, |done| bar.show(before + done));
         let (report, trips) = run.with_context(|| format!("the policy {name} failed"))?;
         let solution = online.routes(instance, &trips);
-        solved.push(SolverResult::new(
-            name,
-            instance,
-            solution,
-            Some(report.to_deliver.mean),
-        ));
+        solved.push(SolverResult::new(name, instance, solution, Some(report.to_deliver.mean)));
     }
     if is_asked(&PolicyChoice::Insertion) {
         let before = requests * solved.len();
@@ -76,11 +70,7 @@ pub(crate) fn main(args: &Args, instance: &Instance, path: &Path) -> anyhow::Res
     bar.clear();
     if let (Some(path), Some(solved)) = (&args.routes, solved.first()) {
         let name = args_name(args);
-        write(
-            path,
-            "--routes",
-            &solved.solution.write(&name, "DroneDispatch", solved.name),
-        )?;
+        write(path, "--routes", &solved.solution.write(&name, "DroneDispatch", solved.name))?;
     }
     text.push_str(&table(instance, &solved));
     Ok(text)
@@ -89,10 +79,9 @@ pub(crate) fn main(args: &Args, instance: &Instance, path: &Path) -> anyhow::Res
 /// The instance's name: its file name without folder and extension.
 fn args_name(args: &Args) -> String {
     match &args.orders {
-        crate::Orders::File(path) => path
-            .file_stem()
-            .map(|name| name.to_string_lossy().into_owned())
-            .unwrap_or_default(),
+        crate::Orders::File(path) => {
+            path.file_stem().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()
+        }
         crate::Orders::Random(..) => String::new(),
     }
 }
@@ -100,30 +89,16 @@ fn args_name(args: &Args) -> String {
 impl SolverResult {
     fn new(name: &'static str, instance: &Instance, solution: Solution, mean_min: Option<f64>) -> Self {
         let (cost, faults) = instance.check(&solution);
-        Self {
-            name,
-            solution,
-            cost,
-            faults,
-            mean_min,
-        }
+        Self { name, solution, cost, faults, mean_min }
     }
 }
 
 /// The demand that policies assume: requests are spread evenly over the rectangle around all tasks.
 fn demand(instance: &Instance) -> Demand {
     let places = || instance.tasks.iter().map(|task| task.at);
-    let low = places().fold((f64::INFINITY, f64::INFINITY), |low, at| {
-        (low.0.min(at.x), low.1.min(at.y))
-    });
-    let high = places().fold((f64::NEG_INFINITY, f64::NEG_INFINITY), |high, at| {
-        (high.0.max(at.x), high.1.max(at.y))
-    });
-    Demand::even(
-        (Point::new(low.0, low.1), Point::new(high.0, high.1)),
-        dispatch_sim::policy::coverage::LATTICE,
-        0.0,
-    )
+    let low = places().fold((f64::INFINITY, f64::INFINITY), |low, at| (low.0.min(at.x), low.1.min(at.y)));
+    let high = places().fold((f64::NEG_INFINITY, f64::NEG_INFINITY), |high, at| (high.0.max(at.x), high.1.max(at.y)));
+    Demand::even((Point::new(low.0, low.1), Point::new(high.0, high.1)), dispatch_sim::policy::coverage::LATTICE, 0.0)
 }
 
 fn check(instance: &Instance, path: &Path, mut text: String) -> anyhow::Result<String> {
@@ -131,24 +106,14 @@ fn check(instance: &Instance, path: &Path, mut text: String) -> anyhow::Result<S
     let solution = Solution::read(&input::numbers(&bytes)).with_context(|| format!("--check {}", path.display()))?;
     let (cost, faults) = instance.check(&solution);
     // Writing to a string cannot fail; likewise below.
-    let _ = writeln!(
-        text,
-        "{}: {} vehicles, distance {:.2}",
-        path.display(),
-        cost.vehicles,
-        cost.distance
-    );
+    let _ = writeln!(text, "{}: {} vehicles, distance {:.2}", path.display(), cost.vehicles, cost.distance);
     if faults.is_empty() {
         text.push_str("allowed: capacity, windows, pairs and their order are kept\n");
         return Ok(text);
     }
     let named: Vec<String> = faults.iter().take(FAULTS_SHOWN).map(ToString::to_string).collect();
     let more = faults.len().saturating_sub(FAULTS_SHOWN);
-    let more = if more > 0 {
-        format!("\nand {more} more")
-    } else {
-        String::new()
-    };
+    let more = if more > 0 { format!("\nand {more} more") } else { String::new() };
     anyhow::bail!("{text}not allowed:\n{}{more}", named.join("\n"))
 }
 
@@ -158,11 +123,7 @@ fn table(instance: &Instance, solved: &[SolverResult]) -> String {
         "policy", "vehicles", "distance", "late stops", "ready→delivered"
     );
     for one in solved {
-        let late = one
-            .faults
-            .iter()
-            .filter(|fault| matches!(fault, Fault::Late { .. }))
-            .count();
+        let late = one.faults.iter().filter(|fault| matches!(fault, Fault::Late { .. })).count();
         let other = one.faults.iter().find(|fault| !matches!(fault, Fault::Late { .. }));
         let allowed = match other {
             None if late == 0 => "yes".to_owned(),
@@ -176,9 +137,7 @@ fn table(instance: &Instance, solved: &[SolverResult]) -> String {
             one.name, one.cost.vehicles, one.cost.distance
         );
     }
-    let one_by_one = instance
-        .pickups()
-        .map(|pickup| instance.distance(pickup, instance.tasks[pickup].partner));
+    let one_by_one = instance.pickups().map(|pickup| instance.distance(pickup, instance.tasks[pickup].partner));
     let _ = writeln!(text, "\nLoaded legs one by one: {:.2}", one_by_one.sum::<f64>());
     text
 }

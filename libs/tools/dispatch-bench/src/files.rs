@@ -24,10 +24,7 @@ pub fn json(about: &str, summaries: &[Summary]) -> serde_json::Result<String> {
         world: &'a str,
         policies: &'a [Summary],
     }
-    let document = Document {
-        world: about,
-        policies: summaries,
-    };
+    let document = Document { world: about, policies: summaries };
     Ok(serde_json::to_string_pretty(&document)? + "\n")
 }
 

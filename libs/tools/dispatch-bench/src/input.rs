@@ -79,10 +79,7 @@ pub(crate) fn read(bytes: &[u8]) -> Result<FileOrders, BadLine> {
             return Err(BadLine::new(line, "order", "one more", "at most 1000000 orders"));
         }
         let order = order(line, value)?;
-        if raw
-            .first()
-            .is_some_and(|first| first.ends.is_degrees != order.ends.is_degrees)
-        {
+        if raw.first().is_some_and(|first| first.ends.is_degrees != order.ends.is_degrees) {
             let expected = "degrees in all lines or km in all lines";
             return Err(BadLine::new(line, "origin", "other coordinates than before", expected));
         }
@@ -119,10 +116,7 @@ fn order(line: u64, order: &Value) -> Result<Raw, BadLine> {
             .filter(|number| (low..=high).contains(number))
             .ok_or_else(|| BadLine::new(line, name, &shown(field(name)), expected))
     };
-    let name = ["time", "at_sec", "timestamp"]
-        .into_iter()
-        .find(|name| field(name).is_some())
-        .unwrap_or("time");
+    let name = ["time", "at_sec", "timestamp"].into_iter().find(|name| field(name).is_some()).unwrap_or("time");
     let sec = number(name, -SEC_MAX, SEC_MAX, EXPECTED_TIME)?;
     let is_degrees = field("origin.x").is_none();
     let place = |end: &str| {
@@ -135,26 +129,15 @@ fn order(line: u64, order: &Value) -> Result<Raw, BadLine> {
             Point::new(axis("x")?, axis("y")?)
         })
     };
-    let ends = Ends {
-        is_degrees,
-        origin: place("origin")?,
-        destination: place("destination")?,
-    };
+    let ends = Ends { is_degrees, origin: place("origin")?, destination: place("destination")? };
     let class = match (field("class"), field("weight")) {
         (Some(class), _) => {
             let name = class.as_str().unwrap_or_default().trim();
-            let kind = DroneType::ALL
-                .into_iter()
-                .find(|kind| name.eq_ignore_ascii_case(kind.name()));
+            let kind = DroneType::ALL.into_iter().find(|kind| name.eq_ignore_ascii_case(kind.name()));
             Some(kind.ok_or_else(|| BadLine::new(line, "class", &shown(Some(class)), "light, medium or heavy"))?)
         }
         (None, None) => None,
-        (None, Some(_)) => Some(DroneType::for_weight(number(
-            "weight",
-            f64::MIN_POSITIVE,
-            1e6,
-            "kg, above 0",
-        )?)),
+        (None, Some(_)) => Some(DroneType::for_weight(number("weight", f64::MIN_POSITIVE, 1e6, "kg, above 0")?)),
     };
     Ok(Raw { sec, ends, class })
 }
@@ -168,14 +151,8 @@ fn flat(mut raw: Vec<Raw>, is_degrees: bool, notes: Notes) -> FileOrders {
     // Stable: orders of the same second stay in the order of the file.
     raw.cold_sort_by(|a, b| a.sec.total_cmp(&b.sec));
     let first_sec = raw.first().map_or(0.0, |order| order.sec);
-    let lats = || {
-        raw.iter()
-            .flat_map(|order| [order.ends.origin.y, order.ends.destination.y])
-    };
-    let middle = f64::midpoint(
-        lats().fold(f64::INFINITY, f64::min),
-        lats().fold(f64::NEG_INFINITY, f64::max),
-    );
+    let lats = || raw.iter().flat_map(|order| [order.ends.origin.y, order.ends.destination.y]);
+    let middle = f64::midpoint(lats().fold(f64::INFINITY, f64::min), lats().fold(f64::NEG_INFINITY, f64::max));
     let frame = if is_degrees {
         let lon = raw.first().map_or(0.0, |order| order.ends.origin.x);
         Frame::at(geo::Point::new(middle, lon))
@@ -183,11 +160,7 @@ fn flat(mut raw: Vec<Raw>, is_degrees: bool, notes: Notes) -> FileOrders {
         Frame::of_rome()
     };
     let place = |point: Point| {
-        if is_degrees {
-            frame.point(geo::Point::new(point.y, point.x))
-        } else {
-            point
-        }
+        if is_degrees { frame.point(geo::Point::new(point.y, point.x)) } else { point }
     };
     let listed = (0..).zip(&raw).map(|(id, order)| FileOrder {
         order: Order {
@@ -219,10 +192,8 @@ mod tests {
     #[test]
     fn json_lines_are_read_by_time() {
         let orders = read(JSON.as_bytes()).unwrap().orders;
-        let seen: Vec<_> = orders
-            .iter()
-            .map(|listed| (listed.order.id, listed.order.placed_min, listed.class))
-            .collect();
+        let seen: Vec<_> =
+            orders.iter().map(|listed| (listed.order.id, listed.order.placed_min, listed.class)).collect();
         assert_eq!(seen, [(0, 0.0, DroneType::Medium), (1, 1.0, DroneType::Heavy)]);
         // A tenth of a degree of latitude is 11.12 km, one of longitude there 8.28 km.
         assert!((orders[0].order.direct_km() - 11.12).abs() < 0.01, "{orders:?}");
@@ -254,33 +225,18 @@ mod tests {
             (HEADER.to_owned(), "line 2, order: the end"),
             ("a,b\n1,2\n".to_owned(), "line 1, header"),
             (format!("{HEADER}1,2\n"), "line 2, columns: 2"),
-            (
-                format!("{HEADER}1,2,3,4,5,6\n1,2,x,4,5,6"),
-                "line 3, origin.y: \"x\"; expected km",
-            ),
-            (
-                format!("{HEADER}NaN,2,3,4,5,6"),
-                "line 2, time: \"NaN\"; expected seconds",
-            ),
+            (format!("{HEADER}1,2,3,4,5,6\n1,2,x,4,5,6"), "line 3, origin.y: \"x\"; expected km"),
+            (format!("{HEADER}NaN,2,3,4,5,6"), "line 2, time: \"NaN\"; expected seconds"),
             (format!("{HEADER}1,2,3,4,5,0"), "line 2, weight: 0.0; expected kg"),
             (format!("{HEADER}1,2,3,4,,6"), "line 2, destination.y: nothing"),
             (json("90", "\"noon\""), "line 2, time: \"noon\""),
             (json("\"time\": 90, ", ""), "line 2, time: nothing"),
             (json("41.9", "91"), "line 2, origin.lat: 91"),
-            (
-                json("12.5}, \"weight\"", "212.5}, \"weight\""),
-                "line 2, destination.lon: 212.5",
-            ),
+            (json("12.5}, \"weight\"", "212.5}, \"weight\""), "line 2, destination.lon: 212.5"),
             (json("\"weight\": 8", "\"weight\": -8"), "line 2, weight: -8"),
-            (
-                json("\"weight\": 8", "\"class\": \"huge\""),
-                "line 2, class: \"huge\"; expected light",
-            ),
+            (json("\"weight\": 8", "\"class\": \"huge\""), "line 2, class: \"huge\"; expected light"),
             (format!("{line}\n{{"), "line 2, order"),
-            (
-                format!("{line}\n{}", line.replace("lat", "y").replace("lon", "x")),
-                "line 2, origin: other coordinates",
-            ),
+            (format!("{line}\n{}", line.replace("lat", "y").replace("lon", "x")), "line 2, origin: other coordinates"),
         ] {
             let error = read(text.as_bytes()).unwrap_err().to_string();
             assert!(error.contains(named) && error.contains("expected"), "{named}: {error}");

@@ -82,9 +82,7 @@ fn output(args: &Args, origins: Origins) -> anyhow::Result<String> {
             )
         }
         Orders::File(path) => {
-            let (bytes, what) = (input::bytes("--orders", path)?, || {
-                format!("--orders {}", path.display())
-            });
+            let (bytes, what) = (input::bytes("--orders", path)?, || format!("--orders {}", path.display()));
             let text = input::numbers(&bytes);
             if Instance::is_one(&text) {
                 args.validate(true)?;
@@ -140,9 +138,7 @@ fn tell(what: &str, args: &Args, book: &FileOrders) {
     }
     if args.classes == Classes::Three && book.unweighed > 0 {
         let (some, all) = (book.unweighed, book.orders.len());
-        lines.push(format!(
-            "{some} of {all} orders have no weight and no class: they are light"
-        ));
+        lines.push(format!("{some} of {all} orders have no weight and no class: they are light"));
     }
     for line in lines {
         // Standard error may be closed, which is no error.
@@ -164,10 +160,8 @@ pub fn policies(args: &Args) -> Vec<NamedPolicy> {
         swap_gain_min: args.swap_gain_min.unwrap_or(matching.swap_gain_min),
         ..matching
     };
-    let optimal = OptimalSettings {
-        matching: gaining(OptimalSettings::default().matching),
-        ..OptimalSettings::default()
-    };
+    let optimal =
+        OptimalSettings { matching: gaining(OptimalSettings::default().matching), ..OptimalSettings::default() };
     let mut named: Vec<NamedPolicy> = Vec::new();
     let mut add = |which: PolicyChoice| {
         let (name, policy): NamedPolicy = match which {
@@ -178,10 +172,7 @@ pub fn policies(args: &Args) -> Vec<NamedPolicy> {
             }
             PolicyChoice::Optimal => ("optimal", Box::new(Optimal { settings: optimal })),
             PolicyChoice::Unmoved => {
-                let settings = OptimalSettings {
-                    coverage_rounds: 0,
-                    ..optimal
-                };
+                let settings = OptimalSettings { coverage_rounds: 0, ..optimal };
                 ("unmoved", Box::new(Optimal { settings }))
             }
             PolicyChoice::All | PolicyChoice::Insertion => return,
@@ -192,9 +183,9 @@ pub fn policies(args: &Args) -> Vec<NamedPolicy> {
     };
     for &which in &args.policy {
         match which {
-            PolicyChoice::All => [PolicyChoice::Greedy, PolicyChoice::Matching, PolicyChoice::Optimal]
-                .into_iter()
-                .for_each(&mut add),
+            PolicyChoice::All => {
+                [PolicyChoice::Greedy, PolicyChoice::Matching, PolicyChoice::Optimal].into_iter().for_each(&mut add)
+            }
             one => add(one),
         }
     }
@@ -217,10 +208,8 @@ pub(crate) fn run(
     policies: &[NamedPolicy],
     mut progress: impl FnMut(usize),
 ) -> anyhow::Result<Vec<Run>> {
-    let jobs: Vec<(&NamedPolicy, u64)> = policies
-        .iter()
-        .flat_map(|policy| args.seeds().map(move |seed| (policy, seed)))
-        .collect();
+    let jobs: Vec<(&NamedPolicy, u64)> =
+        policies.iter().flat_map(|policy| args.seeds().map(move |seed| (policy, seed))).collect();
     let next = AtomicUsize::new(0);
     thread::scope(|scope| {
         let (tell, news) = channel();
@@ -283,15 +272,8 @@ fn play(
             let _ = tell.send(Progress::Delivered(TELL_EVERY));
         }
     };
-    let settings = world::Settings {
-        decision_every_min: args.decision_every_min,
-        ..scenario.settings()
-    };
-    let top_up_below_pct = if matches!(*name, "optimal" | "unmoved") {
-        f64::from(args.top_up_below)
-    } else {
-        0.0
-    };
+    let settings = world::Settings { decision_every_min: args.decision_every_min, ..scenario.settings() };
+    let top_up_below_pct = if matches!(*name, "optimal" | "unmoved") { f64::from(args.top_up_below) } else { 0.0 };
     let (orders, starts) = (&scenario.orders, &scenario.starts);
     let (report, trips) = world::run_topping_up(policy.as_ref(), orders, starts, &settings, top_up_below_pct, watch)
         .with_context(|| format!("the policy {name} failed with seed {seed}"))?;

@@ -31,11 +31,7 @@ impl Origins {
         Arg::new(FLAG)
             .long(FLAG)
             .value_name("N")
-            .value_parser(
-                value_parser!(u16)
-                    .range(1..=DEPOTS_MAX)
-                    .try_map(NonZero::<u16>::try_from),
-            )
+            .value_parser(value_parser!(u16).range(1..=DEPOTS_MAX).try_map(NonZero::<u16>::try_from))
             .help_heading(None)
             .help("Number of depots at which random orders start, 1 to 1000 [default: orders start anywhere]")
     }
@@ -53,9 +49,7 @@ impl Origins {
             return Some(Vec::new());
         };
         let mut points = (1..).map(|index| Point::new(halton(index, 2) * square_km, halton(index, 3) * square_km));
-        (0..count.get())
-            .map(|_| points.by_ref().take(TRIES).find(&is_free))
-            .collect()
+        (0..count.get()).map(|_| points.by_ref().take(TRIES).find(&is_free)).collect()
     }
 }
 

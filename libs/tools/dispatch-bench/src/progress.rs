@@ -19,11 +19,7 @@ pub(crate) struct Bar {
 impl Bar {
     /// A bar that is not shown yet.
     pub(crate) fn new(all: usize) -> Self {
-        Self {
-            all,
-            is_terminal: io::stderr().is_terminal(),
-            drawn: None,
-        }
+        Self { all, is_terminal: io::stderr().is_terminal(), drawn: None }
     }
 
     /// Shows that `done` steps are done, unless it was drawn a moment ago.

@@ -34,17 +34,8 @@ impl Run {
     pub(crate) fn new(policy: &'static str, seed: u64, report: Report, trips: &[Trip], lower_bound_min: f64) -> Self {
         let mut delays: Vec<f64> = trips.iter().map(|trip| trip.delivered_min - trip.placed_min).collect();
         delays.sort_unstable_by(f64::total_cmp);
-        let quantiles_min = (1..=QUANTILES)
-            .filter_map(|part| percentile::quantile(&delays, part, QUANTILES))
-            .collect();
-        Self {
-            policy,
-            seed,
-            orders: trips.len(),
-            report,
-            lower_bound_min,
-            quantiles_min,
-        }
+        let quantiles_min = (1..=QUANTILES).filter_map(|part| percentile::quantile(&delays, part, QUANTILES)).collect();
+        Self { policy, seed, orders: trips.len(), report, lower_bound_min, quantiles_min }
     }
 }
 
@@ -194,12 +185,7 @@ pub(crate) fn about(args: &Args, scenario: &Scenario) -> String {
         Orders::Random(..) => write!(text, "{0} × {0} km", args.square_km),
         Orders::File(path) => write!(text, "{}", path.display()),
     };
-    let _ = write!(
-        text,
-        ", {} orders, utilisation {:.4}",
-        scenario.orders.len(),
-        scenario.utilisation
-    );
+    let _ = write!(text, ", {} orders, utilisation {:.4}", scenario.orders.len(), scenario.utilisation);
     // Drop trailing zeros, so that the utilisation looks as the user gave it.
     while text.ends_with('0') {
         text.pop();
@@ -267,10 +253,7 @@ pub fn table(about: &str, summaries: &[Summary]) -> String {
     );
     let row = |text: &mut String, first: &str, second: &str, times: Spread| {
         let Spread { mean, p50, p95, max } = times;
-        let _ = writeln!(
-            text,
-            "{first:<10}{second:<10}{mean:>10.2}{p50:>10.2}{p95:>10.2}{max:>10.2}"
-        );
+        let _ = writeln!(text, "{first:<10}{second:<10}{mean:>10.2}{p50:>10.2}{p95:>10.2}{max:>10.2}");
     };
     for summary in summaries {
         row(&mut text, summary.outcome.policy, "assigned", summary.to_assign_min);
@@ -279,22 +262,14 @@ pub fn table(about: &str, summaries: &[Summary]) -> String {
     }
     if let Some(summary) = summaries.first() {
         let bound = summary.outcome.lower_bound_min;
-        let _ = writeln!(
-            text,
-            "{:<10}{:<10}{bound:>10.2}  (no policy can do better)",
-            "bound", "delivery"
-        );
+        let _ = writeln!(text, "{:<10}{:<10}{bound:>10.2}  (no policy can do better)", "bound", "delivery");
     }
     let _ = writeln!(
         text,
         "\n{:<10}{:>13}{:>10}{:>14}{:>14}{:>11}  backlog",
         "policy", "above bound", "± min", "empty km", "loaded km", "swaps"
     );
-    let _ = writeln!(
-        text,
-        "{:<33}{:>14}{:>14}{:>11}",
-        "", "per order", "per order", "per order"
-    );
+    let _ = writeln!(text, "{:<33}{:>14}{:>14}{:>11}", "", "per order", "per order", "per order");
     for summary in summaries {
         let _ = writeln!(
             text,

@@ -29,10 +29,7 @@ impl Frame {
 
     /// The frame of places in degrees around `middle`.
     pub(crate) fn at(middle: geo::Point) -> Self {
-        Self {
-            plane: Plane::around(middle),
-            corner: (0.0, 0.0),
-        }
+        Self { plane: Plane::around(middle), corner: (0.0, 0.0) }
     }
 
     /// Converts latitude and longitude to a point of the plane.
@@ -44,12 +41,7 @@ impl Frame {
     /// The bounds in degrees of the rectangle between two corners, the south-west one first.
     pub(crate) fn bounds(&self, (low, high): (Point, Point)) -> geo::Bounds {
         let (low, high) = (self.place(low), self.place(high));
-        geo::Bounds {
-            lat_min: low.lat,
-            lat_max: high.lat,
-            lon_min: low.lon,
-            lon_max: geo::lon_near(high.lon, low.lon),
-        }
+        geo::Bounds { lat_min: low.lat, lat_max: high.lat, lon_min: low.lon, lon_max: geo::lon_near(high.lon, low.lon) }
     }
 
     /// Converts a point of the plane to latitude and longitude.
@@ -74,11 +66,7 @@ impl PartialEq for Routes {
 
 impl Routes {
     pub(crate) fn new(no_fly: NoFly, frame: Frame) -> Self {
-        Self {
-            no_fly,
-            frame,
-            known: RefCell::default(),
-        }
+        Self { no_fly, frame, known: RefCell::default() }
     }
 
     /// Where on the globe a point of the plane is.
@@ -167,10 +155,7 @@ mod tests {
         assert!((corner.lat - ROME.lat_min).abs() < 1e-9 && (corner.lon - ROME.lon_min).abs() < 1e-9);
         // 11.12 km north of 41.8° is 41.9°. At that latitude, 10.76 km east of 12.37° is 12.5°.
         let place = Frame::of_rome().place(Point::new(10.76, 11.12));
-        assert!(
-            (place.lat - 41.9).abs() < 1e-3 && (place.lon - 12.5).abs() < 1e-3,
-            "{place:?}"
-        );
+        assert!((place.lat - 41.9).abs() < 1e-3 && (place.lon - 12.5).abs() < 1e-3, "{place:?}");
     }
 
     #[test]
@@ -190,11 +175,7 @@ mod tests {
             for part in 0..=20 {
                 let flown_km = km * f64::from(part) / 20.0;
                 let here = wall.after(from, to, flown_km);
-                assert_eq!(
-                    wall.zone_of(here),
-                    None,
-                    "{from:?} to {to:?} after {flown_km} km: {here:?}"
-                );
+                assert_eq!(wall.zone_of(here), None, "{from:?} to {to:?} after {flown_km} km: {here:?}");
                 assert!((wall.km(from, here) - flown_km).abs() < 1e-5);
             }
             assert_eq!(wall.after(from, to, km + 1.0), to);

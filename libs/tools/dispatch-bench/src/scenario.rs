@@ -99,10 +99,8 @@ impl Scenario {
         reference.utilisation /= distance_factor(&depots, reference.square_km);
         let (mut orders, starts, area, weights);
         if let Some(listed) = listed {
-            let listed: Vec<&FileOrder> = (listed.orders)
-                .iter()
-                .filter(|it| it.order.placed_min <= reference.until_min)
-                .collect();
+            let listed: Vec<&FileOrder> =
+                (listed.orders).iter().filter(|it| it.order.placed_min <= reference.until_min).collect();
             orders = listed.iter().map(|it| it.order).collect::<Vec<_>>();
             weights = listed.iter().map(|it| it.class).collect::<Vec<_>>();
             area = around(&orders);
@@ -115,10 +113,7 @@ impl Scenario {
                 .ok_or_else(no_room)?;
         } else {
             (orders, starts) = reference.draw_where(|place| is_free(&place)).ok_or_else(no_room)?;
-            weights = orders
-                .iter()
-                .map(|_| DroneType::for_weight(other.random_range(WEIGHTS_KG)))
-                .collect();
+            weights = orders.iter().map(|_| DroneType::for_weight(other.random_range(WEIGHTS_KG))).collect();
             for order in &mut orders {
                 order.origin = depots.choose(&mut other).copied().unwrap_or(order.origin);
             }
@@ -135,19 +130,14 @@ impl Scenario {
             bail!("--hours: no order within that time; expected more hours, or a higher --utilisation");
         }
         check_places(&orders, &routes)?;
-        let per_min = if matches!(args.orders, Orders::File(_)) {
-            rate(&orders)
-        } else {
-            reference.orders_per_min()
-        };
+        let per_min = if matches!(args.orders, Orders::File(_)) { rate(&orders) } else { reference.orders_per_min() };
         let classes = (args.classes == Classes::Three).then(|| ranks(starts.len(), &weights, reference.km_per_min()));
         let mut energy = (args.battery == Battery::On).then(|| energy(args, area));
         if let Some(energy) = &mut energy {
             close_chargers(energy, &routes)?;
         }
-        if let Some(far) = energy
-            .as_ref()
-            .and_then(|energy| orders.iter().find(|order| !energy.can_ever_fly(&routes, order)))
+        if let Some(far) =
+            energy.as_ref().and_then(|energy| orders.iter().find(|order| !energy.can_ever_fly(&routes, order)))
         {
             bail!(
                 "--battery on: order {} of {:.1} km is beyond any battery; expected at most about {:.0} km with the way from and to a charger \
@@ -239,9 +229,7 @@ fn check_places(orders: &[Order], routes: &Routes) -> anyhow::Result<()> {
 
 /// Removes the chargers that a no-fly zone reaches, as they are closed in a city.
 fn close_chargers(energy: &mut Energy, routes: &Routes) -> anyhow::Result<()> {
-    energy
-        .chargers
-        .retain(|charger| routes.zone_near_charge(charger.at).is_none());
+    energy.chargers.retain(|charger| routes.zone_near_charge(charger.at).is_none());
     if energy.chargers.is_empty() {
         bail!("--no-fly-zones: they close all chargers; expected at least one outside them, or --battery off");
     }
@@ -256,12 +244,8 @@ fn middle((low, high): (Point, Point)) -> Point {
 /// The smallest rectangle that contains all origins and destinations.
 fn around(orders: &[Order]) -> (Point, Point) {
     let ends = || orders.iter().flat_map(|order| [order.origin, order.destination]);
-    let low = ends().fold((f64::INFINITY, f64::INFINITY), |low, end| {
-        (low.0.min(end.x), low.1.min(end.y))
-    });
-    let high = ends().fold((f64::NEG_INFINITY, f64::NEG_INFINITY), |high, end| {
-        (high.0.max(end.x), high.1.max(end.y))
-    });
+    let low = ends().fold((f64::INFINITY, f64::INFINITY), |low, end| (low.0.min(end.x), low.1.min(end.y)));
+    let high = ends().fold((f64::NEG_INFINITY, f64::NEG_INFINITY), |high, end| (high.0.max(end.x), high.1.max(end.y)));
     (Point::new(low.0, low.1), Point::new(high.0, high.1))
 }
 
@@ -269,11 +253,7 @@ fn around(orders: &[Order]) -> (Point, Point) {
 #[expect(clippy::cast_precision_loss, reason = "counts are far below 2^52")]
 fn rate(orders: &[Order]) -> f64 {
     let last_min = orders.last().map_or(0.0, |order| order.placed_min);
-    if last_min > 0.0 {
-        orders.len() as f64 / last_min
-    } else {
-        0.0
-    }
+    if last_min > 0.0 { orders.len() as f64 / last_min } else { 0.0 }
 }
 
 #[expect(clippy::cast_precision_loss, reason = "counts are far below 2^52")]
@@ -307,11 +287,6 @@ fn energy(args: &Args, area: (Point, Point)) -> Energy {
         critical_pct: CRITICAL_PCT,
         full_pct: FULL_PCT,
         charge_pct_per_min: args.charge_per_min,
-        chargers: chargers
-            .map(|(at, _)| Charger {
-                at,
-                slots: args.charger_slots,
-            })
-            .collect(),
+        chargers: chargers.map(|(at, _)| Charger { at, slots: args.charger_slots }).collect(),
     }
 }

@@ -15,13 +15,8 @@ const TOP: f64 = 60.0;
 const BOTTOM: f64 = 60.0;
 
 /// Colours that most colour-blind readers can tell apart (M. Okabe, K. Ito), and dash patterns for those who cannot.
-const STYLES: [(&str, &str); 5] = [
-    ("#d55e00", "none"),
-    ("#0072b2", "8 3"),
-    ("#009e73", "none"),
-    ("#cc79a7", "2 3"),
-    ("#56b4e9", "8 3 2 3"),
-];
+const STYLES: [(&str, &str); 5] =
+    [("#d55e00", "none"), ("#0072b2", "8 3"), ("#009e73", "none"), ("#cc79a7", "2 3"), ("#56b4e9", "8 3 2 3")];
 
 /// The time axis extends to this multiple of the 95th percentile.
 const BEYOND_P95: f64 = 1.5;
@@ -55,9 +50,7 @@ pub fn draw(about: &str, summaries: &[Summary]) -> String {
         );
     }
     let step = step_min(end);
-    let ticks = (0..=20)
-        .map(|tick| f64::from(tick) * step)
-        .take_while(|min| *min <= end);
+    let ticks = (0..=20).map(|tick| f64::from(tick) * step).take_while(|min| *min <= end);
     for min in ticks {
         let _ = writeln!(
             svg,
@@ -113,16 +106,9 @@ fn end_min(summaries: &[Summary]) -> f64 {
     let p95 = |summary: &&Summary| summary.outcome.p95_delivery_min;
     let stable = summaries.iter().filter(|summary| summary.outcome.stable);
     let end = stable.map(|summary| p95(&summary)).fold(0.0, f64::max);
-    let fastest = summaries
-        .iter()
-        .map(|summary| p95(&summary))
-        .fold(f64::INFINITY, f64::min);
+    let fastest = summaries.iter().map(|summary| p95(&summary)).fold(f64::INFINITY, f64::min);
     let end = if end > 0.0 { end } else { fastest };
-    if end.is_finite() && end > 0.0 {
-        end * BEYOND_P95
-    } else {
-        1.0
-    }
+    if end.is_finite() && end > 0.0 { end * BEYOND_P95 } else { 1.0 }
 }
 
 /// A round tick interval that divides `end` into at most ten steps.
@@ -140,11 +126,7 @@ fn step_min(end: f64) -> f64 {
 /// (minutes, share delivered), ascending, over all seeds.
 #[expect(clippy::cast_precision_loss, reason = "some thousand points")]
 fn curve(summary: &Summary) -> Vec<(f64, f64)> {
-    let mut minutes: Vec<f64> = summary
-        .runs
-        .iter()
-        .flat_map(|run| run.quantiles_min.iter().copied())
-        .collect();
+    let mut minutes: Vec<f64> = summary.runs.iter().flat_map(|run| run.quantiles_min.iter().copied()).collect();
     minutes.cold_sort_by(f64::total_cmp);
     let all = minutes.len().max(1) as f64;
     // Some hundred points are smooth enough.

@@ -24,9 +24,7 @@ struct Cli {
 
 fn parse(flags: &[&str]) -> Result<Args, String> {
     let all = std::iter::once("simulate").chain(flags.iter().copied());
-    Cli::try_parse_from(all)
-        .map(|cli| cli.args)
-        .map_err(|error| error.to_string())
+    Cli::try_parse_from(all).map(|cli| cli.args).map_err(|error| error.to_string())
 }
 
 fn args(flags: &str) -> Args {
@@ -43,9 +41,7 @@ fn output(args: &Args) -> anyhow::Result<String> {
 
 fn depots(count: &str) -> Result<Origins, clap::Error> {
     let command = clap::Command::new("simulate").arg(Origins::flag());
-    Ok(Origins::from_matches(
-        &command.try_get_matches_from(["simulate", "--depots", count])?,
-    ))
+    Ok(Origins::from_matches(&command.try_get_matches_from(["simulate", "--depots", count])?))
 }
 
 fn file(text: &str) -> tempfile::NamedTempFile {
@@ -61,10 +57,7 @@ fn the_reference_world_can_be_asked_for() {
     let world = args.reference(args.seed);
     assert!((world.square_km - 10.0).abs() < 1e-12 && (world.speed_kmh - 30.0).abs() < 1e-12);
     assert_eq!((world.drones, world.orders, world.seed, args.json), (5, 300, 7, true));
-    assert_eq!(
-        (world.arrivals, args.policy),
-        (Arrivals::Poisson, vec![PolicyChoice::All])
-    );
+    assert_eq!((world.arrivals, args.policy), (Arrivals::Poisson, vec![PolicyChoice::All]));
     assert!(world.until_min.is_infinite());
 }
 
@@ -83,10 +76,7 @@ fn orders_come_as_they_are_asked_for() {
         [PolicyChoice::Greedy, PolicyChoice::Optimal, PolicyChoice::Greedy]
     );
     let names = |which: &[PolicyChoice]| {
-        let args = Args {
-            policy: which.to_vec(),
-            ..args("")
-        };
+        let args = Args { policy: which.to_vec(), ..args("") };
         policies(&args).iter().map(|(name, _)| *name).collect::<Vec<_>>()
     };
     assert_eq!(
@@ -119,10 +109,7 @@ fn what_cannot_be_had_is_refused_by_name() {
         ("--charger-slots", "0", "from 1 to 10000"),
     ] {
         let error = parse(&[flag, value]).unwrap_err();
-        assert!(
-            error.contains(flag) && error.contains(value) && error.contains(expected),
-            "{error}"
-        );
+        assert!(error.contains(flag) && error.contains(value) && error.contains(expected), "{error}");
     }
     for (flags, is_benchmark, named) in [
         ("--routes x", false, "--routes"),
@@ -149,12 +136,7 @@ fn json_has_exactly_the_promised_fields_and_sane_figures() {
     assert!(told.is_sorted() && told.iter().all(|delivered| *delivered <= 3 * 400));
     for outcome in &outcomes {
         let json = serde_json::to_string(outcome).unwrap();
-        let keys: Vec<&str> = json
-            .split('"')
-            .skip(1)
-            .step_by(2)
-            .filter(|word| *word != outcome.policy)
-            .collect();
+        let keys: Vec<&str> = json.split('"').skip(1).step_by(2).filter(|word| *word != outcome.policy).collect();
         assert_eq!(
             keys,
             [
@@ -189,10 +171,7 @@ fn each_row_names_its_settings_and_the_default_is_first() {
         optimal   POLICY=optimal REPOSITION=1\n";
     assert!(text.ends_with(legend), "{text}");
     let text = output(&args("--orders 20 --policy optimal --battery on --top-up-below 0")).unwrap();
-    assert!(
-        text.contains("REPOSITION=1 TOP_UP_BELOW=0\nFor the dispatcher's default"),
-        "{text}"
-    );
+    assert!(text.contains("REPOSITION=1 TOP_UP_BELOW=0\nFor the dispatcher's default"), "{text}");
 }
 
 #[test]
@@ -230,28 +209,15 @@ fn seeds_are_summed_up() {
     let args = args("--orders 200 --seeds 3 --seed 5 --policy optimal,unmoved --drones 6");
     let runs = run(&args);
     let seen: Vec<_> = runs.iter().map(|run| (run.policy, run.seed)).collect();
-    let expected = [
-        ("optimal", 5),
-        ("optimal", 6),
-        ("optimal", 7),
-        ("unmoved", 5),
-        ("unmoved", 6),
-        ("unmoved", 7),
-    ];
+    let expected = [("optimal", 5), ("optimal", 6), ("optimal", 7), ("unmoved", 5), ("unmoved", 6), ("unmoved", 7)];
     assert_eq!(seen, expected);
     let summaries = summaries(&runs);
     let means: Vec<f64> = runs[..3].iter().map(|run| run.report.to_deliver.mean).collect();
     let optimal = &summaries[0];
     assert!((optimal.outcome.mean_delivery_min - means.iter().sum::<f64>() / 3.0).abs() < 1e-9);
-    let (least, most) = (
-        means.iter().copied().fold(f64::MAX, f64::min),
-        means.iter().copied().fold(0.0, f64::max),
-    );
+    let (least, most) = (means.iter().copied().fold(f64::MAX, f64::min), means.iter().copied().fold(0.0, f64::max));
     assert!((optimal.spread_min - (most - least) / 2.0).abs() < 1e-9 && most > least);
-    let longest = runs[..3]
-        .iter()
-        .map(|run| run.report.to_deliver.max)
-        .fold(0.0, f64::max);
+    let longest = runs[..3].iter().map(|run| run.report.to_deliver.max).fold(0.0, f64::max);
     assert!((optimal.outcome.max_delivery_min - longest).abs() < 1e-12);
     // The optimal policy repositions idle drones, and the other one does not.
     assert!(optimal.moves_km_per_order > 0.0 && summaries[1].moves_km_per_order <= 0.0);
@@ -269,24 +235,15 @@ fn batteries() -> (String, Vec<Summary>) {
 #[test]
 fn batteries_and_classes_are_played_and_told() {
     let (about, summaries) = batteries();
-    assert!(
-        about.contains("three classes, batteries, chargers of 1 slots, seed 1"),
-        "{about}"
-    );
+    assert!(about.contains("three classes, batteries, chargers of 1 slots, seed 1"), "{about}");
     for summary in &summaries {
-        assert!(
-            summary.charging_stays > 30.0 && summary.charging_queued > 0.0,
-            "{summary:?}"
-        );
+        assert!(summary.charging_stays > 30.0 && summary.charging_queued > 0.0, "{summary:?}");
         assert!(summary.least_battery_pct >= 5.0 - 1e-6 && summary.charging_wait_min.max > 0.0);
         assert!(summary.gap_pct > 0.0);
     }
     assert!(summaries[1].to_deliver_min.mean < summaries[0].to_deliver_min.mean);
     let text = table(&about, &summaries);
-    assert!(
-        text.contains("waited for a charger") && text.contains("least battery"),
-        "{text}"
-    );
+    assert!(text.contains("waited for a charger") && text.contains("least battery"), "{text}");
 }
 
 #[test]
@@ -316,58 +273,25 @@ fn a_file_of_orders_is_played_and_its_faults_are_named() {
     let mut text = "time,origin_lat,origin_lon,destination_lat,destination_lon,class\n".to_owned();
     for order in 0..40_u32 {
         let lat = 41.80 + f64::from(order % 7) / 50.0;
-        text += &format!(
-            "{},{lat},12.4,41.9,12.5,{}\n",
-            order * 60,
-            if order % 2 == 0 { "light" } else { "heavy" }
-        );
+        text += &format!("{},{lat},12.4,41.9,12.5,{}\n", order * 60, if order % 2 == 0 { "light" } else { "heavy" });
     }
     let folder = tempfile::tempdir().unwrap();
     let (orders, report) = (file(&text), folder.path().join("report.json"));
-    let mut args = parse(&[
-        "--orders",
-        orders.path().to_str().unwrap(),
-        "--classes",
-        "three",
-        "--battery",
-        "on",
-    ])
-    .unwrap();
+    let mut args =
+        parse(&["--orders", orders.path().to_str().unwrap(), "--classes", "three", "--battery", "on"]).unwrap();
     args.report = Some(report.clone());
     output(&args).unwrap();
     let json: serde_json::Value = serde_json::from_str(&std::fs::read_to_string(&report).unwrap()).unwrap();
     assert!(json["world"].as_str().unwrap().contains("40 orders"), "{json}");
-    let half = Args {
-        hours: Some(1.0 / 3.0),
-        ..args.clone()
-    };
+    let half = Args { hours: Some(1.0 / 3.0), ..args.clone() };
     let listed = input::read(text.as_bytes()).unwrap();
-    assert_eq!(
-        Scenario::new(&half, OrderSource::File(&listed), 1)
-            .unwrap()
-            .orders
-            .len(),
-        21
-    );
+    assert_eq!(Scenario::new(&half, OrderSource::File(&listed), 1).unwrap().orders.len(), 21);
     let bad = file(&text.replacen("12.5,heavy", "12.5,huge", 1));
-    let told = format!(
-        "{:#}",
-        output(&Args {
-            orders: Orders::File(bad.path().to_owned()),
-            ..args.clone()
-        })
-        .unwrap_err()
-    );
+    let told =
+        format!("{:#}", output(&Args { orders: Orders::File(bad.path().to_owned()), ..args.clone() }).unwrap_err());
     assert!(told.contains("line 3, class: \"huge\""), "{told}");
     let far = file("time,origin_x,origin_y,destination_x,destination_y\n0,0,0,90,0\n");
-    let told = format!(
-        "{:#}",
-        output(&Args {
-            orders: Orders::File(far.path().to_owned()),
-            ..args
-        })
-        .unwrap_err()
-    );
+    let told = format!("{:#}", output(&Args { orders: Orders::File(far.path().to_owned()), ..args }).unwrap_err());
     assert!(told.contains("--battery on: order 0"), "{told}");
 }
 
@@ -376,10 +300,7 @@ fn a_file_of_orders_is_played_and_its_faults_are_named() {
 fn benchmarks_of_li_and_lim_go_both_ways() {
     let folder = tempfile::tempdir().unwrap();
     let (orders, routes) = (folder.path().join("ours.txt"), folder.path().join("routes.txt"));
-    let written = Args {
-        write_orders: Some(orders.clone()),
-        ..args("--orders 40 --drones 6")
-    };
+    let written = Args { write_orders: Some(orders.clone()), ..args("--orders 40 --drones 6") };
     output(&written).unwrap();
     let instance = Instance::read(&std::fs::read_to_string(&orders).unwrap()).unwrap();
     assert_eq!((instance.vehicles, instance.tasks.len()), (6, 81));
@@ -392,30 +313,17 @@ fn benchmarks_of_li_and_lim_go_both_ways() {
         assert!(faults.is_empty() && cost.vehicles <= 6, "{policy}: {faults:?}");
         (args.check, args.routes) = (Some(routes.clone()), None);
         let text = benchmark::main(&args, &instance, &PathBuf::from("ours.txt")).unwrap();
-        assert!(
-            text.contains("allowed: capacity") && text.contains(&format!("{:.2}", cost.distance)),
-            "{text}"
-        );
+        assert!(text.contains("allowed: capacity") && text.contains(&format!("{:.2}", cost.distance)), "{text}");
         std::fs::write(&routes, "Route 1 : 2 1\n").unwrap();
-        let error = benchmark::main(&args, &instance, &PathBuf::from("ours.txt"))
-            .unwrap_err()
-            .to_string();
-        assert!(
-            error.contains("not allowed") && error.contains("task 2 is delivered there before"),
-            "{error}"
-        );
+        let error = benchmark::main(&args, &instance, &PathBuf::from("ours.txt")).unwrap_err().to_string();
+        assert!(error.contains("not allowed") && error.contains("task 2 is delivered there before"), "{error}");
     }
     let text = {
         let mut args = args("--policy all,insertion");
         args.orders = Orders::File(orders);
         benchmark::main(&args, &instance, &PathBuf::from("ours.txt")).unwrap()
     };
-    assert!(
-        ["greedy", "matching", "optimal", "insertion"]
-            .iter()
-            .all(|name| text.contains(name)),
-        "{text}"
-    );
+    assert!(["greedy", "matching", "optimal", "insertion"].iter().all(|name| text.contains(name)), "{text}");
 }
 
 /// A wall through the middle of the area, from its southern edge to nearly its northern one; it keeps off the chargers.
@@ -434,22 +342,15 @@ fn no_fly_zones_are_flown_round_and_the_bounds_hold() {
             let played = world::run(policy.as_ref(), &scenario.orders, &scenario.starts, &settings);
             let (report, trips) = played.unwrap();
             assert!(report.to_deliver.mean >= bound_min, "{name}");
-            assert!(
-                more.is_empty() || report.charging.least_battery_pct > 4.9,
-                "{name}: {:?}",
-                report.charging
-            );
+            assert!(more.is_empty() || report.charging.least_battery_pct > 4.9, "{name}: {:?}", report.charging);
             let mut longer = 0;
             for (order, trip) in scenario.orders.iter().zip(&trips) {
-                let km_per_min = settings.classes.map_or(settings.km_per_min, |classes| {
-                    classes.km_per_min[usize::from(classes.drones[trip.drone])]
-                });
+                let km_per_min = settings
+                    .classes
+                    .map_or(settings.km_per_min, |classes| classes.km_per_min[usize::from(classes.drones[trip.drone])]);
                 let loaded_km = (trip.delivered_min - trip.picked_up_min) * km_per_min;
                 let way_km = settings.ways.km(order.origin, order.destination);
-                assert!(
-                    (loaded_km - way_km).abs() < 1e-6,
-                    "{name}: {loaded_km} instead of {way_km} km"
-                );
+                assert!((loaded_km - way_km).abs() < 1e-6, "{name}: {loaded_km} instead of {way_km} km");
                 longer += u32::from(way_km > 1.05 * order.direct_km());
             }
             assert!(longer > 50, "{longer} of 400 orders go round the wall");
@@ -465,64 +366,34 @@ fn no_fly_zones_that_do_not_fit_are_named() {
     };
     let everywhere = "41,12 41,13 43,13 43,12";
     let text = error(&["--no-fly-zones", everywhere]);
-    assert!(
-        text.contains("--no-fly-zones: of 1000 places none is outside"),
-        "{text}"
-    );
+    assert!(text.contains("--no-fly-zones: of 1000 places none is outside"), "{text}");
     let charger = "41.84,12.42 41.84,12.44 41.85,12.44 41.85,12.42";
     assert!(Scenario::new(&parse(&["--no-fly-zones", charger]).unwrap(), UNIFORM, 1).is_ok());
     let closing = parse(&["--no-fly-zones", charger, "--battery", "on", "--orders", "5"]).unwrap();
     Scenario::new(&closing, UNIFORM, 1).unwrap();
-    let text = error(&[
-        "--no-fly-zones",
-        "41.83,12.41 41.83,12.57 41.95,12.57 41.95,12.41",
-        "--battery",
-        "on",
-    ]);
+    let text = error(&["--no-fly-zones", "41.83,12.41 41.83,12.57 41.95,12.57 41.95,12.41", "--battery", "on"]);
     assert!(text.contains("--no-fly-zones: they close all chargers"), "{text}");
     // Longitude first, as GeoJSON has it.
     let exchanged = ["--no-fly-zones", "12.47,41.89 12.49,41.89 12.48,41.91"];
     let text = error(&exchanged);
-    assert!(
-        text.contains("--no-fly-zones") && text.contains("latitude first"),
-        "{text}"
-    );
+    assert!(text.contains("--no-fly-zones") && text.contains("latitude first"), "{text}");
     let header = "time,origin_lat,origin_lon,destination_lat,destination_lon";
     let file = |row: &str| input::read(format!("{header}\n0,{row}").as_bytes()).unwrap();
-    let in_rome = Scenario::new(
-        &parse(&exchanged).unwrap(),
-        OrderSource::File(&file("41.8,12.4,41.95,12.5")),
-        1,
-    )
-    .unwrap_err();
+    let in_rome =
+        Scenario::new(&parse(&exchanged).unwrap(), OrderSource::File(&file("41.8,12.4,41.95,12.5")), 1).unwrap_err();
     assert!(in_rome.to_string().contains("latitude first"), "{in_rome}");
     let paris = ["--no-fly-zones", "48.85,2.35 48.85,2.36 48.86,2.35"];
-    assert!(
-        Scenario::new(
-            &parse(&paris).unwrap(),
-            OrderSource::File(&file("48.8,2.3,48.9,2.4")),
-            1
-        )
-        .is_ok()
-    );
+    assert!(Scenario::new(&parse(&paris).unwrap(), OrderSource::File(&file("48.8,2.3,48.9,2.4")), 1).is_ok());
     let text = Scenario::new(&parse(&[]).unwrap(), OrderSource::File(&file("12.4,41.9,12.5,41.9")), 1)
         .unwrap_err()
         .to_string();
-    assert!(
-        text.contains("--orders: the origin of order 0") && text.contains("exchanged"),
-        "{text}"
-    );
+    assert!(text.contains("--orders: the origin of order 0") && text.contains("exchanged"), "{text}");
     let text = parse(&["--no-fly-zones", "41.9"]).unwrap_err();
-    assert!(
-        text.contains("--no-fly-zones") && text.contains("no_fly[0].vertices[0] is"),
-        "{text}"
-    );
+    assert!(text.contains("--no-fly-zones") && text.contains("no_fly[0].vertices[0] is"), "{text}");
     let book =
         input::read(b"time,origin_lat,origin_lon,destination_lat,destination_lon\n0,41.9,12.4,41.9,12.485").unwrap();
     let args = parse(&["--no-fly-zones", WALL]).unwrap();
-    let text = Scenario::new(&args, OrderSource::File(&book), 1)
-        .unwrap_err()
-        .to_string();
+    let text = Scenario::new(&args, OrderSource::File(&book), 1).unwrap_err().to_string();
     assert!(
         text.contains("--orders: the destination of order 0, by time from 0, is inside no_fly[0]; expected"),
         "{text}"
@@ -540,11 +411,7 @@ fn orders_on_both_sides_of_the_date_line_are_neighbours() {
     // Drones begin within the rectangle around the orders, which is small.
     let scenario = Scenario::new(&args("--drones 20"), OrderSource::File(&book), 1).unwrap();
     let far = |start: &dispatch_sim::Point| start.km_to(book.orders[0].order.origin);
-    assert!(
-        scenario.starts.iter().all(|start| far(start) < 30.0),
-        "{:?}",
-        scenario.starts
-    );
+    assert!(scenario.starts.iter().all(|start| far(start) < 30.0), "{:?}", scenario.starts);
     let place = book.frame.place(book.orders[1].order.origin);
     assert!((place.lon + 179.9).abs() < 1e-9, "{place:?}");
 }
@@ -555,11 +422,7 @@ fn a_weight_by_another_name_is_no_light_parcel() {
     for name in ["weight", "Weight", "weight_kg", "Gewicht"] {
         let book = input::read(text.replace("WEIGHT", name).as_bytes()).unwrap();
         let classes: Vec<_> = book.orders.iter().map(|listed| listed.class.name()).collect();
-        assert_eq!(
-            (classes.as_slice(), book.unweighed),
-            (&["heavy", "light"][..], 1),
-            "{name}"
-        );
+        assert_eq!((classes.as_slice(), book.unweighed), (&["heavy", "light"][..], 1), "{name}");
     }
     let error = input::read(text.replace("WEIGHT", "weight_lb").as_bytes()).unwrap_err();
     assert!(error.to_string().contains("line 1, weight_lb"), "{error}");
@@ -579,13 +442,7 @@ fn orders_start_at_depots_and_keep_the_utilisation() {
         let [first, second] = [1, 2].map(|seed| Scenario::new(&args(""), source, seed).unwrap());
         // Policies know the depots, which are the same for each seed.
         let from = |depot| second.orders.iter().filter(|order| order.origin == depot).count();
-        let counts: Vec<_> = first
-            .settings()
-            .demand
-            .points
-            .iter()
-            .map(|(depot, _)| from(*depot))
-            .collect();
+        let counts: Vec<_> = first.settings().demand.points.iter().map(|(depot, _)| from(*depot)).collect();
         assert_eq!((counts.len(), counts.iter().sum()), (count, 12_000_usize));
         assert!(counts.iter().all(|orders| orders * count > 11_000), "{counts:?}");
         let loaded_min: f64 = first.orders.iter().map(dispatch_sim::Order::direct_km).sum();

@@ -98,11 +98,7 @@ impl Args {
             bail!("--{name}: got {value}; expected {least} to {most}")
         };
         if self.shards > self.drones {
-            bail!(
-                "--shards: got {}; at most as many as --drones, {}",
-                self.shards,
-                self.drones
-            );
+            bail!("--shards: got {}; at most as many as --drones, {}", self.shards, self.drones);
         }
         within("rate", self.rate, 0.1, 1_000.0)?;
         within("tick-sec", self.tick_sec, 0.005, 10.0)?;
@@ -115,8 +111,7 @@ impl Args {
     /// Seconds of flight per second of clock.
     pub(crate) fn time_scale(&self) -> f64 {
         let mission_sec = BUSY_SHARE * f64::from(self.drones) / self.rate;
-        self.time_scale
-            .unwrap_or(KM_PER_MISSION * SLOWER * 3_600.0 / SPEED_KMH / mission_sec)
+        self.time_scale.unwrap_or(KM_PER_MISSION * SLOWER * 3_600.0 / SPEED_KMH / mission_sec)
     }
 
     /// Length of the window.
@@ -150,12 +145,7 @@ mod tests {
         // A mission takes 45 s then, at 20 orders a second 900 drones.
         let mission_sec = 11.2 * 1.028 / (120.0 / 3_600.0 * args.time_scale());
         assert!((mission_sec - 45.0).abs() < 0.1, "{mission_sec}");
-        for (flag, value) in [
-            ("--rate", "0"),
-            ("--seconds", "NaN"),
-            ("--tick-sec", "99"),
-            ("--report-sec", "11"),
-        ] {
+        for (flag, value) in [("--rate", "0"), ("--seconds", "NaN"), ("--tick-sec", "99"), ("--report-sec", "11")] {
             let args = Args::parse_from(["fleet-bench", flag, value]);
             let error = args.validate().unwrap_err().to_string();
             assert!(error.contains(flag), "{error}");

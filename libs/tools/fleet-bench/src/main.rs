@@ -38,10 +38,7 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 fn main() -> ExitCode {
     let args = Args::parse();
     let outcome = args.validate().and_then(|()| {
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(1)
-            .enable_all()
-            .build()?;
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         runtime.block_on(measured(args))
     });
     match outcome {
@@ -74,26 +71,14 @@ async fn measure(args: Args) -> anyhow::Result<Report> {
         .tempdir_in(&args.dir)
         .with_context(|| format!("--dir: cannot create a folder in {}", args.dir.display()))?;
     // No connection is closed for being one too many, so that the benchmark does not measure connecting.
-    let options = Options {
-        max_idle_connections: usize::MAX,
-        ..Options::new(ANSWERED_WITHIN, ANSWERED_WITHIN)
-    };
+    let options = Options { max_idle_connections: usize::MAX, ..Options::new(ANSWERED_WITHIN, ANSWERED_WITHIN) };
     let http = Client::new(&Credentials::default(), options);
     say("starting the programs");
     let mut system = System::start(&args, folder.path(), &http).await?;
     let counts = Arc::new(Counts::default());
     let url = format!("{}/deliveries", system.url("lb")?);
-    let placing = tokio::spawn(orders::place(
-        http.clone(),
-        url,
-        args.rate,
-        args.seed,
-        Arc::clone(&counts),
-    ));
-    say(&format!(
-        "{} drones registered; {} s of orders",
-        args.drones, args.warm_up_sec
-    ));
+    let placing = tokio::spawn(orders::place(http.clone(), url, args.rate, args.seed, Arc::clone(&counts)));
+    say(&format!("{} drones registered; {} s of orders", args.drones, args.warm_up_sec));
     tokio::time::sleep(Duration::from_secs_f64(args.warm_up_sec)).await;
     system.check()?;
     say(&format!("measuring for {} s", args.seconds));
@@ -153,61 +138,33 @@ async fn count_drones(args: &Args, system: &System, http: &Client) -> anyhow::Re
         let scrape = system.fleet(http).await?;
         let status = |status: &str| scrape.of("drone_sim_drones", "status", status);
         let charger = |state: &str| scrape.of("drone_sim_chargers", "state", state);
-        let figures = [
-            status("busy"),
-            charger("coming"),
-            charger("charging") + charger("waiting"),
-            status("idle"),
-        ];
+        let figures = [status("busy"), charger("coming"), charger("charging") + charger("waiting"), status("idle")];
         sums.iter_mut().zip(figures).for_each(|(sum, figure)| *sum += figure);
         scrapes += 1.0;
         tokio::time::sleep(COUNT_EVERY.min(end.saturating_duration_since(Instant::now()))).await;
     }
     let [busy, to_charger, charging, idle] = sums.map(|sum| sum / scrapes);
-    Ok(Drones {
-        busy,
-        to_charger,
-        charging,
-        idle,
-    })
+    Ok(Drones { busy, to_charger, charging, idle })
 }
 
 fn report(args: Args, drones: Drones, before: &Snapshot, after: &Snapshot) -> Report {
     let seconds = (after.at - before.at).as_secs_f64();
     let sim = after.sim.since(&before.sim);
-    let (done, skipped) = (
-        sim.sum("drone_sim_tick_seconds_count"),
-        sim.sum("drone_sim_ticks_skipped_total"),
-    );
-    let (late, took) = (
-        sim.histogram("drone_sim_tick_lag_seconds", skipped),
-        sim.histogram("drone_sim_tick_seconds", 0.0),
-    );
+    let (done, skipped) = (sim.sum("drone_sim_tick_seconds_count"), sim.sum("drone_sim_ticks_skipped_total"));
+    let (late, took) =
+        (sim.histogram("drone_sim_tick_lag_seconds", skipped), sim.histogram("drone_sim_tick_seconds", 0.0));
     // Each process has its own ticks for its part of the fleet.
     let fleet_ticks = done / f64::from(args.shards);
     // Keep the dispatchers separate: percentiles are those of the slowest one, which an average would hide.
-    let dispatchers: Vec<Scrape> = after
-        .dispatchers
-        .iter()
-        .zip(&before.dispatchers)
-        .map(|(after, before)| after.since(before))
-        .collect();
-    let sum = |name: &str, kind: &str| {
-        dispatchers
-            .iter()
-            .map(|scrape| scrape.of(name, "kind", kind))
-            .sum::<f64>()
-    };
+    let dispatchers: Vec<Scrape> =
+        after.dispatchers.iter().zip(&before.dispatchers).map(|(after, before)| after.since(before)).collect();
+    let sum = |name: &str, kind: &str| dispatchers.iter().map(|scrape| scrape.of(name, "kind", kind)).sum::<f64>();
     let worst = |name: &str, share: f64| {
-        let all = dispatchers
-            .iter()
-            .map(|scrape| scrape.histogram(name, 0.0).quantile(share));
+        let all = dispatchers.iter().map(|scrape| scrape.histogram(name, 0.0).quantile(share));
         all.fold(f64::NAN, f64::max)
     };
     let cores = |before: &BTreeMap<String, f64>, after: &BTreeMap<String, f64>| {
-        let used = after
-            .iter()
-            .map(|(name, used)| (name.clone(), (used - before.get(name).unwrap_or(&0.0)) / seconds));
+        let used = after.iter().map(|(name, used)| (name.clone(), (used - before.get(name).unwrap_or(&0.0)) / seconds));
         used.collect()
     };
     Report {
@@ -228,10 +185,7 @@ fn report(args: Args, drones: Drones, before: &Snapshot, after: &Snapshot) -> Re
             accepted: after.accepted - before.accepted,
             refused: after.refused - before.refused,
             assigned: sum("dispatcher_transitions_total", "delivery_assigned"),
-            started: dispatchers
-                .iter()
-                .map(|scrape| scrape.sum("dispatcher_assign_seconds_count"))
-                .sum(),
+            started: dispatchers.iter().map(|scrape| scrape.sum("dispatcher_assign_seconds_count")).sum(),
             delivered: sum("dispatcher_transitions_total", "delivery_completed"),
             pending: after
                 .dispatchers
@@ -246,17 +200,11 @@ fn report(args: Args, drones: Drones, before: &Snapshot, after: &Snapshot) -> Re
         cores: cores(&before.cpu_sec, &after.cpu_sec),
         cores_of_others: cores(&before.cpu_of_others_sec, &after.cpu_of_others_sec),
         rounds: Rounds {
-            per_sec: dispatchers
-                .iter()
-                .map(|scrape| scrape.sum("dispatcher_round_seconds_count"))
-                .sum::<f64>()
+            per_sec: dispatchers.iter().map(|scrape| scrape.sum("dispatcher_round_seconds_count")).sum::<f64>()
                 / seconds,
             p50_sec: worst("dispatcher_round_seconds", 0.5),
             p99_sec: worst("dispatcher_round_seconds", 0.99),
-            fallbacks: dispatchers
-                .iter()
-                .map(|scrape| scrape.sum("dispatcher_policy_fallbacks_total"))
-                .sum(),
+            fallbacks: dispatchers.iter().map(|scrape| scrape.sum("dispatcher_policy_fallbacks_total")).sum(),
         },
         args,
     }
@@ -275,17 +223,12 @@ fn reports(sim: &Scrape) -> Reports {
 
 fn kv_calls_per_tick(kv: &Scrape, ticks: f64) -> BTreeMap<String, f64> {
     let mut calls = BTreeMap::new();
-    for (labels, count) in kv
-        .labelled("kvfront_http_requests_total")
-        .filter(|(_, count)| *count > 0.0)
-    {
+    for (labels, count) in kv.labelled("kvfront_http_requests_total").filter(|(_, count)| *count > 0.0) {
         let label = |name: &str| {
             let pair = labels.split(',').find_map(|label| label.strip_prefix(name));
             pair.map_or("", |value| value.trim_matches(['=', '"'])).to_owned()
         };
-        *calls
-            .entry(format!("{} {}", label("method"), label("route")))
-            .or_default() += count / ticks;
+        *calls.entry(format!("{} {}", label("method"), label("route"))).or_default() += count / ticks;
     }
     calls
 }

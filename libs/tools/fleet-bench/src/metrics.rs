@@ -14,9 +14,7 @@ impl Scrape {
     pub(crate) async fn at(http: &Client, url: &str) -> anyhow::Result<Self> {
         let url = format!("{url}/metrics");
         let body = async { http.get(&url).send().await?.success()?.bytes().await };
-        Ok(Self::read(&String::from_utf8_lossy(
-            &body.await.with_context(|| url.clone())?,
-        )))
+        Ok(Self::read(&String::from_utf8_lossy(&body.await.with_context(|| url.clone())?)))
     }
 
     fn read(text: &str) -> Self {

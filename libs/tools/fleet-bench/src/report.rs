@@ -144,21 +144,9 @@ impl Report {
                 args.label
             ),
         );
-        line(
-            "ticks",
-            format!(
-                "{:.0} done, {:.0} skipped, {:.0} failed",
-                ticks.done, ticks.skipped, ticks.failed
-            ),
-        );
-        line(
-            "  late",
-            format!("p50 {}, p99 {}", ms(ticks.late_p50_sec), ms(ticks.late_p99_sec)),
-        );
-        line(
-            "  took",
-            format!("p50 {}, p99 {}", ms(ticks.took_p50_sec), ms(ticks.took_p99_sec)),
-        );
+        line("ticks", format!("{:.0} done, {:.0} skipped, {:.0} failed", ticks.done, ticks.skipped, ticks.failed));
+        line("  late", format!("p50 {}, p99 {}", ms(ticks.late_p50_sec), ms(ticks.late_p99_sec)));
+        line("  took", format!("p50 {}, p99 {}", ms(ticks.took_p50_sec), ms(ticks.took_p99_sec)));
         line("reports", self.reports.figures());
         line(
             "drones",
@@ -178,14 +166,7 @@ impl Report {
                 orders.accepted, orders.refused, orders.assigned, orders.started, orders.delivered, orders.pending
             ),
         );
-        line(
-            "  to assign",
-            format!(
-                "p50 {}, p99 {}",
-                ms(orders.to_assign_p50_sec),
-                ms(orders.to_assign_p99_sec)
-            ),
-        );
+        line("  to assign", format!("p50 {}, p99 {}", ms(orders.to_assign_p50_sec), ms(orders.to_assign_p99_sec)));
         line(
             "rounds",
             format!(
@@ -197,10 +178,7 @@ impl Report {
             ),
         );
         let calls: f64 = self.kv_calls_per_tick.values().sum();
-        line(
-            "KV calls",
-            format!("{calls:.1} per tick: {}", listed(&self.kv_calls_per_tick, 1)),
-        );
+        line("KV calls", format!("{calls:.1} per tick: {}", listed(&self.kv_calls_per_tick, 1)));
         line("written", format!("{:.0} drone records per tick", self.writes_per_tick));
         let cores: f64 = self.cores.values().sum();
         line("cores", format!("{cores:.2}: {}", listed(&self.cores, 2)));
@@ -224,10 +202,7 @@ impl Report {
 fn listed(figures: &BTreeMap<String, f64>, digits: usize) -> String {
     let mut figures: Vec<_> = figures.iter().collect();
     figures.sort_by(|a, b| b.1.total_cmp(a.1));
-    let figures: Vec<_> = figures
-        .iter()
-        .map(|(what, figure)| format!("{what} {figure:.digits$}"))
-        .collect();
+    let figures: Vec<_> = figures.iter().map(|(what, figure)| format!("{what} {figure:.digits$}")).collect();
     figures.join(", ")
 }
 
@@ -247,32 +222,13 @@ mod tests {
 
     #[test]
     fn one_late_report_or_a_growing_backlog_fails() {
-        let on_time = |(stored, late, abandoned)| {
-            Reports {
-                stored,
-                late,
-                abandoned,
-                ..Reports::default()
-            }
-            .are_on_time()
-        };
+        let on_time =
+            |(stored, late, abandoned)| Reports { stored, late, abandoned, ..Reports::default() }.are_on_time();
         let cases = [(1e5, 0.0, 0.0), (1e5, 1.0, 0.0), (1e5, 0.0, 1.0), (0.0, 0.0, 0.0)];
         assert_eq!(cases.map(on_time), [true, false, false, false]);
-        let served = |(accepted, refused, started)| {
-            Orders {
-                accepted,
-                refused,
-                started,
-                ..Orders::default()
-            }
-            .are_served()
-        };
-        let cases = [
-            (100.0, 0.0, 98.0),
-            (100.0, 0.0, 90.0),
-            (99.0, 1.0, 99.0),
-            (0.0, 0.0, 0.0),
-        ];
+        let served =
+            |(accepted, refused, started)| Orders { accepted, refused, started, ..Orders::default() }.are_served();
+        let cases = [(100.0, 0.0, 98.0), (100.0, 0.0, 90.0), (99.0, 1.0, 99.0), (0.0, 0.0, 0.0)];
         assert_eq!(cases.map(served), [true, false, false, false]);
     }
 }

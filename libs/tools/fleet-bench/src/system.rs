@@ -43,26 +43,17 @@ impl System {
             true => None,
             false => Some(started_broker().await?),
         };
-        let mut system = Self {
-            programs: Vec::new(),
-            broker,
-        };
+        let mut system = Self { programs: Vec::new(), broker };
         let mut backends = Vec::new();
         for node in 0..NODES {
             let name = format!("kvstore-{node}");
             let file = data.join(&name).with_extension("db");
             let settings = [("DB_FILE", file.display().to_string())];
-            backends.push(format!(
-                "{name}={}",
-                system.run(args, data, "kvstore", &name, &settings).await?
-            ));
+            backends.push(format!("{name}={}", system.run(args, data, "kvstore", &name, &settings).await?));
         }
         let settings = [("BACKENDS", backends.join(","))];
         let kv = system.run(args, data, "kvfront", "kvfront", &settings).await?;
-        let rabbit = system
-            .broker
-            .as_ref()
-            .map_or(NO_BROKER.to_owned(), |broker| broker.url.clone());
+        let rabbit = system.broker.as_ref().map_or(NO_BROKER.to_owned(), |broker| broker.url.clone());
         let settings = [
             ("KV_URL", kv),
             ("RABBIT_URL", rabbit),
@@ -102,18 +93,11 @@ impl System {
         settings: &[(&str, String)],
     ) -> anyhow::Result<String> {
         let mut command = Command::new(args.program(name)?);
-        command
-            .env("LOG", "warn")
-            .env("ACCESS_LOG", "off")
-            .args(["--listen", "127.0.0.1:0"]);
+        command.env("LOG", "warn").env("ACCESS_LOG", "off").args(["--listen", "127.0.0.1:0"]);
         command.envs(settings.iter().map(|(variable, value)| (*variable, value.as_str())));
         let mut process = Process::start(&mut command, data.join(log).with_extension("log"))?;
         let url = format!("http://{}", process.announced().await.with_context(|| log.to_owned())?);
-        self.programs.push(Running {
-            name,
-            url: url.clone(),
-            process,
-        });
+        self.programs.push(Running { name, url: url.clone(), process });
         Ok(url)
     }
 
@@ -159,11 +143,7 @@ impl System {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                bail!(
-                    "the fleet of {} has not registered after {:?}",
-                    args.drones,
-                    START_WITHIN * 2
-                );
+                bail!("the fleet of {} has not registered after {:?}", args.drones, START_WITHIN * 2);
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }

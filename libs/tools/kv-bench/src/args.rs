@@ -20,13 +20,7 @@ const MAX_CLIENTS: usize = 4_096;
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// Systems to measure, comma-separated
-    #[arg(
-        long,
-        value_enum,
-        value_delimiter = ',',
-        default_value = "ours,etcd,redis",
-        value_name = "SYSTEMS"
-    )]
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "ours,etcd,redis", value_name = "SYSTEMS")]
     pub targets: Vec<Target>,
 
     /// Measure only the running kvfront at this URL, http://host:port; leaves keys with the prefix `bench-` behind
@@ -176,10 +170,7 @@ mod tests {
         let args = parse(&[]);
         args.validate().unwrap();
         assert_eq!(args.targets, [Target::Ours, Target::Etcd, Target::Redis]);
-        assert_eq!(
-            (args.work.0.len(), args.clients.as_slice(), args.keys.as_slice()),
-            (10, &[32][..], &[1_000][..])
-        );
+        assert_eq!((args.work.0.len(), args.clients.as_slice(), args.keys.as_slice()), (10, &[32][..], &[1_000][..]));
     }
 
     #[test]
@@ -195,17 +186,6 @@ mod tests {
         ] {
             assert!(parse(bad).validate().is_err(), "{bad:?}");
         }
-        parse(&[
-            "--keys",
-            "1",
-            "--work",
-            "get",
-            "--clients",
-            "1,32,256",
-            "--json",
-            "figures.json",
-        ])
-        .validate()
-        .unwrap();
+        parse(&["--keys", "1", "--work", "get", "--clients", "1,32,256", "--json", "figures.json"]).validate().unwrap();
     }
 }

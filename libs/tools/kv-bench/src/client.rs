@@ -120,9 +120,7 @@ pub(crate) fn number_in(value: &[u8]) -> Result<u64, OpError> {
     let digits = text.strip_prefix("{\"n\":").and_then(|rest| rest.split(',').next());
     match digits.and_then(|digits| digits.parse().ok()) {
         Some(number) if value.len() == VALUE_BYTES => Ok(number),
-        _ => Err(OpError::wrong(format!(
-            "a value of {VALUE_BYTES} bytes was expected, not {text:?}"
-        ))),
+        _ => Err(OpError::wrong(format!("a value of {VALUE_BYTES} bytes was expected, not {text:?}"))),
     }
 }
 

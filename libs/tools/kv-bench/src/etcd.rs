@@ -68,12 +68,7 @@ pub(crate) struct EtcdClient(Connection);
 
 impl EtcdClient {
     async fn range(&self, key: &str, range_end: &str, limit: i64) -> Result<Vec<KeyValue>, OpError> {
-        let question = RangeRequest {
-            key: owned(key),
-            range_end: owned(range_end),
-            limit,
-            serializable: false,
-        };
+        let question = RangeRequest { key: owned(key), range_end: owned(range_end), limit, serializable: false };
         Ok(self.0.call(&question).await?.kvs)
     }
 }
@@ -109,20 +104,14 @@ impl Client for EtcdClient {
     }
 
     async fn put(&mut self, key: &str, value: &str) -> Result<(), OpError> {
-        let question = PutRequest {
-            key: owned(key),
-            value: owned(value),
-        };
+        let question = PutRequest { key: owned(key), value: owned(value) };
         let answer = self.0.call(&question).await?;
         written(answer.header.as_ref()).map(drop)
     }
 
     async fn create(&mut self, key: &str, value: &str) -> Result<(), OpError> {
-        let question = TxnRequest {
-            compare: vec![Compare::absent(owned(key))],
-            success: vec![put(key, value)],
-            failure: vec![],
-        };
+        let question =
+            TxnRequest { compare: vec![Compare::absent(owned(key))], success: vec![put(key, value)], failure: vec![] };
         let answer = self.0.call(&question).await?;
         match answer.succeeded {
             true => written(answer.header.as_ref()).map(drop),
@@ -150,10 +139,8 @@ impl Client for EtcdClient {
     }
 
     async fn put_all(&mut self, keys: &[String], value: &str) -> Result<(), OpError> {
-        let question = TxnRequest {
-            success: keys.iter().map(|key| put(key, value)).collect(),
-            ..TxnRequest::default()
-        };
+        let question =
+            TxnRequest { success: keys.iter().map(|key| put(key, value)).collect(), ..TxnRequest::default() };
         let answer = self.0.call(&question).await?;
         match answer.succeeded && answer.responses.len() == keys.len() {
             true => written(answer.header.as_ref()).map(drop),
@@ -163,18 +150,11 @@ impl Client for EtcdClient {
 
     async fn scan(&mut self, after: &str, limit: usize) -> Result<(), OpError> {
         // The key that follows directly in byte order.
-        let first = if after.is_empty() {
-            KEY_PREFIX.to_owned()
-        } else {
-            format!("{after}\0")
-        };
+        let first = if after.is_empty() { KEY_PREFIX.to_owned() } else { format!("{after}\0") };
         let most = i64::try_from(limit).map_err(OpError::wrong)?;
         let kvs = self.range(&first, PREFIX_END, most).await?;
         if kvs.len() != limit {
-            return Err(OpError::wrong(format!(
-                "a page has {} keys; expected {limit}",
-                kvs.len()
-            )));
+            return Err(OpError::wrong(format!("a page has {} keys; expected {limit}", kvs.len())));
         }
         kvs.iter().try_for_each(|kv| number_in(&kv.value).map(drop))
     }

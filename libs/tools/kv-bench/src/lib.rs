@@ -54,10 +54,8 @@ const FSYNCS: usize = 100;
 /// # Errors
 /// Like [`run`]. Also if it was interrupted.
 pub fn main(args: &Args) -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(args.threads.into())
-        .enable_all()
-        .build()?;
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(args.threads.into()).enable_all().build()?;
     let report = runtime.block_on(async {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
@@ -87,10 +85,7 @@ fn say_progress(line: &str) {
 /// Failures *during* a measurement are counted in the report.
 pub async fn run(args: &Args, progress: &(dyn Fn(&str) + Sync)) -> anyhow::Result<Report> {
     args.validate()?;
-    let mut report = Report {
-        circumstances: circumstances(args)?,
-        series: Vec::new(),
-    };
+    let mut report = Report { circumstances: circumstances(args)?, series: Vec::new() };
     for keys in &args.keys {
         Bench::start(args, *keys, progress).await?.run(&mut report.series).await;
     }
@@ -123,15 +118,8 @@ struct Bench<'a> {
 impl<'a> Bench<'a> {
     /// Starts the systems and loads the keys.
     async fn start(args: &'a Args, keys: u64, progress: &'a (dyn Fn(&str) + Sync)) -> anyhow::Result<Self> {
-        let mut bench = Self {
-            args,
-            keys,
-            progress,
-            systems: Vec::new(),
-            run: rand::random(),
-            windows: 0,
-            _data: None,
-        };
+        let mut bench =
+            Self { args, keys, progress, systems: Vec::new(), run: rand::random(), windows: 0, _data: None };
         if let Some(url) = &args.url {
             let running = Running::elsewhere(
                 System::Ours(Ours::at(url, std::env::var("API_KEY").ok().as_deref())?),
@@ -155,11 +143,7 @@ impl<'a> Bench<'a> {
                 System::Redis(redis) => runner::load(redis, keys).await,
             }
             .with_context(|| target.name())?;
-            progress(&format!(
-                "{}: {keys} keys loaded in {:.1} s",
-                target.name(),
-                begun.elapsed().as_secs_f64()
-            ));
+            progress(&format!("{}: {keys} keys loaded in {:.1} s", target.name(), begun.elapsed().as_secs_f64()));
         }
         Ok(bench)
     }
@@ -207,10 +191,7 @@ impl<'a> Bench<'a> {
         let etcd = self.systems.iter().position(|(target, _)| *target == Target::Etcd);
         let etcd = etcd.map(|system| rounds[system].clone());
         let targets = self.systems.iter().map(|(target, _)| *target);
-        targets
-            .zip(rounds)
-            .map(|(target, rounds)| Series::new(scenario, target, rounds, etcd.as_deref()))
-            .collect()
+        targets.zip(rounds).map(|(target, rounds)| Series::new(scenario, target, rounds, etcd.as_deref())).collect()
     }
 
     async fn window(&mut self, system: usize, scenario: Scenario) -> anyhow::Result<Round> {
@@ -253,10 +234,7 @@ fn programs(args: &Args) -> anyhow::Result<PathBuf> {
         Some(folder) => folder.clone(),
         None => {
             let itself = std::env::current_exe()?;
-            itself
-                .parent()
-                .context("cannot determine this program's folder")?
-                .to_owned()
+            itself.parent().context("cannot determine this program's folder")?.to_owned()
         }
     };
     for program in ["kvstore", "kvfront"] {

@@ -26,9 +26,7 @@ pub(crate) struct Ours {
 
 impl Ours {
     pub(crate) fn new(authority: String, key: Option<&str>) -> Self {
-        let key_header = key
-            .map(|key| format!("authorization: Bearer {}\r\n", key.trim()))
-            .unwrap_or_default();
+        let key_header = key.map(|key| format!("authorization: Bearer {}\r\n", key.trim())).unwrap_or_default();
         Self { authority, key_header }
     }
 
@@ -134,10 +132,7 @@ impl OursClient {
         if matches!(status, 200 | 201) {
             return Ok(answer);
         }
-        Err(OpError::Refused(clip(&format!(
-            "{status} {}",
-            String::from_utf8_lossy(&answer)
-        ))))
+        Err(OpError::Refused(clip(&format!("{status} {}", String::from_utf8_lossy(&answer)))))
     }
 
     /// Reads the head of an answer. Returns the status and the length of the body.
@@ -254,24 +249,16 @@ impl Client for OursClient {
         let answer = self.call("GET", &path, "").await?;
         let page: ListAnswer<'_> = parse(&answer)?;
         if page.items.len() != limit {
-            return Err(OpError::wrong(format!(
-                "a page has {} keys; expected {limit}",
-                page.items.len()
-            )));
+            return Err(OpError::wrong(format!("a page has {} keys; expected {limit}", page.items.len())));
         }
-        page.items
-            .iter()
-            .try_for_each(|item| number_in(item.value.get().as_bytes()).map(drop))
+        page.items.iter().try_for_each(|item| number_in(item.value.get().as_bytes()).map(drop))
     }
 
     async fn lock_unlock(&mut self, key: &str) -> Result<(), OpError> {
         let answer = self.call("POST", &format!("/lock/acquire/{key}"), "").await?;
         let taken: WriteAnswer<'_> = parse(&answer)?;
         match (taken.ok, taken.token) {
-            (true, Some(token)) => {
-                self.change("POST", &format!("/lock/release/{key}?token={token}"), "")
-                    .await
-            }
+            (true, Some(token)) => self.change("POST", &format!("/lock/release/{key}?token={token}"), "").await,
             _ => Err(unexpected(&answer)),
         }
     }
@@ -292,10 +279,7 @@ mod tests {
 
     #[test]
     fn urls_name_host_and_port() {
-        assert_eq!(
-            Ours::at("http://127.0.0.1:9000/", None).unwrap().authority,
-            "127.0.0.1:9000"
-        );
+        assert_eq!(Ours::at("http://127.0.0.1:9000/", None).unwrap().authority, "127.0.0.1:9000");
         assert!(Ours::at("https://127.0.0.1:9000", None).is_err());
         assert!(Ours::at("127.0.0.1:9000", None).is_err());
     }

@@ -43,13 +43,7 @@ pub(crate) struct Arrivals {
 
 impl Arrivals {
     pub(crate) fn new(rate: f64, begin: Instant, end: Instant) -> Self {
-        Self {
-            begin,
-            end,
-            rate,
-            due: Semaphore::new(0),
-            taken: AtomicU64::new(0),
-        }
+        Self { begin, end, rate, due: Semaphore::new(0), taken: AtomicU64::new(0) }
     }
 
     /// When operation `number` is due.

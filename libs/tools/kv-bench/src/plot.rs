@@ -38,11 +38,7 @@ impl Report {
             if bars.is_empty() {
                 continue;
             }
-            let figure = if load.3.is_none() {
-                "ops/s"
-            } else {
-                "p99 (less is better)"
-            };
+            let figure = if load.3.is_none() { "ops/s" } else { "p99 (less is better)" };
             let title = format!("{figure} relative to etcd: {}", describe(load));
             text(&mut body, 8.0, y + 4.0, "start", &title);
             y += HEADING;
@@ -71,20 +67,13 @@ fn x(ratio: f64) -> f64 {
 }
 
 fn text(body: &mut String, x: f64, y: f64, anchor: &str, text: &str) {
-    let _ = writeln!(
-        body,
-        "<text x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"{anchor}\">{text}</text>"
-    );
+    let _ = writeln!(body, "<text x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"{anchor}\">{text}</text>");
 }
 
 fn axis(body: &mut String, top: f64, height: f64) {
     for tick in TICKS {
         let (at, bottom) = (x(tick), top + height);
-        let colour = if (tick - 1.0).abs() < f64::EPSILON {
-            "#333"
-        } else {
-            "#ddd"
-        };
+        let colour = if (tick - 1.0).abs() < f64::EPSILON { "#333" } else { "#ddd" };
         let _ = writeln!(
             body,
             "<line x1=\"{at:.1}\" x2=\"{at:.1}\" y1=\"{top:.1}\" y2=\"{bottom:.1}\" stroke=\"{colour}\"/>"
@@ -95,11 +84,7 @@ fn axis(body: &mut String, top: f64, height: f64) {
 
 /// A bar from 1 to the median, and a line from the smallest to the largest ratio.
 fn bar(body: &mut String, top: f64, series: &Series, Spread { median, min, max }: Spread) {
-    let colour = if series.target == Target::Ours {
-        "#2f7ed8"
-    } else {
-        "#c9a06b"
-    };
+    let colour = if series.target == Target::Ours { "#2f7ed8" } else { "#c9a06b" };
     let (from, to) = (x(median.min(1.0)), x(median.max(1.0)));
     let y = top + (ROW - BAR) / 2.0;
     let middle = top + ROW / 2.0;
@@ -113,13 +98,7 @@ fn bar(body: &mut String, top: f64, series: &Series, Spread { median, min, max }
         x(min),
         x(max)
     );
-    text(
-        body,
-        LEFT + PLOT_WIDTH + 8.0,
-        middle + 4.0,
-        "start",
-        &format!("{median:.2} ({min:.2}–{max:.2})"),
-    );
+    text(body, LEFT + PLOT_WIDTH + 8.0, middle + 4.0, "start", &format!("{median:.2} ({min:.2}–{max:.2})"));
 }
 
 #[cfg(test)]
@@ -131,10 +110,7 @@ mod tests {
     fn there_is_a_bar_for_everyone_but_etcd() {
         let svg = report().svg().unwrap();
         assert_eq!(svg.matches("fill=\"#2f7ed8\"").count(), 1);
-        assert!(
-            svg.contains(">put ours<") && svg.contains(">3.00 (2.00–4.00)<"),
-            "{svg}"
-        );
+        assert!(svg.contains(">put ours<") && svg.contains(">3.00 (2.00–4.00)<"), "{svg}");
         assert!(svg.starts_with("<svg") && svg.ends_with("</svg>\n"));
     }
 

@@ -69,10 +69,7 @@ impl Process {
             }
             self.check()?;
             if Instant::now() > deadline {
-                bail!(
-                    "{}: did not print its address within {START_WITHIN:?}",
-                    self.log.display()
-                );
+                bail!("{}: did not print its address within {START_WITHIN:?}", self.log.display());
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }

@@ -156,9 +156,7 @@ fn encode(request: &mut Vec<u8>, words: &[&str]) {
 
 fn number(line: &[u8]) -> Result<i64, OpError> {
     let digits = std::str::from_utf8(line).ok().and_then(|line| line.get(1..));
-    digits
-        .and_then(|digits| digits.parse().ok())
-        .ok_or_else(|| OpError::wrong(String::from_utf8_lossy(line)))
+    digits.and_then(|digits| digits.parse().ok()).ok_or_else(|| OpError::wrong(String::from_utf8_lossy(line)))
 }
 
 /// Parses a length. -1 means that there is no value.
@@ -206,10 +204,9 @@ impl Client for RedisClient {
         let script = self.swap.clone();
         match self.call(&["EVALSHA", &script, "1", key, version, value]).await? {
             Reply::Integer(1) => Ok(Swap::Won(value.to_owned())),
-            Reply::Text(Some(current)) => Ok(Swap::Lost(
-                number_in(&current)?,
-                String::from_utf8_lossy(&current).into_owned(),
-            )),
+            Reply::Text(Some(current)) => {
+                Ok(Swap::Lost(number_in(&current)?, String::from_utf8_lossy(&current).into_owned()))
+            }
             other => Err(unexpected(&other)),
         }
     }
@@ -223,9 +220,9 @@ impl Client for RedisClient {
     async fn scan(&mut self, _after: &str, limit: usize) -> Result<(), OpError> {
         let script = self.scan.clone();
         match self.call(&["EVALSHA", &script, "0", &limit.to_string()]).await? {
-            Reply::Array(values) if values.len() >= limit => values
-                .iter()
-                .try_for_each(|value| number_in(value.as_deref().unwrap_or_default()).map(drop)),
+            Reply::Array(values) if values.len() >= limit => {
+                values.iter().try_for_each(|value| number_in(value.as_deref().unwrap_or_default()).map(drop))
+            }
             Reply::Array(values) => Err(OpError::wrong(format!("{} values, not {limit}", values.len()))),
             other => Err(unexpected(&other)),
         }
@@ -234,8 +231,7 @@ impl Client for RedisClient {
     async fn lock_unlock(&mut self, key: &str) -> Result<(), OpError> {
         let (owner, script) = (self.owner.clone(), self.release.clone());
         self.ok(&["SET", key, &owner, "NX", "PX", "30000"]).await?;
-        self.expect(&["EVALSHA", &script, "1", key, &owner], Reply::Integer(1))
-            .await
+        self.expect(&["EVALSHA", &script, "1", key, &owner], Reply::Integer(1)).await
     }
 }
 

@@ -116,10 +116,7 @@ impl Round {
         for tally in tallies {
             latencies += &tally.latencies;
             for (kind, more) in &tally.failures {
-                let sum = failures.entry(kind).or_insert_with(|| Failures {
-                    count: 0,
-                    first: more.first.clone(),
-                });
+                let sum = failures.entry(kind).or_insert_with(|| Failures { count: 0, first: more.first.clone() });
                 sum.count += more.count;
             }
         }
@@ -160,10 +157,7 @@ impl Round {
 
     /// Adds a failure.
     pub(crate) fn fail(&mut self, kind: &str, text: String) {
-        let errors = self
-            .errors
-            .entry(kind.to_owned())
-            .or_insert(Errors { count: 0, first: text });
+        let errors = self.errors.entry(kind.to_owned()).or_insert(Errors { count: 0, first: text });
         errors.count += 1;
     }
 
@@ -193,11 +187,7 @@ impl Spread {
         sorted.cold_sort_by(f64::total_cmp);
         let (first, last) = (*sorted.first()?, *sorted.last()?);
         let (low, high) = (sorted[(sorted.len() - 1) / 2], sorted[sorted.len() / 2]);
-        Some(Self {
-            median: f64::midpoint(low, high),
-            min: first,
-            max: last,
-        })
+        Some(Self { median: f64::midpoint(low, high), min: first, max: last })
     }
 }
 
@@ -294,13 +284,7 @@ impl Report {
     pub(crate) fn by_load(&self) -> Vec<(Load, Vec<&Series>)> {
         let mut groups: Vec<(Load, Vec<&Series>)> = Vec::new();
         for series in &self.series {
-            let Scenario {
-                keys,
-                access,
-                clients,
-                rate,
-                ..
-            } = series.scenario;
+            let Scenario { keys, access, clients, rate, .. } = series.scenario;
             let load = (keys, access, clients, rate);
             match groups.last_mut() {
                 Some((last, group)) if *last == load => group.push(series),
@@ -336,29 +320,13 @@ impl Report {
     }
 
     fn heading(&self) -> String {
-        let Circumstances {
-            label,
-            cpus,
-            kernel,
-            fsync_us,
-            versions,
-            window_sec,
-            warm_up_sec,
-            kvstores,
-            ..
-        } = &self.circumstances;
+        let Circumstances { label, cpus, kernel, fsync_us, versions, window_sec, warm_up_sec, kvstores, .. } =
+            &self.circumstances;
         let rounds = self.series.iter().map(|series| series.rounds.len()).max().unwrap_or(0);
         let fsync = fsync_us.map_or_else(String::new, |us| format!(", fsync {us:.0} µs"));
         let kvstores = kvstores.map_or_else(String::new, |count| format!("; {count} kvstores"));
-        let versions: Vec<_> = versions
-            .iter()
-            .map(|(name, version)| format!("{name}: {version}"))
-            .collect();
-        let label = if label.is_empty() {
-            String::new()
-        } else {
-            format!("{label}; ")
-        };
+        let versions: Vec<_> = versions.iter().map(|(name, version)| format!("{name}: {version}")).collect();
+        let label = if label.is_empty() { String::new() } else { format!("{label}; ") };
         format!(
             "{label}{cpus} CPUs, Linux {kernel}{fsync}; {}\nmedians of {rounds} rounds of {window_sec} s after {warm_up_sec} s of warm-up; values of 256 bytes{kvstores}\n",
             versions.join("; ")
@@ -371,9 +339,7 @@ impl Report {
         for series in &self.series {
             for (round, figures) in series.rounds.iter().enumerate() {
                 for (kind, Errors { count, first }) in &figures.errors {
-                    let Scenario {
-                        work, clients, keys, ..
-                    } = series.scenario;
+                    let Scenario { work, clients, keys, .. } = series.scenario;
                     let target = series.target.name();
                     let _ = writeln!(
                         text,
@@ -383,21 +349,13 @@ impl Report {
                 }
             }
         }
-        if text.is_empty() {
-            text
-        } else {
-            format!("\nerrors\n{text}")
-        }
+        if text.is_empty() { text } else { format!("\nerrors\n{text}") }
     }
 }
 
 /// Describes the load of a table's lines.
 pub(crate) fn describe((keys, access, clients, rate): Load) -> String {
-    let clients = if clients == 1 {
-        "1 client".to_owned()
-    } else {
-        format!("{clients} clients")
-    };
+    let clients = if clients == 1 { "1 client".to_owned() } else { format!("{clients} clients") };
     let pace = rate.map_or_else(|| "closed loop".to_owned(), |rate| format!("{rate} due a second"));
     let access = match access {
         Access::Even => String::new(),
@@ -435,17 +393,11 @@ fn note(series: &Series) -> String {
     let mut notes = Vec::new();
     if series.scenario.work == Work::CasHot {
         let lost = Spread::of(
-            series
-                .rounds
-                .iter()
-                .map(|round| round.lost_swaps as f64 * 100.0 / (round.lost_swaps + round.ops) as f64),
+            series.rounds.iter().map(|round| round.lost_swaps as f64 * 100.0 / (round.lost_swaps + round.ops) as f64),
         );
         let share = Spread::of(series.rounds.iter().map(|round| round.slowest_to_fastest));
         if let (Some(lost), Some(share)) = (lost, share) {
-            notes.push(format!(
-                "{:.0} % of swaps lost, slowest/fastest client {:.2}",
-                lost.median, share.median
-            ));
+            notes.push(format!("{:.0} % of swaps lost, slowest/fastest client {:.2}", lost.median, share.median));
         }
     }
     let not_begun: u64 = series.rounds.iter().map(|round| round.not_begun).sum();
@@ -470,27 +422,13 @@ pub(crate) mod tests {
     }
 
     pub(crate) fn scenario(work: Work) -> Scenario {
-        Scenario {
-            keys: 1_000,
-            access: Access::Even,
-            clients: 32,
-            rate: None,
-            work,
-        }
+        Scenario { keys: 1_000, access: Access::Even, clients: 32, rate: None, work }
     }
 
     /// Two systems, one kind of work.
     pub(crate) fn report() -> Report {
-        let etcd = vec![
-            round(1_000, Some(2.0)),
-            round(2_000, Some(2.0)),
-            round(1_000, Some(2.0)),
-        ];
-        let ours = vec![
-            round(3_000, Some(3.0)),
-            round(4_000, Some(4.0)),
-            round(4_000, Some(2.0)),
-        ];
+        let etcd = vec![round(1_000, Some(2.0)), round(2_000, Some(2.0)), round(1_000, Some(2.0))];
+        let ours = vec![round(3_000, Some(3.0)), round(4_000, Some(4.0)), round(4_000, Some(2.0))];
         let scenario = scenario(Work::Put);
         Report {
             circumstances: Circumstances::default(),
@@ -507,13 +445,7 @@ pub(crate) mod tests {
         slow.done = 1;
         let mut fast = Tally::empty();
         fast.done = 4;
-        fast.failures.insert(
-            "refused",
-            Failures {
-                count: 2,
-                first: "no".to_owned(),
-            },
-        );
+        fast.failures.insert("refused", Failures { count: 2, first: "no".to_owned() });
         let mut round = Round::of(&[slow, fast], Duration::from_secs(2), 3, (Some(0.5), None));
         assert_eq!((round.ops, round.not_begun, round.failures()), (5, 3, 2));
         assert!((round.ops_per_sec - 2.5).abs() < 1e-9 && (round.slowest_to_fastest - 0.25).abs() < 1e-9);
@@ -551,21 +483,10 @@ pub(crate) mod tests {
     fn ratios_are_taken_within_a_round() {
         let report = report();
         // The ratios of the rounds are 3,000 to 1,000, 4,000 to 2,000, and 4,000 to 1,000.
-        let expected = Spread {
-            median: 3.0,
-            min: 2.0,
-            max: 4.0,
-        };
+        let expected = Spread { median: 3.0, min: 2.0, max: 4.0 };
         assert_eq!(report.series[0].ops_to_etcd, Some(expected));
         // The CPU seconds per 1,000 operations are 1 to 2, 1 to 1, and 0.5 to 2.
-        assert_eq!(
-            report.series[0].cpu_to_etcd,
-            Some(Spread {
-                median: 0.5,
-                min: 0.25,
-                max: 1.0
-            })
-        );
+        assert_eq!(report.series[0].cpu_to_etcd, Some(Spread { median: 0.5, min: 0.25, max: 1.0 }));
     }
 
     #[test]

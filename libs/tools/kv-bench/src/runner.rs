@@ -65,19 +65,13 @@ pub(crate) async fn measure<S: Connect>(system: &S, plan: &Plan, servers: &[u32]
     let workers = prepare(system, plan).await?;
     let begin = Instant::now() + LEAD;
     let start = begin + plan.warm_up;
-    let span = Span {
-        start,
-        end: start + plan.length,
-    };
+    let span = Span { start, end: start + plan.length };
     let schedule = plan.rate.map(|rate| schedule(rate, begin, span.end));
     let pace = match &schedule {
         Some((arrivals, _)) => Pace::Open(Arc::clone(arrivals)),
         None => Pace::Closed(span.end),
     };
-    let running: JoinSet<Tally> = workers
-        .into_iter()
-        .map(|worker| worker.run(pace.clone(), span).boxed())
-        .collect();
+    let running: JoinSet<Tally> = workers.into_iter().map(|worker| worker.run(pace.clone(), span).boxed()).collect();
     let used = cpu_within(span, servers).await;
     let mut tallies = running.join_all().await;
     let not_begun = match schedule {
@@ -106,9 +100,8 @@ async fn prepare<S: Connect>(system: &S, plan: &Plan) -> anyhow::Result<Vec<Work
         keys: Keys::new(plan.keys, plan.access),
         tag: plan.tag.clone(),
     });
-    let mut preparing: JoinSet<_> = (0..plan.clients)
-        .map(|number| Worker::prepare(system.clone(), number, Arc::clone(&job)).boxed())
-        .collect();
+    let mut preparing: JoinSet<_> =
+        (0..plan.clients).map(|number| Worker::prepare(system.clone(), number, Arc::clone(&job)).boxed()).collect();
     let mut workers = Vec::with_capacity(plan.clients);
     while let Some(worker) = preparing.join_next().await {
         workers.push(worker?.context("cannot start a client")?);
@@ -139,12 +132,7 @@ async fn cpu_within(span: Span, servers: &[u32]) -> CpuSec {
 /// because they would have taken even longer.
 fn charge(tallies: &mut [Tally], arrivals: &Arrivals, start: Instant) -> u64 {
     let Some(tally) = tallies.first_mut() else { return 0 };
-    arrivals
-        .left(start)
-        .map(|age| record(&mut tally.latencies, age))
-        .zip(1..)
-        .last()
-        .map_or(0, |((), count)| count)
+    arrivals.left(start).map(|age| record(&mut tally.latencies, age)).zip(1..).last().map_or(0, |((), count)| count)
 }
 
 /// Checks the hot key: its count must include every acknowledged increment. It may also include those with an unknown result.

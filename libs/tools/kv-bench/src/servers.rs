@@ -44,11 +44,7 @@ pub(crate) struct Running {
 impl Running {
     /// A system that was started by someone else.
     pub(crate) fn elsewhere(system: System, pids: Vec<u32>) -> Self {
-        Self {
-            system,
-            pids,
-            _processes: Vec::new(),
-        }
+        Self { system, pids, _processes: Vec::new() }
     }
 
     async fn when_ready(system: System, mut processes: Vec<Process>) -> anyhow::Result<Self> {
@@ -60,11 +56,7 @@ impl Running {
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
-        Ok(Self {
-            system,
-            pids: processes.iter().map(Process::pid).collect(),
-            _processes: processes,
-        })
+        Ok(Self { system, pids: processes.iter().map(Process::pid).collect(), _processes: processes })
     }
 }
 
@@ -84,10 +76,7 @@ pub(crate) async fn ours(programs: &Path, data: &Path, target: Target, nodes: u8
         let mut command = Command::new(programs.join(name));
         command.env("LOG", "warn").args(["--listen", "127.0.0.1:0"]);
         if let Some(secret) = &secret {
-            command
-                .env("SECURE", "1")
-                .env("SECRET", secret)
-                .env_remove("SECRET_FILE");
+            command.env("SECURE", "1").env("SECRET", secret).env_remove("SECRET_FILE");
         }
         (command, data.join(log).with_extension("log"))
     };
@@ -136,35 +125,16 @@ fn etcd_members(data: &Path) -> anyhow::Result<(Vec<String>, Vec<Process>)> {
     let ports = free_ports(2 * ETCD_MEMBERS)?;
     let (clients, peers) = ports.split_at(ETCD_MEMBERS);
     let url = |port: &u16| format!("http://127.0.0.1:{port}");
-    let cluster: Vec<_> = peers
-        .iter()
-        .enumerate()
-        .map(|(node, port)| format!("etcd-{node}={}", url(port)))
-        .collect();
+    let cluster: Vec<_> = peers.iter().enumerate().map(|(node, port)| format!("etcd-{node}={}", url(port))).collect();
     let mut processes = Vec::new();
     for (node, (client, peer)) in clients.iter().zip(peers).enumerate() {
         let name = format!("etcd-{node}");
         let mut command = foreign("etcd");
         command.args(["--name", &name, "--initial-cluster", &cluster.join(",")]);
         command.arg("--data-dir").arg(data.join(&name));
-        command.args([
-            "--listen-client-urls",
-            &url(client),
-            "--advertise-client-urls",
-            &url(client),
-        ]);
-        command.args([
-            "--listen-peer-urls",
-            &url(peer),
-            "--initial-advertise-peer-urls",
-            &url(peer),
-        ]);
-        command.args([
-            "--initial-cluster-state=new",
-            "--logger=zap",
-            "--log-level=error",
-            ETCD_QUOTA,
-        ]);
+        command.args(["--listen-client-urls", &url(client), "--advertise-client-urls", &url(client)]);
+        command.args(["--listen-peer-urls", &url(peer), "--initial-advertise-peer-urls", &url(peer)]);
+        command.args(["--initial-cluster-state=new", "--logger=zap", "--log-level=error", ETCD_QUOTA]);
         processes.push(Process::start(&mut command, data.join(name).with_extension("log"))?);
     }
     let members = clients.iter().map(|port| format!("127.0.0.1:{port}")).collect();
@@ -173,9 +143,7 @@ fn etcd_members(data: &Path) -> anyhow::Result<(Vec<String>, Vec<Process>)> {
 
 /// Starts a Redis that syncs its log before each answer.
 pub(crate) async fn redis(data: &Path) -> anyhow::Result<Running> {
-    let [port] = free_ports(1)?[..] else {
-        bail!("no free port")
-    };
+    let [port] = free_ports(1)?[..] else { bail!("no free port") };
     let folder = data.join("redis");
     std::fs::create_dir_all(&folder)?;
     let mut command = foreign("redis-server");
@@ -192,18 +160,13 @@ pub(crate) async fn redis(data: &Path) -> anyhow::Result<Running> {
 fn foreign(program: &str) -> Command {
     let mut command = Command::new(program);
     command.env_clear();
-    command.env(
-        "PATH",
-        std::env::var_os("PATH").unwrap_or_else(|| OsString::from("/usr/bin:/bin")),
-    );
+    command.env("PATH", std::env::var_os("PATH").unwrap_or_else(|| OsString::from("/usr/bin:/bin")));
     command
 }
 
 /// Finds free ports. If another program takes one before the server does, the server fails to start with an error.
 fn free_ports(count: usize) -> std::io::Result<Vec<u16>> {
-    let open: Vec<_> = (0..count)
-        .map(|_| TcpListener::bind("127.0.0.1:0"))
-        .collect::<Result<_, _>>()?;
+    let open: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
     open.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
 }
 

@@ -21,10 +21,7 @@ impl Wire {
     pub(crate) async fn connect(addr: &str) -> Result<Self, OpError> {
         let stream = TcpStream::connect(addr).await?;
         stream.set_nodelay(true)?;
-        Ok(Self {
-            stream,
-            buffer: BytesMut::with_capacity(BUFFER_BYTES),
-        })
+        Ok(Self { stream, buffer: BytesMut::with_capacity(BUFFER_BYTES) })
     }
 
     pub(crate) async fn send(&mut self, bytes: &[u8]) -> Result<(), OpError> {

@@ -139,11 +139,7 @@ impl Keys {
     }
 
     /// The key of a rank, counted from 1.
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "ranks are whole and at least 1"
-    )]
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "ranks are whole and at least 1")]
     fn of_rank(&self, rank: f64) -> u64 {
         rank as u64 * SPREAD % self.loaded
     }

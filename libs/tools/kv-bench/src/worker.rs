@@ -81,14 +81,7 @@ pub(crate) struct Tally {
 
 impl Tally {
     pub(crate) fn empty() -> Self {
-        Self {
-            done: 0,
-            latencies: no_latencies(),
-            failures: BTreeMap::new(),
-            lost: 0,
-            increments: 0,
-            unsure: 0,
-        }
+        Self { done: 0, latencies: no_latencies(), failures: BTreeMap::new(), lost: 0, increments: 0, unsure: 0 }
     }
 
     fn fail(&mut self, error: &OpError) {
@@ -236,9 +229,7 @@ impl<S: Connect> Worker<S> {
         match timed(self.client.swap(&key, &version, &value(number + 1))).await? {
             Swap::Won(version) => self.known = Some((number + 1, version)),
             Swap::Lost(now, _) => {
-                return Err(OpError::wrong(format!(
-                    "{key} has changed to {now}, although only this client writes it"
-                )));
+                return Err(OpError::wrong(format!("{key} has changed to {now}, although only this client writes it")));
             }
         }
         Ok(())

@@ -44,17 +44,7 @@ async fn bench(url: &str, flags: &[&str]) -> (Report, u32) {
     let (deadline, mut fifths) = (Instant::now() + Duration::from_secs(120), 1);
     loop {
         let seconds = (f64::from(fifths) / 5.0).to_string();
-        let windows = [
-            "bench",
-            "--url",
-            url,
-            "--rounds",
-            "1",
-            "--seconds",
-            &seconds,
-            "--warm-up-sec",
-            "0.05",
-        ];
+        let windows = ["bench", "--url", url, "--rounds", "1", "--seconds", &seconds, "--warm-up-sec", "0.05"];
         let Cli { args } = Cli::try_parse_from(windows.iter().chain(flags)).unwrap();
         let trouble = match kv_bench::run(&args, &|_| {}).await {
             Ok(report) if is_well(&report) => return (report, fifths),
@@ -86,32 +76,14 @@ async fn every_kind_of_work_succeeds() {
     let works: Vec<_> = closed.series.iter().map(|series| series.scenario.work).collect();
     assert_eq!(works, Work::ALL);
     for round in closed.series.iter().map(|series| &series.rounds[0]) {
-        assert!(
-            0.0 < round.p50_ms && round.p50_ms <= round.p99_ms && round.p99_ms <= round.max_ms,
-            "{round:?}"
-        );
+        assert!(0.0 < round.p50_ms && round.p50_ms <= round.p99_ms && round.p99_ms <= round.max_ms, "{round:?}");
     }
 
     let json = folder.path().join("report.json");
-    let flags = [
-        "--clients",
-        "3",
-        "--rate",
-        "50",
-        "--work",
-        "get,put,cas-hot",
-        "--json",
-        json.to_str().unwrap(),
-    ];
+    let flags = ["--clients", "3", "--rate", "50", "--work", "get,put,cas-hot", "--json", json.to_str().unwrap()];
     let (open, fifths) = bench(&url, &flags).await;
     // A slow machine may not complete everything that is due, but it must not do more.
-    assert!(
-        open.series
-            .iter()
-            .all(|series| series.rounds[0].ops <= 10 * u64::from(fifths) + 4),
-        "{}",
-        open.table()
-    );
+    assert!(open.series.iter().all(|series| series.rounds[0].ops <= 10 * u64::from(fifths) + 4), "{}", open.table());
     let written: serde_json::Value = serde_json::from_slice(&std::fs::read(json).unwrap()).unwrap();
     assert_eq!(written["series"].as_array().unwrap().len(), 3);
 }

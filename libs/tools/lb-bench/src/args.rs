@@ -13,13 +13,7 @@ use serde::Serialize;
 #[command(name = "lb-bench", version)]
 pub(crate) struct Args {
     /// Proxies to measure, comma-separated
-    #[arg(
-        long,
-        value_enum,
-        value_delimiter = ',',
-        default_value = "direct,ours,nginx,haproxy",
-        value_name = "WAYS"
-    )]
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "direct,ours,nginx,haproxy", value_name = "WAYS")]
     pub(crate) targets: Vec<Route>,
 
     /// Response sizes in bytes, comma-separated

@@ -65,9 +65,7 @@ pub(crate) fn window(
     let run = |seconds: u32| -> anyhow::Result<WrkOutput> {
         let mut command = Command::new("taskset");
         command.args(["-c", &args.other_cpus, "wrk", "-t1", "--latency", "--timeout=5s"]);
-        command
-            .arg(format!("-c{}", args.connections))
-            .arg(format!("-d{seconds}s"));
+        command.arg(format!("-c{}", args.connections)).arg(format!("-d{seconds}s"));
         if via == Route::Secure {
             command.arg(format!("-HAuthorization: Bearer dd_{:016}_{:072}", 0, 0));
         }
@@ -99,9 +97,7 @@ pub(crate) fn window(
         p50_ms: said.p50_ms,
         p99_ms: said.p99_ms,
         max_ms: said.max_ms,
-        proxy_cpu_sec_per_1000: before
-            .zip(after)
-            .map(|(before, after)| (after - before) * 1000.0 / requests),
+        proxy_cpu_sec_per_1000: before.zip(after).map(|(before, after)| (after - before) * 1000.0 / requests),
     })
 }
 

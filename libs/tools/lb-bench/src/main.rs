@@ -61,12 +61,7 @@ fn measure(args: &Args) -> anyhow::Result<()> {
                     via.name(),
                     measured.requests_per_sec
                 );
-                windows.push(Window {
-                    via: *via,
-                    bytes: *bytes,
-                    round,
-                    measured,
-                });
+                windows.push(Window { via: *via, bytes: *bytes, round, measured });
             }
         }
     }

@@ -49,12 +49,7 @@ impl<'a> Report<'a> {
                 rows.push(row(&windows, *via, *bytes));
             }
         }
-        Self {
-            args,
-            versions,
-            rows,
-            windows,
-        }
+        Self { args, versions, rows, windows }
     }
 
     pub(crate) fn table(&self) -> String {
@@ -96,11 +91,7 @@ impl<'a> Report<'a> {
 }
 
 fn row(windows: &[Window], via: Route, bytes: u32) -> Row {
-    let of = |via: Route| {
-        windows
-            .iter()
-            .filter(move |window| window.via == via && window.bytes == bytes)
-    };
+    let of = |via: Route| windows.iter().filter(move |window| window.via == via && window.bytes == bytes);
     let figures =
         |figure: fn(&WindowFigures) -> Option<f64>| Spread::of(of(via).filter_map(|window| figure(&window.measured)));
     let ratio = |figure: fn(&WindowFigures) -> f64| {
@@ -162,14 +153,7 @@ mod tests {
             window(Route::Nginx, 3, 100.0),
         ];
         let row = row(&windows, Route::Ours, 1024);
-        assert_eq!(
-            row.requests_per_sec_to_nginx,
-            Some(Spread {
-                median: 0.9,
-                min: 0.8,
-                max: 1.0
-            })
-        );
+        assert_eq!(row.requests_per_sec_to_nginx, Some(Spread { median: 0.9, min: 0.8, max: 1.0 }));
         assert_eq!(row.requests_per_sec.map(|spread| spread.median), Some(80.0));
     }
 

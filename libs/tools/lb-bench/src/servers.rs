@@ -61,10 +61,7 @@ impl Backend {
             .iter()
             .filter(|bytes| **bytes <= 2048)
             .map(|bytes| {
-                format!(
-                    "location = /{bytes} {{ return 200 {}; }}\n",
-                    "x".repeat(usize::try_from(*bytes).unwrap_or(0))
-                )
+                format!("location = /{bytes} {{ return 200 {}; }}\n", "x".repeat(usize::try_from(*bytes).unwrap_or(0)))
             })
             .collect();
         write!(
@@ -74,10 +71,7 @@ impl Backend {
             std::fs::canonicalize(&root)?.display()
         )?;
         let process = nginx(&args.other_cpus, &folder.join("backend"), &config)?;
-        let mut backend = Self {
-            addr,
-            _process: process,
-        };
+        let mut backend = Self { addr, _process: process };
         wait_for(addr, &mut backend._process)?;
         Ok(backend)
     }
@@ -126,9 +120,7 @@ fn ours(via: Route, args: &Args, addr: SocketAddr, backend: SocketAddr, folder: 
     let mut command = pinned(&args.proxy_cpus, &lb_program(args)?);
     command.env("LOG", "warn").env("WORKER_THREADS", "1");
     if via == Route::Secure {
-        command
-            .env("SECURE", "1")
-            .env("SECRET", "the backend of this benchmark checks no keys");
+        command.env("SECURE", "1").env("SECRET", "the backend of this benchmark checks no keys");
     }
     if via == Route::Tls {
         let request =
@@ -138,16 +130,9 @@ fn ours(via: Route, args: &Args, addr: SocketAddr, backend: SocketAddr, folder: 
             .current_dir(folder)
             .output()
             .context("cannot start openssl")?;
-        command
-            .env("LB_CERT", folder.join("cert.pem"))
-            .env("LB_KEY", folder.join("key.pem"));
+        command.env("LB_CERT", folder.join("cert.pem")).env("LB_KEY", folder.join("key.pem"));
     }
-    command.args([
-        "--listen",
-        &addr.to_string(),
-        "--target-url",
-        &format!("http://{backend}"),
-    ]);
+    command.args(["--listen", &addr.to_string(), "--target-url", &format!("http://{backend}")]);
     command.stdout(File::create(folder.join("access.log"))?);
     command.stderr(File::create(folder.join("error.log"))?);
     spawn(command)
@@ -190,11 +175,7 @@ fn nginx(cpus: &str, folder: &Path, config: &str) -> anyhow::Result<Process> {
     let path = folder.join("nginx.conf");
     std::fs::write(&path, config)?;
     let mut command = pinned(cpus, Path::new("nginx"));
-    command
-        .arg("-p")
-        .arg(folder)
-        .arg("-c")
-        .arg(std::fs::canonicalize(&path)?);
+    command.arg("-p").arg(folder).arg("-c").arg(std::fs::canonicalize(&path)?);
     command.arg("-e").arg(folder.join("start.log"));
     command.stdout(Stdio::null()).stderr(Stdio::null());
     spawn(command)

@@ -26,10 +26,7 @@ pub struct Args {
 
 /// The command.
 pub fn main(args: &Args) -> ExitCode {
-    ended(
-        run(|shutdown| async move { shutdown.token().run_until_cancelled(show(args)).await.unwrap_or(Ok(1)) }),
-        1,
-    )
+    ended(run(|shutdown| async move { shutdown.token().run_until_cancelled(show(args)).await.unwrap_or(Ok(1)) }), 1)
 }
 
 async fn show(args: &Args) -> anyhow::Result<u8> {
@@ -39,13 +36,8 @@ async fn show(args: &Args) -> anyhow::Result<u8> {
         let path = format!("/audit?limit={}{query}", PAGE.min(args.limit - entries.len()));
         let mut page = api.call(Method::GET, &path, &Value::Null).await?;
         entries.append(&mut serde_json::from_value(page["items"].take())?);
-        after = page["next"]
-            .as_str()
-            .map(|next| format!("&after={}", kv_api::encode_key(next)));
+        after = page["next"].as_str().map(|next| format!("&after={}", kv_api::encode_key(next)));
     }
     entries.reverse();
-    args.admin.print(
-        &json!(entries),
-        &screen::table(&entries, &["at", "event", "who", "from", "status", "what"]),
-    )
+    args.admin.print(&json!(entries), &screen::table(&entries, &["at", "event", "who", "from", "status", "what"]))
 }

@@ -78,9 +78,7 @@ fn host(text: &str) -> Result<(String, String), String> {
     let (name, host) = text.split_once('=').unwrap_or((text, text));
     let is_label = |label: &str| {
         (1..64).contains(&label.len())
-            && label
-                .bytes()
-                .all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte))
+            && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte))
     };
     if is_label(name) && (host.split('.').all(is_label) || host.parse::<std::net::IpAddr>().is_ok()) {
         return Ok((name.to_owned(), host.to_owned()));
@@ -105,10 +103,7 @@ struct Service {
 
 /// The command.
 pub fn main(args: &Args) -> ExitCode {
-    ended(
-        renew(args).with_context(|| format!("certificates in {:?}", args.dir)),
-        1,
-    )
+    ended(renew(args).with_context(|| format!("certificates in {:?}", args.dir)), 1)
 }
 
 fn renew(args: &Args) -> anyhow::Result<u8> {
@@ -118,20 +113,14 @@ fn renew(args: &Args) -> anyhow::Result<u8> {
     let mut ledger: Ledger = match read(&ledger_file)? {
         Some(text) => serde_json::from_str(&text).context("issued.json")?,
         None => {
-            ensure!(
-                !args.dir.join("ca.pem").exists(),
-                "it has a ca.pem but no issued.json: choose an empty folder"
-            );
+            ensure!(!args.dir.join("ca.pem").exists(), "it has a ca.pem but no issued.json: choose an empty folder");
             Ledger::default()
         }
     };
     ledger.plan(args)?;
     for name in &args.revoke {
         make_private_folder(&args.dir.join(name))?;
-        write_private(
-            &args.dir.join(name).join("key.pem"),
-            &KeyPair::generate()?.serialize_pem(),
-        )?;
+        write_private(&args.dir.join(name).join("key.pem"), &KeyPair::generate()?.serialize_pem())?;
     }
     // The ledger is written before the certificates, so that every certificate that exists can be revoked.
     write_private(&ledger_file, &serde_json::to_string_pretty(&ledger)?)?;
@@ -141,19 +130,12 @@ fn renew(args: &Args) -> anyhow::Result<u8> {
     for (name, service) in &ledger.services {
         let folder = args.dir.join(name);
         make_private_folder(&folder)?;
-        let certificate = service
-            .request(name, args.days)?
-            .signed_by(&key(&folder.join("key.pem"))?, &authority)?;
+        let certificate = service.request(name, args.days)?.signed_by(&key(&folder.join("key.pem"))?, &authority)?;
         write_private(&folder.join("cert.pem"), &certificate.pem())?;
         write_private(&folder.join("ca.pem"), &trusted)?;
     }
     let names: Vec<_> = ledger.services.keys().map(String::as_str).collect();
-    screen::answer(&format!(
-        "valid for {} days, in {}: {}\n",
-        args.days,
-        args.dir.display(),
-        names.join(" ")
-    ))?;
+    screen::answer(&format!("valid for {} days, in {}: {}\n", args.days, args.dir.display(), names.join(" ")))?;
     Ok(0)
 }
 
@@ -161,21 +143,15 @@ impl Ledger {
     /// Notes revocations and new hosts, and gives each service its next serial number.
     fn plan(&mut self, args: &Args) -> anyhow::Result<()> {
         for name in &args.revoke {
-            let service = self
-                .services
-                .get_mut(name)
-                .with_context(|| format!("--revoke: {name:?} has no certificate"))?;
+            let service =
+                self.services.get_mut(name).with_context(|| format!("--revoke: {name:?} has no certificate"))?;
             self.revoked.extend(service.serials.drain(..));
         }
         for name in SERVICES {
             self.services.entry(name.to_owned()).or_default();
         }
         for (name, host) in &args.host {
-            self.services
-                .entry(name.clone())
-                .or_default()
-                .hosts
-                .insert(host.clone());
+            self.services.entry(name.clone()).or_default().hosts.insert(host.clone());
         }
         for service in self.services.values_mut() {
             self.last_serial += 1;
@@ -211,11 +187,7 @@ impl Service {
             .map(String::as_str)
             .chain([name])
             // In compose.yml, the second kvfront and the second lb share the certificate of the first.
-            .chain(
-                ["kvfront_2", "lb_2"]
-                    .into_iter()
-                    .filter(|second| second.strip_suffix("_2") == Some(name)),
-            )
+            .chain(["kvfront_2", "lb_2"].into_iter().filter(|second| second.strip_suffix("_2") == Some(name)))
             .chain(LOCAL_HOSTS)
             .cold_collect();
         let mut request = request(name, hosts.into_iter().map(str::to_owned).collect(), days)?;

@@ -11,11 +11,7 @@ pub fn words() -> Option<&'static [&'static str]> {
     let answers = |words: &&&[&str]| {
         let mut version = Command::new(words[0]);
         version.args(&words[1..]).arg("version");
-        let status = version
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .status();
+        let status = version.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();
         status.is_ok_and(|status| status.success())
     };
     WAYS.iter().find(answers).copied()

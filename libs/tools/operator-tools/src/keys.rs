@@ -114,11 +114,8 @@ impl AdminArgs {
 }
 
 fn seconds(text: &str) -> Result<u64, String> {
-    let time = text::duration::duration_ms(text)
-        .ok()
-        .and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
-    time.map(|time| time.as_secs())
-        .ok_or_else(|| "a time such as 30m, 12h or 90d is expected".to_owned())
+    let time = text::duration::duration_ms(text).ok().and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
+    time.map(|time| time.as_secs()).ok_or_else(|| "a time such as 30m, 12h or 90d is expected".to_owned())
 }
 
 /// The command.
@@ -134,21 +131,11 @@ async fn act(action: &Action) -> anyhow::Result<u8> {
     match action {
         Action::Secret => print_line(&access::new_secret()),
         Action::Metrics(secret) => print_line(&secret.read()?.key(access::METRICS, DEFAULT_TENANT)),
-        Action::Create {
-            name,
-            role,
-            tenant,
-            expires,
-            admin,
-        } => {
+        Action::Create { name, role, tenant, expires, admin } => {
             let shares_staff_tenant = tenant.is_none() && role.contains(&Role::Customer);
             let tenant = tenant.as_deref().unwrap_or(DEFAULT_TENANT);
             let new = json!({"name": name, "roles": role, "tenant": tenant, "expires_in_sec": expires});
-            let made = admin
-                .connect(Effect::Harmless)
-                .await?
-                .call(Method::POST, "/keys", &new)
-                .await?;
+            let made = admin.connect(Effect::Harmless).await?.call(Method::POST, "/keys", &new).await?;
             if shares_staff_tenant {
                 screen::complain(&format!(
                     "warning: this key is in the tenant `{DEFAULT_TENANT}`, so it can read and cancel the staff's orders. \
@@ -159,10 +146,7 @@ async fn act(action: &Action) -> anyhow::Result<u8> {
         }
         Action::List(admin) => {
             let keys = list(&admin.connect(Effect::Harmless).await?).await?;
-            admin.print(
-                &json!(keys),
-                &screen::table(&keys, &["id", "name", "tenant", "roles", "expires_at"]),
-            )
+            admin.print(&json!(keys), &screen::table(&keys, &["id", "name", "tenant", "roles", "expires_at"]))
         }
         Action::Rotate { key, overlap, admin } => {
             let api = admin.connect(Effect::Destructive).await?;
@@ -184,32 +168,20 @@ fn print_line(text: &str) -> anyhow::Result<u8> {
 }
 
 async fn list(api: &Gateway) -> anyhow::Result<Vec<Value>> {
-    Ok(serde_json::from_value(
-        api.call(Method::GET, "/keys", &Value::Null).await?["items"].take(),
-    )?)
+    Ok(serde_json::from_value(api.call(Method::GET, "/keys", &Value::Null).await?["items"].take())?)
 }
 
 /// The id of the key that `given` means: an id, a name, or a whole key that has leaked.
 async fn id_of(api: &Gateway, given: &str) -> anyhow::Result<String> {
-    let id = given
-        .strip_prefix(KEY_PREFIX)
-        .and_then(|rest| rest.split('_').next())
-        .unwrap_or(given);
+    let id = given.strip_prefix(KEY_PREFIX).and_then(|rest| rest.split('_').next()).unwrap_or(given);
     let keys = list(api).await?;
     if keys.iter().any(|key| key["id"] == id) {
         return Ok(id.to_owned());
     }
-    let named: Vec<_> = keys
-        .iter()
-        .filter(|key| key["name"] == given)
-        .filter_map(|key| key["id"].as_str())
-        .collect();
+    let named: Vec<_> = keys.iter().filter(|key| key["name"] == given).filter_map(|key| key["id"].as_str()).collect();
     match named[..] {
         [id] => Ok(id.to_owned()),
         [] => bail!("no key has the id or name {given:?}; `dronedispatch key list` shows all"),
-        _ => bail!(
-            "several keys have the name {given:?}; choose one by its id: {}",
-            named.join(", ")
-        ),
+        _ => bail!("several keys have the name {given:?}; choose one by its id: {}", named.join(", ")),
     }
 }

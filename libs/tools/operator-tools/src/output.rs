@@ -106,9 +106,7 @@ mod tests {
 
     #[test]
     fn foreign_text_stays_in_its_line() {
-        let row: Json = r#"{"a":{"\u001b[2J":"x\ny","none":null},"z":["\u009b1m","b"],"o":1}"#
-            .parse()
-            .unwrap();
+        let row: Json = r#"{"a":{"\u001b[2J":"x\ny","none":null},"z":["\u009b1m","b"],"o":1}"#.parse().unwrap();
         let shown = "z            [\"\\u009b1m\",\"b\"]\na.\\u001b[2J  x\\ny\n";
         assert_eq!(details(&row, &["z"], &["o"]), shown);
         let columns = [("list", "/z"), ("none", "/a/none"), ("missing", "/b")];

@@ -4,9 +4,7 @@ use kv_api::encode_key;
 
 /// A path with the parameters that have a value.
 pub(crate) fn with_query(path: &str, parameters: &[(&str, Option<&str>)]) -> String {
-    let given = parameters
-        .iter()
-        .filter_map(|(name, value)| Some(format!("{name}={}", encode_key((*value)?))));
+    let given = parameters.iter().filter_map(|(name, value)| Some(format!("{name}={}", encode_key((*value)?))));
     let query = given.collect::<Vec<_>>().join("&");
     format!("{path}{}{query}", if query.is_empty() { "" } else { "?" })
 }

@@ -57,9 +57,7 @@ impl Port {
     /// The port number, after the settings that move it.
     #[must_use]
     pub fn number(self, port_base: u16) -> u16 {
-        let moved = self
-            .variable
-            .and_then(|name| std::env::var(name).ok()?.trim().parse().ok());
+        let moved = self.variable.and_then(|name| std::env::var(name).ok()?.trim().parse().ok());
         moved.unwrap_or(port_base.saturating_add(self.offset))
     }
 }

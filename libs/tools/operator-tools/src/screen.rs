@@ -22,11 +22,7 @@ const END_OF_SCREEN: &str = "\x1b[J";
 /// # Errors
 /// If nobody reads any more. A tool that runs for ever should then end ([`is_closed`]).
 pub fn print(text: &str) -> io::Result<()> {
-    write(&if io::stdout().is_terminal() {
-        visible(text)
-    } else {
-        text.into()
-    })
+    write(&if io::stdout().is_terminal() { visible(text) } else { text.into() })
 }
 
 /// Writes the final output of a tool. A closed pipe is not an error, because the exit code has the result too.
@@ -46,21 +42,13 @@ pub fn answer(text: &str) -> io::Result<()> {
 /// Like [`answer`].
 pub fn value(text: &str) -> io::Result<()> {
     let is_ended = text.ends_with('\n') || !io::stdout().is_terminal();
-    answer(&if is_ended {
-        text.into()
-    } else {
-        Cow::from(format!("{text}\n"))
-    })
+    answer(&if is_ended { text.into() } else { Cow::from(format!("{text}\n")) })
 }
 
 /// A stored name as part of a line. On a terminal, it cannot begin a new line.
 #[must_use]
 pub fn name(text: &str) -> Cow<'_, str> {
-    if io::stdout().is_terminal() {
-        visible_in_line(text)
-    } else {
-        text.into()
-    }
+    if io::stdout().is_terminal() { visible_in_line(text) } else { text.into() }
 }
 
 /// Shows the latest state of something that changes. On a terminal it replaces the last output, elsewhere it follows
@@ -81,11 +69,7 @@ pub fn redraw(text: &str) -> io::Result<()> {
 /// Writes a line to standard error.
 pub fn complain(line: &str) {
     let line = hide_passwords(line);
-    let line = if io::stderr().is_terminal() {
-        service::wrap::for_stderr(&visible(&line)).into()
-    } else {
-        line
-    };
+    let line = if io::stderr().is_terminal() { service::wrap::for_stderr(&visible(&line)).into() } else { line };
     // If standard error is closed, nobody would read the line anyway.
     let _ = writeln!(io::stderr(), "{line}");
 }
@@ -123,19 +107,11 @@ pub fn table(items: &[Value], fields: &[&str]) -> String {
         other => other.to_string(),
     };
     let mut rows: Vec<Vec<String>> = vec![fields.iter().map(|field| field.to_uppercase()).collect()];
-    rows.extend(
-        items
-            .iter()
-            .map(|item| fields.iter().map(|field| cell(item, field)).collect()),
-    );
+    rows.extend(items.iter().map(|item| fields.iter().map(|field| cell(item, field)).collect()));
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
     let widths: Vec<_> = (0..fields.len()).map(width).collect();
     let line = |row: &Vec<String>| {
-        let cells: Vec<_> = row
-            .iter()
-            .zip(&widths)
-            .map(|(cell, &width)| format!("{cell:width$}"))
-            .collect();
+        let cells: Vec<_> = row.iter().zip(&widths).map(|(cell, &width)| format!("{cell:width$}")).collect();
         format!("{}\n", cells.join("  ").trim_end())
     };
     rows.iter().map(line).collect()

@@ -121,14 +121,9 @@ pub fn main(args: &Args) -> ExitCode {
 
 async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     let thresholds = args.thresholds().await?;
-    let filter = args
-        .path
-        .clone()
-        .map(|pattern| -> PathFilter { Box::new(move |path| pattern.is_match(path)) });
+    let filter = args.path.clone().map(|pattern| -> PathFilter { Box::new(move |path| pattern.is_match(path)) });
     for name in args.repeated_files() {
-        screen::complain(&format!(
-            "slo-watch: {name} is named again, so its requests count again"
-        ));
+        screen::complain(&format!("slo-watch: {name} is named again, so its requests count again"));
     }
     let mut intervals = Intervals::new(filter);
     let mut unseen = Vec::new();
@@ -143,21 +138,11 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
         }
     }
     let rejected = intervals.basis().statuses.too_many_rejected(args.max_rejected_percent);
-    let missed = args
-        .assert
-        .then(|| [unseen, intervals.misses(&thresholds), Vec::from_iter(rejected)].concat());
-    let code = if missed.as_ref().is_some_and(|missed| !missed.is_empty()) {
-        MISSED
-    } else {
-        0
-    };
+    let missed = args.assert.then(|| [unseen, intervals.misses(&thresholds), Vec::from_iter(rejected)].concat());
+    let code = if missed.as_ref().is_some_and(|missed| !missed.is_empty()) { MISSED } else { 0 };
     let text = if args.json {
-        let whole = RunSummary {
-            total: intervals.all(),
-            basis: intervals.basis().clone(),
-            others: intervals.others(),
-            missed,
-        };
+        let whole =
+            RunSummary { total: intervals.all(), basis: intervals.basis().clone(), others: intervals.others(), missed };
         format!("{}\n", serde_json::to_string(&whole)?)
     } else {
         as_text(&intervals, missed.as_deref())
@@ -188,11 +173,7 @@ fn as_text(intervals: &Intervals, missed: Option<&[String]>) -> String {
 
 fn print_rows(args: &Args, rows: &[Row]) -> anyhow::Result<()> {
     for row in rows {
-        let row = if args.json {
-            serde_json::to_string(row)?
-        } else {
-            row.to_string()
-        };
+        let row = if args.json { serde_json::to_string(row)? } else { row.to_string() };
         screen::print(&format!("{row}\n"))?;
     }
     Ok(())
@@ -219,11 +200,7 @@ async fn count(
     let period = Duration::from_secs_f64(args.interval.max(INTERVAL_MIN_SEC));
     if !is_compose && !args.live {
         // A pipe may continue with the present, whose rows must also appear when no line arrives.
-        let before_ms = if source(name).file_len().is_some() {
-            u64::MAX
-        } else {
-            system_clock()()
-        };
+        let before_ms = if source(name).file_len().is_some() { u64::MAX } else { system_clock()() };
         intervals.group_past(before_ms, u64::try_from(period.as_millis())?);
     }
     let mut ticks = interval(period);
@@ -232,11 +209,7 @@ async fn count(
     let start = Instant::now();
     let end = start + Duration::from_secs_f64(if has_duration { args.duration } else { TIME_MAX_SEC });
     let early = |what: &str| {
-        let expected = if has_duration {
-            format!(", expected {} s", args.duration)
-        } else {
-            String::new()
-        };
+        let expected = if has_duration { format!(", expected {} s", args.duration) } else { String::new() };
         format!("{what} after {:.1} s{expected}", start.elapsed().as_secs_f64())
     };
     loop {
@@ -286,10 +259,7 @@ async fn count(
             return Ok(());
         }
     }
-    let unread = name
-        .filter(|name| *name != "-" && !args.live)
-        .into_iter()
-        .chain(more.map(String::as_str));
+    let unread = name.filter(|name| *name != "-" && !args.live).into_iter().chain(more.map(String::as_str));
     unseen.extend(unread.map(|name| format!("{name} was not read to its end")));
     Ok(())
 }
@@ -339,14 +309,8 @@ impl Args {
 /// The local time of day. Without a library for time zones, only the system's `date` knows it.
 fn local_time() -> String {
     let said = Command::new("date").arg("+%T").output().ok();
-    let text = said
-        .and_then(|output| String::from_utf8(output.stdout).ok())
-        .unwrap_or_default();
-    if text.trim().is_empty() {
-        "-".to_owned()
-    } else {
-        text.trim().to_owned()
-    }
+    let text = said.and_then(|output| String::from_utf8(output.stdout).ok()).unwrap_or_default();
+    if text.trim().is_empty() { "-".to_owned() } else { text.trim().to_owned() }
 }
 
 /// Value parser: digits, optionally with decimals. Scripts match the text of its errors.

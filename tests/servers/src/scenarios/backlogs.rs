@@ -9,12 +9,7 @@ use crate::cluster::{Cluster, Shape};
 
 async fn start() -> Cluster {
     let front_flags = "--tombstone-keep-sec=1 --collect-every-sec=2".to_owned();
-    Cluster::start(Shape {
-        fronts: 1,
-        front_flags,
-        ..Shape::default()
-    })
-    .await
+    Cluster::start(Shape { fronts: 1, front_flags, ..Shape::default() }).await
 }
 
 /// The cluster is as quiet after `write` as before.
@@ -34,11 +29,7 @@ fn hints_and_tombstones_wait_quietly_for_a_dead_node() {
     at_two_sizes(1_000, async |keys| {
         let cluster = start().await;
         let (dead, front) = (&cluster.nodes[0], &cluster.fronts[0]);
-        let hints = async || {
-            front.get("/cluster").await.ok().unwrap()["hints_waiting"]
-                .as_u64()
-                .unwrap()
-        };
+        let hints = async || front.get("/cluster").await.ok().unwrap()["hints_waiting"].as_u64().unwrap();
         dead.kill();
         assert_idle_after(&cluster, async {
             apply(front, 0..keys, &put_of(10_000)).await;
@@ -48,10 +39,7 @@ fn hints_and_tombstones_wait_quietly_for_a_dead_node() {
         let waiting = hints().await;
         apply(front, 0..keys, &put_of(1)).await;
         sleep(secs(10)).await;
-        assert!(
-            waiting > keys && hints().await == waiting,
-            "an overwritten hint counts once"
-        );
+        assert!(waiting > keys && hints().await == waiting, "an overwritten hint counts once");
 
         dead.start();
         sleep(ms(100)).await;
@@ -89,21 +77,12 @@ fn the_space_of_deleted_values_returns_without_further_writes() {
     at_two_sizes(200, async |keys| {
         // The tombstones stay, because collecting them would write.
         let front_flags = "--tombstone-keep-sec=3600".to_owned();
-        let cluster = Cluster::start(Shape {
-            nodes: 1,
-            rf: 1,
-            fronts: 1,
-            front_flags,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { nodes: 1, rf: 1, fronts: 1, front_flags, ..Shape::default() }).await;
         apply(&cluster.fronts[0], 0..keys, &put_of(100_000)).await;
         apply(&cluster.fronts[0], keys / 10..keys, &json!({"op": "delete"})).await;
         sleep(secs(5) + ms(20 * keys)).await;
         let files = cluster.nodes[0].copy_files().0;
-        let segments = files
-            .iter()
-            .filter(|(path, _)| path.to_string_lossy().contains("segment"));
+        let segments = files.iter().filter(|(path, _)| path.to_string_lossy().contains("segment"));
         let bytes: u64 = segments.map(|(_, content)| content.len() as u64).sum();
         note(format_args!("measured: {bytes} bytes for {} of values", keys * 10_000));
         assert!(bytes < keys * 13_000 + (4 << 20));

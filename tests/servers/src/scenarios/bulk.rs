@@ -44,14 +44,7 @@ pub async fn apply(front: &Server, keys: Range<u64>, op: &Value) {
             op
         }));
         let response = front.request("POST /kv/batch", json!({"ops": ops})).await.ok().unwrap();
-        assert_eq!(
-            response["results"]
-                .as_array()
-                .unwrap()
-                .iter()
-                .find(|result| result["ok"] != true),
-            None
-        );
+        assert_eq!(response["results"].as_array().unwrap().iter().find(|result| result["ok"] != true), None);
     }
 }
 
@@ -94,10 +87,7 @@ pub async fn records(node: &Server) -> u64 {
 /// The bytes that all servers have sent.
 pub fn traffic(cluster: &Cluster) -> u64 {
     let machines = BTreeSet::from_iter(cluster.servers().map(|server| server.machine));
-    machines
-        .iter()
-        .map(|machine| machine.link(|link| link.sent_bytes))
-        .sum()
+    machines.iter().map(|machine| machine.link(|link| link.sent_bytes)).sum()
 }
 
 pub async fn traffic_per_sec(cluster: &Cluster, seconds: u64) -> u64 {

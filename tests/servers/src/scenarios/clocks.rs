@@ -12,13 +12,7 @@ use crate::cluster::{Cluster, Files, Placement, Server, Shape};
 const HOUR_MS: i64 = 3_600_000;
 
 async fn start(placement: Placement, nodes: usize, rf: usize) -> Cluster {
-    let cluster = Cluster::start(Shape {
-        nodes,
-        rf,
-        placement,
-        ..Shape::default()
-    })
-    .await;
+    let cluster = Cluster::start(Shape { nodes, rf, placement, ..Shape::default() }).await;
     cluster.fronts[0].put("k", "before").await.ok().unwrap();
     cluster
 }
@@ -28,10 +22,7 @@ async fn recovers(cluster: &Cluster) {
 }
 
 fn has_set_files_aside(node: &Server) -> bool {
-    node.copy_files()
-        .0
-        .iter()
-        .any(|(path, _)| path.components().count() > 2)
+    node.copy_files().0.iter().any(|(path, _)| path.components().count() > 2)
 }
 
 /// Gives only this node a version from the future, as a failed put of an older kvfront does.
@@ -49,10 +40,7 @@ async fn no_failed_put_returns(cluster: &Cluster) {
     }
     recovers(cluster).await;
     cluster.nodes[1].kill();
-    assert_eq!(
-        cluster.fronts[1].get("/kv/k").await.ok().unwrap()["value"],
-        "acknowledged"
-    );
+    assert_eq!(cluster.fronts[1].get("/kv/k").await.ok().unwrap()["value"], "acknowledged");
 }
 
 async fn one_machine_is_ahead(restarts: bool) {
@@ -66,17 +54,11 @@ async fn one_machine_is_ahead(restarts: bool) {
     }
     for key in ["k", "k?consistency=one"] {
         let put = front.put(key, "failed").await;
-        assert!(
-            put.status == 503 && !put.is_unknown() && put.to_string().contains("clock skew"),
-            "{put}"
-        );
+        assert!(put.status == 503 && !put.is_unknown() && put.to_string().contains("clock skew"), "{put}");
     }
     sleep(secs(3)).await;
     let ready = front.get("/ready").await;
-    assert!(
-        ready.status == 503 && ready.body.to_string().contains("this machine's clock"),
-        "{ready}"
-    );
+    assert!(ready.status == 503 && ready.body.to_string().contains("this machine's clock"), "{ready}");
     assert_eq!(ready.body["checks"]["quorum"]["code"], "own_clock_differs");
     cluster.fronts[1].put("k", "meanwhile").await.ok().unwrap();
     front.machine.set_clock_offset_ms(0);
@@ -104,19 +86,11 @@ fn the_first_requests_after_a_sleep_succeed_on_the_new_time() {
             if round == 3 {
                 cluster.nodes[2].kill();
             }
-            front
-                .request("PUT /kv/brief", json!({"value": 1, "ttl_sec": 60}))
-                .await
-                .ok()
-                .unwrap();
+            front.request("PUT /kv/brief", json!({"value": 1, "ttl_sec": 60})).await.ok().unwrap();
             sleep(ms(170 * round)).await;
             front.machine.suspend(secs(3_600)).await;
             let (put, get, scan) = tokio::join!(front.put("k", round), front.get("/kv/brief"), front.get("/kv"));
-            assert_eq!(
-                [put.status, get.status, scan.status],
-                [200, 404, 200],
-                "{put}, {get}, {scan}"
-            );
+            assert_eq!([put.status, get.status, scan.status], [200, 404, 200], "{put}, {get}, {scan}");
             assert!(put.took() < ms(100), "{put}");
         }
     });
@@ -160,11 +134,7 @@ fn a_running_node_of_a_changed_ring_is_emptied_and_refilled() {
     simulate(async || {
         let cluster = start(Placement::Apart, 3, 3).await;
         let nodes: Vec<_> = cluster.nodes.iter().map(|node| node.entry()).collect();
-        cluster.fronts[0]
-            .request("PUT /ring", json!({"nodes": nodes, "rf": 2}))
-            .await
-            .ok()
-            .unwrap();
+        cluster.fronts[0].request("PUT /ring", json!({"nodes": nodes, "rf": 2})).await.ok().unwrap();
         sleep(secs(15)).await;
         write_ahead(&cluster.nodes[0]).await;
         sleep(secs(5)).await;
@@ -210,14 +180,8 @@ fn a_node_whose_clock_is_behind_is_not_emptied() {
 
 /// Takes a lock that expires soon, and writes under its fence.
 async fn write_fenced(front: &Server) -> u64 {
-    let lock = front
-        .request("POST /lock/acquire/l?ttl_sec=1", Value::Null)
-        .await
-        .ok()
-        .unwrap();
-    let put = front
-        .request("PUT /kv/fenced", json!({"value": 1, "fence": lock["fence"]}))
-        .await;
+    let lock = front.request("POST /lock/acquire/l?ttl_sec=1", Value::Null).await.ok().unwrap();
+    let put = front.request("PUT /kv/fenced", json!({"value": 1, "fence": lock["fence"]})).await;
     assert_eq!(put.body["ok"], true, "{put}");
     lock["fence"].as_u64().unwrap()
 }
@@ -237,10 +201,7 @@ async fn the_only_machine_was_ahead(lead_ms: i64, way_out: impl AsyncFn(&Cluster
         for path in ["/kv/k", "/kv", "/ready"] {
             let response = front.get(path).await;
             for words in ["clock was set back", "that ends at 20", "set the clock forward again"] {
-                assert!(
-                    response.status == 503 && response.body.to_string().contains(words),
-                    "{path}: {response}"
-                );
+                assert!(response.status == 503 && response.body.to_string().contains(words), "{path}: {response}");
             }
         }
         let ready = front.get("/ready").await;
@@ -250,9 +211,7 @@ async fn the_only_machine_was_ahead(lead_ms: i64, way_out: impl AsyncFn(&Cluster
     recovers(&cluster).await;
     assert!(!cluster.nodes.iter().any(|node| has_set_files_aside(node)));
     assert_eq!(front.get("/kv/k").await.ok().unwrap()["value"], "ahead");
-    let stale = front
-        .request("PUT /kv/fenced", json!({"value": 2, "fence": fence - 1}))
-        .await;
+    let stale = front.request("PUT /kv/fenced", json!({"value": 2, "fence": fence - 1})).await;
     assert_eq!(stale.body["fence_seen"], fence, "{stale}");
     assert!(write_fenced(front).await > fence);
 }
@@ -285,9 +244,7 @@ fn locks_keep_to_the_clock_although_a_node_restarts_as_its_refill_begins() {
         restart_on(node, &Files::default());
         eventually("the refill begins", secs(10), async || {
             let status = node.get("/status").await;
-            (status.body["standing"] == "filling")
-                .then_some(())
-                .ok_or(status.to_string())
+            (status.body["standing"] == "filling").then_some(()).ok_or(status.to_string())
         })
         .await;
         node.kill();

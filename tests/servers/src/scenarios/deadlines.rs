@@ -44,9 +44,7 @@ fn queued_swaps_without_a_quorum_fail_in_time() {
         let cluster = Cluster::start(Shape::default()).await;
         cluster.nodes[1..].iter().for_each(|node| node.pause());
         let swap = async |number| {
-            cluster.fronts[0]
-                .request("POST /kv/cas", json!({"key": "k", "old": null, "new": number}))
-                .await
+            cluster.fronts[0].request("POST /kv/cas", json!({"key": "k", "old": null, "new": number})).await
         };
         for response in in_time(8, ms(300), swap).await {
             assert!(response.status == 503 && !response.is_unknown(), "{response}");
@@ -58,17 +56,11 @@ fn queued_swaps_without_a_quorum_fail_in_time() {
 fn the_wait_for_memory_counts() {
     simulate(async || {
         let front_flags = "--max-concurrent-ops=100000".to_owned();
-        let cluster = Cluster::start(Shape {
-            front_flags,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { front_flags, ..Shape::default() }).await;
         let front = &cluster.fronts[0];
         cluster.nodes.iter().for_each(|node| node.pause());
         // A get of an unknown key reserves memory for the largest value, so these batches hold all of it for 2 s.
-        let ops: Vec<_> = (0..128)
-            .map(|number| json!({"op": "get", "key": format!("k{number}")}))
-            .collect();
+        let ops: Vec<_> = (0..128).map(|number| json!({"op": "get", "key": format!("k{number}")})).collect();
         let batches = join_all((0..45).map(|_| front.request("POST /kv/batch", json!({"ops": ops}))));
         let (_, gets) = tokio::join!(batches, in_time(8, ms(200), async |_| front.get("/kv/k").await));
         assert!(gets[1].to_string().contains("SERVICE_MEMORY"), "{}", gets[1]);
@@ -78,17 +70,10 @@ fn the_wait_for_memory_counts() {
 #[test]
 fn the_wait_for_the_link_counts() {
     simulate(async || {
-        let cluster = Cluster::start(Shape {
-            nodes: 1,
-            rf: 1,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { nodes: 1, rf: 1, ..Shape::default() }).await;
         let front = &cluster.fronts[0];
         front.put("k", "x".repeat(500_000)).await.ok().unwrap();
-        cluster.nodes[0]
-            .machine
-            .link(|link| link.bits_per_sec = Some(3_000_000));
+        cluster.nodes[0].machine.link(|link| link.bits_per_sec = Some(3_000_000));
         // This shows kvfront the value's size and the bandwidth.
         front.get("/kv/k").await.ok().unwrap();
         let responses = in_time(40, ms(250), async |_| front.get("/kv/k").await).await;
@@ -119,16 +104,9 @@ fn a_batch_and_a_lock_wait_outlast_the_deadline() {
         set_sync_time(&cluster, ms(100));
         let ops = vec![json!({"op": "incr", "key": "k"}); 30];
         let batch = front.request("POST /kv/batch", json!({"ops": ops})).await;
-        assert!(
-            batch.took() > LIMIT && batch.body["results"][29]["value"] == 30,
-            "{batch}"
-        );
+        assert!(batch.took() > LIMIT && batch.body["results"][29]["value"] == 30, "{batch}");
 
-        let acquire = async || {
-            front
-                .request("POST /lock/acquire/l", json!({"ttl_sec": 4, "wait_sec": 8}))
-                .await
-        };
+        let acquire = async || front.request("POST /lock/acquire/l", json!({"ttl_sec": 4, "wait_sec": 8})).await;
         acquire().await.ok().unwrap();
         let second = acquire().await;
         assert!(second.took() > LIMIT && second.body["ok"] == true, "{second}");

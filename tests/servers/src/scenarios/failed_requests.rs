@@ -55,10 +55,7 @@ async fn replace_beside_a_writer(keys: u64, failing: Duration) -> usize {
     writer.machine.cut(newcomer.machine);
     driver.machine.link(|link| link.delay = ms(10));
     let body = json!({"nodes": [newcomer.entry()]});
-    eventually("it begins", secs(5), async || {
-        driver.request("PUT /ring", body.clone()).await.ok()
-    })
-    .await;
+    eventually("it begins", secs(5), async || driver.request("PUT /ring", body.clone()).await.ok()).await;
     sleep(ms(500)).await;
     writer.resume();
     let mut written = Vec::new();
@@ -78,9 +75,7 @@ async fn replace_beside_a_writer(keys: u64, failing: Duration) -> usize {
     let lost = lose("page", move |sent| sent.at < until);
     eventually("it completes", secs(120), async || {
         let status = driver.get("/ring/change").await.ok()?;
-        (status["last_change"] == "completed")
-            .then_some(())
-            .ok_or(status.to_string())
+        (status["last_change"] == "completed").then_some(()).ok_or(status.to_string())
     })
     .await;
     // Before the cleanup makes up for the verification.
@@ -115,10 +110,7 @@ fn the_old_ring_soon_serves_again_if_the_newcomers_die_in_the_joint_phase() {
             front.machine.link(|link| link.delay = ms(10));
         }
         let body = json!({"nodes": Vec::from_iter(cluster.nodes.iter().chain(&newcomers).map(|node| node.entry()))});
-        eventually("it begins", secs(5), async || {
-            front.request("PUT /ring", body.clone()).await.ok()
-        })
-        .await;
+        eventually("it begins", secs(5), async || front.request("PUT /ring", body.clone()).await.ok()).await;
         until_joint(&cluster.nodes[0]).await;
         newcomers.iter().for_each(|node| node.kill());
         sleep(secs(2)).await;

@@ -70,11 +70,7 @@ async fn lack_of_room(front: &Server) -> String {
 }
 
 fn shapes() -> [Shape; 2] {
-    [(3, 2), (5, 3)].map(|(nodes, rf)| Shape {
-        nodes,
-        rf,
-        ..Shape::default()
-    })
+    [(3, 2), (5, 3)].map(|(nodes, rf)| Shape { nodes, rf, ..Shape::default() })
 }
 
 async fn assert_lookups_write_nothing(mut shape: Shape) {
@@ -203,10 +199,7 @@ fn a_warning_precedes_the_outage_that_a_backup_cannot_outlast() {
         let gets = attempt(front, "get", 0..keys).await;
         let unreadable = key(gets.iter().position(|get| get["status"] == 503).unwrap() as u64);
         let before = commits(&cluster).await;
-        for failed in [
-            front.get(&format!("/kv/{unreadable}")).await,
-            front.put(&unreadable, "y").await,
-        ] {
+        for failed in [front.get(&format!("/kv/{unreadable}")).await, front.put(&unreadable, "y").await] {
             let is_clear = failed.to_string().contains("the memory is full on") && !failed.is_unknown();
             assert!(is_clear && failed.took() < ms(200), "{failed}");
         }
@@ -269,10 +262,7 @@ fn a_ring_change_waits_quietly_until_the_refill_beside_full_survivors_has_ended(
         assert!(waiting < 500, "{waiting}");
         let status = front.get("/ring/change").await.body;
         let why = status["waiting_for"].to_string();
-        assert!(
-            why.contains("the memory is full on") && why.contains("start n0"),
-            "{status}"
-        );
+        assert!(why.contains("the memory is full on") && why.contains("start n0"), "{status}");
 
         lost.replace_files(&Files::default());
         lost.start();

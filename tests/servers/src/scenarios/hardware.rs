@@ -10,13 +10,7 @@ use crate::cluster::{Cluster, Shape};
 fn syncs_reads_and_links_take_virtual_time_and_count_their_bytes() {
     simulate(async || {
         let node_flags = "--max-cache-items=0".to_owned();
-        let cluster = Cluster::start(Shape {
-            nodes: 1,
-            rf: 1,
-            node_flags,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { nodes: 1, rf: 1, node_flags, ..Shape::default() }).await;
         let (node, front) = (&cluster.nodes[0], &cluster.fronts[0]);
         assert!(front.put("large", "x".repeat(500_000)).await.took() < ms(50));
         assert!(node.machine.hardware(|disk| disk.written_bytes) > 500_000);
@@ -31,8 +25,7 @@ fn syncs_reads_and_links_take_virtual_time_and_count_their_bytes() {
         let small = front.get("/kv/small").await;
         assert!(small.body["value"] == 1 && small.took() > ms(30), "{small}");
 
-        node.machine
-            .link(|link| (link.bits_per_sec, link.sent_bytes) = (Some(10_000_000), 0));
+        node.machine.link(|link| (link.bits_per_sec, link.sent_bytes) = (Some(10_000_000), 0));
         let large = front.get("/kv/large").await;
         assert!(large.status == 200 && large.took() > ms(400), "{large}");
         assert!((500_000..510_000).contains(&node.machine.link(|link| link.sent_bytes)));
@@ -42,11 +35,7 @@ fn syncs_reads_and_links_take_virtual_time_and_count_their_bytes() {
 #[test]
 fn no_request_is_sent_over_a_connection_from_before_a_power_cut() {
     simulate(async || {
-        let cluster = Cluster::start(Shape {
-            fronts: 1,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { fronts: 1, ..Shape::default() }).await;
         let (node, front) = (&cluster.nodes[0], &cluster.fronts[0]);
         let put_all = async || {
             let put = async |key| front.put(&format!("k{key}"), key).await.ok().unwrap();

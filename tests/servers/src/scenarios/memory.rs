@@ -10,13 +10,7 @@ use crate::cluster::{Cluster, Shape};
 #[test]
 fn a_node_warns_and_then_rejects_only_new_keys() {
     at_two_sizes(500_000, async |memory_bytes| {
-        let cluster = Cluster::start(Shape {
-            nodes: 1,
-            rf: 1,
-            fronts: 1,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { nodes: 1, rf: 1, fronts: 1, ..Shape::default() }).await;
         let (node, front) = (&cluster.nodes[0], &cluster.fronts[0]);
         let restart_with = async |bytes| {
             node.kill();
@@ -39,15 +33,10 @@ fn a_node_warns_and_then_rejects_only_new_keys() {
             assert!(records(node).await >= max);
             for server in [front, node] {
                 let response = server.put("new", 1).await;
-                assert!(
-                    response.to_string().contains("memory is full") && !response.is_unknown(),
-                    "{response}"
-                );
+                assert!(response.to_string().contains("memory is full") && !response.is_unknown(), "{response}");
             }
             front.put(&key(round), "longer".repeat(99)).await.ok().unwrap();
-            let lock = front
-                .request(&format!("POST /lock/acquire/{round}?ttl_sec=5"), json!(null))
-                .await;
+            let lock = front.request(&format!("POST /lock/acquire/{round}?ttl_sec=5"), json!(null)).await;
             assert_eq!(lock.body["ok"], true, "{lock}");
         }
         apply(front, max / 4..max, &json!({"op": "delete"})).await;

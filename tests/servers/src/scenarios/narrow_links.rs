@@ -23,9 +23,7 @@ async fn start() -> Cluster {
 
 fn limit_link(cluster: &Cluster, megabits_per_sec: u64) {
     for server in cluster.servers() {
-        server
-            .machine
-            .link(|link| link.bits_per_sec = Some(megabits_per_sec * 1_000_000));
+        server.machine.link(|link| link.bits_per_sec = Some(megabits_per_sec * 1_000_000));
     }
 }
 
@@ -34,9 +32,7 @@ async fn kill_first_node(cluster: &Cluster) {
     cluster.nodes[0].kill();
     eventually("the node is reported as down", secs(60), async || {
         let status = cluster.fronts[0].get("/cluster").await.ok()?;
-        (status["nodes"][0]["up"] == false)
-            .then_some(())
-            .ok_or_else(|| status.to_string())
+        (status["nodes"][0]["up"] == false).then_some(()).ok_or_else(|| status.to_string())
     })
     .await;
 }
@@ -75,9 +71,7 @@ async fn assert_repaired(cluster: &Cluster, keys: u64) {
 async fn wait_for_value(front: &Server, key: &str, value: &str) {
     eventually("the value is read", secs(60), async || {
         let read = front.get(&format!("/kv/{key}")).await;
-        (read.body["value"] == value)
-            .then_some(())
-            .ok_or_else(|| read.to_string())
+        (read.body["value"] == value).then_some(()).ok_or_else(|| read.to_string())
     })
     .await;
 }
@@ -135,10 +129,7 @@ fn a_value_of_a_megabyte_is_written_and_read() {
         let front = &cluster.fronts[0];
         // Two copies take 1.1 s of the 2 s deadline.
         limit_link(&cluster, 15);
-        eventually("the value is written", secs(60), async || {
-            front.put("large", &*value).await.ok()
-        })
-        .await;
+        eventually("the value is written", secs(60), async || front.put("large", &*value).await.ok()).await;
         wait_for_value(front, "large", &value).await;
     });
 }
@@ -163,11 +154,7 @@ fn a_scan_of_megabytes_reaches_its_end() {
         limit_link(&cluster, 10);
         let (mut found, mut after, deadline) = (Vec::new(), String::new(), now() + secs(60));
         loop {
-            let page = front
-                .get(&format!("/kv?prefix=k&limit=1000{after}"))
-                .await
-                .ok()
-                .unwrap();
+            let page = front.get(&format!("/kv?prefix=k&limit=1000{after}")).await.ok().unwrap();
             assert!(now() < deadline, "the scan has found only {} keys", found.len());
             for item in page["items"].as_array().unwrap() {
                 assert!(item["value"] == put["value"], "{} has another value", item["key"]);

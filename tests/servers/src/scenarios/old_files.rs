@@ -89,10 +89,7 @@ fn waiting_nodes_serve_nothing_even_after_their_witnesses_are_gone() {
         cluster.nodes[0].kill();
         sleep(secs(2)).await;
         let dead = first_node(&cluster).await;
-        assert!(
-            dead["up"] == false && dead["error"].to_string().contains("refused"),
-            "{dead}"
-        );
+        assert!(dead["up"] == false && dead["error"].to_string().contains("refused"), "{dead}");
         cluster.nodes[0].start();
 
         cluster.nodes[2].kill();
@@ -113,11 +110,7 @@ fn waiting_nodes_serve_nothing_even_after_their_witnesses_are_gone() {
 #[test]
 fn rf_can_be_raised_after_volumes_were_not_mounted() {
     simulate(async || {
-        let cluster = Cluster::start(Shape {
-            rf: 1,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { rf: 1, ..Shape::default() }).await;
         write(&cluster, 1).await;
         let volumes = swap(&cluster, &[Files::default(), Files::default()]);
         sleep(secs(10)).await;
@@ -137,11 +130,7 @@ fn rf_can_be_raised_after_volumes_were_not_mounted() {
 #[test]
 fn former_files_lack_no_write_that_their_node_acknowledged_while_filling() {
     simulate(async || {
-        let cluster = Cluster::start(Shape {
-            nodes: 5,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { nodes: 5, ..Shape::default() }).await;
         let front = &cluster.fronts[0];
         write(&cluster, 1).await;
         cluster.nodes[4].kill();
@@ -170,11 +159,7 @@ fn former_files_lack_no_write_that_their_node_acknowledged_while_filling() {
 fn a_refill_that_outlasts_the_empty_disks_leaves_the_returned_files_alone() {
     simulate(async || {
         let front_flags = "--repair-keys-per-sec=10".to_owned();
-        let cluster = Cluster::start(Shape {
-            front_flags,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { front_flags, ..Shape::default() }).await;
         let (front, nodes) = (&cluster.fronts[0], &cluster.nodes[1..]);
         for number in 0..90 {
             front.put(&format!("k{number}"), number).await.ok().unwrap();
@@ -198,11 +183,7 @@ fn a_refill_that_outlasts_the_empty_disks_leaves_the_returned_files_alone() {
 #[test]
 fn repair_and_expiry_leave_out_a_node_that_waits_for_its_refill() {
     simulate(async || {
-        let cluster = Cluster::start(Shape {
-            nodes: 5,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { nodes: 5, ..Shape::default() }).await;
         let old = cluster.nodes[0].copy_files();
         // Some of these have no quorum when they expire.
         for line in (0..KEYS).map(|key| format!("PUT /kv/brief{key}")) {
@@ -234,10 +215,7 @@ fn repair_and_expiry_leave_out_a_node_that_waits_for_its_refill() {
         sleep(secs(100)).await;
         let for_keys = ["exchange", "expired", "hashes", "page"];
         let routes = routes.take();
-        assert!(
-            routes.contains("node") && !for_keys.iter().any(|route| routes.contains(*route)),
-            "{routes:?}"
-        );
+        assert!(routes.contains("node") && !for_keys.iter().any(|route| routes.contains(*route)), "{routes:?}");
         cluster.nodes[4].start();
         assert_recovers(&cluster, 2).await;
     });
@@ -283,10 +261,7 @@ fn old_files_that_another_kvfront_has_admitted_do_not_count_as_voting() {
         sleep(secs(5)).await;
         cluster.nodes[0].get("/ready/voting").await.ok().unwrap();
         let metrics = witness.get("/metrics").await.body;
-        assert!(
-            metrics.as_str().unwrap().contains("kvfront_node_voting{node=\"n0\"} 0"),
-            "{metrics}"
-        );
+        assert!(metrics.as_str().unwrap().contains("kvfront_node_voting{node=\"n0\"} 0"), "{metrics}");
         lose("node", |_| false);
         assert_recovers(&cluster, 2).await;
         assert_eq!(first_node(&cluster).await["generation"], 2);

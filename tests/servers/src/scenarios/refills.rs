@@ -13,11 +13,7 @@ use crate::cluster::{Cluster, Files, Shape};
 const VALUE_BYTES: u64 = 10_000;
 
 async fn filled(nodes: usize, keys: u64) -> Cluster {
-    let cluster = Cluster::start(Shape {
-        nodes,
-        ..Shape::default()
-    })
-    .await;
+    let cluster = Cluster::start(Shape { nodes, ..Shape::default() }).await;
     apply(&cluster.fronts[0], 0..keys, &put_of(VALUE_BYTES)).await;
     cluster
 }
@@ -41,11 +37,7 @@ async fn assert_cheap_refill(cluster: &Cluster, meanwhile: impl Future<Output = 
 fn writes_go_on_while_slow_disks_hold_many_keys_with_a_ttl() {
     at_two_sizes(2_500, async |keys| {
         let node_flags = "--max-cache-items=0".to_owned();
-        let cluster = Cluster::start(Shape {
-            node_flags,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { node_flags, ..Shape::default() }).await;
         let (node, front) = (&cluster.nodes[0], &cluster.fronts[0]);
         apply(front, 0..keys, &json!({"op": "put", "value": 1, "ttl_sec": 3600})).await;
         for survivor in &cluster.nodes[1..] {
@@ -89,19 +81,13 @@ fn ten_megabytes_take_half_a_minute_at_ten_megabits() {
 
 #[test]
 fn a_ring_of_24_moves_only_the_lost_keys() {
-    at_two_sizes(1_000, async |keys| {
-        assert_cheap_refill(&filled(24, keys).await, async {}).await
-    });
+    at_two_sizes(1_000, async |keys| assert_cheap_refill(&filled(24, keys).await, async {}).await);
 }
 
 #[test]
 fn a_backup_during_the_outage_adds_one_transfer_to_each_value() {
     at_two_sizes(1_000, async |keys| {
-        let cluster = Cluster::start(Shape {
-            fronts: 1,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { fronts: 1, ..Shape::default() }).await;
         let (node, front) = (&cluster.nodes[0], &cluster.fronts[0]);
         apply(front, 0..keys, &put_of(VALUE_BYTES)).await;
         let held = records(node).await;
@@ -124,19 +110,13 @@ fn a_backup_during_the_outage_adds_one_transfer_to_each_value() {
 fn another_kvfront_continues_where_the_driver_was_cut_off_or_killed() {
     simulate(async || {
         let cluster = filled(3, 600).await;
-        let [first, second] = &cluster.fronts[..] else {
-            unreachable!()
-        };
+        let [first, second] = &cluster.fronts[..] else { unreachable!() };
         for front in &cluster.fronts {
             front.machine.link(|link| link.bits_per_sec = Some(10_000_000));
         }
         let copied = async |keys| {
             sleep(ms(100)).await;
-            let has_them = async || {
-                (records(&cluster.nodes[0]).await >= keys)
-                    .then_some(())
-                    .ok_or_else(String::new)
-            };
+            let has_them = async || (records(&cluster.nodes[0]).await >= keys).then_some(()).ok_or_else(String::new);
             eventually("keys are copied", secs(30), has_them).await;
         };
         second.kill();
@@ -179,12 +159,7 @@ fn old_files_on_a_slow_disk_lose_their_deleted_keys() {
 fn a_watcher_gets_the_write_that_a_copy_completes_and_no_other_copied_key() {
     simulate(async || {
         let front_flags = "--repair-every-sec=3600".to_owned();
-        let cluster = Cluster::start(Shape {
-            fronts: 1,
-            front_flags,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { fronts: 1, front_flags, ..Shape::default() }).await;
         let ([lost, source, _], front) = (<&[_; 3]>::try_from(&cluster.nodes[..]).unwrap(), &cluster.fronts[0]);
         apply(front, 0..30, &put_of(1)).await;
         let mut shared = Vec::new();
@@ -224,11 +199,7 @@ fn new_locks_are_acquired_while_the_floors_rise() {
         let acquire = async |number: u64| {
             sleep(ms(500 + 5 * number)).await;
             let line = format!("POST /lock/acquire/{number}");
-            cluster.fronts[0]
-                .request(&line, json!({"ttl_sec": 60}))
-                .await
-                .ok()
-                .unwrap();
+            cluster.fronts[0].request(&line, json!({"ttl_sec": 60})).await.ok().unwrap();
         };
         futures_util::future::join_all((0..500).map(acquire)).await;
     });
@@ -237,18 +208,12 @@ fn new_locks_are_acquired_while_the_floors_rise() {
 #[test]
 fn a_node_that_is_salvaged_within_a_round_of_membership_gets_the_ring_document_before_its_refill() {
     simulate(async || {
-        let cluster = Cluster::start(Shape {
-            fronts: 1,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { fronts: 1, ..Shape::default() }).await;
         let (node, front) = (&cluster.nodes[0], &cluster.fronts[0]);
         front.request("PUT /ring", json!({"rf": 3})).await.ok().unwrap();
         let number = eventually("the change ends", secs(30), async || {
             let status = front.get("/ring/change").await.ok()?;
-            (status["phase"] == "settled")
-                .then_some(status["number"].clone())
-                .ok_or(status.to_string())
+            (status["phase"] == "settled").then_some(status["number"].clone()).ok_or(status.to_string())
         })
         .await;
         // A round then takes long from the first node's status to the requests that are planned with it.
@@ -270,10 +235,7 @@ fn a_node_that_is_salvaged_within_a_round_of_membership_gets_the_ring_document_b
             node.start();
             eventually("it votes", secs(30), async || {
                 let status = node.get("/status").await.ok()?;
-                assert!(
-                    status["standing"] == "blank" || status["document"] == number,
-                    "{status}"
-                );
+                assert!(status["standing"] == "blank" || status["document"] == number, "{status}");
                 node.get("/ready/voting").await.ok()
             })
             .await;

@@ -9,11 +9,7 @@ use crate::cluster::{Cluster, Server, Shape};
 #[test]
 fn the_slowest_of_three_homes_gets_the_writes_that_it_missed() {
     simulate(async || {
-        let cluster = Cluster::start(Shape {
-            rf: 3,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { rf: 3, ..Shape::default() }).await;
         let (node, keys) = (&cluster.nodes[2], ["a", "b", "c", "d", "e", "f", "g", "h"]);
         node.kill();
         for key in keys {
@@ -30,12 +26,7 @@ fn the_slowest_of_three_homes_gets_the_writes_that_it_missed() {
 #[test]
 fn hints_reach_their_home_while_another_spare_stays_down() {
     simulate(async || {
-        let cluster = Cluster::start(Shape {
-            nodes: 5,
-            rf: 3,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { nodes: 5, rf: 3, ..Shape::default() }).await;
         let (front, home, spare) = (&cluster.fronts[0], &cluster.nodes[0], &cluster.nodes[1]);
         let mut keys = Vec::new();
         for key in (0..40).map(key) {
@@ -87,9 +78,7 @@ fn locks_that_were_released_in_the_millisecond_of_their_fence_are_collected() {
         ahead.machine.set_clock_offset_ms(200);
         ahead.delete("k").await.ok().unwrap();
         for lock in 0..10 {
-            let acquired = front
-                .request(&format!("POST /lock/acquire/{lock}"), json!({"ttl_sec": 600}))
-                .await;
+            let acquired = front.request(&format!("POST /lock/acquire/{lock}"), json!({"ttl_sec": 600})).await;
             let token = acquired.ok().unwrap()["token"].take();
             let release = format!("POST /lock/release/{lock}?token={}", token.as_str().unwrap());
             assert_eq!(front.request(&release, json!(null)).await.body["ok"], true);

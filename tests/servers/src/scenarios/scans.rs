@@ -24,12 +24,9 @@ async fn has_copy(node: &Server, key: &str) -> bool {
 #[test]
 fn a_scan_finds_a_hint_that_is_handed_off_between_two_pages_without_raising_a_floor() {
     simulate(async || {
-        let cluster = Cluster::start(Shape {
-            nodes: 4,
-            front_flags: "--hint-flush-sec=0.05".to_owned(),
-            ..Shape::default()
-        })
-        .await;
+        let cluster =
+            Cluster::start(Shape { nodes: 4, front_flags: "--hint-flush-sec=0.05".to_owned(), ..Shape::default() })
+                .await;
         let ([stale, holder, spare, other], [reader, writer]) = (&cluster.nodes[..], &cluster.fronts[..]) else {
             unreachable!()
         };
@@ -75,9 +72,7 @@ fn scans_succeed_while_tombstones_are_collected() {
             ..Shape::default()
         };
         let cluster = Cluster::start(shape).await;
-        let [writer, reader, ..] = &cluster.fronts[..] else {
-            unreachable!()
-        };
+        let [writer, reader, ..] = &cluster.fronts[..] else { unreachable!() };
         cluster.nodes[0].kill();
         for number in 0..20 {
             writer.put(&format!("kept{number}"), number).await.ok().unwrap();
@@ -87,11 +82,7 @@ fn scans_succeed_while_tombstones_are_collected() {
         let deletes = async {
             for round in 0..60 {
                 let ops = (0..10).map(|number| json!({"op": "delete", "key": format!("gone{round}-{number}")}));
-                writer
-                    .request("POST /kv/batch", json!({"ops": Value::from_iter(ops)}))
-                    .await
-                    .ok()
-                    .unwrap();
+                writer.request("POST /kv/batch", json!({"ops": Value::from_iter(ops)})).await.ok().unwrap();
                 sleep(ms(200)).await;
             }
         };

@@ -67,11 +67,7 @@ impl Watcher {
 
     async fn expect_gap(&mut self) {
         assert!(self.read_for(secs(10)).await);
-        assert!(
-            std::mem::take(&mut self.gaps) > 0,
-            "only {} deletes arrived",
-            self.deleted.len()
-        );
+        assert!(std::mem::take(&mut self.gaps) > 0, "only {} deletes arrived", self.deleted.len());
     }
 }
 
@@ -95,9 +91,7 @@ async fn position_after_puts(front: &Server) -> String {
 
 /// A new watch's position on three nodes, as release 0.1.1 writes it: its first 17 varints.
 fn as_released(position: &str) -> &str {
-    let mut last_bytes = (2..position.len())
-        .step_by(2)
-        .filter(|at| position.as_bytes()[*at] < b'8');
+    let mut last_bytes = (2..position.len()).step_by(2).filter(|at| position.as_bytes()[*at] < b'8');
     &position[..last_bytes.nth(16).unwrap() + 2]
 }
 
@@ -135,10 +129,7 @@ fn collected_deletes_arrive_after_a_restart_also_from_a_released_position() {
         let cluster = Cluster::start(Shape::default()).await;
         let position = position_before_collected_deletes(&cluster, false).await;
         for position in [&position, as_released(&position)] {
-            Watcher::open(&cluster.fronts[1], position)
-                .await
-                .expect_all_deletes()
-                .await;
+            Watcher::open(&cluster.fronts[1], position).await.expect_all_deletes().await;
         }
     });
 }
@@ -146,19 +137,11 @@ fn collected_deletes_arrive_after_a_restart_also_from_a_released_position() {
 #[test]
 fn collected_deletes_arrive_after_a_refill_and_a_restart_among_five_nodes() {
     simulate(async || {
-        let cluster = Cluster::start(Shape {
-            nodes: 5,
-            rf: 3,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { nodes: 5, rf: 3, ..Shape::default() }).await;
         let position = position_before_collected_deletes(&cluster, true).await;
         cluster.nodes[1].kill();
         recover(&cluster).await;
-        Watcher::open(&cluster.fronts[1], &position)
-            .await
-            .expect_all_deletes()
-            .await;
+        Watcher::open(&cluster.fronts[1], &position).await.expect_all_deletes().await;
     });
 }
 
@@ -245,12 +228,7 @@ fn a_restore_of_all_nodes_causes_a_gap_even_after_their_commit_numbers_have_caug
 #[test]
 fn a_running_watch_gets_a_gap_when_its_only_node_is_restored() {
     simulate(async || {
-        let cluster = Cluster::start(Shape {
-            nodes: 1,
-            rf: 1,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { nodes: 1, rf: 1, ..Shape::default() }).await;
         let (node, paused, front) = (&cluster.nodes[0], &cluster.fronts[0], &cluster.fronts[1]);
         let snapshot = node.copy_files();
         put_all(front).await;
@@ -269,12 +247,7 @@ fn a_running_watch_gets_a_gap_when_its_only_node_is_restored() {
 #[test]
 fn restarting_one_machine_at_a_time_causes_no_gap() {
     simulate(async || {
-        let cluster = Cluster::start(Shape {
-            fronts: 3,
-            placement: Placement::Paired,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { fronts: 3, placement: Placement::Paired, ..Shape::default() }).await;
         let mut position = Watcher::open(&cluster.fronts[0], "").await.position;
         for machine in 0..3 {
             let next = &cluster.fronts[(machine + 1) % 3];
@@ -411,12 +384,7 @@ fn expiries_arrive_within_a_second_beside_a_hole_in_a_feed() {
 #[test]
 fn two_outages_are_not_taken_for_one_long_outage() {
     simulate(async || {
-        let cluster = Cluster::start(Shape {
-            nodes: 2,
-            fronts: 1,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { nodes: 2, fronts: 1, ..Shape::default() }).await;
         let (node, front) = (&cluster.nodes[1], &cluster.fronts[0]);
         for _ in 0..5 {
             node.kill();

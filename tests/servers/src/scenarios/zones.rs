@@ -14,12 +14,7 @@ const KEYS: u64 = 200;
 /// The first nodes are in the first zone, and so on.
 pub async fn start(sizes: &[usize], rf: usize) -> Cluster {
     let nodes = sizes.iter().sum();
-    let cluster = Cluster::start(Shape {
-        nodes,
-        rf,
-        ..Shape::default()
-    })
-    .await;
+    let cluster = Cluster::start(Shape { nodes, rf, ..Shape::default() }).await;
     cluster.set_zones(sizes).await;
     cluster
 }
@@ -34,10 +29,7 @@ async fn assert_values(front: &Server, value: u64) {
     let page = front.get("/kv?prefix=k&limit=1000").await.ok().unwrap();
     let items = page["items"].as_array().unwrap().iter();
     let found = Vec::from_iter(items.map(|item| (item["key"].clone(), item["value"].clone())));
-    assert_eq!(
-        found,
-        Vec::from_iter((0..KEYS).map(|number| (key(number).into(), value.into())))
-    );
+    assert_eq!(found, Vec::from_iter((0..KEYS).map(|number| (key(number).into(), value.into()))));
 }
 
 async fn errors(front: &Server) -> String {
@@ -68,9 +60,7 @@ fn scans_backups_and_new_kvfronts_work_without_a_zone() {
         let error = front.get("/kv?prefix=k").await.to_string();
         assert!(error.contains("5 of 9 replicas answered, 6 are needed"), "{error}");
         let change = front.request("PUT /ring", json!({"rf": 3})).await;
-        let is_explained = change
-            .to_string()
-            .contains("n0, n1, n2, n3 do not vote; a change tolerates only");
+        let is_explained = change.to_string().contains("n0, n1, n2, n3 do not vote; a change tolerates only");
         assert!(change.status == 503 && is_explained, "{change}");
     });
 }
@@ -82,11 +72,7 @@ fn a_wiped_zone_is_refilled_with_one_copy_of_each_value() {
         let cluster = start(&[2, 2, 2], 2).await;
         apply(&cluster.fronts[0], 0..600, &put_of(VALUE_BYTES)).await;
         let (zone, idle) = (&cluster.nodes[..2], traffic_per_sec(&cluster, 3).await);
-        let (held, before, began) = (
-            records(&zone[0]).await + records(&zone[1]).await,
-            traffic(&cluster),
-            now(),
-        );
+        let (held, before, began) = (records(&zone[0]).await + records(&zone[1]).await, traffic(&cluster), now());
         zone.iter().for_each(|node| restart_on(node, &Files::default()));
         sleep(ms(100)).await;
         eventually("the zone votes", secs(30), async || {
@@ -105,17 +91,9 @@ fn a_zone_with_two_nodes_in_each_list_is_refilled_from_old_and_empty_disks() {
     simulate(async || {
         let cluster = start(&[3, 3, 3], 3).await;
         write(&cluster, 1).await;
-        let disks = [
-            cluster.nodes[0].copy_files(),
-            cluster.nodes[1].copy_files(),
-            Files::default(),
-        ];
+        let disks = [cluster.nodes[0].copy_files(), cluster.nodes[1].copy_files(), Files::default()];
         write(&cluster, 2).await;
-        cluster
-            .nodes
-            .iter()
-            .zip(&disks)
-            .for_each(|(node, files)| restart_on(node, files));
+        cluster.nodes.iter().zip(&disks).for_each(|(node, files)| restart_on(node, files));
         sleep(secs(1)).await;
         eventually("the zone votes", secs(60), async || cluster.health().await).await;
         kill(&cluster.nodes[3..6]);
@@ -154,15 +132,11 @@ fn a_zone_that_is_cut_off_does_not_confirm_its_own_old_files() {
         let old = [zone[0].copy_files(), zone[1].copy_files()];
         // The kvfront inside keeps its ring and its confirmed time, but sees none of the later commits.
         zone.iter().for_each(|node| inside.machine.cut(node.machine));
-        cluster.nodes[2..]
-            .iter()
-            .for_each(|node| inside.machine.cut(node.machine));
+        cluster.nodes[2..].iter().for_each(|node| inside.machine.cut(node.machine));
         write(&cluster, 2).await;
         kill(zone);
         inside.machine.heal();
-        cluster.nodes[2..]
-            .iter()
-            .for_each(|node| inside.machine.cut(node.machine));
+        cluster.nodes[2..].iter().for_each(|node| inside.machine.cut(node.machine));
         for (node, files) in zone.iter().zip(&old) {
             cluster.fronts[0].machine.cut(node.machine);
             node.replace_files(files);
@@ -189,17 +163,13 @@ fn a_dead_zone_is_replaced_and_another_one_is_removed() {
         let new = ["n6", "n7"].map(|name| Server::new(Program::Kvstore, name, Machine::add(), ""));
         sleep(secs(1)).await;
         let replacement = |at: usize| json!({"name": format!("z9/{}", new[at].name), "url": new[at].url, "replaces": format!("n{at}")});
-        cluster
-            .change_ring(json!(["n2", "n3", "n4", "n5", replacement(0), replacement(1)]))
-            .await;
+        cluster.change_ring(json!(["n2", "n3", "n4", "n5", replacement(0), replacement(1)])).await;
         cluster.nodes.splice(..2, []);
         cluster.nodes.extend(new);
 
         kill(&cluster.nodes[..2]);
         assert_values(&cluster.fronts[1], 2).await;
-        cluster
-            .change_ring(Value::from_iter(["/n4", "/n5", "/n6", "/n7"]))
-            .await;
+        cluster.change_ring(Value::from_iter(["/n4", "/n5", "/n6", "/n7"])).await;
         assert_values(&cluster.fronts[1], 2).await;
     });
 }
@@ -229,22 +199,11 @@ fn a_zone_whose_clock_was_set_back_returns_on_empty_disks() {
 #[test]
 fn a_preview_changes_nothing_and_shows_what_the_change_then_does() {
     simulate(async || {
-        let cluster = Cluster::start(Shape {
-            nodes: 5,
-            ..Shape::default()
-        })
-        .await;
+        let cluster = Cluster::start(Shape { nodes: 5, ..Shape::default() }).await;
         let (front, nodes) = (&cluster.fronts[0], json!(["x/n0", "x/n1", "y/n2", "y/n3", "z/n4"]));
-        let preview = front
-            .request("POST /ring/preview", json!({"nodes": nodes}))
-            .await
-            .ok()
-            .unwrap();
+        let preview = front.request("POST /ring/preview", json!({"nodes": nodes})).await.ok().unwrap();
         assert_eq!(front.get("/ring/change").await.body["number"], 1);
-        assert!(
-            (0.05..0.2).contains(&preview["moved_share"].as_f64().unwrap()),
-            "{preview}"
-        );
+        assert!((0.05..0.2).contains(&preview["moved_share"].as_f64().unwrap()), "{preview}");
         assert_eq!(preview["nodes"][4]["list_share"], 1.0);
 
         cluster.change_ring(nodes).await;

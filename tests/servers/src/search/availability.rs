@@ -20,12 +20,7 @@ const FIRST_BALLOT_WITHIN: Duration = secs(2);
 
 /// Records a response. `line` is the request's method and path.
 pub fn add(world: &World, front: &Server, key: &str, line: &str, kind: Kind, response: &Response) {
-    let describe = || {
-        format!(
-            "{line} ({kind:?}) through {} at {:.3?}: {response}",
-            front.name, response.sent
-        )
-    };
+    let describe = || format!("{line} ({kind:?}) through {} at {:.3?}: {response}", front.name, response.sent);
     let failure = match response.status {
         200 | 404 => None,
         NOT_SENT | NO_RESPONSE | 503 => Some(describe()),
@@ -44,14 +39,8 @@ pub fn add(world: &World, front: &Server, key: &str, line: &str, kind: Kind, res
         failure,
     };
     let all = &world.responses;
-    all.has_unknown_delete
-        .update(|has| has || request.is_delete && request.is_unknown);
-    all.keys
-        .borrow_mut()
-        .entry(key.to_owned())
-        .or_default()
-        .requests
-        .push(request);
+    all.has_unknown_delete.update(|has| has || request.is_delete && request.is_unknown);
+    all.keys.borrow_mut().entry(key.to_owned()).or_default().requests.push(request);
 }
 
 /// The deadline of a single operation holds even without a quorum.
@@ -92,9 +81,7 @@ pub fn check(world: &World) {
 }
 
 fn has_quorum(world: &World, request: &Request) -> bool {
-    world
-        .exceptions
-        .has_quorum(&request.front, &request.scope, &request.period)
+    world.exceptions.has_quorum(&request.front, &request.scope, &request.period)
 }
 
 /// A kvfront's own changes of a key take turns, and an earlier one may wait for a silent node until its deadline.
@@ -122,19 +109,13 @@ fn why_unknown(world: &World, key: &str, request: &Request, all: &[Request]) -> 
         Kind::Plain => key == FENCED || world.plan.has_clock_faults,
         kind => kind == Kind::Conditional,
     };
-    let hidden_since = if may_be_lower && has_outage {
-        from.saturating_sub(RESERVED_FOR)
-    } else {
-        from
-    };
+    let hidden_since = if may_be_lower && has_outage { from.saturating_sub(RESERVED_FOR) } else { from };
     // A kvfront's own changes of a key take turns.
     if ended_after(hidden_since).any(|other| other.kind == Kind::Plain && (is_retry || other.front != request.front)) {
         return Some("unknown outcome: another plain write");
     }
     if request.kind == Kind::Plain {
-        let has_refill = world
-            .exceptions
-            .held(&request.period, |exception| *exception == Exception::Refill);
+        let has_refill = world.exceptions.held(&request.period, |exception| *exception == Exception::Refill);
         return has_refill.then_some("unknown outcome: a refill begins");
     }
     // Only a handoff, a refill or the collection of the key's own tombstone raises a floor past the change.

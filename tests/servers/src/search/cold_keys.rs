@@ -23,9 +23,7 @@ const BATCH_KEYS: usize = 400;
 const BATCH_BYTES: usize = 1 << 20;
 
 fn names(world: &World) -> Vec<String> {
-    (0..world.plan.cold_keys)
-        .map(|number| format!("{COLD}{number:04}"))
-        .collect()
+    (0..world.plan.cold_keys).map(|number| format!("{COLD}{number:04}")).collect()
 }
 
 /// Overwrites or deletes every key.
@@ -84,13 +82,7 @@ pub async fn poll_list(world: &World, dice: Dice) {
     let scan = Scan::draw(world, &dice, LIST, &[2, 5, 16, MAX_LIMIT]);
     for _ in 0..8 {
         if dice.one_in(2) {
-            write(
-                world,
-                &dice,
-                &dice.shuffled(keys.clone())[..dice.pick(&[1, 4])],
-                dice.pick(&[0, 100]),
-            )
-            .await;
+            write(world, &dice, &dice.shuffled(keys.clone())[..dice.pick(&[1, 4])], dice.pick(&[0, 100])).await;
         }
         sleep(dice.time(&[0, 0, 500, 3_000])).await;
         scan.run(world).await;
@@ -125,10 +117,7 @@ fn check_count(world: &World, prefix: &str, response: &Response, field: &str) {
         most += u64::from(history.last_written.is_some() || history.is_in_doubt);
     }
     let is_right = || (least..=most).contains(&response.body[field].as_u64().unwrap());
-    assert!(
-        response.status != 200 || is_right(),
-        "{prefix} had {least} to {most} keys: {response}"
-    );
+    assert!(response.status != 200 || is_right(), "{prefix} had {least} to {most} keys: {response}");
 }
 
 async fn delete_prefix(world: &World, dice: &Dice, prefix: &str) {
@@ -152,37 +141,25 @@ async fn delete_prefix(world: &World, dice: &Dice, prefix: &str) {
 }
 
 async fn write(world: &World, dice: &Dice, keys: &[String], deleted_percent: usize) {
-    note(format_args!(
-        "write {} keys such as {}, {deleted_percent}% of them deletes",
-        keys.len(),
-        keys[0]
-    ));
+    note(format_args!("write {} keys such as {}, {deleted_percent}% of them deletes", keys.len(), keys[0]));
     send(world, dice, keys, deleted_percent, None).await;
 }
 
 async fn send(world: &World, dice: &Dice, keys: &[String], deleted_percent: usize, ttl_sec: Option<u64>) {
     for keys in keys.chunks(BATCH_KEYS.min(BATCH_BYTES / world.plan.value_bytes)) {
-        let writes: Vec<_> = keys
-            .iter()
-            .map(|key| (key, (dice.below(100) >= deleted_percent).then(|| world.new_id())))
-            .collect();
+        let writes: Vec<_> =
+            keys.iter().map(|key| (key, (dice.below(100) >= deleted_percent).then(|| world.new_id()))).collect();
         let ops = writes.iter().map(|&(key, id)| match id {
             Some(id) => json!({"op": "put", "key": key, "value": world.value(key, id), "ttl_sec": ttl_sec}),
             None => json!({"op": "delete", "key": key}),
         });
         let front = world.any_front(dice);
-        let batch = front
-            .request("POST /kv/batch", json!({"ops": Value::from_iter(ops)}))
-            .await;
+        let batch = front.request("POST /kv/batch", json!({"ops": Value::from_iter(ops)})).await;
         for (at, (key, id)) in writes.into_iter().enumerate() {
             let body = batch.body["results"].get(at).unwrap_or(&batch.body).clone();
             let status = body["status"].as_u64().map_or(batch.status, |status| status as u16);
             let response = Response { status, body, ..batch };
-            let line = if id.is_some() {
-                "PUT in a batch"
-            } else {
-                "DELETE in a batch"
-            };
+            let line = if id.is_some() { "PUT in a batch" } else { "DELETE in a batch" };
             availability::add(world, &front, key, line, Kind::Plain, &response);
             if let Some(id) = id.filter(|_| status == 200 && ttl_sec.is_none()) {
                 world.history.add_version(key, id, &response);

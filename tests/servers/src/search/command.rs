@@ -53,11 +53,7 @@ struct Args {
 
 fn log_filter(text: &str) -> Result<String, String> {
     let LogFilter(targets) = text.parse()?;
-    let is_known = |target: &str| {
-        LOGGING_CRATES
-            .iter()
-            .any(|name| target.split("::").next() == Some(name))
-    };
+    let is_known = |target: &str| LOGGING_CRATES.iter().any(|name| target.split("::").next() == Some(name));
     match targets.iter().find(|(target, _)| !is_known(target)) {
         Some((target, _)) => Err(format!("got {target:?}; expected one of {}", LOGGING_CRATES.join(", "))),
         None => Ok(text.to_owned()),
@@ -75,11 +71,7 @@ pub fn search(runner: &Runner) {
     let words = env::var(ARGUMENTS_VARIABLE).unwrap_or_else(|_| "--seeds 2".to_owned());
     let args = Args::parse_from(words.split_whitespace());
     let first = args.seed.unwrap_or_else(|| rand::random_range(0..1 << 40));
-    let count = args
-        .seeds
-        .or(args.sec.and(Some(u64::MAX)))
-        .or(args.seed.and(Some(1)))
-        .unwrap_or(DEFAULT_SEEDS);
+    let count = args.seeds.or(args.sec.and(Some(u64::MAX))).or(args.seed.and(Some(1))).unwrap_or(DEFAULT_SEEDS);
     print(format_args!("starting at seed {first}\n"));
     let (began, started, failed) = (Instant::now(), AtomicU64::new(0), Mutex::new(Vec::new()));
     let is_included = |seed: &u64| !args.zones || !Plan::draw(&Dice::new(*seed)).zone_sizes.is_empty();
@@ -87,9 +79,8 @@ pub fn search(runner: &Runner) {
     let next_seed = || {
         let is_wanted = args.sec.is_none_or(|sec| began.elapsed().as_secs() < sec)
             && (args.keep_going || failed.lock().unwrap().is_empty());
-        let number = started.try_update(Ordering::Relaxed, Ordering::Relaxed, |n| {
-            (is_wanted && n < count).then_some(n + 1)
-        });
+        let number =
+            started.try_update(Ordering::Relaxed, Ordering::Relaxed, |n| (is_wanted && n < count).then_some(n + 1));
         number.ok().and_then(|_| seeds.lock().unwrap().next())
     };
     let report = Mutex::new(Report::default());
@@ -119,11 +110,6 @@ pub fn search(runner: &Runner) {
     if failed.is_empty() || args.keep_going {
         print(report.into_inner().unwrap());
     }
-    print(format_args!(
-        "seeds: {} run in {:.0?}, {} failed\n",
-        started.into_inner(),
-        began.elapsed(),
-        failed.len()
-    ));
+    print(format_args!("seeds: {} run in {:.0?}, {} failed\n", started.into_inner(), began.elapsed(), failed.len()));
     assert!(failed.is_empty(), "failed seeds: {failed:?}");
 }

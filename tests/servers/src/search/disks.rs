@@ -60,11 +60,7 @@ pub async fn damage_disk(world: &World, dice: &Dice, node: &Rc<Server>) {
     let outage = world.lose(slice::from_ref(node));
     node.stop().await;
     let mut files = Files(dice.shuffled(node.copy_files().0));
-    let (path, bytes) = files
-        .0
-        .iter_mut()
-        .find(|(_, bytes)| bytes.len() > HEADER_BYTES)
-        .unwrap();
+    let (path, bytes) = files.0.iter_mut().find(|(_, bytes)| bytes.len() > HEADER_BYTES).unwrap();
     note(format_args!("damage {}", path.display()));
     for _ in 0..dice.pick(&[1, 20]) {
         let at = HEADER_BYTES + dice.below(bytes.len() - HEADER_BYTES);
@@ -109,11 +105,7 @@ pub async fn swap_disk(world: &World, dice: &Dice, node: &Rc<Server>, files: &Fi
 
 pub async fn lose_disk(world: &World, dice: &Dice, node: &Rc<Server>, servers: &[Rc<Server>]) {
     use Overlap::{NewKvfronts, NoFault, StaleNode};
-    match world.pick(
-        dice,
-        "LostDisk with ",
-        &[NoFault, NoFault, StaleNode, StaleNode, NewKvfronts],
-    ) {
+    match world.pick(dice, "LostDisk with ", &[NoFault, NoFault, StaleNode, StaleNode, NewKvfronts]) {
         NoFault => swap_disk(world, dice, node, &other_disk(world, dice, node).await).await,
         StaleNode => {
             let (files, mut others) = (other_disk(world, dice, node).await, world.cluster().nodes);
@@ -153,16 +145,7 @@ pub async fn lose_disk(world: &World, dice: &Dice, node: &Rc<Server>, servers: &
     }
     match dice.below(7) {
         5.. => restart_fronts(world, dice, servers).await,
-        2.. => {
-            strike(
-                world,
-                dice.fork(),
-                servers,
-                vec![dice.pick(servers)],
-                world.tolerance() - 1,
-            )
-            .await
-        }
+        2.. => strike(world, dice.fork(), servers, vec![dice.pick(servers)], world.tolerance() - 1).await,
         1 => cold_keys::change(world, dice.fork()).await,
         _ => {}
     }

@@ -37,33 +37,14 @@ pub async fn run_one(world: &World, dice: &Dice) {
     let (cluster, tolerance) = (world.cluster(), world.tolerance());
     let servers = dice.shuffled(cluster.servers().cloned().collect());
     let nodes = dice.shuffled(cluster.nodes);
-    let mut episodes = [
-        [Outage, Outage, WideOutage],
-        [RingChange; 3],
-        [Outage, RingChange, WideOutage],
-    ]
-    .concat();
+    let mut episodes = [[Outage, Outage, WideOutage], [RingChange; 3], [Outage, RingChange, WideOutage]].concat();
     if tolerance > 0 {
-        episodes.extend([
-            LostDisk,
-            LostDisk,
-            LostDisk,
-            SmallMemory,
-            DamagedDisk,
-            WrongDisks,
-            Relay,
-            Relay,
-        ]);
+        episodes.extend([LostDisk, LostDisk, LostDisk, SmallMemory, DamagedDisk, WrongDisks, Relay, Relay]);
         if !world.zones.borrow().is_empty() {
             episodes.extend([ZoneOutage, ZoneOutage, LostZone, LostZone, LostZone, RingChange].repeat(3));
         }
         // The clock of a whole machine has to jump.
-        if servers
-            .iter()
-            .filter(|server| server.machine == nodes[0].machine)
-            .count()
-            == 1
-        {
+        if servers.iter().filter(|server| server.machine == nodes[0].machine).count() == 1 {
             episodes.push(FutureVersion);
         }
     }

@@ -106,11 +106,7 @@ impl Events {
         }
         let since = self.current_at;
         assert!(
-            world.judge(
-                "a watch's event is no gap",
-                kind != "gap",
-                self.why_gap(connection, since)
-            ),
+            world.judge("a watch's event is no gap", kind != "gap", self.why_gap(connection, since)),
             "{name} gets a gap, but enough nodes have had their feeds since {since:.3?}: {data}"
         );
         if kind == "gap" {
@@ -131,10 +127,7 @@ impl Events {
             blind: self.blind.len(),
             opened: connection.opened,
         };
-        assert!(
-            key.starts_with(self.prefix) && data["deleted"] == change.value.is_none(),
-            "{name} gets {data}"
-        );
+        assert!(key.starts_with(self.prefix) && data["deleted"] == change.value.is_none(), "{name} gets {data}");
         if let Some(id) = change.value.filter(|_| data["value"].is_string()) {
             world.history.of(key).announced.entry(id).or_insert(now());
         }
@@ -168,9 +161,7 @@ impl Events {
             Some("a fault since the key's previous event")
         } else {
             // A plain write has replaced it, so not even its own kvfront can tell whether it lies in between.
-            let is_undecided = world
-                .responses
-                .has_unknown_change(key, &(since..=change.made() + WRITE_TIME));
+            let is_undecided = world.responses.has_unknown_change(key, &(since..=change.made() + WRITE_TIME));
             is_undecided.then_some("a change of the key has an unknown outcome")
         };
         assert!(
@@ -183,9 +174,7 @@ impl Events {
     /// The nodes that the kvfront may have been unable to read when it made the current event.
     fn down_nodes(&self, connection: &Connection) -> BTreeSet<String> {
         let (world, period) = (&self.world, connection.made_since()..=now());
-        world
-            .exceptions
-            .unusable_nodes(&connection.front, &world.scope(None), &period)
+        world.exceptions.unusable_nodes(&connection.front, &world.scope(None), &period)
     }
 
     /// What allows a gap after a position from this time.
@@ -230,9 +219,7 @@ impl Events {
             } else if key.starts_with(BRIEF) {
                 Some("many keys expire at once")
             } else {
-                let has_quorum = world
-                    .exceptions
-                    .has_quorum(&connection.front, &world.scope(None), &period);
+                let has_quorum = world.exceptions.has_quorum(&connection.front, &world.scope(None), &period);
                 (!has_quorum).then_some("no quorum")
             };
             let is_in_time = now() <= latest.saturating_add(EXPIRY_WITHIN);
@@ -252,9 +239,7 @@ impl Events {
         let may_be_dead = world.is_stalled(&connection.front, &(connection.opened..=now()));
         if is_idle
             && !may_be_dead
-            && world
-                .exceptions
-                .has_quorum(&connection.front, &world.scope(None), &(since..=now()))
+            && world.exceptions.has_quorum(&connection.front, &world.scope(None), &(since..=now()))
         {
             let keys = world.history.keys(self.prefix);
             if let Err(error) = keys.iter().try_for_each(|key| self.has_values(key, since)) {
@@ -270,11 +255,7 @@ impl Events {
         for (&id, (version, shown)) in &history.versions {
             let next = changes.iter().find(|change| change.version >= *version);
             let is_reported = next.is_some_and(|next| next.value == Some(id) || next.is_conflated);
-            let was_blind = |sent| {
-                self.blind
-                    .iter()
-                    .any(|blind| sent <= *blind.end() && blind.start() <= shown)
-            };
+            let was_blind = |sent| self.blind.iter().any(|blind| sent <= *blind.end() && blind.start() <= shown);
             if !is_reported && *shown <= until && history.sent_at(id).is_some_and(|sent| !was_blind(sent)) {
                 return Err(format!("the value {id} of {key} was skipped without a mark: {next:?}"));
             }

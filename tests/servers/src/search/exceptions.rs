@@ -48,9 +48,7 @@ impl Scope {
 
     /// The most nodes of one zone in a list.
     pub fn laps(&self) -> usize {
-        (1..self.list)
-            .find(|laps| self.capped(&self.nodes, *laps) >= self.list)
-            .unwrap_or(self.list)
+        (1..self.list).find(|laps| self.capped(&self.nodes, *laps) >= self.list).unwrap_or(self.list)
     }
 
     /// The most of these nodes that one list has. It is computed here again, so that the servers are not judged by their own rule.
@@ -144,9 +142,7 @@ impl Exceptions {
     }
 
     pub fn held(&self, period: &Period, is_wanted: impl Fn(&Exception) -> bool) -> bool {
-        !self
-            .during(period, |exception| is_wanted(exception).then_some(()))
-            .is_empty()
+        !self.during(period, |exception| is_wanted(exception).then_some(())).is_empty()
     }
 
     pub fn unusable_nodes(&self, by: &str, scope: &Scope, period: &Period) -> BTreeSet<String> {
@@ -173,20 +169,13 @@ impl Exceptions {
 
     /// Begins a fault that has no exceptions yet.
     pub fn outage(&self) -> Outage {
-        Outage {
-            exceptions: self.clone(),
-            links: Vec::new(),
-            feeds: Vec::new(),
-        }
+        Outage { exceptions: self.clone(), links: Vec::new(), feeds: Vec::new() }
     }
 }
 
 impl Outage {
     pub fn separates(&mut self, front: &Rc<Server>, node: &Rc<Server>) {
-        let lasting = self.exceptions.begin(Exception::Unusable {
-            front: front.name.clone(),
-            node: node.name.clone(),
-        });
+        let lasting = self.exceptions.begin(Exception::Unusable { front: front.name.clone(), node: node.name.clone() });
         self.links.push((Rc::clone(front), Rc::clone(node), lasting));
     }
 

@@ -17,9 +17,7 @@ use super::world::World;
 use crate::cluster::{Program, Server};
 
 /// They lie on both sides of the servers' timeouts: 0.1, 0.25, 1, 2, 3, 10 and 30 s.
-const DURATIONS_MS: [u64; 12] = [
-    120, 400, 400, 1_400, 1_400, 3_000, 3_000, 3_000, 6_000, 6_000, 15_000, 45_000,
-];
+const DURATIONS_MS: [u64; 12] = [120, 400, 400, 1_400, 1_400, 3_000, 3_000, 3_000, 6_000, 6_000, 15_000, 45_000];
 
 /// Until then, servers may report themselves ready after a clock has jumped.
 pub const CLOCK_NOTICED_WITHIN: Duration = ms(1_500);
@@ -70,10 +68,7 @@ pub async fn strike(world: &World, dice: Dice, servers: &[Rc<Server>], mut targe
     let mut choices = [Kill, Pause, Resets].repeat(2);
     choices.extend([Stop, PowerCut, Suspend, Isolate, Cut, SlowLink, SlowDisk, FailedSyncs]);
     // The clocks of a quorum are the cluster's time, so they cannot be wrong.
-    let exposed_nodes = targets
-        .iter()
-        .flat_map(|target| on_machine(target.machine))
-        .filter(is_node);
+    let exposed_nodes = targets.iter().flat_map(|target| on_machine(target.machine)).filter(is_node);
     if world.plan.has_clock_faults && targets.len() == 1 && exposed_nodes.count() <= tolerance {
         choices.extend([WrongClock; 8]);
     }
@@ -86,11 +81,7 @@ pub async fn strike(world: &World, dice: Dice, servers: &[Rc<Server>], mut targe
         let dice = dice.fork();
         sleep(dice.time(&[0, 5, 30, 300])).await;
         // Each rejected write reopens the node's files, which takes much real time.
-        let duration = dice.time(if *fault == FailedSyncs {
-            &[400, 3_000]
-        } else {
-            &DURATIONS_MS
-        });
+        let duration = dice.time(if *fault == FailedSyncs { &[400, 3_000] } else { &DURATIONS_MS });
         inflict(world, dice, *fault, hit, servers, duration).await;
     };
     join_all(faults.iter().map(start)).await;
@@ -98,10 +89,8 @@ pub async fn strike(world: &World, dice: Dice, servers: &[Rc<Server>], mut targe
 
 /// Makes one node unavailable, from now on and for exactly this long.
 pub async fn take_down(world: &World, dice: Dice, node: &Rc<Server>, duration: Duration) {
-    let (fault, servers) = (
-        dice.pick(&[Fault::Kill, Fault::Pause]),
-        Vec::from_iter(world.cluster().servers().cloned()),
-    );
+    let (fault, servers) =
+        (dice.pick(&[Fault::Kill, Fault::Pause]), Vec::from_iter(world.cluster().servers().cloned()));
     inflict(world, dice, fault, slice::from_ref(node), &servers, duration).await;
 }
 
@@ -128,16 +117,7 @@ pub async fn restart_fronts(world: &World, dice: &Dice, servers: &[Rc<Server>]) 
 
 pub async fn restart_fronts_among(world: &World, dice: &Dice, hit: &[Rc<Server>], servers: &[Rc<Server>]) {
     let fronts = hit.iter().filter(|server| server.program == Program::Kvfront);
-    let restart = |front| {
-        inflict(
-            world,
-            dice.fork(),
-            Fault::Kill,
-            slice::from_ref(front),
-            servers,
-            Duration::ZERO,
-        )
-    };
+    let restart = |front| inflict(world, dice.fork(), Fault::Kill, slice::from_ref(front), servers, Duration::ZERO);
     join_all(fronts.map(restart)).await;
 }
 
@@ -168,9 +148,7 @@ async fn inflict(
         Fault::Isolate => machine.isolate(),
         Fault::CutOff => {
             let is_outside = |other: &&Rc<Server>| hit.iter().all(|inside| inside.machine != other.machine);
-            for (inside, outside) in hit
-                .iter()
-                .flat_map(|inside| repeat(inside).zip(servers.iter().filter(is_outside)))
+            for (inside, outside) in hit.iter().flat_map(|inside| repeat(inside).zip(servers.iter().filter(is_outside)))
             {
                 inside.machine.cut(outside.machine);
                 outside.machine.cut(inside.machine);
@@ -252,10 +230,7 @@ fn begin_outage(world: &World, fault: Fault, hit: &[Rc<Server>], servers: &[Rc<S
         Fault::SlowDisk | Fault::FailedSyncs => is_hit(node),
         _ => is_hit(front) || is_hit(node),
     });
-    if matches!(
-        fault,
-        Fault::Kill | Fault::Stop | Fault::PowerCut | Fault::FailedSyncs | Fault::WrongClock
-    ) {
+    if matches!(fault, Fault::Kill | Fault::Stop | Fault::PowerCut | Fault::FailedSyncs | Fault::WrongClock) {
         let nodes = hit.iter().filter(|server| server.program == Program::Kvstore);
         nodes.for_each(|node| outage.loses_feed(node));
     }

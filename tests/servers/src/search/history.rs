@@ -28,20 +28,14 @@ pub struct KeyHistory {
 
 impl KeyHistory {
     pub fn with_expiries(&self) -> Vec<Entry> {
-        let expiries = self
-            .expiries
-            .iter()
-            .map(|(&id, &(from, to))| entry(from, to, Op::End(id)));
+        let expiries = self.expiries.iter().map(|(&id, &(from, to))| entry(from, to, Op::End(id)));
         self.entries.iter().copied().chain(expiries).collect()
     }
 
     /// When the change that wrote this value was sent.
     pub fn sent_at(&self, id: u32) -> Option<Duration> {
         let writes_it = |entry: &&Entry| matches!(entry.op, Op::Write(new) | Op::Cas { new, .. } if new == Some(id));
-        self.entries
-            .iter()
-            .find(writes_it)
-            .map(|entry| Duration::from_micros(entry.called))
+        self.entries.iter().find(writes_it).map(|entry| Duration::from_micros(entry.called))
     }
 }
 
@@ -61,10 +55,7 @@ pub fn entry(sent: Duration, received: Duration, op: Op) -> Entry {
 
 impl History {
     pub fn new(skew: Duration) -> Self {
-        Self {
-            keys: RefCell::default(),
-            skew,
-        }
+        Self { keys: RefCell::default(), skew }
     }
 
     pub fn of(&self, key: &str) -> RefMut<'_, KeyHistory> {
@@ -115,17 +106,9 @@ impl History {
         let end = |&(earliest, latest): &(Duration, Duration)| {
             let by_deadline = earliest + 2 * self.skew + secs(2);
             // A kvfront that sleeps may store a value long after the deadline.
-            if latest == Duration::MAX {
-                by_deadline
-            } else {
-                by_deadline.max(latest)
-            }
+            if latest == Duration::MAX { by_deadline } else { by_deadline.max(latest) }
         };
-        keys.values()
-            .flat_map(|key| key.expiries.values())
-            .map(end)
-            .max()
-            .unwrap_or_default()
+        keys.values().flat_map(|key| key.expiries.values()).map(end).max().unwrap_or_default()
     }
 
     pub fn check(&self) {
@@ -133,11 +116,7 @@ impl History {
             let mut entries = history.with_expiries();
             // An event is a read at some time between its write and its arrival.
             for (&id, &received) in &history.announced {
-                entries.push(entry(
-                    history.sent_at(id).unwrap_or(received),
-                    received,
-                    Op::Read(Some(id)),
-                ));
+                entries.push(entry(history.sent_at(id).unwrap_or(received), received, Op::Read(Some(id))));
             }
             if check(&entries).is_err() {
                 panic!("{key}: {}", check(&shrink(&entries)).unwrap_err());

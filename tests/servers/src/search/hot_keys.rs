@@ -30,11 +30,7 @@ const FIRST_INCREMENT_WITHIN: Duration = secs(2);
 pub async fn beside(world: &World, dice: &Dice, episode: impl Future<Output = ()>) {
     let (is_over, began) = (&Cell::new(false), now());
     let clients = (1..=world.plan.clients as u32).map(async |number| {
-        let client = Client {
-            world,
-            number,
-            dice: dice.fork(),
-        };
+        let client = Client { world, number, dice: dice.fork() };
         while !is_over.get() {
             for _ in 0..client.dice.pick(&[0, 1, 1, 4]) {
                 client.act().await;
@@ -80,8 +76,7 @@ impl Client<'_> {
     async fn change(&self, key: &str, line: &str, body: Value, kind: Kind, open: Op) -> Response {
         let id = self.dice.one_in(2).then(|| uuid::Uuid::now_v7().to_string());
         let kind = if id.is_some() { Kind::Conditional } else { kind };
-        self.send_with_id(key, line, body, kind, Some(open), id.as_deref())
-            .await
+        self.send_with_id(key, line, body, kind, Some(open), id.as_deref()).await
     }
 
     async fn send_with_id(
@@ -101,11 +96,7 @@ impl Client<'_> {
             }
             let response = front.request_with_id(line, &body, id.map(|id| (id, number))).await;
             let is_late_increment = key == COUNTER && id.is_some() && now() >= sent + FIRST_INCREMENT_WITHIN;
-            let kind = if number == 1 && !is_late_increment {
-                kind
-            } else {
-                Kind::Retry(sent)
-            };
+            let kind = if number == 1 && !is_late_increment { kind } else { Kind::Retry(sent) };
             availability::add(self.world, &front, key, line, kind, &response);
             availability::check_deadline(self.world, &front, line, &response);
             response
@@ -127,21 +118,11 @@ impl Client<'_> {
                 // As after a lost response. The history leaves it out, because it must have no effect.
                 let again = attempt(number + 1).await;
                 let is_same = ["ok", "version", "value"].map(|field| again.body[field] == response.body[field]);
-                assert!(
-                    again.status != 200 || is_same == [true; 3],
-                    "a retry of {line} got {again}, after {response}"
-                );
+                assert!(again.status != 200 || is_same == [true; 3], "a retry of {line} got {again}, after {response}");
             }
         } else if let Some(op) = open.filter(|_| is_in_doubt) {
             let (client, fence) = (self.number, body["fence"].as_u64());
-            self.world.history.add(
-                key,
-                Entry {
-                    client,
-                    fence,
-                    ..entry(sent, Duration::MAX, op)
-                },
-            );
+            self.world.history.add(key, Entry { client, fence, ..entry(sent, Duration::MAX, op) });
         }
         response
     }
@@ -150,14 +131,7 @@ impl Client<'_> {
     fn record(&self, key: &str, response: &Response, fence: Option<u64>, op: impl FnOnce(&Value) -> Op) {
         if matches!(response.status, 200 | 404) {
             let (op, history) = (op(&response.body), &self.world.history);
-            history.add(
-                key,
-                Entry {
-                    client: self.number,
-                    fence,
-                    ..entry(response.sent, response.received, op)
-                },
-            );
+            history.add(key, Entry { client: self.number, fence, ..entry(response.sent, response.received, op) });
             if let Op::Read(Some(id)) | Op::Cas { new: Some(id), .. } = op {
                 history.add_version(key, id, response);
             }
@@ -165,12 +139,8 @@ impl Client<'_> {
     }
 
     async fn get(&self, key: &str) -> Response {
-        let response = self
-            .send(key, &format!("GET /kv/{key}"), Value::Null, Kind::Get, None)
-            .await;
-        self.record(key, &response, None, |body| {
-            Op::Read(self.world.id_of(key, &body["value"]))
-        });
+        let response = self.send(key, &format!("GET /kv/{key}"), Value::Null, Kind::Get, None).await;
+        self.record(key, &response, None, |body| Op::Read(self.world.id_of(key, &body["value"])));
         response
     }
 
@@ -189,46 +159,25 @@ impl Client<'_> {
         let (condition, field) = self.dice.pick(&[("old", "value"), ("version", "version")]);
         let body = json!({"key": key, condition: current[field], "new": self.world.value(key, id)});
         let expected = self.world.id_of(key, &current["value"]);
-        let cas = |swapped| Op::Cas {
-            expected,
-            new: Some(id),
-            swapped,
-        };
-        let response = self
-            .change(key, "POST /kv/cas", body, Kind::Conditional, cas(None))
-            .await;
+        let cas = |swapped| Op::Cas { expected, new: Some(id), swapped };
+        let response = self.change(key, "POST /kv/cas", body, Kind::Conditional, cas(None)).await;
         self.record(key, &response, None, |body| match body["ok"] == true {
             true => cas(Some(true)),
-            false => Op::CasMissed {
-                expected,
-                found: self.world.id_of(key, &body["current"]),
-            },
+            false => Op::CasMissed { expected, found: self.world.id_of(key, &body["current"]) },
         });
     }
 
     async fn increment(&self) {
-        let incr = |result| Op::Incr {
-            by: NonZeroU32::MIN,
-            result,
-        };
+        let incr = |result| Op::Incr { by: NonZeroU32::MIN, result };
         let body = json!({"key": COUNTER});
-        let response = self
-            .change(COUNTER, "POST /kv/incr", body, Kind::Conditional, incr(None))
-            .await;
-        self.record(COUNTER, &response, None, |body| {
-            incr(self.world.id_of(COUNTER, &body["value"]))
-        });
+        let response = self.change(COUNTER, "POST /kv/incr", body, Kind::Conditional, incr(None)).await;
+        self.record(COUNTER, &response, None, |body| incr(self.world.id_of(COUNTER, &body["value"])));
     }
 
     async fn write_fenced(&self, fence: u64) {
         let id = self.world.new_id();
-        let (body, op) = (
-            json!({"value": self.world.value(FENCED, id), "fence": fence}),
-            Op::Write(Some(id)),
-        );
-        let response = self
-            .send(FENCED, &format!("PUT /kv/{FENCED}"), body, Kind::Conditional, Some(op))
-            .await;
+        let (body, op) = (json!({"value": self.world.value(FENCED, id), "fence": fence}), Op::Write(Some(id)));
+        let response = self.send(FENCED, &format!("PUT /kv/{FENCED}"), body, Kind::Conditional, Some(op)).await;
         match response.body["fence_seen"].as_u64() {
             // The fence may be that of a failed write, which the checker does not know.
             Some(seen) => assert!(seen > fence, "fence {fence} was rejected: {response}"),
@@ -251,34 +200,15 @@ impl Client<'_> {
     async fn use_lock(&self) {
         let (token, ttl_sec) = (self.world.new_id(), LOCK_TTL.as_secs());
         let post = async |verb: &str, body, open| {
-            self.send(
-                LOCK,
-                &format!("POST /lock/{verb}/{LOCK}"),
-                body,
-                Kind::Conditional,
-                open,
-            )
-            .await
+            self.send(LOCK, &format!("POST /lock/{verb}/{LOCK}"), body, Kind::Conditional, open).await
         };
-        let acquire = |took| Op::Acquire {
-            token,
-            owned: true,
-            took,
-        };
-        let grant = post(
-            "acquire",
-            json!({"owner": token.to_string(), "ttl_sec": ttl_sec}),
-            Some(acquire(None)),
-        )
-        .await;
+        let acquire = |took| Op::Acquire { token, owned: true, took };
+        let grant = post("acquire", json!({"owner": token.to_string(), "ttl_sec": ttl_sec}), Some(acquire(None))).await;
         self.world.history.add_expiry(LOCK, token, &grant, LOCK_TTL);
         let Some(secret) = grant.body["token"].as_str() else {
             return self.record(LOCK, &grant, None, |body| {
                 let owner = body["owner"].as_str().map(|owner| owner.parse().unwrap());
-                Op::AcquireMissed(Holder {
-                    owner,
-                    fence: body["fence"].as_u64().unwrap(),
-                })
+                Op::AcquireMissed(Holder { owner, fence: body["fence"].as_u64().unwrap() })
             });
         };
         self.record(LOCK, &grant, grant.body["fence"].as_u64(), |_| acquire(Some(true)));
@@ -286,15 +216,9 @@ impl Client<'_> {
         if self.dice.one_in(3) {
             let renewal = post("renew", json!({"token": secret, "ttl_sec": ttl_sec}), None).await;
             self.world.history.add_expiry(LOCK, token, &renewal, LOCK_TTL);
-            self.record(LOCK, &renewal, None, |body| Op::Renew {
-                token,
-                held: body["ok"].as_bool(),
-            });
+            self.record(LOCK, &renewal, None, |body| Op::Renew { token, held: body["ok"].as_bool() });
         } else {
-            let release = |freed| Op::Release {
-                token: Some(token),
-                freed,
-            };
+            let release = |freed| Op::Release { token: Some(token), freed };
             let response = post("release", json!({"token": secret}), Some(release(None))).await;
             self.record(LOCK, &response, None, |body| release(body["ok"].as_bool()));
         }

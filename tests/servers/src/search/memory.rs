@@ -27,19 +27,13 @@ fn set_memory(node: &Server, bytes: u64) {
 }
 
 async fn status(node: &Server) -> Value {
-    eventually("the node responds", REPAIR_TIME, async || {
-        node.get("/status").await.ok()
-    })
-    .await
+    eventually("the node responds", REPAIR_TIME, async || node.get("/status").await.ok()).await
 }
 
 /// A node returns on an empty disk, with memory for about a quarter of its records. It gets its memory back after a while.
 pub async fn starve_refill(world: &World, dice: &Dice, node: &Rc<Server>) {
     let usual = node.machine.hardware(|machine| machine.memory_bytes);
-    set_memory(
-        node,
-        status(node).await["records"].as_u64().unwrap() * BYTES_PER_RECORD / 3,
-    );
+    set_memory(node, status(node).await["records"].as_u64().unwrap() * BYTES_PER_RECORD / 3);
     swap_disk(world, dice, node, &Files::default()).await;
     status(node).await;
     // It has read its limit. Other nodes may share the machine.
@@ -66,10 +60,7 @@ fn restart(world: &World, node: &Rc<Server>) {
 /// Sends a batch whose operations may fail, and returns whether any has succeeded.
 async fn attempt(world: &World, dice: &Dice, op: &str, keys: impl Iterator<Item = String>) -> bool {
     let ops = Value::from_iter(keys.map(|key| json!({"op": op, "key": key})));
-    let batch = world
-        .any_front(dice)
-        .request("POST /kv/batch", json!({"ops": ops}))
-        .await;
+    let batch = world.any_front(dice).request("POST /kv/batch", json!({"ops": ops})).await;
     let mut results = batch.body["results"].as_array().into_iter().flatten();
     results.any(|result| result["ok"] == true)
 }
@@ -77,10 +68,7 @@ async fn attempt(world: &World, dice: &Dice, op: &str, keys: impl Iterator<Item 
 /// Whether this run ends with [`squeeze`].
 pub fn is_squeezed(world: &World, dice: &Dice) -> bool {
     let is_picked = dice.one_in(4) && is_small(world.plan.cold_keys, world.plan.value_bytes) && world.tolerance() > 0;
-    world
-        .report
-        .borrow_mut()
-        .count(format_args!("FullSurvivors"), is_picked);
+    world.report.borrow_mut().count(format_args!("FullSurvivors"), is_picked);
     is_picked
 }
 
@@ -99,24 +87,8 @@ pub async fn squeeze(world: &World, dice: &Dice) -> Lasting {
     world.recover().await;
 
     let (lost, outage) = (&nodes[0], world.lose(&nodes));
-    let delete = async || {
-        attempt(
-            world,
-            dice,
-            "delete",
-            (0..40).map(|_| format!("{ABSENT}{}", world.new_id())),
-        )
-        .await
-    };
-    let read = async || {
-        attempt(
-            world,
-            dice,
-            "get",
-            dice.shuffled(world.history.keys(COLD)).into_iter().take(40),
-        )
-        .await
-    };
+    let delete = async || attempt(world, dice, "delete", (0..40).map(|_| format!("{ABSENT}{}", world.new_id()))).await;
+    let read = async || attempt(world, dice, "get", dice.shuffled(world.history.keys(COLD)).into_iter().take(40)).await;
     lost.kill();
     for _ in 0..dice.pick(&[0, 5]) {
         read().await;
@@ -197,10 +169,7 @@ async fn check_waiting(world: &World, lost: &Server, nodes: &[Rc<Server>]) {
     sleep(2 * world.plan.tombstone_keep + secs(30)).await;
     let (before, status) = (commits().await, status(lost).await);
     if status["standing"] != "voting" {
-        assert!(
-            status["records"].as_u64() >= status["max_records"].as_u64(),
-            "it has room: {status}"
-        );
+        assert!(status["records"].as_u64() >= status["max_records"].as_u64(), "it has room: {status}");
         sleep(secs(10)).await;
         assert_eq!(commits().await, before, "a refill without room writes");
     }

@@ -73,9 +73,7 @@ async fn run(seed: u64) {
     dormant::create(&world).await;
     cold_keys::rewrite(&world, &dice.fork(), 0).await;
     tokio::task::spawn_local(replicas::keep_checking_quorums(world.clone()));
-    let watchers: Vec<_> = (0..world.plan.watchers)
-        .map(|_| Watcher::start(&world, dice.fork()))
-        .collect();
+    let watchers: Vec<_> = (0..world.plan.watchers).map(|_| Watcher::start(&world, dice.fork())).collect();
     let check_at_rest = async |prefix: &str| {
         let stored = replicas::wait_for_rest(&world, prefix).await;
         world.failing.take();

@@ -17,10 +17,7 @@ use crate::cluster::Server;
 
 pub async fn outage(world: &World, dice: &Dice, targets: &[Rc<Server>]) {
     let servers: Vec<_> = world.cluster().servers().cloned().collect();
-    join!(
-        strike(world, dice.fork(), &servers, targets.to_vec(), world.tolerance()),
-        change_soon(world, dice.fork())
-    );
+    join!(strike(world, dice.fork(), &servers, targets.to_vec(), world.tolerance()), change_soon(world, dice.fork()));
     requests::fail_some(world, dice, requests::REPAIR, &world.cluster().nodes);
     // These meet stale copies, and race with the handoff.
     match dice.below(5) {
@@ -29,24 +26,14 @@ pub async fn outage(world: &World, dice: &Dice, targets: &[Rc<Server>]) {
         2 => {
             // This one meets the collection of the tombstones.
             join!(world.recover(), sleep(world.plan.tombstone_keep - secs(2)));
-            strike(
-                world,
-                dice.fork(),
-                &servers,
-                vec![dice.pick(&servers)],
-                world.tolerance(),
-            )
-            .await;
+            strike(world, dice.fork(), &servers, vec![dice.pick(&servers)], world.tolerance()).await;
         }
         3 => {
             // The node that returned has no time to catch up.
-            join!(
-                strike(world, dice.fork(), &servers, vec![dice.pick(&servers)], 0),
-                async {
-                    sleep(secs(1)).await;
-                    cold_keys::read(world, dice.fork()).await;
-                }
-            );
+            join!(strike(world, dice.fork(), &servers, vec![dice.pick(&servers)], 0), async {
+                sleep(secs(1)).await;
+                cold_keys::read(world, dice.fork()).await;
+            });
         }
         _ => {}
     }
@@ -58,11 +45,7 @@ pub async fn relay(world: &World, dice: &Dice, nodes: &[Rc<Server>]) {
     let mut begins = Duration::ZERO;
     let legs = nodes.iter().map(|node| {
         let (dice, wait) = (dice.fork(), begins);
-        let duration = if dice.one_in(3) {
-            secs(4)
-        } else {
-            world.plan.tombstone_keep + secs(10)
-        };
+        let duration = if dice.one_in(3) { secs(4) } else { world.plan.tombstone_keep + secs(10) };
         begins += duration - ms(20);
         async move {
             sleep(wait).await;

@@ -114,10 +114,7 @@ impl Failing {
         let reads_elsewhere = route == "page" && self.aimed_at.contains(&"exchange");
         let is_hit = (is_aimed || self.aimed_at.is_empty()) && (!is_spared || reads_elsewhere);
         is_hit && sent.at < self.until && {
-            let pattern = self
-                .patterns
-                .entry(route.to_owned())
-                .or_insert_with(|| Pattern::draw(dice, route, is_aimed));
+            let pattern = self.patterns.entry(route.to_owned()).or_insert_with(|| Pattern::draw(dice, route, is_aimed));
             let flow = self.flows.entry([route, sent.client, sent.server].map(str::to_owned));
             flow.or_default().fails(*pattern, dice, sent.at)
         }

@@ -88,25 +88,15 @@ impl Plan {
             1..3 => (dice.pick(&[1_100, 1_700]), 10, 4),
             _ => (dice.pick(&[60, 200]), 10, MAX_NODES),
         };
-        let nodes = dice
-            .pick(&[1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7, 8, MAX_NODES])
-            .min(max_nodes);
+        let nodes = dice.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7, 8, MAX_NODES]).min(max_nodes);
         let rf = dice.pick(&[1, 2, 2, 2, 2, 2, MAX_RF, MAX_RF]).min(nodes);
         let has_zones = max_nodes == MAX_NODES && dice.one_in(4);
         let zone_sizes = if has_zones { dice.pick(&ZONE_SIZES) } else { &[] };
-        let (nodes, rf) = if has_zones {
-            (zone_sizes.iter().sum(), dice.pick(&[2, 2, MAX_RF]))
-        } else {
-            (nodes, rf)
-        };
+        let (nodes, rf) = if has_zones { (zone_sizes.iter().sum(), dice.pick(&[2, 2, MAX_RF])) } else { (nodes, rf) };
         let (has_periodic_repair, keep_sec) = (dice.one_in(3), dice.pick(&[5, 5, 10, 30]));
         let front_flags = format!(
             "--repair-every-sec={} --tombstone-keep-sec={keep_sec} --collect-every-sec={} --repair-keys-per-sec={}",
-            if has_periodic_repair {
-                dice.pick(&[10, 60])
-            } else {
-                86_400
-            },
+            if has_periodic_repair { dice.pick(&[10, 60]) } else { 86_400 },
             dice.pick(&[2, 5]),
             dice.pick(&[cold_keys / 2, 2_000]),
         );
@@ -117,20 +107,9 @@ impl Plan {
         };
         let node_flags = format!("--max-cache-items={}", dice.pick(&[8, 10_000]));
         Self {
-            shape: Shape {
-                nodes,
-                rf,
-                fronts: dice.pick(&[1, 1, 2, 2, 2, 3]),
-                placement,
-                node_flags,
-                front_flags,
-            },
+            shape: Shape { nodes, rf, fronts: dice.pick(&[1, 1, 2, 2, 2, 3]), placement, node_flags, front_flags },
             zone_sizes,
-            episodes: if is_small(cold_keys, value_bytes) {
-                3 + dice.below(4)
-            } else {
-                2 + dice.below(2)
-            },
+            episodes: if is_small(cold_keys, value_bytes) { 3 + dice.below(4) } else { 2 + dice.below(2) },
             cold_keys,
             value_bytes,
             clients: dice.below(4),

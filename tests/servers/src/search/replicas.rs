@@ -33,15 +33,8 @@ async fn copies_of(ring: &Ring, world: &World, nodes: &[Rc<Server>], prefix: &st
 
 fn describe(ring: &Ring, key: &str, copies: &[Values]) -> String {
     let list: Vec<_> = ring.list(key).iter().map(|&node| &ring.nodes[node]).collect();
-    let found = ring
-        .nodes
-        .iter()
-        .zip(copies)
-        .filter_map(|(name, values)| Some((name, values.get(key)?)));
-    format!(
-        "{key} has the list {list:?}, and these nodes hold values of it: {:?}",
-        BTreeMap::from_iter(found)
-    )
+    let found = ring.nodes.iter().zip(copies).filter_map(|(name, values)| Some((name, values.get(key)?)));
+    format!("{key} has the list {list:?}, and these nodes hold values of it: {:?}", BTreeMap::from_iter(found))
 }
 
 async fn values_of(world: &World, node: &Server, prefix: &str) -> Result<Values, String> {
@@ -102,9 +95,7 @@ async fn find_minority(world: &World, ring: &Ring, nodes: &[Rc<Server>]) -> Resu
         let copies = copies_of(ring, world, nodes, COLD).await?;
         suspects.retain(|key| {
             let (history, list) = (world.history.of(key), ring.list(key));
-            let holders = list
-                .iter()
-                .filter(|&&node| copies[node].get(key).copied() == history.last_written);
+            let holders = list.iter().filter(|&&node| copies[node].get(key).copied() == history.last_written);
             !history.is_in_doubt && holders.count() <= list.len() / 2
         });
         let Some(key) = suspects.first() else { return Ok(None) };
@@ -130,11 +121,8 @@ pub async fn wait_for_rest(world: &World, prefix: &str) -> Values {
                 ));
             }
         }
-        let (copies, mut values, mut error) = (
-            copies_of(&ring, world, &cluster.nodes, prefix).await?,
-            Values::new(),
-            None,
-        );
+        let (copies, mut values, mut error) =
+            (copies_of(&ring, world, &cluster.nodes, prefix).await?, Values::new(), None);
         for key in &keys {
             let list = ring.list(key);
             let (homes, value) = (&list[..ring.rf], copies[list[0]].get(key));
@@ -183,27 +171,20 @@ async fn has_records(node: &Server, least: usize, lasting: usize) -> Result<(), 
     // The tombstone of the fenced key stays, and so do the ring's documents after the first.
     let most = lasting as u64 + status["document"].as_u64().unwrap();
     let is_clean = (least as u64..=most).contains(&status["records"].as_u64().unwrap());
-    is_clean
-        .then_some(())
-        .ok_or_else(|| format!("{lasting} records should stay, but it has {status}"))
+    is_clean.then_some(()).ok_or_else(|| format!("{lasting} records should stay, but it has {status}"))
 }
 
 /// Finds a job that repeats its requests without a pause. They take virtual time, so the engine does not see it spin.
 pub async fn check_idle() {
     let take = |kernel: &mut Kernel| {
         let processes = kernel.processes.iter_mut();
-        processes
-            .map(|process| (std::mem::take(&mut process.turns), process.name.clone()))
-            .max()
-            .unwrap()
+        processes.map(|process| (std::mem::take(&mut process.turns), process.name.clone())).max().unwrap()
     };
     eventually("the servers are idle", secs(30), async || {
         kernel(take);
         sleep(secs(1)).await;
         let (turns, name) = kernel(take);
-        (turns <= IDLE_TURNS)
-            .then_some(())
-            .ok_or(format!("{name} wakes {turns} times a second"))
+        (turns <= IDLE_TURNS).then_some(()).ok_or(format!("{name} wakes {turns} times a second"))
     })
     .await;
 }

@@ -83,14 +83,6 @@ impl fmt::Display for Report {
         let reached = Vec::from_iter(reached.iter().map(|(fault, count)| format!("{fault} ({count})")));
         let missed = Vec::from_iter(missed.iter().map(|(fault, _)| fault.as_str()));
         writeln!(f, "faults caused: {}", reached.join(", "))?;
-        writeln!(
-            f,
-            "faults not reached: {}",
-            if missed.is_empty() {
-                "-".into()
-            } else {
-                missed.join(", ")
-            }
-        )
+        writeln!(f, "faults not reached: {}", if missed.is_empty() { "-".into() } else { missed.join(", ") })
     }
 }

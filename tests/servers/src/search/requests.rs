@@ -40,15 +40,8 @@ pub fn fail_some(world: &World, dice: &Dice, routes: &[&'static str], nodes: &[R
         ..Failing::default()
     };
     let (routes, only, until) = (&failing.aimed_at, failing.only.as_deref(), failing.until);
-    let routes = if routes.is_empty() {
-        "all routes".to_owned()
-    } else {
-        routes.join(", ")
-    };
-    note(format_args!(
-        "requests to {} fail until {until:.3?}: {routes}",
-        only.unwrap_or("all nodes")
-    ));
+    let routes = if routes.is_empty() { "all routes".to_owned() } else { routes.join(", ") };
+    note(format_args!("requests to {} fail until {until:.3?}: {routes}", only.unwrap_or("all nodes")));
     world.failing.replace(failing);
 }
 
@@ -64,11 +57,7 @@ pub fn black_out(world: &World, dice: &Dice, front: &Server) {
         nodes.truncate(all.tolerance() + 1 + dice.below(nodes.len() - all.list + 1) / 2);
     }
     let (begins, loss) = (now() + dice.time(&[0, 0, 3, 10, 300]), draw_loss(dice));
-    note(format_args!(
-        "the operations of {} on {} fail from {begins:.3?}: {loss:?}",
-        front.name,
-        nodes.join(", ")
-    ));
+    note(format_args!("the operations of {} on {} fail from {begins:.3?}: {loss:?}", front.name, nodes.join(", ")));
     let period = begins..=begins + BURST;
     let blackouts = &mut world.failing.borrow_mut().blackouts;
     blackouts.insert(front.name.clone(), Blackout { period, nodes, loss });
@@ -79,10 +68,7 @@ pub fn install(world: Rc<World>, dice: Dice) {
     let saboteur = move |sent: Sent<'_>| {
         let route = route_of(sent.bytes)?;
         let loss = world.failing.borrow_mut().loss(&dice, route, &sent);
-        world
-            .report
-            .borrow_mut()
-            .count(format_args!("failed request to /internal/{route}"), loss.is_some());
+        world.report.borrow_mut().count(format_args!("failed request to /internal/{route}"), loss.is_some());
         let mut loss = loss?;
         late_arrivals.retain(|arrival| *arrival > sent.at);
         match loss {
@@ -91,10 +77,7 @@ pub fn install(world: Rc<World>, dice: Dice) {
             _ => {}
         }
         let (front, node) = (sent.client.to_owned(), sent.server.to_owned());
-        tracing::debug!(
-            "at {:.3?}, /internal/{route} from {front} to {node} fails: {loss:?}",
-            sent.at
-        );
+        tracing::debug!("at {:.3?}, /internal/{route} from {front} to {node} fails: {loss:?}", sent.at);
         let silence = if loss == Loss::Silence { SILENCE } else { SUSPECTED_FOR };
         let (exception, lasts) = match route {
             // Operations wait while their node is sent a newer ring document.
@@ -115,8 +98,6 @@ pub fn uninstall() {
 
 /// The route of a request that begins with these bytes. A parameter that names an action makes a route of its own.
 fn route_of(bytes: &[u8]) -> Option<&str> {
-    let mut parts = bytes
-        .strip_prefix(b"POST /internal/")?
-        .split(|byte| b" =".contains(byte));
+    let mut parts = bytes.strip_prefix(b"POST /internal/")?.split(|byte| b" =".contains(byte));
     str::from_utf8(parts.next()?).ok()
 }

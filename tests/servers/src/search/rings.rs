@@ -85,20 +85,9 @@ fn draw_goal(world: &World, dice: &Dice) -> Goal {
     let zoning = match (world.plan.zone_sizes, present.is_empty()) {
         ([], _) => Dropped,
         (_, true) => Drawn,
-        (_, false) => world.pick(
-            dice,
-            "zones: ",
-            &[
-                Kept,
-                Kept,
-                Kept,
-                Drawn,
-                Dropped,
-                ZoneReplaced,
-                ZoneReplaced,
-                ZoneRemoved,
-            ],
-        ),
+        (_, false) => {
+            world.pick(dice, "zones: ", &[Kept, Kept, Kept, Drawn, Dropped, ZoneReplaced, ZoneReplaced, ZoneRemoved])
+        }
     };
     let (leaving, joining) = dice.pick(&[(0, 0), (0, 1), (0, 1), (0, 2), (1, 0), (1, 0), (1, 1), (1, 1), (2, 2)]);
     let (mut left, joining) = if matches!(zoning, ZoneReplaced | ZoneRemoved) {
@@ -120,10 +109,7 @@ fn draw_goal(world: &World, dice: &Dice) -> Goal {
             None => present.get(&dice.pick(&nodes).name).or(new_zone.as_ref()),
         };
         zones.insert(name.clone(), zone.cloned().unwrap_or_else(|| "z99".to_owned()));
-        replaces.extend(
-            old.filter(|_| dice.one_in(2))
-                .map(|old| (name.clone(), old.name.clone())),
-        );
+        replaces.extend(old.filter(|_| dice.one_in(2)).map(|old| (name.clone(), old.name.clone())));
         let flags = &world.plan.shape.node_flags;
         nodes.push(Server::new(Program::Kvstore, &name, Machine::add(), flags));
     }
@@ -133,12 +119,7 @@ fn draw_goal(world: &World, dice: &Dice) -> Goal {
         zones = nodes.iter().enumerate().map(zone).collect();
     }
     let rf = dice.pick(&[world.rf(), world.rf(), 2, 1 + dice.below(MAX_RF)]);
-    let mut goal = Goal {
-        rf: rf.min(nodes.len()),
-        nodes,
-        replaces,
-        zones,
-    };
+    let mut goal = Goal { rf: rf.min(nodes.len()), nodes, replaces, zones };
     if zoning == Dropped || !goal.has_valid_zones() {
         goal.zones.clear();
     }
@@ -187,11 +168,8 @@ fn shared_zone(node: &Server, servers: &[Rc<Server>], rings: &[Scope; 2]) -> Opt
 async fn move_to(world: &World, dice: &Dice, goal: Goal) {
     let (old, body) = (world.cluster(), goal.body(&world.zones.borrow()));
     let Goal { nodes, zones, rf, .. } = goal;
-    let mut servers: Vec<_> = old
-        .servers()
-        .chain(nodes.iter().filter(|node| !is_in(&old.nodes, node)))
-        .cloned()
-        .collect();
+    let mut servers: Vec<_> =
+        old.servers().chain(nodes.iter().filter(|node| !is_in(&old.nodes, node))).cloned().collect();
     let leaving = old.nodes.iter().find(|node| !is_in(&nodes, node));
     if leaving.is_none() && (nodes.len(), rf) == (old.nodes.len(), world.rf()) && zones == *world.zones.borrow() {
         return outage(world, dice, &old.fronts[..1]).await;
@@ -210,12 +188,7 @@ async fn move_to(world: &World, dice: &Dice, goal: Goal) {
     overlaps.extend(dead.is_none().then_some(Overlap::Abandoned));
     // A refill would wait for the dead node.
     if tolerance > 0 && dead.is_none() {
-        overlaps.extend([
-            Overlap::Refill,
-            Overlap::LostDisk,
-            Overlap::LostDisk,
-            Overlap::DamagedDisk,
-        ]);
+        overlaps.extend([Overlap::Refill, Overlap::LostDisk, Overlap::LostDisk, Overlap::DamagedDisk]);
         if !zone.is_empty() {
             overlaps.extend([Overlap::ZoneOutage, Overlap::LostZone].repeat(4));
         }
@@ -223,10 +196,7 @@ async fn move_to(world: &World, dice: &Dice, goal: Goal) {
     let overlap = world.pick(dice, "RingChange with ", &overlaps);
     let _death = dead.as_ref().map(|dead| world.lose(dead));
     if let Some(dead) = &dead {
-        world
-            .report
-            .borrow_mut()
-            .count(format_args!("RingChange with a dead zone"), dead.len() > 1);
+        world.report.borrow_mut().count(format_args!("RingChange with a dead zone"), dead.len() > 1);
         dead.iter().for_each(|node| node.kill());
         servers.retain(|server| !is_in(dead, server));
         cold_keys::change(world, dice.fork()).await;
@@ -305,30 +275,15 @@ async fn move_to(world: &World, dice: &Dice, goal: Goal) {
             let status = front.get("/ring/change").await.ok()?;
             let has_ended =
                 status["phase"] == "settled" && status["number"].as_u64() >= number && status["waiting_for"].is_null();
-            if has_ended {
-                Ok(status["last_change"].clone())
-            } else {
-                Err(status.to_string())
-            }
+            if has_ended { Ok(status["last_change"].clone()) } else { Err(status.to_string()) }
         })
         .await;
     }
     note(format_args!("the change is {end}"));
-    assert!(
-        end == "completed" || overlap == Overlap::Abandoned,
-        "the change gave up by itself"
-    );
+    assert!(end == "completed" || overlap == Overlap::Abandoned, "the change gave up by itself");
     if end == "completed" {
-        let flags = front_flags(
-            &nodes,
-            &Shape {
-                rf,
-                ..world.plan.shape.clone()
-            },
-        );
-        old.fronts
-            .iter()
-            .for_each(|front| drop(front.flags.replace(flags.clone())));
+        let flags = front_flags(&nodes, &Shape { rf, ..world.plan.shape.clone() });
+        old.fronts.iter().for_each(|front| drop(front.flags.replace(flags.clone())));
         world.ring.replace(Ring::fetch(&old.fronts[0]).await.unwrap());
         world.cluster.borrow_mut().nodes = nodes;
         world.zones.replace(zones);

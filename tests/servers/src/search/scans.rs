@@ -19,9 +19,7 @@ pub async fn scan(world: &World, dice: &Dice, prefix: &str) {
     // There are few variants, so that ranges repeat and their pages are cached.
     let small = (world.history.keys(prefix).len() / 12 + 2).next_power_of_two();
     // With a limit of 1, a call runs out of rounds among deleted keys.
-    Scan::draw(world, dice, prefix, &[1, small, small, MAX_LIMIT, MAX_LIMIT])
-        .run(world)
-        .await;
+    Scan::draw(world, dice, prefix, &[1, small, small, MAX_LIMIT, MAX_LIMIT]).run(world).await;
 }
 
 pub struct Scan<'a> {
@@ -39,13 +37,7 @@ impl<'a> Scan<'a> {
             false if limit == MAX_LIMIT && dice.one_in(3) => format!("/export?prefix={prefix}"),
             _ => format!("/kv?prefix={prefix}&reverse={is_reverse}&limit={limit}"),
         };
-        Self {
-            front: world.any_front(dice),
-            query,
-            prefix,
-            is_reverse,
-            limit,
-        }
+        Self { front: world.any_front(dice), query, prefix, is_reverse, limit }
     }
 
     /// Reads the first pages, up to the first failure.
@@ -75,16 +67,9 @@ impl<'a> Scan<'a> {
                 "{path} breaks its limit, order or range: {keys:?}, next {next:?}"
             );
             let known = world.history.keys(prefix);
-            let mut read: BTreeMap<&str, _> = known
-                .iter()
-                .filter(|key| is_in_range(key))
-                .map(|key| (key.as_str(), None))
-                .collect();
-            read.extend(
-                keys.iter()
-                    .zip(items)
-                    .map(|(key, item)| (*key, world.id_of(key, &item["value"]))),
-            );
+            let mut read: BTreeMap<&str, _> =
+                known.iter().filter(|key| is_in_range(key)).map(|key| (key.as_str(), None)).collect();
+            read.extend(keys.iter().zip(items).map(|(key, item)| (*key, world.id_of(key, &item["value"]))));
             for (key, value) in read {
                 world.history.add(key, entry(page.sent, page.received, Op::Read(value)));
             }

@@ -42,11 +42,8 @@ impl Watcher {
         let is_steady = dice.one_in(3);
         loop {
             // A resume would also restart whatever is stuck in the server.
-            let max_events = if is_steady || dice.one_in(8) {
-                usize::MAX
-            } else {
-                1 + dice.below(dice.pick(&[3, 50, 1_000]))
-            };
+            let max_events =
+                if is_steady || dice.one_in(8) { usize::MAX } else { 1 + dice.below(dice.pick(&[3, 50, 1_000])) };
             self.follow(&dice, max_events).await;
             sleep(ms(200)).await;
             if !is_steady {
@@ -68,11 +65,7 @@ impl Watcher {
         let (front, opened) = (self.world.any_front(dice), now());
         let (name, prefix, after) = {
             let events = self.events.borrow();
-            (
-                events.name.clone(),
-                events.prefix,
-                events.position.as_ref().map(|id| format!("&after={id}")),
-            )
+            (events.name.clone(), events.prefix, events.position.as_ref().map(|id| format!("&after={id}")))
         };
         let mut until = opened;
         if after.is_some() && !self.is_checked.get() && self.blackouts_left.get() > 0 && dice.one_in(3) {
@@ -81,10 +74,7 @@ impl Watcher {
             // It stays for long enough to show whether the stream recovers.
             until = now() + secs(14);
         }
-        let mut stream = match front
-            .watch(&format!("/watch?prefix={prefix}{}", after.as_deref().unwrap_or("")))
-            .await
-        {
+        let mut stream = match front.watch(&format!("/watch?prefix={prefix}{}", after.as_deref().unwrap_or(""))).await {
             Ok(stream) => stream,
             Err(response) => {
                 return availability::add(&self.world, &front, &name, "GET /watch", Kind::Range, &response);
@@ -119,12 +109,7 @@ impl Watcher {
                 never = check_progress => never,
             };
             let Some(event) = next else { break };
-            tracing::debug!(
-                "{name} on {}: {} {:.200}",
-                front.name,
-                event.kind,
-                event.data.to_string()
-            );
+            tracing::debug!("{name} on {}: {} {:.200}", front.name, event.kind, event.data.to_string());
             self.connected_at.set(Some(connection.read_since));
             self.events.borrow_mut().receive(&connection, event);
             max_events = max_events.saturating_sub(1);
@@ -144,8 +129,7 @@ impl Watcher {
                 return Err("its streams keep ending".to_owned());
             }
             let events = self.events.borrow();
-            keys.iter()
-                .try_for_each(|key| events.has_all_changes(key, stored.get(key).copied()))
+            keys.iter().try_for_each(|key| events.has_all_changes(key, stored.get(key).copied()))
         })
         .await;
         self.is_checked.set(false);

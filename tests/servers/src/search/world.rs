@@ -119,10 +119,7 @@ impl World {
         let mut outage = self.exceptions.outage();
         for node in nodes {
             outage.loses_feed(node);
-            self.cluster()
-                .fronts
-                .iter()
-                .for_each(|front| outage.separates(front, node));
+            self.cluster().fronts.iter().for_each(|front| outage.separates(front, node));
         }
         outage
     }
@@ -146,9 +143,7 @@ impl World {
     pub fn pick<T: Clone + std::fmt::Debug>(&self, dice: &Dice, context: &str, faults: &[T]) -> T {
         let picked = dice.below(faults.len());
         for (at, fault) in faults.iter().enumerate() {
-            self.report
-                .borrow_mut()
-                .count(format_args!("{context}{fault:?}"), at == picked);
+            self.report.borrow_mut().count(format_args!("{context}{fault:?}"), at == picked);
         }
         faults[picked].clone()
     }
@@ -160,11 +155,7 @@ impl World {
     }
 
     pub fn value(&self, key: &str, id: u32) -> Value {
-        let padding = if key.starts_with(COLD) {
-            self.plan.value_bytes
-        } else {
-            0
-        };
+        let padding = if key.starts_with(COLD) { self.plan.value_bytes } else { 0 };
         format!("{id} {key} {}", "x".repeat(padding)).into()
     }
 
@@ -174,10 +165,7 @@ impl World {
             return serde_json::from_value(value.clone()).expect("a count or null");
         };
         let id = text.split(' ').next().and_then(|id| id.parse().ok());
-        assert!(
-            id.is_some_and(|id| self.value(key, id) == *value),
-            "{key} has a value that nobody wrote: {text:.80}"
-        );
+        assert!(id.is_some_and(|id| self.value(key, id) == *value), "{key} has a value that nobody wrote: {text:.80}");
         id
     }
 

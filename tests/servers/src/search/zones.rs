@@ -48,18 +48,13 @@ fn with_fronts(dice: &Dice, nodes: &[Rc<Server>], servers: &[Rc<Server>]) -> Vec
     let is_alone = |front: &&Rc<Server>| servers.iter().filter(|other| other.machine == front.machine).count() == 1;
     let is_front = |server: &&Rc<Server>| server.program == Program::Kvfront;
     let one_more = servers.iter().filter(is_front).filter(is_alone).nth(dice.below(2));
-    let on_machines = servers
-        .iter()
-        .filter(|server| nodes.iter().any(|node| node.machine == server.machine));
+    let on_machines = servers.iter().filter(|server| nodes.iter().any(|node| node.machine == server.machine));
     on_machines.chain(one_more).cloned().collect()
 }
 
 /// The zone of these nodes fails, and returns with its data.
 pub async fn zone_outage(world: &World, dice: &Dice, nodes: &[Rc<Server>], servers: &[Rc<Server>]) {
-    let (hit, duration) = (
-        with_fronts(dice, nodes, servers),
-        dice.time(&[400, 3_000, 6_000, 15_000, 45_000]),
-    );
+    let (hit, duration) = (with_fronts(dice, nodes, servers), dice.time(&[400, 3_000, 6_000, 15_000, 45_000]));
     let kinds = [Outage::Together, Outage::Together, Outage::CutOff, Outage::Mixed];
     let kind = world.pick(dice, "a zone's outage: ", &kinds);
     let (fault, scanner) = (dice.fork(), dice.fork());
@@ -115,25 +110,13 @@ pub async fn swap_disks(
 /// The zone of these nodes returns on empty or old files.
 pub async fn lose_zone(world: &World, dice: &Dice, nodes: &[Rc<Server>], servers: &[Rc<Server>]) {
     use Overlap::{CutOff, NewKvfronts, NoFault, Staggered};
-    let overlap = world.pick(
-        dice,
-        "LostZone with ",
-        &[NoFault, CutOff, CutOff, NewKvfronts, Staggered],
-    );
+    let overlap = world.pick(dice, "LostZone with ", &[NoFault, CutOff, CutOff, NewKvfronts, Staggered]);
     // The nodes cannot record each other's progress while those requests fail.
     world.failing.take();
     let disks = other_disks(world, dice, nodes).await;
     let (disks, all) = ((nodes, &disks[..]), nodes.len());
     match overlap {
-        NoFault => {
-            swap_disks(
-                world,
-                disks,
-                dice.pick(&[0, all]),
-                cold_keys::change(world, dice.fork()),
-            )
-            .await
-        }
+        NoFault => swap_disks(world, disks, dice.pick(&[0, all]), cold_keys::change(world, dice.fork())).await,
         NewKvfronts => swap_disks(world, disks, all, restart_fronts(world, dice, servers)).await,
         CutOff => {
             let (inside, duration) = (with_fronts(dice, nodes, servers), dice.time(&[6_000, 15_000]));

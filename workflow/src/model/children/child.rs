@@ -16,9 +16,7 @@ impl Machine<'_> {
     /// How long the workflow may run.
     pub(in crate::model) fn timeout(&self) -> Duration {
         let limit = self.state.parent.as_ref().and_then(|parent| parent.timeout_ms);
-        limit
-            .map_or(Duration::MAX, Duration::from_millis)
-            .min(self.definition.timeout)
+        limit.map_or(Duration::MAX, Duration::from_millis).min(self.definition.timeout)
     }
 
     /// Whether an order is still valid. If it begins a turn, later reports belong to that turn.
@@ -93,8 +91,7 @@ impl Machine<'_> {
             Ok(true) => {}
             Ok(false) => {
                 let open: Vec<usize> = self.summary().open.iter().collect();
-                open.into_iter()
-                    .for_each(|step| self.end_step(step, StepStatus::Skipped));
+                open.into_iter().for_each(|step| self.end_step(step, StepStatus::Skipped));
                 self.end(WorkflowStatus::Completed);
             }
             Err(error) => self.begin_compensation(WorkflowStatus::Failed, &error.to_string()),
@@ -132,11 +129,7 @@ impl Machine<'_> {
             return self.state.steps[0].result.clone();
         }
         let steps = self.definition.steps.iter().zip(&self.state.steps);
-        Json::Object(
-            steps
-                .map(|(step, state)| (step.id.to_string(), state.result.clone()))
-                .collect(),
-        )
+        Json::Object(steps.map(|(step, state)| (step.id.to_string(), state.result.clone())).collect())
     }
 
     /// This workflow's state as its parent knows it before an event. `None` if the parent waits for a report, or there is no parent.
@@ -144,10 +137,7 @@ impl Machine<'_> {
         let Event::Children(ChildEvent::Ordered(order) | ChildEvent::OrderAbandoned(order, _)) = event else {
             return self.child_state();
         };
-        matches!(order.action, Action::Run | Action::Undo).then_some(ChildState::Open {
-            failure: None,
-            needs: None,
-        })
+        matches!(order.action, Action::Run | Action::Undo).then_some(ChildState::Open { failure: None, needs: None })
     }
 
     /// `None` if there is no parent.
@@ -185,10 +175,7 @@ impl Machine<'_> {
             return;
         };
         // A child may wait for days, so a warning does not wait for its end.
-        let has_warned = self
-            .commands
-            .iter()
-            .any(|command| matches!(command, Command::Warn { .. }));
+        let has_warned = self.commands.iter().any(|command| matches!(command, Command::Warn { .. }));
         if known == Some(&standing) && !(has_warned && matches!(standing, ChildState::Open { .. })) {
             return;
         }

@@ -32,11 +32,7 @@ pub(crate) struct ParentLink {
 
 impl From<&ParentLink> for Parent {
     fn from(link: &ParentLink) -> Self {
-        Self {
-            workflow_id: link.workflow.clone(),
-            step: link.step_id.clone(),
-            index: link.index,
-        }
+        Self { workflow_id: link.workflow.clone(), step: link.step_id.clone(), index: link.index }
     }
 }
 

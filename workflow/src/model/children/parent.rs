@@ -83,28 +83,19 @@ impl Machine<'_> {
             }
         };
         let steps = self.definition.steps.iter().zip(&self.state.steps);
-        let ended = steps
-            .filter(|(_, state)| state.status.has_ended())
-            .map(|(step, state)| {
-                let readable = StepState {
-                    status: state.status,
-                    result: state.result.clone(),
-                    error: state.error.clone(),
-                    ..StepState::default()
-                };
-                (step.id.clone(), readable)
-            });
-        let (input, steps) = (self.state.input().clone(), ended.collect());
-        let scope = Scope {
-            list,
-            input,
-            scheduled_at: self.state.scheduled_at,
-            steps,
-        };
-        self.reserve("for_each", scope.memory_bytes())?;
-        self.hold(step, || {
-            scope.stored_bytes() + scope.list.len() * each.body.steps.len() * STEP_BYTES
+        let ended = steps.filter(|(_, state)| state.status.has_ended()).map(|(step, state)| {
+            let readable = StepState {
+                status: state.status,
+                result: state.result.clone(),
+                error: state.error.clone(),
+                ..StepState::default()
+            };
+            (step.id.clone(), readable)
         });
+        let (input, steps) = (self.state.input().clone(), ended.collect());
+        let scope = Scope { list, input, scheduled_at: self.state.scheduled_at, steps };
+        self.reserve("for_each", scope.memory_bytes())?;
+        self.hold(step, || scope.stored_bytes() + scope.list.len() * each.body.steps.len() * STEP_BYTES);
         self.command(ChildCommand::StoreScope { step, scope });
         Ok(())
     }
@@ -144,11 +135,7 @@ impl Machine<'_> {
     /// Begins a turn in which every child is ordered to run. One that completed in an earlier turn only reports that again.
     fn begin_run(&mut self, step: usize, total: usize) -> &mut ChildTracker {
         let tracker = self.tracker(step);
-        *tracker = ChildTracker {
-            total,
-            turn: tracker.turn + 1,
-            ..ChildTracker::default()
-        };
+        *tracker = ChildTracker { total, turn: tracker.turn + 1, ..ChildTracker::default() };
         tracker
     }
 
@@ -166,11 +153,7 @@ impl Machine<'_> {
         let name = self.child_name(step, index, &report.child);
         for text in report.warnings.iter().map(|text| shortened(text)) {
             // Items share their mistakes, so only the first one with each is named.
-            if !self.state.steps[step]
-                .warnings
-                .iter()
-                .any(|known| known.ends_with(&text))
-            {
+            if !self.state.steps[step].warnings.iter().any(|known| known.ends_with(&text)) {
                 self.warn(step, format!("{name}: {text}"));
             }
         }
@@ -294,9 +277,7 @@ impl Machine<'_> {
             Stage::Cancel | Stage::Undo(_) if open > 0 => {}
             Stage::Cancel => self.begin_undo(step),
             Stage::Undo(left) => {
-                let last = tracker.phases.0[..left]
-                    .iter()
-                    .rposition(|phase| *phase == Phase::Undoable);
+                let last = tracker.phases.0[..left].iter().rposition(|phase| *phase == Phase::Undoable);
                 let Some(index) = last else {
                     return self.children_undone(step);
                 };
@@ -328,11 +309,8 @@ impl Machine<'_> {
         if tracker.stage != Stage::Run {
             return;
         }
-        let (failed, total, has_effect) = (
-            tracker.count(Phase::Failed),
-            tracker.total,
-            tracker.count(Phase::Undoable) > 0,
-        );
+        let (failed, total, has_effect) =
+            (tracker.count(Phase::Failed), tracker.total, tracker.count(Phase::Undoable) > 0);
         let failure = tracker.failure.take();
         match (results, &self.definition.steps[step].kind) {
             (Some(results), Kind::ForEach(_)) => self.complete_if_expected(step, Json::Array(results)),
@@ -345,11 +323,7 @@ impl Machine<'_> {
         }
         self.state.steps[step].has_effect = has_effect;
         if let Some(first) = failure {
-            let also = self.state.steps[step]
-                .error
-                .as_ref()
-                .map(|error| format!("; {error}"))
-                .unwrap_or_default();
+            let also = self.state.steps[step].error.as_ref().map(|error| format!("; {error}")).unwrap_or_default();
             self.fail(step, &format!("{failed} of {total} items failed; first {first}{also}"));
         }
     }

@@ -114,9 +114,7 @@ impl World<'_> {
         }
         let Member { definition, state } = &self.members[member];
         for (step, known) in state.steps.iter().enumerate() {
-            let open = self
-                .siblings(member, step)
-                .filter(|(_, child)| !child.status.has_ended());
+            let open = self.siblings(member, step).filter(|(_, child)| !child.status.has_ended());
             let allowed = match &definition.steps[step].kind {
                 _ if known.status != StepStatus::Running => usize::from(known.is_undoing),
                 Kind::ForEach(each) => each.max_parallel,
@@ -150,14 +148,9 @@ impl World<'_> {
             ChildCommand::StartItem { step, index, turn } => _ = self.start(member, step, Some(index), turn),
             ChildCommand::StartWorkflow { step, turn, .. } => {
                 let is_rejected = self.siblings(member, step).next().is_none() && self.tape.choose(12) == 11;
-                let started = (!is_rejected).then(|| StartedChild {
-                    id: self.start(member, step, None, turn),
-                    warnings: Vec::new(),
-                });
-                return Ok(Some(ChildEvent::WorkflowStarted(
-                    step,
-                    started.ok_or("absent".to_owned()),
-                )));
+                let started = (!is_rejected)
+                    .then(|| StartedChild { id: self.start(member, step, None, turn), warnings: Vec::new() });
+                return Ok(Some(ChildEvent::WorkflowStarted(step, started.ok_or("absent".to_owned()))));
             }
             ChildCommand::Order { step, index, mut order } => {
                 let Some(&child) = self.children.get(&(member, step, runs[step], index)) else {
@@ -184,8 +177,7 @@ impl World<'_> {
             }
             ChildCommand::Report { report, .. } => {
                 let parent = number(&self.members[member].state.parent.as_ref().unwrap().workflow);
-                self.jobs
-                    .retain(|(_, job)| !matches!(job, Job::Report(earlier) if earlier.child == report.child));
+                self.jobs.retain(|(_, job)| !matches!(job, Job::Report(earlier) if earlier.child == report.child));
                 self.jobs.push((parent, Job::Report(report)));
             }
         }
@@ -195,10 +187,7 @@ impl World<'_> {
     fn start(&mut self, parent: usize, step: usize, index: Option<usize>, turn: u32) -> WorkflowId {
         let (Member { definition, state }, new) = (&self.members[parent], self.members.len());
         let run = state.steps[step].run;
-        let child = *self
-            .children
-            .entry((parent, step, run, index.unwrap_or(0)))
-            .or_insert(new);
+        let child = *self.children.entry((parent, step, run, index.unwrap_or(0))).or_insert(new);
         if child == new {
             let link = ParentLink {
                 workflow: state.id.clone(),
@@ -235,11 +224,7 @@ impl World<'_> {
                 let call = (member, job.step, job.run);
                 if job.purpose != Purpose::Call {
                     prop_assert!(self.charged.remove(&call), "refunded without a charge");
-                } else if self.members[member].definition.steps[job.step]
-                    .kind
-                    .compensation()
-                    .is_some()
-                {
+                } else if self.members[member].definition.steps[job.step].kind.compensation().is_some() {
                     prop_assert!(self.charged.insert(call), "charged twice");
                 }
                 Event::CallEnded(job, CallResult::Done(Json::Null))
@@ -268,14 +253,7 @@ impl World<'_> {
         };
         let skips = self.tape.choose(8) == 7;
         self.has_skipped |= skips;
-        self.apply(
-            member,
-            if skips {
-                Event::Skipped(step)
-            } else {
-                Event::Retried(None)
-            },
-        )?;
+        self.apply(member, if skips { Event::Skipped(step) } else { Event::Retried(None) })?;
         Ok(true)
     }
 
@@ -307,17 +285,10 @@ impl World<'_> {
         for Member { definition, state } in &self.members {
             prop_assert!(state.status.has_ended(), "a child outlives its root: {:?}", state);
             for (step, known) in definition.steps.iter().zip(&state.steps) {
-                let results = known
-                    .result
-                    .as_array()
-                    .filter(|_| matches!(step.kind, Kind::ForEach(_)));
+                let results = known.result.as_array().filter(|_| matches!(step.kind, Kind::ForEach(_)));
                 for (index, result) in results.into_iter().flatten().enumerate() {
                     let has_failed = result.is_null() && step.may_fail;
-                    prop_assert!(
-                        has_failed || result.to_value() == json!(index),
-                        "out of order: {}",
-                        known.result
-                    );
+                    prop_assert!(has_failed || result.to_value() == json!(index), "out of order: {}", known.result);
                 }
             }
         }

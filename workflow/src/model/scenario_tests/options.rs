@@ -18,12 +18,8 @@ fn call(id: &str, mut fields: Value) -> Value {
 
 #[test]
 fn only_its_own_condition_waives_an_optional_step() {
-    let optional = |id, after: &[&str]| {
-        call(
-            id,
-            json!({ "optional": true, "condition": "false", "depends_on": after }),
-        )
-    };
+    let optional =
+        |id, after: &[&str]| call(id, json!({ "optional": true, "condition": "false", "depends_on": after }));
     let run = Run::new(json!([
         optional("a", &[]),
         optional("b", &["a"]),
@@ -87,11 +83,7 @@ fn a_retry_follows_its_own_delays() {
     for (retry, attempts, seconds) in [
         (json!({ "delays": ["1s", 10, "PT1M"] }), 4, [1, 10, 60, 60]),
         (json!({ "delay": "10s", "max_delay": "25s" }), 3, [10, 20, 25, 25]),
-        (
-            json!({ "delay": "5m", "backoff": "fixed", "max_attempts": 9 }),
-            9,
-            [300; 4],
-        ),
+        (json!({ "delay": "5m", "backoff": "fixed", "max_attempts": 9 }), 9, [300; 4]),
     ] {
         let mut run = Run::new(json!([call("a", json!({ "retry": retry }))]));
         assert_eq!(run.plan("a").attempts, attempts);
@@ -109,10 +101,7 @@ fn a_computed_header_stays_one_short_line() {
     for (value, why) in [("${'a\\r\\nHost: b'}", "one line"), ("${'a' * 20000}", "bytes")] {
         let run = Run::new(json!([call("a", json!({ "headers": { "X-Order": value } }))]));
         let error = run.step("a").error.as_ref().unwrap();
-        assert!(
-            error.starts_with("its headers.X-Order") && error.contains(why),
-            "{error}"
-        );
+        assert!(error.starts_with("its headers.X-Order") && error.contains(why), "{error}");
     }
 }
 
@@ -120,22 +109,13 @@ fn a_computed_header_stays_one_short_line() {
 fn mistakes_in_these_fields_are_found() {
     let check = |fields: &Value| Definition::new(&json!({ "id": "x", "steps": [call("a", fields.clone())] }).into());
     for (fields, why) in [
-        (
-            json!({ "headers": { "idempotency_KEY": "1" } }),
-            "only the workflow service",
-        ),
+        (json!({ "headers": { "idempotency_KEY": "1" } }), "only the workflow service"),
         (json!({ "headers": { "X-Forwarded-Host": "a" } }), "of proxies"),
         (json!({ "headers": { "a b": "1" } }), "not the name"),
         (json!({ "headers": { "a": "1", "A": "2" } }), "twice"),
         (json!({ "headers": { "a": "1\n2" } }), "one line"),
-        (
-            json!({ "compensate": { "action": "b", "headers": { "a": [] } } }),
-            "expected a text",
-        ),
-        (
-            json!({ "compensate": { "action": "b/${steps.a.error.code}" } }),
-            "which is a text",
-        ),
+        (json!({ "compensate": { "action": "b", "headers": { "a": [] } } }), "expected a text"),
+        (json!({ "compensate": { "action": "b/${steps.a.error.code}" } }), "which is a text"),
         (json!({ "retry": { "delays": [] } }), "a list of 1 to"),
         (json!({ "retry": { "delays": [1, "2d"] } }), "delays[1]"),
         (json!({ "retry": { "delay": 9, "max_delay": 8 } }), "at least delay"),
@@ -147,10 +127,7 @@ fn mistakes_in_these_fields_are_found() {
     let with_undo = json!({ "headers": { "X-Api-Key": "${input.key}" }, "compensate": { "action": "b" } });
     for (fields, why) in [
         (json!({ "optional": true }), "on_failure"),
-        (
-            json!({ "retry": { "delays": [1, 2], "max_attempts": 2 } }),
-            "raise max_attempts",
-        ),
+        (json!({ "retry": { "delays": [1, 2], "max_attempts": 2 } }), "raise max_attempts"),
         (json!({ "headers": { "Authorization": "Bearer 1" } }), "token_env"),
         (with_undo, "headers of its own"),
     ] {

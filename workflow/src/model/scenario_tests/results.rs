@@ -11,9 +11,7 @@ use crate::model::event::{Event, Purpose};
 /// A run in which `b` follows `a`, each with further fields.
 fn pair(a: &Value, b: &Value) -> Run {
     let steps = [(call("a", &[]), a), (call("b", &["a"]), b)].map(|(mut step, fields)| {
-        step.as_object_mut()
-            .unwrap()
-            .extend(fields.as_object().unwrap().clone());
+        step.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
         step
     });
     Run::new(json!(steps))
@@ -125,11 +123,7 @@ fn not_found_ends_only_an_undo_that_had_its_values() {
     ] {
         run.attempt("a", 1, &AttemptResult::NothingToUndo("404".to_owned()));
         let step = run.step("a");
-        assert_eq!(
-            (step.status == StepStatus::Compensated, step.needs.is_none()),
-            (is_undone, is_undone),
-            "{step:?}"
-        );
+        assert_eq!((step.status == StepStatus::Compensated, step.needs.is_none()), (is_undone, is_undone), "{step:?}");
     }
 }
 
@@ -138,16 +132,10 @@ fn an_incomplete_body_fails_a_step_only_if_it_is_needed() {
     let undoable = json!({ "compensate": { "action": "refunds" } });
     for (next, is_needed) in [
         (json!({}), false),
-        (
-            json!({ "condition": "steps.a.status == 'completed'", "expect": "result.ok" }),
-            false,
-        ),
+        (json!({ "condition": "steps.a.status == 'completed'", "expect": "result.ok" }), false),
         (json!({ "condition": "steps.a.output.ok" }), true),
         (json!({ "parameters": "${steps}" }), true),
-        (
-            json!({ "for_each": "${[1]}", "headers": { "X-Id": "${steps.a.result.id}" } }),
-            true,
-        ),
+        (json!({ "for_each": "${[1]}", "headers": { "X-Id": "${steps.a.result.id}" } }), true),
     ] {
         let mut redirected = pair(&undoable, &next);
         redirected.attempt("a", 1, &AttemptResult::Redirected("303".to_owned()));

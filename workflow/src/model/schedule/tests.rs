@@ -7,13 +7,7 @@ use workflow_document::definition::Definition;
 
 use super::*;
 
-const PATTERNS: [&str; 5] = [
-    "*/20 * * * *",
-    "30 2 * * *",
-    "0,30 1-3 * * *",
-    "0 * * * *",
-    "*/20 0 * * * *",
-];
+const PATTERNS: [&str; 5] = ["*/20 * * * *", "30 2 * * *", "0,30 1-3 * * *", "0 * * * *", "*/20 0 * * * *"];
 /// 22:00 UTC before the clocks of Rome go forward and back in 2026.
 const DST_EVES: [i64; 2] = [1_774_735_200_000, 1_792_879_200_000];
 
@@ -107,22 +101,13 @@ fn run(mut runner: TestRunner, mutant: Mutant) -> Result<(), String> {
         prop::collection::vec((pause, action), 1..16),
     );
     let checked = runner.run(&cases, |(cron, missed, overlap, eve, history)| {
-        check(
-            &schedule(cron, missed, overlap),
-            Timestamp::from_millis(eve),
-            &history,
-            mutant,
-        )
+        check(&schedule(cron, missed, overlap), Timestamp::from_millis(eve), &history, mutant)
     });
     checked.map_err(|error| error.to_string())
 }
 
 fn config() -> Config {
-    Config {
-        cases: 128,
-        failure_persistence: None,
-        ..Config::default()
-    }
+    Config { cases: 128, failure_persistence: None, ..Config::default() }
 }
 
 #[test]
@@ -134,10 +119,7 @@ fn each_tick_is_handled_once_as_the_policies_say() {
 fn this_test_finds_engines_that_lose_repeat_or_add_ticks() {
     use Mutant::{CatchesUpAlways, ForgetsDueTick, ForgetsLastTick, IgnoresOverlap};
     for mutant in [ForgetsDueTick, ForgetsLastTick, CatchesUpAlways, IgnoresOverlap] {
-        let config = Config {
-            max_shrink_iters: 0,
-            ..config()
-        };
+        let config = Config { max_shrink_iters: 0, ..config() };
         let runner = TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha));
         assert!(run(runner, mutant).is_err(), "{mutant:?}");
     }
@@ -146,10 +128,7 @@ fn this_test_finds_engines_that_lose_repeat_or_add_ticks() {
 #[test]
 fn a_pause_is_not_caught_up_and_a_last_tick_ends_the_schedule() {
     let hour = |count: u32| Timestamp::from_millis(DST_EVES[0]) + Duration::from_hours(1) * count;
-    let (hourly, mut cursor) = (
-        schedule("0 * * * *", MissedTicks::All, Overlap::Allow),
-        Cursor::default(),
-    );
+    let (hourly, mut cursor) = (schedule("0 * * * *", MissedTicks::All, Overlap::Allow), Cursor::default());
     cursor.reschedule(Some(&hourly), hour(0));
     assert_eq!(cursor.reschedule(None, hour(1)), Some(hour(1)));
     assert_eq!(cursor.advance(&hourly, false, hour(5)), HandledTicks::default());

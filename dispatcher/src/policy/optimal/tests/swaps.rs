@@ -31,12 +31,9 @@ fn a_drone_that_is_free_nearer_by_gets_the_order() {
 
 #[test]
 fn no_swap_at_or_after_pickup_at_the_swap_limit_or_when_frozen() {
-    let mut case = Case::new(
-        vec![drone(1, north(6.0), 90.0), drone(4, north(-1.0), 90.0)],
-        Vec::new(),
-    )
-    .fetches(0, &order("a", ORIGIN, 1.0))
-    .swapping();
+    let mut case = Case::new(vec![drone(1, north(6.0), 90.0), drone(4, north(-1.0), 90.0)], Vec::new())
+        .fetches(0, &order("a", ORIGIN, 1.0))
+        .swapping();
     let taken = |case: &Case| case.taken_back().len();
     case.flown[0].swaps = 2;
     assert_eq!(taken(&case), 1);
@@ -54,25 +51,17 @@ fn no_swap_at_or_after_pickup_at_the_swap_limit_or_when_frozen() {
 
 #[test]
 fn swaps_are_dropped_first_at_the_work_limit() {
-    let under_way: Vec<Delivery> = (0..6)
-        .map(|number| order(&number.to_string(), north(5.0), 1.0))
-        .collect();
-    let fleet = (0..9)
-        .map(|number| drone(1 + 3 * number, north(f64::from(number) - 9.0), 90.0))
-        .collect();
-    let case = (0..6).zip(&under_way).fold(
-        Case::new(fleet, vec![order("x", ORIGIN, 1.0)]),
-        |case, (number, order)| case.fetches(number, order),
-    );
+    let under_way: Vec<Delivery> = (0..6).map(|number| order(&number.to_string(), north(5.0), 1.0)).collect();
+    let fleet = (0..9).map(|number| drone(1 + 3 * number, north(f64::from(number) - 9.0), 90.0)).collect();
+    let case = (0..6)
+        .zip(&under_way)
+        .fold(Case::new(fleet, vec![order("x", ORIGIN, 1.0)]), |case, (number, order)| case.fetches(number, order));
     let case = case.swapping();
     let rules = case.rules();
     case.ask(|snapshot| {
         let plans = (1..).map(|limit| super::plan_within(snapshot, &rules, limit));
         let first = plans.take(10_000).find(|plan| plan.fell_back.is_none()).unwrap();
-        assert_eq!(
-            (first.taken_back.len(), first.assignments.len() + first.promised.len()),
-            (0, 1)
-        );
+        assert_eq!((first.taken_back.len(), first.assignments.len() + first.promised.len()), (0, 1));
         assert!(!super::plan_within(snapshot, &rules, 10_000).taken_back.is_empty());
     });
 }
@@ -100,11 +89,7 @@ fn a_new_order_next_to_a_drone_under_way_gets_it_if_another_can_take_over() {
 fn an_urgent_order_takes_the_only_drone_and_one_that_is_not_more_urgent_does_not() {
     let a = order("a", north(8.0), 1.0);
     let mut b = order("b", north(4.0), 1.0);
-    let case = |b: &Delivery| {
-        Case::new(vec![drone(1, ORIGIN, 90.0)], vec![b.clone()])
-            .fetches(0, &a)
-            .swapping()
-    };
+    let case = |b: &Delivery| Case::new(vec![drone(1, ORIGIN, 90.0)], vec![b.clone()]).fetches(0, &a).swapping();
     b.priority = Some(domain::priority::Priority::Critical);
     assert_eq!(case(&b).taken_back(), [pair("a", "drone-1")]);
     assert_eq!(case(&b).pairs(), [pair("b", "drone-1")]);
@@ -113,9 +98,7 @@ fn an_urgent_order_takes_the_only_drone_and_one_that_is_not_more_urgent_does_not
 #[test]
 fn a_drone_keeps_its_order_when_its_battery_is_too_low_for_any_other() {
     let fleet = vec![drone(1, north(2.0), 29.0), drone(4, north(-8.0), 90.0)];
-    let case = Case::new(fleet, Vec::new())
-        .fetches(0, &order("a", ORIGIN, 1.0))
-        .swapping();
+    let case = Case::new(fleet, Vec::new()).fetches(0, &order("a", ORIGIN, 1.0)).swapping();
     assert_eq!((case.taken_back(), case.pairs()), (vec![], vec![]));
 }
 
@@ -123,15 +106,9 @@ fn a_drone_keeps_its_order_when_its_battery_is_too_low_for_any_other() {
 fn an_order_under_way_is_not_left_waiting_for_a_drone_that_may_be_free_sooner() {
     let a = order("a", ORIGIN, 1.0);
     let fleet = vec![drone(1, north(10.0), 90.0), drone(4, north(0.2), 90.0)];
-    let mut case = Case::new(fleet, Vec::new())
-        .fetches(0, &a)
-        .flies(1, north(0.1))
-        .swapping();
+    let mut case = Case::new(fleet, Vec::new()).fetches(0, &a).flies(1, north(0.1)).swapping();
     case.flown[1] = case.flown[1].first_movement(0.0).unwrap().at_origin(0.0).unwrap();
-    assert_eq!(
-        (case.taken_back(), case.pairs(), case.promises()),
-        (vec![], vec![], vec![])
-    );
+    assert_eq!((case.taken_back(), case.pairs(), case.promises()), (vec![], vec![], vec![]));
     // The order is taken back once its drone has a better one to fly.
     case.orders = vec![order("b", north(9.0), 1.0)];
     assert_eq!(case.taken_back(), [pair("a", "drone-1")]);
@@ -163,10 +140,7 @@ fn fly(case: &mut Case, minutes: f64) -> bool {
     let rules = case.rules();
     case.now += rules.pace.clock_sec(minutes);
     for order in &case.flown {
-        let holder = case
-            .fleet
-            .iter_mut()
-            .find(|drone| order.drone_id.as_ref() == Some(&drone.id));
+        let holder = case.fleet.iter_mut().find(|drone| order.drone_id.as_ref() == Some(&drone.id));
         let drone = holder.unwrap();
         let km = minutes * rules.pace.km_per_min(drone.kind);
         if drone.pos.distance_km(order.origin) <= km + 0.1 {
@@ -180,9 +154,7 @@ fn fly(case: &mut Case, minutes: f64) -> bool {
 
 /// Builds a case from places and weights: waiting orders, orders under way, their drones, and spare drones.
 fn made(fleet: &[(Point, f64)], orders: &[(Point, Point, f64)], under_way: usize) -> Case {
-    let drones = (1..)
-        .zip(fleet)
-        .map(|(number, (pos, battery))| drone(number, *pos, *battery));
+    let drones = (1..).zip(fleet).map(|(number, (pos, battery))| drone(number, *pos, *battery));
     let mut records = (0..).zip(orders).map(|(number, (origin, destination, kg))| {
         let mut record = order(&format!("{number:03}"), *origin, *kg);
         record.destination = *destination;

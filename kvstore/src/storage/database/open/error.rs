@@ -148,10 +148,7 @@ impl OpenError {
 
     /// Maps an error of the heap, or of the database beside it.
     pub(crate) fn of_heap(path: &Path, source: HeapError) -> Self {
-        let corrupt = |detail| Self::Corrupt {
-            path: path.to_owned(),
-            detail,
-        };
+        let corrupt = |detail| Self::Corrupt { path: path.to_owned(), detail };
         match source {
             HeapError::Sqlite(rusqlite::Error::QueryReturnedNoRows) => {
                 corrupt("the node's own row is missing".to_owned())

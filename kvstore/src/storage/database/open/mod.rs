@@ -76,19 +76,14 @@ pub(crate) fn open(
     match read_header(path)? {
         // A failed sync may have ended the previous process.
         Header::Ours => rewrite_log(path).map_err(heap_error)?,
-        Header::Missing => service::files::create_private(path).map_err(|source| OpenError::NotWritable {
-            path: path.to_owned(),
-            source,
-        })?,
+        Header::Missing => service::files::create_private(path)
+            .map_err(|source| OpenError::NotWritable { path: path.to_owned(), source })?,
         Header::Unknown => {}
     }
     let mut connection = open_writer(path).map_err(sqlite)?;
     if connection.is_readonly("main").map_err(sqlite)? {
         // SQLite silently falls back to reading a file it may not write.
-        return Err(OpenError::NotWritable {
-            path: path.to_owned(),
-            source: ErrorKind::PermissionDenied.into(),
-        });
+        return Err(OpenError::NotWritable { path: path.to_owned(), source: ErrorKind::PermissionDenied.into() });
     }
     let content = recognise(&connection, path, sqlite)?;
     if connection.is_readonly("main").map_err(sqlite)? {
@@ -97,10 +92,7 @@ pub(crate) fn open(
     if content == Content::Nothing {
         if let Some((_, segment)) = heap::segments_beside(path).map_err(heap_error)?.pop() {
             let detail = format!("it is empty, and {segment:?} has records of one that was here");
-            return Err(OpenError::Corrupt {
-                path: path.to_owned(),
-                detail,
-            });
+            return Err(OpenError::Corrupt { path: path.to_owned(), detail });
         }
         schema::create(&mut connection, new_incarnation).map_err(sqlite)?;
     } else {
@@ -128,11 +120,7 @@ pub(crate) fn open(
     let loaded = loaded.map_err(heap_error)?;
     // This syncs the directory entries of the database and its log as well. SQLite does not report it if it cannot sync them.
     heap::sync_folder(path).map_err(heap_error)?;
-    Ok(Opened {
-        writer: connection,
-        loaded,
-        lock,
-    })
+    Ok(Opened { writer: connection, loaded, lock })
 }
 
 /// The state that was read from a store's files.
@@ -171,10 +159,7 @@ pub(crate) fn load(
         found.key_sum.verify(node.key_sum)?;
     }
     if !logged.is_intact {
-        tracing::error!(
-            ?path,
-            "the commit log is damaged; the node abstains for the keys that it cannot read"
-        );
+        tracing::error!(?path, "the commit log is damaged; the node abstains for the keys that it cannot read");
     }
     (node.key_sum, node.hints) = (found.key_sum, rows::count_hints(&transaction)?);
     let peers = node_row::read_peers(&transaction)?;
@@ -188,13 +173,7 @@ pub(crate) fn load(
     if !found.index.is_complete() {
         name_damaged_keys(connection, &mut found.index, fingerprints, &node)?;
     }
-    Ok(Loaded {
-        found,
-        node,
-        peers,
-        placement,
-        was_log_damaged: !logged.is_intact,
-    })
+    Ok(Loaded { found, node, peers, placement, was_log_damaged: !logged.is_intact })
 }
 
 /// Fails if a key has no record at all, not even a damaged one.
@@ -205,13 +184,11 @@ fn name_damaged_keys(
     node: &NodeRow,
 ) -> rusqlite::Result<()> {
     let mut missing = 0;
-    sum_keys(connection, |text| {
-        match (index.get(fingerprints.of(text)), Key::from_text(text)) {
-            (Some(location), Some(key)) => index
-                .damaged
-                .extend(location.is_damaged().then_some((key, node.ballot_bound()))),
-            _ => missing += 1,
+    sum_keys(connection, |text| match (index.get(fingerprints.of(text)), Key::from_text(text)) {
+        (Some(location), Some(key)) => {
+            index.damaged.extend(location.is_damaged().then_some((key, node.ballot_bound())))
         }
+        _ => missing += 1,
     })?;
     match missing {
         0 => Ok(()),
@@ -232,10 +209,7 @@ pub(crate) fn fence(connection: &Connection) -> rusqlite::Result<()> {
 /// Overwrites SQLite's log with its own content, so that everything in it is on disk. [`crate::storage::write::recovery`] says why that is
 /// necessary. Nobody may have the database open.
 pub(crate) fn rewrite_log(database: &Path) -> Result<(), HeapError> {
-    sqlite::rewrite_log(database).map_err(|source| HeapError::Io {
-        path: sqlite::log_of(database),
-        source,
-    })
+    sqlite::rewrite_log(database).map_err(|source| HeapError::Io { path: sqlite::log_of(database), source })
 }
 
 /// Opens the writer's connection. Nothing is known about the file yet.
@@ -270,10 +244,7 @@ pub(crate) fn open_reader(path: &Path) -> rusqlite::Result<Connection> {
 
 /// Checks that the header of a database in use still names this program and this schema.
 pub(crate) fn check_header(connection: &Connection) -> rusqlite::Result<()> {
-    for (field, expected) in [
-        ("application_id", &[APPLICATION_ID][..]),
-        ("user_version", &CURRENT_VERSIONS),
-    ] {
+    for (field, expected) in [("application_id", &[APPLICATION_ID][..]), ("user_version", &CURRENT_VERSIONS)] {
         let found: i32 = connection.pragma_query_value(None, field, |row| row.get(0))?;
         if !expected.contains(&found) {
             return Err(damaged(format!("{field} is {found}; expected one of {expected:?}")));
@@ -316,18 +287,11 @@ impl Drop for DatabaseLock {
 pub(crate) fn lock_database(path: &Path) -> Result<DatabaseLock, OpenError> {
     let dir = heap::folder_of(path);
     if !dir.is_dir() {
-        return Err(OpenError::NoDirectory {
-            path: path.to_owned(),
-            dir: dir.to_owned(),
-        });
+        return Err(OpenError::NoDirectory { path: path.to_owned(), dir: dir.to_owned() });
     }
-    let locked = service::files::lock_beside(path).map_err(|source| OpenError::NotWritable {
-        path: path.to_owned(),
-        source,
-    })?;
-    locked
-        .map(DatabaseLock)
-        .ok_or_else(|| OpenError::InUse { path: path.to_owned() })
+    let locked =
+        service::files::lock_beside(path).map_err(|source| OpenError::NotWritable { path: path.to_owned(), source })?;
+    locked.map(DatabaseLock).ok_or_else(|| OpenError::InUse { path: path.to_owned() })
 }
 
 /// Whether this file is a kvstore's database.
@@ -357,20 +321,12 @@ fn read_header(path: &Path) -> Result<Header, OpenError> {
     const MAGIC: &[u8] = b"SQLite format 3\0";
     /// The offset of `PRAGMA application_id`: <https://www.sqlite.org/fileformat2.html#application_id>
     const APPLICATION_ID_AT: usize = 68;
-    let foreign = |what: &str| {
-        Err(OpenError::Foreign {
-            path: path.to_owned(),
-            what: what.to_owned(),
-        })
-    };
+    let foreign = |what: &str| Err(OpenError::Foreign { path: path.to_owned(), what: what.to_owned() });
     let file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Header::Missing),
         Err(source) => {
-            return Err(OpenError::NotWritable {
-                path: path.to_owned(),
-                source,
-            });
+            return Err(OpenError::NotWritable { path: path.to_owned(), source });
         }
     };
     if path.is_dir() {
@@ -378,10 +334,7 @@ fn read_header(path: &Path) -> Result<Header, OpenError> {
     }
     let mut head = Vec::new();
     let reading = file.take(APPLICATION_ID_AT as u64 + 4).read_to_end(&mut head);
-    reading.map_err(|source| OpenError::NotWritable {
-        path: path.to_owned(),
-        source,
-    })?;
+    reading.map_err(|source| OpenError::NotWritable { path: path.to_owned(), source })?;
     if !head.is_empty() && !head.starts_with(MAGIC) {
         return foreign("is not a SQLite database");
     }
@@ -404,38 +357,24 @@ fn recognise(
     path: &Path,
     sqlite: impl Fn(rusqlite::Error) -> OpenError + Copy,
 ) -> Result<Content, OpenError> {
-    let application: i32 = connection
-        .pragma_query_value(None, "application_id", |row| row.get(0))
-        .map_err(sqlite)?;
-    let version: i32 = connection
-        .pragma_query_value(None, "user_version", |row| row.get(0))
-        .map_err(sqlite)?;
-    let tables: i64 = connection
-        .query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0))
-        .map_err(sqlite)?;
+    let application: i32 = connection.pragma_query_value(None, "application_id", |row| row.get(0)).map_err(sqlite)?;
+    let version: i32 = connection.pragma_query_value(None, "user_version", |row| row.get(0)).map_err(sqlite)?;
+    let tables: i64 =
+        connection.query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0)).map_err(sqlite)?;
     match (application, tables) {
         (0, 0) => Ok(Content::Nothing),
         (APPLICATION_ID, 1..) if CURRENT_VERSIONS.contains(&version) => Ok(Content::CurrentSchema),
         (APPLICATION_ID, 1..) if (OLDEST_VERSION..SCHEMA_VERSION).contains(&version) => Ok(Content::OldSchema),
-        (APPLICATION_ID, 1..) => Err(OpenError::OtherSchema {
-            path: path.to_owned(),
-            found: version,
-        }),
+        (APPLICATION_ID, 1..) => Err(OpenError::OtherSchema { path: path.to_owned(), found: version }),
         (APPLICATION_ID, _) => {
             let detail = "it has no tables".to_owned();
-            Err(OpenError::Corrupt {
-                path: path.to_owned(),
-                detail,
-            })
+            Err(OpenError::Corrupt { path: path.to_owned(), detail })
         }
         (other, tables) => {
             let what = format!(
                 "is a SQLite database of another program (application id {other}, {tables} tables and indexes)"
             );
-            Err(OpenError::Foreign {
-                path: path.to_owned(),
-                what,
-            })
+            Err(OpenError::Foreign { path: path.to_owned(), what })
         }
     }
 }
@@ -459,15 +398,9 @@ fn check_integrity(
     let _ = timer.join();
     match verdict {
         Ok(verdict) if verdict == "ok" => Ok(()),
-        Ok(detail) => Err(OpenError::Corrupt {
-            path: path.to_owned(),
-            detail,
-        }),
+        Ok(detail) => Err(OpenError::Corrupt { path: path.to_owned(), detail }),
         Err(error) if error.sqlite_error_code() == Some(ErrorCode::OperationInterrupted) => {
-            tracing::info!(
-                ?path,
-                "the database is large: its integrity was checked for {CHECK_TIMEOUT:?} only"
-            );
+            tracing::info!(?path, "the database is large: its integrity was checked for {CHECK_TIMEOUT:?} only");
             Ok(())
         }
         Err(error) => Err(sqlite(error)),

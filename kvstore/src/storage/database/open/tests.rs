@@ -15,32 +15,15 @@ fn rejection_of(path: &Path) -> String {
 fn a_new_database_keeps_its_incarnation() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("kv.db");
-    assert_eq!(
-        open(&path, &Fingerprints::default(), 7, false)
-            .unwrap()
-            .loaded
-            .node
-            .incarnation,
-        7
-    );
-    assert_eq!(
-        open(&path, &Fingerprints::default(), 8, false)
-            .unwrap()
-            .loaded
-            .node
-            .incarnation,
-        7
-    );
+    assert_eq!(open(&path, &Fingerprints::default(), 7, false).unwrap().loaded.node.incarnation, 7);
+    assert_eq!(open(&path, &Fingerprints::default(), 8, false).unwrap().loaded.node.incarnation, 7);
 }
 
 #[test]
 fn a_missing_directory_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let error = rejection_of(&dir.path().join("missing/kv.db"));
-    assert!(
-        error.contains("missing") && error.contains("does not exist") && error.contains("DB_FILE"),
-        "{error}"
-    );
+    assert!(error.contains("missing") && error.contains("does not exist") && error.contains("DB_FILE"), "{error}");
 }
 
 #[test]
@@ -61,10 +44,7 @@ fn a_file_that_is_not_a_database_is_left_untouched() {
     let path = dir.path().join("kv.db");
     std::fs::write(&path, "dear diary").unwrap();
     let error = rejection_of(&path);
-    assert!(
-        error.contains("kv.db") && error.contains("not a SQLite database"),
-        "{error}"
-    );
+    assert!(error.contains("kv.db") && error.contains("not a SQLite database"), "{error}");
     assert_eq!(std::fs::read(&path).unwrap(), b"dear diary");
 }
 
@@ -73,9 +53,7 @@ fn another_programs_database_is_left_untouched() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("kv.db");
     let other = Connection::open(&path).unwrap();
-    other
-        .execute_batch("CREATE TABLE bookmarks (url TEXT); PRAGMA application_id = 77;")
-        .unwrap();
+    other.execute_batch("CREATE TABLE bookmarks (url TEXT); PRAGMA application_id = 77;").unwrap();
     drop(other);
     let before = std::fs::read(&path).unwrap();
     let error = rejection_of(&path);
@@ -136,10 +114,7 @@ fn the_log_of_a_crash_is_written_again_as_it_is() {
     let file = File::options().write(true).open(&log).unwrap();
     file.set_modified(UNIX_EPOCH).unwrap();
     rewrite_log(&path).unwrap();
-    assert!(
-        file.metadata().unwrap().modified().unwrap() > UNIX_EPOCH,
-        "it was written"
-    );
+    assert!(file.metadata().unwrap().modified().unwrap() > UNIX_EPOCH, "it was written");
     assert!(before.len() > 5_000 && std::fs::read(&log).unwrap() == before);
     let opened = open(&path, &Fingerprints::default(), 1, false).unwrap();
     assert!(opened.writer.table_exists(None, "late").unwrap());
@@ -221,10 +196,7 @@ fn damage_is_found_at_start() {
     }
     std::fs::write(&path, &bytes).unwrap();
     let error = rejection_of(&path);
-    assert!(
-        error.contains("damaged") && error.contains("kv.db") && error.contains("backup"),
-        "{error}"
-    );
+    assert!(error.contains("damaged") && error.contains("kv.db") && error.contains("backup"), "{error}");
     std::fs::write(&path, &bytes[..middle]).unwrap();
     assert!(rejection_of(&path).contains("damaged"), "a truncated file too");
 }

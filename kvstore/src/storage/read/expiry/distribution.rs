@@ -198,11 +198,7 @@ impl ExpiredQuery {
 }
 
 fn stop_if(is_done: bool) -> ControlFlow<()> {
-    if is_done {
-        ControlFlow::Break(())
-    } else {
-        ControlFlow::Continue(())
-    }
+    if is_done { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
 }
 
 #[cfg(test)]
@@ -242,37 +238,22 @@ mod tests {
         /// The keys whose names begin with "other" are not in its own partitions.
         fn new(entries: impl IntoIterator<Item = (u64, impl AsRef<str>)>) -> Self {
             let entries = entries.into_iter();
-            let index: BTreeSet<_> = entries
-                .map(|(at_ms, name)| (at_ms, format!("d{}", name.as_ref())))
-                .collect();
+            let index: BTreeSet<_> = entries.map(|(at_ms, name)| (at_ms, format!("d{}", name.as_ref()))).collect();
             let mut own = Partitions::default();
             for (_, key) in index.iter().filter(|(_, key)| !key.starts_with("dother")) {
                 own.insert(partition_of_text(key));
             }
-            Self {
-                index,
-                own,
-                distribution: Distribution::default(),
-                started: Instant::now(),
-            }
+            Self { index, own, distribution: Distribution::default(), started: Instant::now() }
         }
 
         fn poll(&mut self, after_ms: u64) -> PollResult {
-            let query = ExpiredQuery {
-                now_ms: NOW_MS + after_ms,
-                own: self.own.clone(),
-                limit: LIMIT,
-            };
+            let query = ExpiredQuery { now_ms: NOW_MS + after_ms, own: self.own.clone(), limit: LIMIT };
             let now = self.started + Duration::from_millis(after_ms);
             self.distribution.poll(&self.index, &query, now).unwrap()
         }
 
         fn names(&mut self, after_ms: u64) -> Vec<String> {
-            self.poll(after_ms)
-                .keys
-                .iter()
-                .map(|key| key.name().to_owned())
-                .collect()
+            self.poll(after_ms).keys.iter().map(|key| key.name().to_owned()).collect()
         }
     }
 

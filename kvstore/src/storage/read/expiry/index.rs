@@ -50,10 +50,7 @@ impl ExpiryIndex for RecordSnapshot<'_> {
         below: &Position,
         mut each: impl FnMut(u64, &str) -> ControlFlow<()>,
     ) -> rusqlite::Result<ControlFlow<()>> {
-        let logged = self
-            .unapplied()
-            .expiring()
-            .range(..(below.at_ms, below.key.as_str().into()));
+        let logged = self.unapplied().expiring().range(..(below.at_ms, below.key.as_str().into()));
         let logged = logged.rev().map(|(at_ms, key)| (*at_ms, &**key));
         let mut logged = logged.take_while(|(at_ms, _)| *at_ms >= from_ms).peekable();
         let mut visit = |(at_ms, key): (u64, &str)| self.is_in_partition(key) && each(at_ms, key).is_break();
@@ -83,10 +80,7 @@ impl ExpiryIndex for RecordSnapshot<'_> {
         let mut statement = self.connection().prepare_cached(NEXT_SQL)?;
         // A row that is out of date only causes one needless poll.
         let mut rows = statement.query_map([signed_ms(now_ms)], |row| unsigned(row, 0))?;
-        let mut logged = self
-            .unapplied()
-            .expiring()
-            .range((now_ms.saturating_add(1), "".into())..);
+        let mut logged = self.unapplied().expiring().range((now_ms.saturating_add(1), "".into())..);
         let logged = logged.next().map(|(at_ms, _)| *at_ms);
         Ok(logged.into_iter().chain(rows.next().transpose()?).min())
     }

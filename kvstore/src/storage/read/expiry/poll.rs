@@ -41,10 +41,7 @@ impl Store {
             let next_poll = *lock(&expiries.next_poll);
             sleep_until(next_poll).await;
             self.compare_ring(sender)?;
-            let query = ExpiredQuery {
-                now_ms: now_ms(),
-                ..query.clone()
-            };
+            let query = ExpiredQuery { now_ms: now_ms(), ..query.clone() };
             let limit = query.limit;
             let PollResult { keys, again_in } = self.poll(query).await?;
             if keys.len() < limit {

@@ -142,17 +142,10 @@ impl Buffer {
     /// The changes after a commit, in order. `None` stands for changes that cannot be read.
     fn changes_after(&self, commit: u64) -> impl Iterator<Item = Option<AcceptedChange>> {
         let first_block = self.blocks.partition_point(|block| block.last_commit <= commit);
-        let unpacked = self
-            .blocks
-            .range(first_block..)
-            .flat_map(move |block| match block.unpack() {
-                Some(changes) => changes
-                    .into_iter()
-                    .filter(|change| change.commit > commit)
-                    .map(Some)
-                    .collect(),
-                None => vec![None],
-            });
+        let unpacked = self.blocks.range(first_block..).flat_map(move |block| match block.unpack() {
+            Some(changes) => changes.into_iter().filter(|change| change.commit > commit).map(Some).collect(),
+            None => vec![None],
+        });
         let first = self.entries.partition_point(|(_, stored)| stored.commit <= commit);
         unpacked.chain(self.entries.range(first..).filter_map(change_of).map(Some))
     }
@@ -162,12 +155,7 @@ impl Feed {
     /// A feed that starts after `commit`. With little memory it is shorter, but still holds one response.
     pub(crate) fn new(incarnation: u64, commit: u64) -> Self {
         let max_bytes = scaled(MAX_FEED_BYTES).max(MAX_RESPONSE_BYTES);
-        Self::with_limits(
-            incarnation,
-            commit,
-            max_bytes / (MAX_FEED_BYTES / MAX_FEED_CHANGES),
-            max_bytes,
-        )
+        Self::with_limits(incarnation, commit, max_bytes / (MAX_FEED_BYTES / MAX_FEED_CHANGES), max_bytes)
     }
 
     fn with_limits(incarnation: u64, commit: u64, max_changes: usize, max_bytes: usize) -> Self {
@@ -232,12 +220,7 @@ impl Feed {
         let buffer = self.lock();
         let lost =
             incarnation != buffer.incarnation || after_commit < buffer.complete_after || after_commit > buffer.commit;
-        let mut page = FeedPage {
-            incarnation: buffer.incarnation,
-            commit: buffer.commit,
-            lost,
-            changes: Vec::new(),
-        };
+        let mut page = FeedPage { incarnation: buffer.incarnation, commit: buffer.commit, lost, changes: Vec::new() };
         if lost {
             return page;
         }
@@ -295,10 +278,7 @@ impl Feed {
 }
 
 fn new_run(began_after: u64) -> FeedRun {
-    FeedRun {
-        id: rand::random(),
-        began_after,
-    }
+    FeedRun { id: rand::random(), began_after }
 }
 
 /// Never `None` in the feed: only records with an accepted state are appended.
@@ -323,10 +303,7 @@ mod tests {
     use super::*;
 
     fn entry(commit: u64, value_bytes: usize) -> (Key, Arc<Stored>) {
-        let ballot = Ballot {
-            time: HlcTime::from_bits(commit),
-            incarnation: 1,
-        };
+        let ballot = Ballot { time: HlcTime::from_bits(commit), incarnation: 1 };
         let state = State {
             value: Some("x".repeat(value_bytes).into()),
             version: ballot,
@@ -393,12 +370,7 @@ mod tests {
         let pages =
             || [(0, 1_000), (7, 200), (299, 5), (300, 5)].map(|(after, limit)| feed.page_after(1, after, limit));
         let plain = pages();
-        let still_held = || {
-            entries
-                .iter()
-                .filter(|(_, stored)| Arc::strong_count(stored) > 1)
-                .count()
-        };
+        let still_held = || entries.iter().filter(|(_, stored)| Arc::strong_count(stored) > 1).count();
         assert_eq!((plain[0].changes.len(), still_held()), (300, 300));
 
         feed.append_at(Vec::new(), 300, start + 2 * UNCOMPRESSED_FOR);

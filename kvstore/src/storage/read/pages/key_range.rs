@@ -21,12 +21,7 @@ impl<'a> KeyRange<'a> {
             Some(after) if reverse && high.as_deref().is_none_or(|high| after < high) => high = Some(after.to_owned()),
             _ => {}
         }
-        Self {
-            low,
-            low_is_excluded,
-            high,
-            reverse,
-        }
+        Self { low, low_is_excluded, high, reverse }
     }
 
     /// The key at which the list starts. SQLite sorts every text below a blob.

@@ -137,12 +137,7 @@ impl<'a> RecordSnapshot<'a> {
         // The heap gets newer records only when `heap_version` changes. Within a version, some unapplied records may reach the heap, but
         // they are identical there.
         let is_same_version = NodeRow::read(keys)?.heap_version == unapplied.node.heap_version;
-        Ok(is_same_version.then_some(Self {
-            keys,
-            view,
-            unapplied,
-            placement,
-        }))
+        Ok(is_same_version.then_some(Self { keys, view, unapplied, placement }))
     }
 
     /// The connection, with its open read transaction.
@@ -245,25 +240,15 @@ impl<'a> RecordSnapshot<'a> {
         let pending = (self.unapplied_in(keys, order), order);
         // A damaged key can make SQLite start too late, or look like the end of the range. So the rows on both sides are checked too.
         let (ahead, behind) = keys.sql();
-        let before = self
-            .keys
-            .prepare_cached(behind)?
-            .query_row([keys.start()], |row| row.get::<_, String>(0));
+        let before = self.keys.prepare_cached(behind)?.query_row([keys.start()], |row| row.get::<_, String>(0));
         let mut previous = before.optional()?;
         previous.as_deref().map_or(Ok(()), |key| self.check_exists(key))?;
         let is_inside = |key: &str| {
-            if previous
-                .as_deref()
-                .is_some_and(|previous| !keys.is_in_order(previous, key))
-            {
+            if previous.as_deref().is_some_and(|previous| !keys.is_in_order(previous, key)) {
                 return Err(damaged(format!("table keys: {key:?} is out of order")).into());
             }
             key.clone_into(previous.get_or_insert_default());
-            if keys.contains(key) {
-                Ok(true)
-            } else {
-                self.check_exists(key).map(|()| false)
-            }
+            if keys.contains(key) { Ok(true) } else { self.check_exists(key).map(|()| false) }
         };
         self.list((ahead, [keys.start()]), pending, is_inside, pick, each)
     }
@@ -282,11 +267,7 @@ impl<'a> RecordSnapshot<'a> {
     /// The unapplied records in a range of keys.
     fn unapplied_in(&self, keys: &KeyRange<'_>, order: Order) -> UnappliedRecords<'_> {
         let (low, high) = (keys.low, keys.high.clone());
-        let from = self.unapplied.from(if keys.low_is_excluded {
-            Bound::Excluded(low)
-        } else {
-            Bound::Included(low)
-        });
+        let from = self.unapplied.from(if keys.low_is_excluded { Bound::Excluded(low) } else { Bound::Included(low) });
         let range = from
             .take_while(move |(key, _)| high.as_deref().is_none_or(|high| key.as_text() < high))
             .map(|(key, pending)| (key, pending.stored.as_deref()));
@@ -302,9 +283,7 @@ impl<'a> RecordSnapshot<'a> {
     fn unapplied_after(&self, commit: u64, wanted: impl Fn(&Stored) -> bool) -> UnappliedRecords<'_> {
         let records = self.unapplied.records().iter();
         let stored = records.filter_map(|(key, pending)| Some((key, pending.stored.as_deref()?)));
-        let mut found: Vec<_> = stored
-            .filter(|(_, stored)| stored.commit > commit && wanted(stored))
-            .collect();
+        let mut found: Vec<_> = stored.filter(|(_, stored)| stored.commit > commit && wanted(stored)).collect();
         found.sort_unstable_by_key(|(_, stored)| stored.commit);
         Box::new(found.into_iter().map(|(key, stored)| (key, Some(stored))))
     }
@@ -325,11 +304,7 @@ impl<'a> RecordSnapshot<'a> {
 
 impl<'a> ListedKey<'a> {
     fn of(key: &'a Key, stored: &Stored) -> Self {
-        Self {
-            key: key.as_text(),
-            commit: stored.commit,
-            ends_at_ms: rows::ends_at_ms(&stored.record),
-        }
+        Self { key: key.as_text(), commit: stored.commit, ends_at_ms: rows::ends_at_ms(&stored.record) }
     }
 }
 
@@ -426,13 +401,7 @@ struct LookupBatch<'a, E> {
 
 impl<'a, E: FnMut(ListedRecord<'_>) -> Result<ControlFlow<()>, HeapError>> LookupBatch<'a, E> {
     fn new(snapshot: &'a RecordSnapshot<'a>, each: E) -> Self {
-        Self {
-            snapshot,
-            texts: String::new(),
-            records: Vec::new(),
-            has_emitted: false,
-            each,
-        }
+        Self { snapshot, texts: String::new(), records: Vec::new(), has_emitted: false, each }
     }
 
     fn add(&mut self, key: &str, stored: Option<&'a Stored>) -> Result<ControlFlow<()>, HeapError> {
@@ -452,27 +421,16 @@ impl<'a, E: FnMut(ListedRecord<'_>) -> Result<ControlFlow<()>, HeapError>> Looku
         let (texts, records) = (std::mem::take(&mut self.texts), std::mem::take(&mut self.records));
         let RecordSnapshot { view, unapplied, .. } = self.snapshot;
         let in_heap = records.iter().filter(|(_, stored)| stored.is_none());
-        let in_heap: Vec<_> = in_heap
-            .map(|(key, _)| view.fingerprints().of(&texts[key.clone()]))
-            .collect();
+        let in_heap: Vec<_> = in_heap.map(|(key, _)| view.fingerprints().of(&texts[key.clone()])).collect();
         let Some((entries, segments)) = view.index_entries_at(&in_heap, unapplied.node.heap_version) else {
             // The heap has newer records by now. If some records of this page were already returned, the page ends here. Otherwise the list
             // has to start again.
-            return if self.has_emitted {
-                Ok(ControlFlow::Break(()))
-            } else {
-                Err(HeapError::StaleSnapshot)
-            };
+            return if self.has_emitted { Ok(ControlFlow::Break(())) } else { Err(HeapError::StaleSnapshot) };
         };
         self.has_emitted = true;
         let mut in_heap = in_heap.into_iter().zip(entries).map(|(key, index_entry)| {
             let (index_entry, segments) = (index_entry?, &*segments);
-            Some(InHeap {
-                key,
-                index_entry,
-                segments,
-                view,
-            })
+            Some(InHeap { key, index_entry, segments, view })
         });
         // Every batch needs a new buffer: bytes read ahead earlier may have been overwritten.
         let mut buffer = ReadBuffer::default();
@@ -581,13 +539,7 @@ pub(crate) fn read_page(snapshot: &RecordSnapshot<'_>, list: &List, limit: usize
         List::Hints { after_commit } => {
             let pending = snapshot.unapplied_after(*after_commit, rows::is_hint);
             let after_commit = [after_commit.cast_signed()];
-            snapshot.list(
-                (HINTS_SQL, after_commit),
-                (pending, Order::Commit),
-                |_| Ok(true),
-                pick,
-                collect,
-            )?
+            snapshot.list((HINTS_SQL, after_commit), (pending, Order::Commit), |_| Ok(true), pick, collect)?
         }
         // These need a [`Walk`].
         List::Ended { .. } | List::Leaves { .. } => return Err(rusqlite::Error::InvalidQuery.into()),
@@ -618,13 +570,7 @@ impl Walk {
     /// The walk for a list, or the list itself if it does not need one.
     pub(crate) fn new(list: List) -> Result<Self, List> {
         match list {
-            List::Ended {
-                after_commit,
-                expired_at_ms,
-            } => Ok(Self::Ended {
-                after_commit,
-                expired_at_ms,
-            }),
+            List::Ended { after_commit, expired_at_ms } => Ok(Self::Ended { after_commit, expired_at_ms }),
             List::Leaves { leaves, after } => {
                 let leaves = leaves.into_iter().filter_map(|leaf| usize::try_from(leaf).ok());
                 Ok(Self::Leaves {
@@ -646,11 +592,7 @@ impl Walk {
                 return Selection::Stop;
             }
             visited += 1;
-            if self.visit(next) && snapshot.is_in_partition(next.key) {
-                Selection::Take
-            } else {
-                Selection::Skip
-            }
+            if self.visit(next) && snapshot.is_in_partition(next.key) { Selection::Take } else { Selection::Skip }
         };
         let with_states = matches!(before, Self::Ended { .. });
         let collect = |found: ListedRecord<'_>| {
@@ -669,22 +611,13 @@ impl Walk {
             Ok(ControlFlow::Continue(()))
         };
         let end = match &before {
-            Self::Ended {
-                after_commit,
-                expired_at_ms,
-            } => {
+            Self::Ended { after_commit, expired_at_ms } => {
                 let pending = snapshot.unapplied_after(*after_commit, |stored| rows::may_end(&stored.record));
                 // More than a step can visit, even if the commit log replaces some of them.
                 let values =
                     i64::try_from(MAX_VISITED_KEYS + snapshot.unapplied.records().len() + 1).unwrap_or(i64::MAX);
                 let bounds = [after_commit.cast_signed(), rows::signed_ms(*expired_at_ms), values];
-                snapshot.list(
-                    (ENDED_SQL, bounds),
-                    (pending, Order::Commit),
-                    |_| Ok(true),
-                    pick,
-                    collect,
-                )?
+                snapshot.list((ENDED_SQL, bounds), (pending, Order::Commit), |_| Ok(true), pick, collect)?
             }
             Self::Leaves { after, .. } => snapshot.list_keys(&KeyRange::new("", Some(after), false), pick, collect)?,
         };
@@ -694,10 +627,7 @@ impl Walk {
     /// Records the progress, and decides whether the record is selected.
     fn visit(&mut self, next: ListedKey<'_>) -> bool {
         match self {
-            Self::Ended {
-                after_commit,
-                expired_at_ms,
-            } => {
+            Self::Ended { after_commit, expired_at_ms } => {
                 *after_commit = next.commit;
                 next.ends_at_ms.is_none_or(|at| at <= *expired_at_ms)
             }

@@ -53,12 +53,7 @@ pub(crate) fn read_listing(snapshot: &RecordSnapshot<'_>, range: &Range) -> Resu
     // The coordinator takes each key up to `reached` that is not listed as absent. Keys are selected ahead of their records, so a page that
     // filled up reaches only to its last record.
     let reached = if records.len() < selected {
-        Cursor::After(
-            records
-                .last()
-                .map_or(&*range.after, |last| last.key.as_text())
-                .to_owned(),
-        )
+        Cursor::After(records.last().map_or(&*range.after, |last| last.key.as_text()).to_owned())
     } else if is_end || is_beyond {
         range.up_to.clone()
     } else {

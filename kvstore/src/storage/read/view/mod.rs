@@ -149,13 +149,7 @@ impl View {
             }
             digests.push(digest);
         }
-        Ok(Lookups {
-            digests,
-            found,
-            floor,
-            standing,
-            placement: Arc::clone(&inner.placement),
-        })
+        Ok(Lookups { digests, found, floor, standing, placement: Arc::clone(&inner.placement) })
     }
 
     /// Validates a coordinator's cached page of a scan, and returns the node's counters at that moment.
@@ -229,10 +223,7 @@ impl View {
         let keys = inner.heap.damaged.range::<Key, _>((from, Bound::Unbounded));
         let mut keys = keys
             .filter(|(key, _)| !inner.placement.is_stale(key.as_text()))
-            .map(|(key, above)| DamagedKey {
-                key: key.clone(),
-                above: *above,
-            });
+            .map(|(key, above)| DamagedKey { key: key.clone(), above: *above });
         (keys.by_ref().take(limit).collect(), keys.next().is_none())
     }
 
@@ -246,13 +237,7 @@ impl View {
 
     /// The leaves of the Merkle tree that have a damaged key.
     pub(crate) fn damaged_leaves(&self) -> HashSet<usize> {
-        self.lock()
-            .heap
-            .damaged
-            .keys()
-            .filter(|key| !key.is_ring())
-            .map(leaf_of)
-            .collect()
+        self.lock().heap.damaged.keys().filter(|key| !key.is_ring()).map(leaf_of).collect()
     }
 
     /// Schedules a rebuild of the database if this error shows that it is damaged.
@@ -341,11 +326,7 @@ impl View {
         inner.heap.apply(heap_changes);
         if let Standing::Filling { above } = node.standing {
             // The lost disk may have promised more than this one.
-            inner
-                .heap
-                .damaged
-                .values_mut()
-                .for_each(|bound| *bound = above.max(*bound));
+            inner.heap.damaged.values_mut().for_each(|bound| *bound = above.max(*bound));
         }
     }
 
@@ -452,10 +433,7 @@ impl Inner {
         }
         match self.unapplied.records().get(key) {
             Some(pending) => pending.stored.as_ref().map_or(0, |stored| stored.digest),
-            None => self
-                .heap
-                .index_entry(fingerprints.of(key.as_text()))
-                .map_or(0, |index_entry| index_entry.digest),
+            None => self.heap.index_entry(fingerprints.of(key.as_text())).map_or(0, |index_entry| index_entry.digest),
         }
     }
 
@@ -467,9 +445,7 @@ impl Inner {
             return Lookup::Record(stored);
         }
         match self.unapplied.records().get(key) {
-            Some(UnappliedRecord {
-                stored: Some(stored), ..
-            }) => Lookup::Record(Arc::clone(stored)),
+            Some(UnappliedRecord { stored: Some(stored), .. }) => Lookup::Record(Arc::clone(stored)),
             Some(UnappliedRecord { stored: None, .. }) => Lookup::Missing,
             None => {
                 let location = self.heap.get(fingerprints.of(key.as_text()));

@@ -9,11 +9,7 @@ use crate::storage::database::rows::KeyChange;
 use crate::storage::heap::tests::{Bench, key, stored};
 
 fn node(commit: u64) -> NodeRow {
-    NodeRow {
-        commit,
-        standing: Standing::Voting,
-        ..NodeRow::blank(1)
-    }
+    NodeRow { commit, standing: Standing::Voting, ..NodeRow::blank(1) }
 }
 
 #[test]
@@ -39,18 +35,10 @@ fn whatever_can_change_a_page_outdates_it() {
     assert!(!survives(&|| {
         view.report_damage(&key(0), &view.location(&range.prefix).unwrap());
     }));
-    let refilled = NodeRow {
-        incarnation: 99,
-        ..node(1)
-    };
+    let refilled = NodeRow { incarnation: 99, ..node(1) };
     assert!(!survives(&|| view.publish_node(refilled, &none)));
     assert!(survives(&|| view.publish_node(refilled, &none)));
-    assert!(!survives(&|| view.publish_placement(
-        node(1),
-        view.placement(),
-        &none,
-        &[]
-    )));
+    assert!(!survives(&|| view.publish_placement(node(1), view.placement(), &none, &[])));
     assert!(!survives(&|| view.has_damaged_database.store(true, Ordering::Relaxed)));
 }
 

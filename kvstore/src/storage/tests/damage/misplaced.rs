@@ -52,19 +52,12 @@ async fn every_reader_rejects_a_previous_entry() {
         let mut store = with_previous_entry(&bench).await;
         match first {
             "get" => assert!(abstains(&all(&store).await[7])),
-            "write" => assert!(abstains(
-                &one(&store, &key(7), Request::Prepare { ballot: ballot(9) }).await
-            )),
+            "write" => assert!(abstains(&one(&store, &key(7), Request::Prepare { ballot: ballot(9) }).await)),
             "page" => assert!(store.page(keys_with("d"), 100).await.is_err()),
             "scan" => {
                 let mut tell = Partitions::default();
                 tell.insert_all_but(&Partitions::default());
-                let range = ScanRange {
-                    prefix: "d".to_owned(),
-                    after: None,
-                    reverse: false,
-                    tell,
-                };
+                let range = ScanRange { prefix: "d".to_owned(), after: None, reverse: false, tell };
                 let records = store.scan(range, 100).await.unwrap().records;
                 assert!(contains(&records, "new-008") && !contains(&records, "old-007"));
             }

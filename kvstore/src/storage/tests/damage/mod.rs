@@ -40,11 +40,7 @@ async fn all(store: &Store) -> Vec<Reply> {
 }
 
 fn segments(database: &Path) -> Vec<PathBuf> {
-    heap::segments_beside(database)
-        .unwrap()
-        .into_iter()
-        .map(|(_, path)| path)
-        .collect()
+    heap::segments_beside(database).unwrap().into_iter().map(|(_, path)| path).collect()
 }
 
 fn overwrite(file: &Path, at: usize, bytes: &[u8]) {
@@ -55,10 +51,7 @@ fn overwrite(file: &Path, at: usize, bytes: &[u8]) {
 /// Replaces the first occurrence in each of the files, and returns those that had one.
 fn replace(files: &[PathBuf], old: &str, new: &str) -> Vec<PathBuf> {
     let damage = |file: &&PathBuf| {
-        let at = std::fs::read(file)
-            .unwrap()
-            .windows(old.len())
-            .position(|found| found == old.as_bytes());
+        let at = std::fs::read(file).unwrap().windows(old.len()).position(|found| found == old.as_bytes());
         at.inspect(|at| overwrite(file, *at, new.as_bytes())).is_some()
     };
     let damaged: Vec<_> = files.iter().filter(damage).cloned().collect();
@@ -71,12 +64,7 @@ fn abstains(reply: &Reply) -> bool {
 }
 
 fn damaged(store: &Store) -> Vec<Key> {
-    store
-        .damaged_keys(None, 100)
-        .0
-        .into_iter()
-        .map(|damaged| damaged.key)
-        .collect()
+    store.damaged_keys(None, 100).0.into_iter().map(|damaged| damaged.key).collect()
 }
 
 async fn repair_until(store: &Store, is_done: impl Fn() -> bool) {
@@ -103,10 +91,7 @@ fn crash(bench: &Bench) -> PathBuf {
 }
 
 fn install(time: u64) -> Request {
-    Request::Install {
-        ballot: ballot(time),
-        state: state("\"restored\"", ballot(time)),
-    }
+    Request::Install { ballot: ballot(time), state: state("\"restored\"", ballot(time)) }
 }
 
 #[tokio::test]
@@ -117,29 +102,19 @@ async fn a_node_abstains_for_a_damaged_key_through_cleaning_and_restarts() {
     for round in 1..=2 {
         assert!(abstains(&all(&store).await[7]));
         let ballot = ballot(u64::MAX);
-        for request in [
-            Request::Prepare { ballot },
-            accept(9, "9"),
-            install(2),
-            Request::Retire { ballot: Ballot::ZERO },
-        ] {
+        for request in
+            [Request::Prepare { ballot }, accept(9, "9"), install(2), Request::Retire { ballot: Ballot::ZERO }]
+        {
             assert!(abstains(&one(&store, &key(7), request).await));
         }
-        assert!(abstains(
-            &store.read(EPOCH, &[(key(7), Request::ReadDigest)]).await.unwrap()[0]
-        ));
+        assert!(abstains(&store.read(EPOCH, &[(key(7), Request::ReadDigest)]).await.unwrap()[0]));
         assert!(store.page(keys_with("d"), 100).await.is_err());
         let page = store.page_with_damage(keys_with("d"), 100).await.unwrap();
         assert_eq!((page.records.len(), page.damaged), (38, vec![key(7)]));
         assert_ne!(store.hashes(None), store.hashes(None));
         let scanned = async || {
             let prefix = key(7).as_text().to_owned();
-            let range = ScanRange {
-                prefix,
-                after: None,
-                reverse: false,
-                tell: Partitions::default(),
-            };
+            let range = ScanRange { prefix, after: None, reverse: false, tell: Partitions::default() };
             let page = store.scan(range, 10).await.unwrap();
             postcard::from_bytes::<ScanRecord<'_>>(&page.records).unwrap().digest
         };
@@ -208,10 +183,7 @@ async fn a_record_that_is_cached_or_readable_again_needs_no_other_node() {
 
 #[tokio::test]
 async fn the_commit_log_names_its_damaged_keys() {
-    for (old, new, lost) in [
-        ("only-019", "only-018", vec![key(19)]),
-        ("acct:019", "acct:018", vec![]),
-    ] {
+    for (old, new, lost) in [("only-019", "only-018", vec![key(19)]), ("acct:019", "acct:018", vec![])] {
         let bench = uncached();
         let store = bench.open().await;
         for number in 18..21 {
@@ -242,10 +214,7 @@ async fn files_that_are_deleted_or_replaced_while_in_use_lose_no_commit() {
             std::fs::write(file, content).unwrap();
             repair_until(&store, || store.damage().found == 1).await;
         }
-        assert_eq!(
-            one(&store, &key(5), accept(9, "9")).await,
-            Reply::Accepted { reserved: false }
-        );
+        assert_eq!(one(&store, &key(5), accept(9, "9")).await, Reply::Accepted { reserved: false });
         let expected = all(&store).await;
         store.close().await;
         assert_eq!(all(&bench.open().await).await, expected, "{file:?}");
@@ -258,10 +227,7 @@ async fn a_node_whose_folder_is_deleted_stops_acknowledging_writes() {
     let store = filled(&bench).await;
     std::fs::remove_dir_all(bench.dir.path()).unwrap();
     assert!(store.scrub().await.is_err());
-    assert!(matches!(
-        one(&store, &key(5), accept(9, "9")).await,
-        Reply::Failed { .. }
-    ));
+    assert!(matches!(one(&store, &key(5), accept(9, "9")).await, Reply::Failed { .. }));
     assert!(store.trouble().unwrap().to_string().contains("deleted while it ran"));
 }
 
@@ -276,10 +242,7 @@ const DAMAGED_ROWS: [(&str, bool); 10] = [
     ("DELETE FROM checksums", true),
     // The last commit is at position 82, and the slot's earlier one was 66.
     ("DELETE FROM log WHERE slot = 2", true),
-    (
-        "UPDATE log SET bytes = CAST(x'42' || substr(bytes, 2) AS BLOB) WHERE slot = 2",
-        true,
-    ),
+    ("UPDATE log SET bytes = CAST(x'42' || substr(bytes, 2) AS BLOB) WHERE slot = 2", true),
 ];
 
 #[tokio::test]
@@ -302,17 +265,10 @@ async fn a_damaged_table_costs_a_running_node_nothing_and_a_killed_one_at_most_i
             (needs_reopen, needs_reopen.into()),
             "{damage}"
         );
-        assert_eq!(
-            (all(&store).await, store.progress()) == expected,
-            !needs_reopen,
-            "{damage}"
-        );
+        assert_eq!((all(&store).await, store.progress()) == expected, !needs_reopen, "{damage}");
         let page = store.page(keys_with("d"), 100).await.unwrap();
-        let rescued: BTreeMap<_, _> = page
-            .records
-            .into_iter()
-            .map(|record| (record.key, Reply::Holds(record.held)))
-            .collect();
+        let rescued: BTreeMap<_, _> =
+            page.records.into_iter().map(|record| (record.key, Reply::Holds(record.held))).collect();
         for (number, reply) in (0..).zip(&expected.0).filter(|(number, _)| *number != 2) {
             assert_eq!(rescued.get(&key(number)), Some(reply), "{damage}");
         }
@@ -325,10 +281,7 @@ async fn a_list_fails_instead_of_omitting_a_key_whose_row_is_damaged() {
         let bench = uncached();
         let store = bench.open().await;
         let large = format!("\"{}\"", "x".repeat(2_000));
-        store
-            .decide(EPOCH, (0..15).map(|number| (key(number), accept(1, &large))).collect())
-            .await
-            .unwrap();
+        store.decide(EPOCH, (0..15).map(|number| (key(number), accept(1, &large))).collect()).await.unwrap();
         store.sql("PRAGMA wal_checkpoint(TRUNCATE)").await;
         replace(&[bench.path()], "dacct:007", wrong);
         assert!(store.page(keys_with("dacct:"), 100).await.is_err(), "{wrong}");
@@ -349,40 +302,15 @@ async fn a_salvaged_node_votes_only_after_a_refill_and_abstains_for_what_that_la
     let folders = [1, 3, 4].map(|number| format!("{}-damaged-{number}", bench.path().display()));
     assert_eq!(store.damage().kept_folders, folders);
     let (incarnation, above) = (store.progress().incarnation, ballot(100));
-    assert!(
-        !store
-            .node(NodeRequest::Admit { incarnation, commit: 0 }, EPOCH)
-            .await
-            .unwrap()
-            .0
-    );
-    let abstain = |incarnation| {
-        store.abstain(
-            EPOCH,
-            Abstain {
-                incarnation,
-                keys: vec![key(5), key(6), key(99)],
-            },
-        )
-    };
-    let refill = NodeRequest::Refill {
-        incarnation,
-        if_commit_below: None,
-        generation: 2,
-        above,
-    };
+    assert!(!store.node(NodeRequest::Admit { incarnation, commit: 0 }, EPOCH).await.unwrap().0);
+    let abstain = |incarnation| store.abstain(EPOCH, Abstain { incarnation, keys: vec![key(5), key(6), key(99)] });
+    let refill = NodeRequest::Refill { incarnation, if_commit_below: None, generation: 2, above };
     let status = store.node(refill, EPOCH).await.unwrap().1;
     assert!(abstain(incarnation).await.is_err());
     let incarnation = status.incarnation;
     one(&store, &key(6), install(101)).await;
     abstain(incarnation).await.unwrap();
-    assert!(
-        store
-            .node(NodeRequest::Vote { incarnation, above }, EPOCH)
-            .await
-            .unwrap()
-            .0
-    );
+    assert!(store.node(NodeRequest::Vote { incarnation, above }, EPOCH).await.unwrap().0);
     assert_eq!(damaged(&store), [key(5), key(99)]);
     store.close().await;
     let store = bench.open().await;
@@ -395,21 +323,10 @@ async fn a_stale_record_that_is_unreadable_during_a_refill_never_counts_again() 
     let bench = uncached();
     let store = filled(&bench).await;
     let (incarnation, above) = (store.progress().incarnation, ballot(100));
-    let refill = NodeRequest::Refill {
-        incarnation,
-        if_commit_below: None,
-        generation: 2,
-        above,
-    };
+    let refill = NodeRequest::Refill { incarnation, if_commit_below: None, generation: 2, above };
     let incarnation = store.node(refill, EPOCH).await.unwrap().1.incarnation;
     let files = replace(&segments(&bench.path()), "new-007", "NEW-007");
-    assert!(
-        store
-            .node(NodeRequest::Vote { incarnation, above }, EPOCH)
-            .await
-            .unwrap()
-            .0
-    );
+    assert!(store.node(NodeRequest::Vote { incarnation, above }, EPOCH).await.unwrap().0);
     replace(&files, "NEW-007", "new-007");
     assert_eq!(damaged(&bench.open_at(&crash(&bench)).await), [key(7)]);
 }

@@ -38,18 +38,9 @@ fn forwarding_headers_are_added_or_extended() {
         "GET / HTTP/1.1\r\nHost: x\r\nX-Forwarded-For: 203.0.113.1, 203.0.113.2\r\nX-Forwarded-For: 203.0.113.3\r\n\
          X-Forwarded-Proto: https\r\nX-Request-Id: mine\r\n\r\n",
     );
-    assert!(
-        chained.contains("x-forwarded-for: 203.0.113.1, 203.0.113.2, 203.0.113.3, 192.0.2.7\r\n"),
-        "{chained}"
-    );
-    assert!(
-        chained.contains("X-Forwarded-Proto: https\r\n") && !chained.contains("http\r\n"),
-        "{chained}"
-    );
-    assert!(
-        chained.contains("X-Request-Id: mine\r\n") && !chained.contains("00ab"),
-        "{chained}"
-    );
+    assert!(chained.contains("x-forwarded-for: 203.0.113.1, 203.0.113.2, 203.0.113.3, 192.0.2.7\r\n"), "{chained}");
+    assert!(chained.contains("X-Forwarded-Proto: https\r\n") && !chained.contains("http\r\n"), "{chained}");
+    assert!(chained.contains("X-Request-Id: mine\r\n") && !chained.contains("00ab"), "{chained}");
 }
 
 #[test]
@@ -70,9 +61,7 @@ fn only_trusted_proxies_can_set_forwarding_headers() {
             tracer: &Tracer::off(),
             origin_check: &OriginCheck::new(&DoorArgs::default(), 8080),
         };
-        super::read(wire.as_bytes(), origin, &Limits::defaults(), &mut out, &mut entry)
-            .unwrap()
-            .unwrap();
+        super::read(wire.as_bytes(), origin, &Limits::defaults(), &mut out, &mut entry).unwrap().unwrap();
         (entry.client.to_string(), String::from_utf8(out).unwrap())
     };
     let (client, out) = read("10.0.0.1");
@@ -86,17 +75,10 @@ fn only_trusted_proxies_can_set_forwarding_headers() {
     }
     let (client, out) = read("192.0.2.7");
     assert_eq!(client, "192.0.2.7");
-    for ours in [
-        "x-forwarded-for: 192.0.2.7\r\n",
-        "x-forwarded-proto: http\r\n",
-        "x-forwarded-host: x\r\n",
-    ] {
+    for ours in ["x-forwarded-for: 192.0.2.7\r\n", "x-forwarded-proto: http\r\n", "x-forwarded-host: x\r\n"] {
         assert!(out.contains(ours), "{ours}: {out}");
     }
-    assert!(
-        !out.contains("https") && !out.contains("outside") && !out.contains("1.1.1.1"),
-        "{out}"
-    );
+    assert!(!out.contains("https") && !out.contains("outside") && !out.contains("1.1.1.1"), "{out}");
 }
 
 #[test]
@@ -109,20 +91,13 @@ fn headers_named_in_connection_are_dropped_except_for_framing() {
         assert!(!out.contains(gone), "{gone}: {out}");
     }
     assert_eq!(request.framing, Framing::Length(3));
-    assert!(
-        !request.is_retryable(),
-        "the gateway will not see the key, so it must not count"
-    );
+    assert!(!request.is_retryable(), "the gateway will not see the key, so it must not count");
 }
 
 #[test]
 fn only_idempotent_requests_are_retryable() {
     let retryable = |method: &str, key: &str| {
-        accepted(&format!(
-            "{method} / HTTP/1.1\r\nHost: x\r\nIdempotency-Key: {key}\r\n\r\n"
-        ))
-        .0
-        .is_retryable()
+        accepted(&format!("{method} / HTTP/1.1\r\nHost: x\r\nIdempotency-Key: {key}\r\n\r\n")).0.is_retryable()
     };
     for method in ["GET", "HEAD", "PUT", "DELETE", "OPTIONS"] {
         assert!(retryable(method, ""));
@@ -139,21 +114,14 @@ fn absolute_form_becomes_origin_form_and_outranks_host() {
         ("http://other.example:81?x", "GET /?x HTTP/1.1"),
     ] {
         let (_, out) = accepted(&format!("GET {target} HTTP/1.1\r\nHost: x\r\n\r\n"));
-        assert!(
-            out.starts_with(line) && out.contains("\r\nhost: other.example:81\r\n"),
-            "{out}"
-        );
+        assert!(out.starts_with(line) && out.contains("\r\nhost: other.example:81\r\n"), "{out}");
     }
 }
 
 #[test]
 fn keep_alive_depends_on_version_and_connection_header() {
     let keeps = |version: &str, connection: &str| {
-        accepted(&format!(
-            "GET / HTTP/{version}\r\nHost: x\r\nConnection: {connection}\r\n\r\n"
-        ))
-        .0
-        .keep_alive
+        accepted(&format!("GET / HTTP/{version}\r\nHost: x\r\nConnection: {connection}\r\n\r\n")).0.keep_alive
     };
     assert!(keeps("1.1", "x") && keeps("1.0", "Keep-Alive"));
     assert!(!keeps("1.0", "x") && !keeps("1.1", "Close") && !keeps("1.0", "keep-alive, close"));
@@ -161,11 +129,7 @@ fn keep_alive_depends_on_version_and_connection_header() {
 
 #[test]
 fn upgrades_need_the_connection_header_and_exclude_h2c() {
-    let upgrades = |headers: &str| {
-        accepted(&format!("GET / HTTP/1.1\r\nHost: x\r\n{headers}\r\n"))
-            .0
-            .upgrade
-    };
+    let upgrades = |headers: &str| accepted(&format!("GET / HTTP/1.1\r\nHost: x\r\n{headers}\r\n")).0.upgrade;
     assert!(upgrades("Connection: Upgrade\r\nUpgrade: websocket\r\n"));
     assert!(!upgrades("Upgrade: websocket\r\n"));
     assert!(!upgrades("Connection: upgrade\r\nUpgrade: h2c\r\n"));
@@ -174,76 +138,37 @@ fn upgrades_need_the_connection_header_and_exclude_h2c() {
 /// Smuggling and other attempts, each with the status it gets. None reaches a gateway.
 #[test]
 fn invalid_heads_are_rejected_with_the_right_status() {
-    let long_target = format!(
-        "GET /{} HTTP/1.1\r\nHost: x\r\n\r\n",
-        "y".repeat(Limits::defaults().uri_bytes)
-    );
-    let long_headers = format!(
-        "GET / HTTP/1.1\r\nHost: x\r\nX: {}\r\n\r\n",
-        "y".repeat(Limits::defaults().head_bytes)
-    );
+    let long_target = format!("GET /{} HTTP/1.1\r\nHost: x\r\n\r\n", "y".repeat(Limits::defaults().uri_bytes));
+    let long_headers = format!("GET / HTTP/1.1\r\nHost: x\r\nX: {}\r\n\r\n", "y".repeat(Limits::defaults().head_bytes));
     let many_headers = format!("GET / HTTP/1.1\r\nHost: x\r\n{}\r\n", "X: y\r\n".repeat(HEADERS_MAX));
     let corpus: &[(u16, &str)] = &[
         // Both lengths, in either order.
-        (
-            400,
-            "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n",
-        ),
-        (
-            400,
-            "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\nContent-Length: 3\r\n\r\n",
-        ),
+        (400, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n"),
+        (400, "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\nContent-Length: 3\r\n\r\n"),
         // Lengths given twice, even when they agree, or as lists.
-        (
-            400,
-            "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nContent-Length: 3\r\n\r\n",
-        ),
+        (400, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nContent-Length: 3\r\n\r\n"),
         (400, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 3, 3\r\n\r\n"),
         (400, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: +3\r\n\r\n"),
         (400, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: -3\r\n\r\n"),
         (400, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 0x3\r\n\r\n"),
         (400, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 3 0\r\n\r\n"),
         (400, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: \r\n\r\n"),
-        (
-            400,
-            "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999999999999999\r\n\r\n",
-        ),
+        (400, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999999999999999\r\n\r\n"),
         // Codings that are not understood everywhere.
-        (
-            400,
-            "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: gzip, chunked\r\n\r\n",
-        ),
-        (
-            400,
-            "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked, identity\r\n\r\n",
-        ),
+        (400, "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: gzip, chunked\r\n\r\n"),
+        (400, "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked, identity\r\n\r\n"),
         (400, "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: xchunked\r\n\r\n"),
-        (
-            400,
-            "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n",
-        ),
-        (
-            400,
-            "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: \"chunked\"\r\n\r\n",
-        ),
+        (400, "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n"),
+        (400, "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: \"chunked\"\r\n\r\n"),
         (400, "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding : chunked\r\n\r\n"),
-        (
-            400,
-            "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding:\x0bchunked\r\n\r\n",
-        ),
-        (
-            400,
-            "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding\r\n : chunked\r\n\r\n",
-        ),
+        (400, "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding:\x0bchunked\r\n\r\n"),
+        (400, "POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding\r\n : chunked\r\n\r\n"),
         (400, "POST / HTTP/1.0\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"),
         // Line ends that others read differently.
         (400, "GET / HTTP/1.1\nHost: x\n\n"),
         (400, "GET / HTTP/1.1\r\nHost: x\nX: y\r\n\r\n"),
         (400, "GET / HTTP/1.1\r\nHost: x\r\n\n"),
-        (
-            400,
-            "GET / HTTP/1.1\r\nHost: x\r\nX: y\rTransfer-Encoding: chunked\r\n\r\n",
-        ),
+        (400, "GET / HTTP/1.1\r\nHost: x\r\nX: y\rTransfer-Encoding: chunked\r\n\r\n"),
         (400, "GET / HTTP/1.1\r\nHost: x\r\nX: y\0\r\n\r\n"),
         // Folded lines and odd names.
         (400, "GET / HTTP/1.1\r\nHost: x\r\nX: y\r\n folded\r\n\r\n"),
@@ -282,21 +207,12 @@ fn invalid_heads_are_rejected_with_the_right_status() {
         (400, "\x16\x03\x01\x02\0\x01\0\x01\r\n\r\n"),
         (501, "CONNECT x:443 HTTP/1.1\r\nHost: x:443\r\n\r\n"),
         // Too large, or not supported.
-        (
-            417,
-            "POST / HTTP/1.1\r\nHost: x\r\nExpect: 200-ok\r\nContent-Length: 1\r\n\r\n",
-        ),
+        (417, "POST / HTTP/1.1\r\nHost: x\r\nExpect: 200-ok\r\nContent-Length: 1\r\n\r\n"),
         (414, &long_target),
         (431, &long_headers),
         (431, &many_headers),
-        (
-            501,
-            "GET / HTTP/1.1\r\nHost: x\r\nConnection: upgrade, close\r\nUpgrade: websocket\r\n\r\n",
-        ),
-        (
-            501,
-            "POST / HTTP/1.1\r\nHost: x\r\nConnection: upgrade\r\nUpgrade: websocket\r\nContent-Length: 1\r\n\r\n",
-        ),
+        (501, "GET / HTTP/1.1\r\nHost: x\r\nConnection: upgrade, close\r\nUpgrade: websocket\r\n\r\n"),
+        (501, "POST / HTTP/1.1\r\nHost: x\r\nConnection: upgrade\r\nUpgrade: websocket\r\nContent-Length: 1\r\n\r\n"),
     ];
     for (status, wire) in corpus {
         match read_head(wire) {
@@ -314,15 +230,9 @@ fn browser_headers_are_removed_only_for_allowed_origins() {
         )
     };
     let (_, known) = accepted(&from("http://localhost:3000"));
-    assert!(
-        known.contains("X: y\r\n") && !known.to_ascii_lowercase().contains("origin"),
-        "{known}"
-    );
+    assert!(known.contains("X: y\r\n") && !known.to_ascii_lowercase().contains("origin"), "{known}");
     assert!(!known.contains("cross-site"), "{known}");
     assert_eq!(read_head(&from("https://evil.example")).unwrap_err().status(), 403);
     let (_, reads) = accepted(&from("https://evil.example").replace("POST", "GET"));
-    assert!(
-        reads.contains("origin: https://evil.example\r\nsec-fetch-site: cross-site\r\n"),
-        "{reads}"
-    );
+    assert!(reads.contains("origin: https://evil.example\r\nsec-fetch-site: cross-site\r\n"), "{reads}");
 }

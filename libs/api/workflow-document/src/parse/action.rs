@@ -24,11 +24,7 @@ pub(super) fn parse<'a>(fields: &Fields<'a>) -> Result<(&'static str, &'a str)> 
             reject(&format!("has no path; expected {EXPECTED}"));
         } else if !rest.is_empty() && is_word {
             reject(&format!("has an unknown method; expected {}", METHODS.join(", ")));
-        } else if first
-            .split(['/', ':'])
-            .next()
-            .is_some_and(|word| METHODS.contains(&word))
-        {
+        } else if first.split(['/', ':']).next().is_some_and(|word| METHODS.contains(&word)) {
             reject("needs a space between method and path");
         }
     }
@@ -44,11 +40,7 @@ pub(super) fn parse<'a>(fields: &Fields<'a>) -> Result<(&'static str, &'a str)> 
         reject("leads out of the URL of the service");
     } else if fixed.contains('#') {
         warn("has a #, after which nothing is sent; write %23");
-    } else if fixed
-        .split('?')
-        .next()
-        .is_some_and(|path| path.contains(char::is_whitespace))
-    {
+    } else if fixed.split('?').next().is_some_and(|path| path.contains(char::is_whitespace)) {
         warn(&format!("is sent as a {method} with a space in its path"));
     }
     let is_own_service = fields.get("service").and_then(|name| name.as_str()) == Some("workflow");

@@ -19,12 +19,7 @@ pub(super) fn condition(
     step: usize,
     of_item: bool,
 ) -> Result<Option<Condition>> {
-    let expressions = Expressions {
-        fields,
-        outline: &outline.with_item_names(),
-        step,
-        moment: Moment::Start,
-    };
+    let expressions = Expressions { fields, outline: &outline.with_item_names(), step, moment: Moment::Start };
     let condition = expressions.condition("condition")?;
     Ok(condition.filter(|condition| reads_item(condition) == of_item))
 }
@@ -45,12 +40,7 @@ pub(super) fn list(fields: &Fields<'_>, outline: &Outline<'_>, step: usize) -> R
         }
         other => return Err(fields.unexpected("for_each", other, expected)),
     }
-    let expressions = Expressions {
-        fields,
-        outline,
-        step,
-        moment: Moment::Start,
-    };
+    let expressions = Expressions { fields, outline, step, moment: Moment::Start };
     expressions.template("for_each", json)
 }
 
@@ -62,12 +52,7 @@ fn reads_item(condition: &Condition) -> bool {
 
 /// Reads the `output` of a document or of an item, whose steps are those of `outline`.
 pub(super) fn output(fields: &Fields<'_>, outline: &Outline<'_>) -> Result<Option<Template>> {
-    let expressions = Expressions {
-        fields,
-        outline,
-        step: 0,
-        moment: Moment::End,
-    };
+    let expressions = Expressions { fields, outline, step: 0, moment: Moment::End };
     let json = fields.get("output");
     json.map(|json| expressions.template("output", json)).transpose()
 }
@@ -87,12 +72,7 @@ pub(super) fn workflow(expressions: &Expressions<'_>) -> Result<Kind> {
     let timeout = fields.duration("timeout");
     let (id, version) = (DefinitionId::from(id?), version?);
     fields.refer("workflow", Referent::Workflow(id.clone(), version.clone()));
-    Ok(Kind::Workflow(Box::new(ChildWorkflow {
-        id,
-        version,
-        input: input?,
-        timeout: timeout?,
-    })))
+    Ok(Kind::Workflow(Box::new(ChildWorkflow { id, version, input: input?, timeout: timeout? })))
 }
 
 /// The steps inside a `for_each` count towards the limit of their document.

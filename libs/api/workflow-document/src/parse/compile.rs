@@ -85,13 +85,7 @@ impl Site<'_> {
         };
         if !is_field {
             let advice = "write |length, or ['length'] for the field of an object";
-            self.warn(
-                path,
-                format!(
-                    "reads {}, which a list or text does not have; {advice}",
-                    quoted(&path.join("."))
-                ),
-            );
+            self.warn(path, format!("reads {}, which a list or text does not have; {advice}", quoted(&path.join("."))));
         }
     }
 
@@ -136,12 +130,7 @@ pub(super) fn condition(
     let Some(text) = fields.typed(field, "an expression in a text", Json::as_str)? else {
         return Ok(None);
     };
-    let site = Site {
-        fields,
-        field,
-        below: "",
-        written: text,
-    };
+    let site = Site { fields, field, below: "", written: text };
     site.check(text, names, check_path);
     let condition = Condition::stored(text);
     match condition.defect() {
@@ -168,21 +157,11 @@ pub(super) fn template(
     for_each_string(json, &mut String::new(), &mut |below, text| {
         let below = if below.len() <= BELOW_MAX { below } else { "" };
         if has_stray_space(field, text) {
-            let site = Site {
-                fields,
-                field,
-                below,
-                written: text.trim(),
-            };
+            let site = Site { fields, field, below, written: text.trim() };
             site.warn(&[], padded(text));
         }
         for (written, expression) in placeholders(text).take_while(|_| !fields.has_enough_errors()) {
-            let site = Site {
-                fields,
-                field,
-                below,
-                written,
-            };
+            let site = Site { fields, field, below, written };
             match expression {
                 Some(expression) => site.check(expression, names, check_path),
                 None if fields.source() == Source::Stored => {}
@@ -210,12 +189,7 @@ fn has_stray_space(field: &str, text: &str) -> bool {
         // They are compared exactly.
         "event" | "key" | "business_key" | "data_subject" => text != text.trim(),
         // A single expression would keep the type of its value.
-        _ => {
-            text != text.trim()
-                && placeholders(text)
-                    .next()
-                    .is_some_and(|(written, _)| written == text.trim())
-        }
+        _ => text != text.trim() && placeholders(text).next().is_some_and(|(written, _)| written == text.trim()),
     }
 }
 
@@ -253,10 +227,7 @@ fn unknown_name<'a>(path: &'a [String], names: &[&str]) -> Option<&'a [String]> 
         return None;
     }
     let dotted = names.iter().filter_map(|name| name.split_once('.'));
-    let fields: Vec<&str> = dotted
-        .filter(|(root, _)| *root == path[0])
-        .map(|(_, field)| field)
-        .collect();
+    let fields: Vec<&str> = dotted.filter(|(root, _)| *root == path[0]).map(|(_, field)| field).collect();
     if fields.is_empty() {
         return path.get(..1);
     }
@@ -297,8 +268,6 @@ fn foreign_operator(expression: &str) -> Option<(&'static str, &'static str)> {
         (" = ", "; to compare, write =="),
         (" ? ", "; for a ? b : c, write b if a else c"),
     ];
-    let found = operators
-        .into_iter()
-        .find(|(operator, _)| expression.contains(operator));
+    let found = operators.into_iter().find(|(operator, _)| expression.contains(operator));
     found.map(|(operator, hint)| (operator.trim(), hint))
 }

@@ -14,15 +14,8 @@ use crate::definition::Trigger;
 use workflow_api::events::END_PREFIX;
 
 /// The endings of the names of the gateway's events about deliveries.
-const DELIVERY_EVENTS: [&str; 7] = [
-    "pending",
-    "assigned",
-    "in_flight",
-    "picked_up",
-    "completed",
-    "cancelled",
-    "failed",
-];
+const DELIVERY_EVENTS: [&str; 7] =
+    ["pending", "assigned", "in_flight", "picked_up", "completed", "cancelled", "failed"];
 
 pub(super) fn trigger(fields: &Fields<'_>) -> Result<Trigger> {
     check_part::<document::Trigger>(fields);
@@ -31,10 +24,7 @@ pub(super) fn trigger(fields: &Fields<'_>) -> Result<Trigger> {
     }
     let event = trigger_event(fields);
     let condition = compile::condition(fields, "condition", &["input", expr::NOW], &check_trigger_path);
-    Ok(Trigger {
-        event: event?.to_owned(),
-        condition: condition?,
-    })
+    Ok(Trigger { event: event?.to_owned(), condition: condition? })
 }
 
 fn trigger_event<'a>(fields: &Fields<'a>) -> Result<&'a str> {
@@ -43,10 +33,7 @@ fn trigger_event<'a>(fields: &Fields<'a>) -> Result<&'a str> {
         return Err(fields.invalid("event", format!("{}; expected the name of an event", quoted(event))));
     }
     if event.contains("${") {
-        fields.reject(
-            "event",
-            format!("{} is not filled in; expected a fixed name", quoted(event)),
-        );
+        fields.reject("event", format!("{} is not filled in; expected a fixed name", quoted(event)));
     }
     check_name(fields, event);
     Ok(event)
@@ -59,15 +46,9 @@ pub(super) fn check_wait(fields: &Fields<'_>) {
     }
     if let Some(key) = fields.get("key").and_then(Json::as_str) {
         if fixed_text(key).contains('*') {
-            fields.warn(
-                "key",
-                format!("{} is compared literally; without a key, any key matches", quoted(key)),
-            );
+            fields.warn("key", format!("{} is compared literally; without a key, any key matches", quoted(key)));
         } else if key.starts_with("input.") || key == "workflow.id" {
-            fields.warn(
-                "key",
-                format!("{} is a fixed text; write an expression as ${{…}}", quoted(key)),
-            );
+            fields.warn("key", format!("{} is a fixed text; write an expression as ${{…}}", quoted(key)));
         }
     }
 }
@@ -76,10 +57,7 @@ pub(super) fn check_wait(fields: &Fields<'_>) {
 fn check_name(fields: &Fields<'_>, event: &str) {
     let (fixed, shown) = (fixed_text(event), quoted(event));
     if fixed.contains('*') {
-        return fields.reject(
-            "event",
-            format!("{shown} is a pattern; expected the exact name of one event"),
-        );
+        return fields.reject("event", format!("{shown} is a pattern; expected the exact name of one event"));
     }
     if fixed.contains([',', '|']) || fixed.trim() != fixed {
         fields.warn("event", format!("{shown} is taken as the exact name of one event"));
@@ -96,10 +74,8 @@ fn check_name(fields: &Fields<'_>, event: &str) {
                 Some(near) => format!("did you mean \"{prefix}{near}\"?"),
                 None => format!("those are {prefix}{}", endings.join(&format!(", {prefix}"))),
             };
-            fields.warn(
-                "event",
-                format!("{shown} is not among the events that the platform gives to workflows; {hint}"),
-            );
+            fields
+                .warn("event", format!("{shown} is not among the events that the platform gives to workflows; {hint}"));
         }
     }
 }

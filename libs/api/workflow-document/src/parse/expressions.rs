@@ -49,10 +49,7 @@ impl Expressions<'_> {
         let known: Vec<&str> = StepStatus::ALL.iter().map(|status| status.name()).collect();
         for status in compared_statuses(text).filter(|status| !known.contains(status)) {
             let hint = suggestion(status, &known);
-            let issue = format!(
-                "compares with {}, which is never the status of a step{hint}",
-                quoted(status)
-            );
+            let issue = format!("compares with {}, which is never the status of a step{hint}", quoted(status));
             self.fields.pointing(Pointer::word(status)).warn(field, issue);
         }
         condition
@@ -62,10 +59,7 @@ impl Expressions<'_> {
         let check_path = |site: &Site<'_>, path: &Path| self.check_path(site, path);
         let template = compile::template(self.fields, field, json, &self.names(), &check_path)?;
         if let Some(text) = unfilled(json) {
-            let issue = format!(
-                "has {}, which is sent literally; only ${{…}} in a value is filled in",
-                quoted(text)
-            );
+            let issue = format!("has {}, which is sent literally; only ${{…}} in a value is filled in", quoted(text));
             self.fields.warn(field, issue);
         }
         Ok(template)
@@ -107,12 +101,7 @@ impl Expressions<'_> {
         let Some(other) = ids.iter().position(|known| *known == id) else {
             if let Some((outline, step)) = self.outline.outer {
                 let (fields, moment) = (self.fields, Moment::Start);
-                let outer = Expressions {
-                    fields,
-                    outline,
-                    step,
-                    moment,
-                };
+                let outer = Expressions { fields, outline, step, moment };
                 return outer.check_step_from_item(site, path, id, rest);
             }
             let (id, hint) = (quoted(id), suggestion(id, ids));
@@ -120,10 +109,7 @@ impl Expressions<'_> {
         };
         let misspelt = match (rest, types[other]) {
             (["result" | "output", name, ..], _) if self.outline.has_items[other] => {
-                let issue = format!(
-                    "reads the field {} of the result of {id:?}, which is a list",
-                    quoted(name)
-                );
+                let issue = format!("reads the field {} of the result of {id:?}, which is a list", quoted(name));
                 name.parse::<i64>().is_err().then_some((4, issue))
             }
             (["result" | "output", name, ..], Some(StepType::HumanTask)) => {
@@ -183,10 +169,7 @@ pub(super) fn check_input(site: &Site<'_>, path: &Path, has_trigger: bool) {
         }
     } else if let Some(issue) = check_event_input(segments).filter(|_| has_trigger) {
         // A request may start the definition too, with any input.
-        site.warn(
-            &segments[..2],
-            format!("{issue}, as long as the trigger starts the workflow"),
-        );
+        site.warn(&segments[..2], format!("{issue}, as long as the trigger starts the workflow"));
     }
 }
 
@@ -214,10 +197,7 @@ fn compared_statuses(condition: &str) -> impl Iterator<Item = &str> {
         }
         let rest = condition[at + root.len()..].trim_start_matches(is_in_name);
         let rest = rest.strip_prefix(".status")?.trim_start();
-        let rest = rest
-            .strip_prefix("==")
-            .or_else(|| rest.strip_prefix("!="))?
-            .trim_start();
+        let rest = rest.strip_prefix("==").or_else(|| rest.strip_prefix("!="))?.trim_start();
         let quote = rest.chars().next().filter(|letter| matches!(letter, '\'' | '"'))?;
         rest[1..].split(quote).next()
     })
@@ -237,10 +217,7 @@ fn unknown_field(object: &str, name: &str, known: &[&str]) -> Option<String> {
         return None;
     }
     let (path, hint) = (quoted(&format!("{object}.{name}")), suggestion(name, known));
-    Some(format!(
-        "reads {path}, but {object} has only {}{hint}",
-        known.join(", ")
-    ))
+    Some(format!("reads {path}, but {object} has only {}{hint}", known.join(", ")))
 }
 
 /// The first text that looks like an expression but is none: a name with `${`, or a value in another syntax.

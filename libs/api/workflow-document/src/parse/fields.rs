@@ -104,10 +104,7 @@ impl<'a> Fields<'a> {
 
     /// The same object, whose findings point at something other than their field.
     pub(super) fn pointing(&self, pointer: Pointer) -> Self {
-        Self {
-            pointer: Some(pointer),
-            ..self.clone()
-        }
+        Self { pointer: Some(pointer), ..self.clone() }
     }
 
     pub(super) fn source(&self) -> Source {
@@ -171,16 +168,8 @@ impl<'a> Fields<'a> {
             Some(step) => format!("{field}{issue} (step {})", quoted(step)),
             None => format!("{field}{issue}"),
         };
-        let finding = Finding {
-            field,
-            step: self.step.map(str::to_owned),
-            message,
-            line: None,
-            column: None,
-        };
-        findings
-            .borrow_mut()
-            .add(finding, self.pointer.clone().unwrap_or(pointer));
+        let finding = Finding { field, step: self.step.map(str::to_owned), message, line: None, column: None };
+        findings.borrow_mut().add(finding, self.pointer.clone().unwrap_or(pointer));
     }
 
     /// Records a mistake that no release has accepted.
@@ -256,9 +245,7 @@ impl<'a> Fields<'a> {
     }
 
     pub(super) fn strings(&self, field: &str, expected: &str) -> Result<Option<Vec<&'a str>>> {
-        self.typed(field, expected, |json| {
-            json.as_array()?.iter().map(Json::as_str).collect()
-        })
+        self.typed(field, expected, |json| json.as_array()?.iter().map(Json::as_str).collect())
     }
 
     pub(super) fn object(&self, field: &str) -> Result<Option<Self>> {

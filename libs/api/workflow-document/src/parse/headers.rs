@@ -22,10 +22,7 @@ pub(super) fn parse(expressions: &Expressions<'_>) -> Result<Vec<(String, Templa
         let field = format!("headers.{name}");
         if let Some(issue) = why_forbidden(name) {
             fields.reject(&field, issue);
-        } else if headers
-            .keys()
-            .any(|other| other < name && other.eq_ignore_ascii_case(name))
-        {
+        } else if headers.keys().any(|other| other < name && other.eq_ignore_ascii_case(name)) {
             fields.reject(&field, "appears twice; the names of headers ignore case");
         }
         if value.is_array() || value.is_object() {

@@ -31,17 +31,11 @@ pub(super) fn declared(document: &Fields<'_>) -> Option<Shape> {
     if document.is_set("trigger") {
         let required = properties.iter().filter(|(_, shape)| shape.is_required);
         for (name, _) in required.filter(|(name, _)| !OF_EVENT.contains(&name.as_str())) {
-            let issue = format!(
-                "is required, but a trigger gives only {}; add a default",
-                OF_EVENT.join(", ")
-            );
+            let issue = format!("is required, but a trigger gives only {}; add a default", OF_EVENT.join(", "));
             document.reject(&format!("inputs.{name}"), issue);
         }
     }
-    Some(Shape {
-        properties: Some(properties),
-        ..Shape::of(InputType::Object)
-    })
+    Some(Shape { properties: Some(properties), ..Shape::of(InputType::Object) })
 }
 
 /// The declared shape of the items of a step whose `for_each` is only a path, such as `${input.parcels}`.
@@ -52,20 +46,13 @@ pub(super) fn item(step: &Fields<'_>) -> Option<Shape> {
     let input = step.context.input.get().filter(|_| segments[0] == "input")?;
     let list = input.follow(&segments).ok()??;
     if !matches!(list.kind, InputType::Array | InputType::Any) {
-        step.invalid(
-            "for_each",
-            format!("{path} has the type {}; expected an array", list.kind),
-        );
+        step.invalid("for_each", format!("{path} has the type {}; expected an array", list.kind));
     }
     list.items.as_deref().cloned()
 }
 
 fn properties(parent: &Fields<'_>, field: &str) -> Result<Option<BTreeMap<String, Shape>>> {
-    parent.typed(
-        field,
-        "names with their types, such as {\"weight\": \"number\"}",
-        Json::as_object,
-    )?;
+    parent.typed(field, "names with their types, such as {\"weight\": \"number\"}", Json::as_object)?;
     let Some(fields) = parent.object(field)? else {
         return Ok(None);
     };
@@ -77,10 +64,7 @@ fn properties(parent: &Fields<'_>, field: &str) -> Result<Option<BTreeMap<String
         if !is_line(name, STEP_ID_MAX) {
             fields.reject(name, format!("expected a name of 1 to {STEP_ID_MAX} characters"));
         }
-        let lenient = Shape {
-            is_required: false,
-            ..Shape::of(InputType::Any)
-        };
+        let lenient = Shape { is_required: false, ..Shape::of(InputType::Any) };
         (name.to_owned(), shape(&fields, name).unwrap_or(lenient))
     };
     Ok(Some(fields.names().map(property).collect()))
@@ -108,17 +92,10 @@ fn shape(parent: &Fields<'_>, field: &str) -> Result<Shape> {
     };
     for (part, owner) in [("properties", InputType::Object), ("items", InputType::Array)] {
         if fields.is_set(part) && kind != owner {
-            fields.reject(
-                part,
-                format!("has no effect in an input of type {kind}; it belongs to {owner}"),
-            );
+            fields.reject(part, format!("has no effect in an input of type {kind}; it belongs to {owner}"));
         }
     }
-    let mut shape = Shape {
-        properties: properties?,
-        items: items?.map(Box::new),
-        ..Shape::of(kind)
-    };
+    let mut shape = Shape { properties: properties?, items: items?.map(Box::new), ..Shape::of(kind) };
     shape.default = fields.get("default").map(|json| default(&fields, &shape, json));
     if shape.default.is_some() && matches!(is_required, Ok(Some(true))) {
         fields.warn("required", "has no effect beside default");
@@ -135,10 +112,7 @@ fn default(fields: &Fields<'_>, shape: &Shape, json: &Json) -> Json {
         fields.reject(&error.field, &error.message[error.field.len() + ": ".len()..]);
     }
     if json.to_string().contains("${") {
-        fields.warn(
-            "default",
-            "has ${…}, which is not filled in: a default is a fixed value",
-        );
+        fields.warn("default", "has ${…}, which is not filled in: a default is a fixed value");
     }
     checked.input
 }

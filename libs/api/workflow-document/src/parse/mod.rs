@@ -120,14 +120,8 @@ fn definition(document: &Json, context: &Context) -> Result<Definition> {
     let trigger = fields.object("trigger");
     let trigger = trigger.and_then(|trigger| trigger.as_ref().map(events::trigger).transpose());
     if fields.source() == Source::Inline {
-        for name in ["trigger", "schedule", "status"]
-            .into_iter()
-            .filter(|name| fields.is_set(name))
-        {
-            fields.warn(
-                name,
-                "has no effect unless the document is stored with POST /workflow-definitions",
-            );
+        for name in ["trigger", "schedule", "status"].into_iter().filter(|name| fields.is_set(name)) {
+            fields.warn(name, "has no effect unless the document is stored with POST /workflow-definitions");
         }
     }
     let [business_key, data_subject] = ["business_key", "data_subject"].map(|field| keys::template(&fields, field));
@@ -159,11 +153,7 @@ fn check_document_size(document: &Json) -> error::Result<()> {
     if document.get("input").is_none() {
         return check_size("document", document, DOCUMENT_MAX);
     }
-    let own = document
-        .as_object()
-        .into_iter()
-        .flatten()
-        .filter(|(name, _)| *name != "input");
+    let own = document.as_object().into_iter().flatten().filter(|(name, _)| *name != "input");
     let own = Json::object(own.map(|(name, value)| (name.as_str(), value.clone())));
     check_size("document", &own, DOCUMENT_MAX)
 }
@@ -185,11 +175,7 @@ fn version(fields: &Fields<'_>) -> Result<String> {
 
 /// The status stands in the document, or beside `workflow`.
 fn status(outer: &Fields<'_>, fields: &Fields<'_>) -> Result<Option<DefinitionStatus>> {
-    let read = |fields: &Fields<'_>| {
-        fields
-            .choice("status", DefinitionStatus::ALL, DefinitionStatus::name)
-            .map(Some)
-    };
+    let read = |fields: &Fields<'_>| fields.choice("status", DefinitionStatus::ALL, DefinitionStatus::name).map(Some);
     match (outer.get("status"), fields.get("status")) {
         (Some(beside), Some(inside)) if beside != inside => {
             Err(outer.invalid("status", "differs from the status inside \"workflow\""))

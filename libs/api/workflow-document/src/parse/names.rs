@@ -39,16 +39,7 @@ const DOCUMENT_GUARDS: &[&str] = &["dry_run", "input", "inputs", "data_subject"]
 const OF_REQUEST: &[&str] = &["input", "dry_run"];
 
 /// Fields that would hold a step back or undo it. On a type of step that does not have them, they are rejected.
-const HOLDS: &[&str] = &[
-    "expect",
-    "until",
-    "compensate",
-    "event",
-    "for",
-    "at",
-    "role",
-    "workflow",
-];
+const HOLDS: &[&str] = &["expect", "until", "compensate", "event", "for", "at", "role", "workflow"];
 
 /// Checks the fields beside `workflow`.
 pub(super) fn check_wrapper(fields: &Fields<'_>) {
@@ -94,9 +85,7 @@ fn check_top_level(fields: &Fields<'_>, name: &str, is_wrapped: bool) {
         _ if name.starts_with("x-") => {}
         _ => {
             // Without its status a draft would be active. But `state` may also be a note.
-            let status = fields
-                .written(name)
-                .and_then(|value| DefinitionStatus::from_name(value.as_str()?));
+            let status = fields.written(name).and_then(|value| DefinitionStatus::from_name(value.as_str()?));
             let may_be_status = status.is_some() || name == "draft";
             let guards = [DOCUMENT_GUARDS, if may_be_status { &["status"] } else { &[] }].concat();
             check_unknown(fields, name, field_names::<Document>(), &guards);
@@ -118,9 +107,7 @@ fn common_names() -> Vec<&'static str> {
 /// Whether a new step has an unknown field that stands for `field`.
 pub(super) fn misspells(fields: &Fields<'_>, field: &str) -> bool {
     let known = step_names();
-    let mut unknown = fields
-        .names()
-        .filter(|name| !known.contains(name) && fields.is_written(name));
+    let mut unknown = fields.names().filter(|name| !known.contains(name) && fields.is_written(name));
     let is_examined =
         fields.source() != Source::Stored && fields.context.unknown_names.get() + fields.names().count() < UNKNOWN_MAX;
     is_examined && unknown.any(|name| meant_field(name, &known) == Some(field))
@@ -134,10 +121,7 @@ pub(super) fn check_step(fields: &Fields<'_>) -> Option<StepType> {
         if fields.get("steps").is_some() {
             fields.invalid("steps", "has no effect without for_each");
         }
-        for name in ["max_parallel", "output"]
-            .into_iter()
-            .filter(|name| fields.is_set(name))
-        {
+        for name in ["max_parallel", "output"].into_iter().filter(|name| fields.is_set(name)) {
             fields.warn(name, "has no effect without for_each");
         }
     }
@@ -153,10 +137,7 @@ pub(super) fn check_step(fields: &Fields<'_>) -> Option<StepType> {
     };
     let known = [&common_names(), step_type.fields()].concat();
     let lacks_type = !has_type && !fields.is_set("service") && !fields.is_set("action");
-    for name in fields
-        .names()
-        .filter(|name| !known.contains(name) || !fields.level_has(name))
-    {
+    for name in fields.names().filter(|name| !known.contains(name) || !fields.level_has(name)) {
         let owners = StepType::ALL.iter().filter(|other| other.fields().contains(&name));
         let owners: Vec<&str> = owners.map(|other| other.name()).collect();
         if owners.is_empty() || !fields.level_has(name) {
@@ -202,10 +183,7 @@ pub(super) fn check_schedule(fields: &Fields<'_>) {
 }
 
 fn check_names(fields: &Fields<'_>, known: &[&str], guards: &[&str]) {
-    for name in fields
-        .names()
-        .filter(|name| !known.contains(name) || !fields.level_has(name))
-    {
+    for name in fields.names().filter(|name| !known.contains(name) || !fields.level_has(name)) {
         check_unknown(fields, name, known, guards);
     }
 }
@@ -218,15 +196,9 @@ fn check_unknown(fields: &Fields<'_>, name: &str, known: &[&str], guards: &[&str
         _ => "is unknown and ignored",
     };
     if known.contains(&name) {
-        return fields.warn(
-            name,
-            format!("{ignored}; the release that stored this document did not have it"),
-        );
+        return fields.warn(name, format!("{ignored}; the release that stored this document did not have it"));
     }
-    let earlier = fields
-        .context
-        .unknown_names
-        .replace(fields.context.unknown_names.get() + 1);
+    let earlier = fields.context.unknown_names.replace(fields.context.unknown_names.get() + 1);
     if earlier == UNKNOWN_MAX {
         // One of the others may be a misspelt guard.
         fields.reject(name, format!("is unknown, like {UNKNOWN_MAX} fields before it"));

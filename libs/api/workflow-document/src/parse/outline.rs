@@ -96,9 +96,7 @@ impl<'a> Outline<'a> {
             steps[cycle[0]].invalid("depends_on", issue);
             doubtful.extend(cycle);
         }
-        let names = ["result", "input", "workflow", expr::NOW]
-            .map(str::to_owned)
-            .into_iter();
+        let names = ["result", "input", "workflow", expr::NOW].map(str::to_owned).into_iter();
         let named = steps.iter().filter_map(|step| step.step);
         Self {
             names: names.chain(named.map(|id| format!("steps.{id}"))).collect(),
@@ -109,10 +107,7 @@ impl<'a> Outline<'a> {
             graph,
             timeout: document.duration("timeout").ok().flatten().unwrap_or(TIMEOUT_DEFAULT),
             has_trigger: document.get("trigger").is_some(),
-            has_items: steps
-                .iter()
-                .map(|step| step.get("for_each").is_some() || misspells(step, "for_each"))
-                .collect(),
+            has_items: steps.iter().map(|step| step.get("for_each").is_some() || misspells(step, "for_each")).collect(),
             outer: None,
             definition: Default::default(),
         }

@@ -17,11 +17,7 @@ const DELAY_MAX: Duration = Duration::from_hours(24);
 
 pub(super) fn parse(step: &Fields<'_>) -> Result<RetryPolicy> {
     let Some(retry) = step.object("retry")? else {
-        return Ok(RetryPolicy {
-            attempts: ATTEMPTS_DEFAULT,
-            has_fixed_pause: false,
-            delays: Vec::new(),
-        });
+        return Ok(RetryPolicy { attempts: ATTEMPTS_DEFAULT, has_fixed_pause: false, delays: Vec::new() });
     };
     check_part::<Retry>(&retry);
     let attempts = retry.typed("max_attempts", &format!("a number from 1 to {ATTEMPTS_MAX}"), |json| {
@@ -29,16 +25,10 @@ pub(super) fn parse(step: &Fields<'_>) -> Result<RetryPolicy> {
         (1..=ATTEMPTS_MAX).contains(&attempts).then_some(attempts)
     });
     let backoff = retry.choice("backoff", Backoff::ALL, Backoff::name);
-    let (listed, computed) = (
-        listed_delays(&retry),
-        backoff.and_then(|backoff| backoff_delays(&retry, backoff)),
-    );
+    let (listed, computed) = (listed_delays(&retry), backoff.and_then(|backoff| backoff_delays(&retry, backoff)));
     let (attempts, listed) = (attempts?, listed?);
     let for_each_delay = listed.as_ref().and_then(|delays| u32::try_from(delays.len() + 1).ok());
-    if attempts
-        .zip(for_each_delay)
-        .is_some_and(|(given, needed)| given < needed)
-    {
+    if attempts.zip(for_each_delay).is_some_and(|(given, needed)| given < needed) {
         retry.warn("delays", "has more delays than there are retries; raise max_attempts");
     }
     Ok(RetryPolicy {
@@ -49,10 +39,7 @@ pub(super) fn parse(step: &Fields<'_>) -> Result<RetryPolicy> {
 }
 
 fn listed_delays(retry: &Fields<'_>) -> Result<Option<Vec<Duration>>> {
-    let expected = format!(
-        "a list of 1 to {} durations, such as [\"1s\", \"1m\"]",
-        ATTEMPTS_MAX - 1
-    );
+    let expected = format!("a list of 1 to {} durations, such as [\"1s\", \"1m\"]", ATTEMPTS_MAX - 1);
     let fits = |items: &&Vec<Json>| (1..ATTEMPTS_MAX as usize).contains(&items.len());
     let Some(items) = retry.typed("delays", &expected, |json| json.as_array().filter(fits))? else {
         return Ok(None);
@@ -63,9 +50,7 @@ fn listed_delays(retry: &Fields<'_>) -> Result<Option<Vec<Duration>>> {
         }
     }
     let delays = items.iter().enumerate();
-    let delays: Vec<_> = delays
-        .map(|(index, json)| delay(retry, &format!("delays[{index}]"), json))
-        .collect();
+    let delays: Vec<_> = delays.map(|(index, json)| delay(retry, &format!("delays[{index}]"), json)).collect();
     delays.into_iter().collect::<Result<_>>().map(Some)
 }
 

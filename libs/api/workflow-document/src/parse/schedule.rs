@@ -31,10 +31,7 @@ pub(super) fn parse(fields: &Fields<'_>, inputs: &Inputs) -> Result<Option<Box<S
     let overlap = fields.choice("overlap", Overlap::ALL, Overlap::name);
     let input = fields.get("input").cloned().unwrap_or_default();
     if input.to_string().contains("${") {
-        fields.warn(
-            "input",
-            "is not filled in; steps read the time as workflow.scheduled_at",
-        );
+        fields.warn("input", "is not filled in; steps read the time as workflow.scheduled_at");
     }
     let checked = inputs.check(input.clone());
     for error in &checked.errors {
@@ -45,13 +42,8 @@ pub(super) fn parse(fields: &Fields<'_>, inputs: &Inputs) -> Result<Option<Box<S
     }
     let is_enabled = is_enabled(fields);
     let (name, zone) = zone?;
-    let schedule = Schedule {
-        times: times?.in_zone(zone),
-        timezone: name.to_owned(),
-        input,
-        missed: missed?,
-        overlap: overlap?,
-    };
+    let schedule =
+        Schedule { times: times?.in_zone(zone), timezone: name.to_owned(), input, missed: missed?, overlap: overlap? };
     Ok(is_enabled.then(|| Box::new(schedule)))
 }
 
@@ -62,10 +54,7 @@ fn is_enabled(fields: &Fields<'_>) -> bool {
     };
     given.as_bool().unwrap_or_else(|| {
         let given = shortened(&given.to_string());
-        fields.warn(
-            "enabled",
-            format!("is {given}, which is ignored, so the schedule runs; expected true or false"),
-        );
+        fields.warn("enabled", format!("is {given}, which is ignored, so the schedule runs; expected true or false"));
         true
     })
 }

@@ -38,18 +38,10 @@ struct StepParser<'a> {
 }
 
 pub(super) fn parse(fields: &Fields<'_>, outline: &Outline<'_>, number: usize) -> Result<Step> {
-    let parser = StepParser {
-        fields,
-        outline,
-        number,
-    };
+    let parser = StepParser { fields, outline, number };
     let depends_on = outline.depends_on[number].clone();
     let has_items = outline.has_items[number];
-    let kind = if has_items {
-        for_each(fields, outline, number)
-    } else {
-        parser.kind()
-    };
+    let kind = if has_items { for_each(fields, outline, number) } else { parser.kind() };
     let join = fields.choice("join", Join::ALL, Join::name);
     if matches!(join, Ok(Join::Any)) && depends_on.len() < 2 && outline.knows_ancestors(number) {
         fields.warn("join", "has no effect with fewer than two steps in depends_on");
@@ -57,10 +49,7 @@ pub(super) fn parse(fields: &Fields<'_>, outline: &Outline<'_>, number: usize) -
     let (condition, expect) = if has_items {
         (children::condition(fields, outline, number, false), Ok(None))
     } else {
-        (
-            parser.expressions(fields, Moment::Start).condition("condition"),
-            parser.expect(),
-        )
+        (parser.expressions(fields, Moment::Start).condition("condition"), parser.expect())
     };
     let optional = fields.typed("optional", "true or false", Json::as_bool);
     if matches!(optional, Ok(Some(true))) && fields.get("condition").is_none() {
@@ -114,10 +103,7 @@ fn for_each(fields: &Fields<'_>, outline: &Outline<'_>, number: usize) -> Result
         inputs: Inputs::default(),
         steps: steps?,
         output: output?,
-        item: Some(Item {
-            condition: condition?,
-            is_one_step,
-        }),
+        item: Some(Item { condition: condition?, is_one_step }),
         sorted: inner.graph.sorted,
         references: Vec::new(),
         trigger: None,
@@ -135,11 +121,7 @@ fn for_each(fields: &Fields<'_>, outline: &Outline<'_>, number: usize) -> Result
 
 /// Reads what a step with `for_each` does for each item. The other fields belong to the whole.
 fn repeated(fields: &Fields<'_>, outline: &Outline<'_>) -> Result<Step> {
-    let parser = StepParser {
-        fields,
-        outline,
-        number: 0,
-    };
+    let parser = StepParser { fields, outline, number: 0 };
     let (kind, expect) = (parser.kind(), parser.expect());
     Ok(Step {
         id: outline.ids[0].into(),
@@ -176,12 +158,7 @@ impl<'a> StepParser<'a> {
     where
         'a: 'b,
     {
-        Expressions {
-            fields,
-            outline: self.outline,
-            step: self.number,
-            moment,
-        }
+        Expressions { fields, outline: self.outline, step: self.number, moment }
     }
 
     /// Reads how long the step may take.
@@ -210,19 +187,16 @@ impl<'a> StepParser<'a> {
             Some(Json::String(at)) if at.contains("${") => {}
             Some(Json::String(at)) => _ = date("at", at).map_err(|error| self.fields.locate(error))?,
             Some(other) => {
-                return Err(self
-                    .fields
-                    .unexpected("at", other, "a time such as 2026-12-01T09:30:00Z"));
+                return Err(self.fields.unexpected("at", other, "a time such as 2026-12-01T09:30:00Z"));
             }
             None => {}
         }
         match (duration?, at) {
             (Some(time), None) => Ok(time),
             (None, Some(at)) => Ok(Time::At { at, fixed }),
-            _ => Err(self.fields.invalid(
-                "for",
-                "expected either for, such as 5m, or at, such as 2026-12-01T09:30:00Z",
-            )),
+            _ => {
+                Err(self.fields.invalid("for", "expected either for, such as 5m, or at, such as 2026-12-01T09:30:00Z"))
+            }
         }
     }
 
@@ -232,19 +206,12 @@ impl<'a> StepParser<'a> {
         let name = name.and_then(|name| name.ok_or_else(|| self.fields.missing("event", "the name of an event")));
         events::check_wait(self.fields);
         let (key, timeout) = (expressions.text("key"), self.duration("timeout"));
-        Ok(Kind::Event {
-            name: name?,
-            key: key?,
-            timeout: timeout?.unwrap_or(TIMEOUT_DEFAULT),
-        })
+        Ok(Kind::Event { name: name?, key: key?, timeout: timeout?.unwrap_or(TIMEOUT_DEFAULT) })
     }
 
     fn human_task(&self) -> Result<Kind> {
         let options = self.options();
-        let (role, timeout) = (
-            self.fields.choice("role", Role::ALL, Role::name),
-            self.duration("timeout"),
-        );
+        let (role, timeout) = (self.fields.choice("role", Role::ALL, Role::name), self.duration("timeout"));
         let question = self.expressions(self.fields, Moment::Start).text("question");
         Ok(Kind::HumanTask {
             question: question?,
@@ -262,10 +229,7 @@ impl<'a> StepParser<'a> {
             return Err(self.fields.invalid("options", format!("expected {expected}")));
         }
         if let Some(option) = options.iter().find(|option| option.contains("${")) {
-            let issue = format!(
-                "has {}, which is not filled in: options are fixed texts",
-                quoted(option)
-            );
+            let issue = format!("has {}, which is not filled in: options are fixed texts", quoted(option));
             self.fields.warn("options", issue);
         }
         if options[1..].contains(&"approve") {
@@ -285,16 +249,9 @@ impl<'a> StepParser<'a> {
         let compensate = self.compensation(service);
         let (mut call, until) = (call?, until?);
         call.calls_back = calls_back? == Some(true) && until.is_none();
-        let work = CallStep {
-            call,
-            until,
-            compensate: compensate?,
-        };
+        let work = CallStep { call, until, compensate: compensate? };
         if let Some(name) = headers::missing_in_undo(&work) {
-            let issue = format!(
-                "does not send the step's header {}; give it headers of its own",
-                quoted(name)
-            );
+            let issue = format!("does not send the step's header {}; give it headers of its own", quoted(name));
             fields.warn("compensate", issue);
         }
         Ok(work)
@@ -315,10 +272,7 @@ impl<'a> StepParser<'a> {
         let service = service.and_then(|name| name.map_or(own_service, |name| service_name(&undo, name)));
         let call = self.call(&undo, service, Moment::Undo);
         let condition = self.expressions(&undo, Moment::Undo).condition("condition");
-        Ok(Some(Compensation {
-            call: call?,
-            condition: condition?,
-        }))
+        Ok(Some(Compensation { call: call?, condition: condition? }))
     }
 
     /// `call` is `None` if it has an error.
@@ -333,15 +287,9 @@ impl<'a> StepParser<'a> {
             warn_of(["every", "within"], "has no effect without until");
             return Ok(None);
         };
-        warn_of(
-            ["retry", "callback"],
-            "has no effect beside until, which repeats the call until it holds",
-        );
+        warn_of(["retry", "callback"], "has no effect beside until, which repeats the call until it holds");
         if let Some(call) = call.filter(|call| call.method != "GET") {
-            let issue = format!(
-                "repeats this {} under a new key each time; it must have no effect",
-                call.method
-            );
+            let issue = format!("repeats this {} under a new key each time; it must have no effect", call.method);
             fields.warn("until", issue);
         }
         let (every, within) = (fields.duration("every"), self.duration("within"));
@@ -352,11 +300,7 @@ impl<'a> StepParser<'a> {
         if every >= within {
             fields.warn("every", "is not shorter than within, so the call is made only once");
         }
-        Ok(Some(Until {
-            condition: condition?,
-            every: every.max(EVERY_MIN),
-            within,
-        }))
+        Ok(Some(Until { condition: condition?, every: every.max(EVERY_MIN), within }))
     }
 
     /// Reads the call in `fields`, which are the step's own or those of its `compensate`.

@@ -12,12 +12,7 @@ pub(super) fn read(text: String) -> Result<Located, Finding> {
         let issue = message.split(" at line ").next().unwrap_or_default();
         syntax_error(&text, error.line(), error.column(), issue)
     })?;
-    let mut scanner = Scanner {
-        rest: &text,
-        mark: Mark::START,
-        path: Vec::new(),
-        remarks: Remarks::default(),
-    };
+    let mut scanner = Scanner { rest: &text, mark: Mark::START, path: Vec::new(), remarks: Remarks::default() };
     let (root, remarks) = (scanner.value(), scanner.remarks);
     let positions = Positions { text, root, remarks };
     Ok(Located { json, positions })
@@ -77,10 +72,7 @@ impl<'a> Scanner<'a> {
         let name = self.token().parse::<Json>().unwrap_or_default();
         let name = name.as_str().unwrap_or_default();
         self.path.push(format!(".{name}"));
-        let value = Spot {
-            name: at,
-            ..self.value()
-        };
+        let value = Spot { name: at, ..self.value() };
         if let Some(first) = object.parts.insert(name.to_owned(), value) {
             let issue = format!("appears twice; the one in line {} is ignored", first.name.line);
             self.remarks.add(&self.path, at, issue);

@@ -41,11 +41,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, Finding> {
 /// The first syntax error.
 pub fn read(text: &str) -> Result<Located, Finding> {
     let text = normalized(text)?;
-    if begins_like_json(&text) {
-        spaces::read_with(json::read, text)
-    } else {
-        spaces::read_with(yaml::read, text)
-    }
+    if begins_like_json(&text) { spaces::read_with(json::read, text) } else { spaces::read_with(yaml::read, text) }
 }
 
 /// Reads a text that is declared to be YAML, of which JSON is a part.

@@ -24,14 +24,10 @@ impl Mark {
     /// Moves over `text`.
     pub(super) fn after(self, text: &str) -> Self {
         match text.rsplit_once('\n') {
-            Some((before, last)) => Self {
-                line: self.line + 1 + before.matches('\n').count(),
-                column: 1 + last.chars().count(),
-            },
-            None => Self {
-                line: self.line,
-                column: self.column + text.chars().count(),
-            },
+            Some((before, last)) => {
+                Self { line: self.line + 1 + before.matches('\n').count(), column: 1 + last.chars().count() }
+            }
+            None => Self { line: self.line, column: self.column + text.chars().count() },
         }
     }
 
@@ -41,11 +37,7 @@ impl Mark {
     }
 
     fn place(self, finding: Finding) -> Finding {
-        Finding {
-            line: self.line.try_into().ok(),
-            column: self.column.try_into().ok(),
-            ..finding
-        }
+        Finding { line: self.line.try_into().ok(), column: self.column.try_into().ok(), ..finding }
     }
 }
 
@@ -62,12 +54,7 @@ pub(super) struct Spot {
 
 impl Spot {
     pub(super) fn new(start: Mark, end: Mark) -> Self {
-        Self {
-            name: start,
-            start,
-            end,
-            parts: BTreeMap::new(),
-        }
+        Self { name: start, start, end, parts: BTreeMap::new() }
     }
 
     /// The part that a path such as `steps[1].id` begins with, and the rest of the path. Names may contain dots.
@@ -101,10 +88,7 @@ pub(crate) enum Pointer {
 impl Pointer {
     /// A word in the field's value.
     pub(crate) fn word(word: &str) -> Self {
-        Self::Inside {
-            below: String::new(),
-            words: vec![word.to_owned()],
-        }
+        Self::Inside { below: String::new(), words: vec![word.to_owned()] }
     }
 }
 
@@ -183,9 +167,7 @@ impl Positions {
 
     /// A word that is written with escapes or over several lines is not found, and is passed over.
     fn find(&self, spot: &Spot, words: &[String]) -> Mark {
-        let source = self
-            .text
-            .get(offset(&self.text, spot.start)..offset(&self.text, spot.end));
+        let source = self.text.get(offset(&self.text, spot.start)..offset(&self.text, spot.end));
         let source = source.unwrap_or_default();
         let mut from = 0;
         for word in words {

@@ -59,9 +59,7 @@ pub(super) fn read_with(read: fn(String) -> Result<Located, Finding>, text: Stri
             let (at, letter) = misplaced(content)?;
             Some((Mark { line, column: 1 }.after(&content[..at]), letter))
         });
-        let (at, letter) = suspects
-            .last()
-            .unwrap_or_else(|| (Mark::START.after(&text[..first.0]), first.1));
+        let (at, letter) = suspects.last().unwrap_or_else(|| (Mark::START.after(&text[..first.0]), first.1));
         at.error(format!("it has {}", advice(letter)))
     })
 }

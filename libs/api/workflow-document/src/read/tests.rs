@@ -15,10 +15,7 @@ fn yaml_means_what_the_same_json_means() {
             "a: [yes, 007, '1', !!str 2, ~, True, 2026-12-01, 06:30]",
             r#"{"a":["yes","007","1","2",null,true,"2026-12-01","06:30"]}"#,
         ),
-        (
-            "\u{FEFF}---\r\non: |\r\n  x\r\n  y\r\n1:\r\n...\r\n---\r\n",
-            r#"{"1":null,"on":"x\ny\n"}"#,
-        ),
+        ("\u{FEFF}---\r\non: |\r\n  x\r\n  y\r\n1:\r\n...\r\n---\r\n", r#"{"1":null,"on":"x\ny\n"}"#),
         (
             "a: &a {x: 1, y: 1}\nb: &b {z: 2, x: 2}\nc: {y: 3, <<: [*a, *b]}",
             r#"{"a":{"x":1,"y":1},"b":{"x":2,"z":2},"c":{"x":1,"y":3,"z":2}}"#,
@@ -36,9 +33,7 @@ fn yaml_means_what_the_same_json_means() {
 
 #[test]
 fn syntax_errors_have_a_position_and_a_hint() {
-    let laughs: String = (1..30)
-        .map(|n| format!("a{n}: &a{n} [*a{0}, *a{0}, *a{0}]\n", n - 1))
-        .collect();
+    let laughs: String = (1..30).map(|n| format!("a{n}: &a{n} [*a{0}, *a{0}, *a{0}]\n", n - 1)).collect();
     for (text, line, why) in [
         ("{\n \"ä\": 1,\n}", Some(2), "remove the comma"),
         ("{\"a\": 1,\n // note\n \"b\": 2}", Some(2), "no comments"),
@@ -58,19 +53,12 @@ fn syntax_errors_have_a_position_and_a_hint() {
         ("# nothing", Some(1), "empty"),
         (&format!("a0: &a0 x\n{laughs}"), None, "aliases expand"),
         (&"- ".repeat(10_000), Some(1), "128 levels"),
-        (
-            &format!("{}{}", "[".repeat(200), "]".repeat(200)),
-            Some(1),
-            "128 levels",
-        ),
+        (&format!("{}{}", "[".repeat(200), "]".repeat(200)), Some(1), "128 levels"),
         (&" ".repeat(TEXT_MAX + 1), Some(1), "bytes"),
     ] {
         let error = read(text).unwrap_err();
         assert!(error.message.contains(why), "{text:.40}: {error:?}");
-        assert!(
-            error.line.is_some() && (line.is_none() || error.line == line),
-            "{text:.40}: {error:?}"
-        );
+        assert!(error.line.is_some() && (line.is_none() || error.line == line), "{text:.40}: {error:?}");
     }
 }
 

@@ -71,11 +71,10 @@ impl<'a> Reader<'a> {
 
     fn next(&mut self) -> Result<(Event<'a>, Span), Finding> {
         let next = self.parser.next_event();
-        next.unwrap_or(Ok((Event::StreamEnd, Span::default())))
-            .map_err(|error| {
-                let at = mark(*error.marker());
-                at.error(format!("it is not valid YAML: {}{}", error.info(), hint(self.line(at))))
-            })
+        next.unwrap_or(Ok((Event::StreamEnd, Span::default()))).map_err(|error| {
+            let at = mark(*error.marker());
+            at.error(format!("it is not valid YAML: {}{}", error.info(), hint(self.line(at))))
+        })
     }
 
     fn line(&self, at: Mark) -> &'a str {
@@ -94,11 +93,7 @@ impl<'a> Reader<'a> {
                 if text.is_empty() {
                     spot.end = spot.start;
                 }
-                let json = if is_text {
-                    (*text).into()
-                } else {
-                    self.plain(&text, &spot)
-                };
+                let json = if is_text { (*text).into() } else { self.plain(&text, &spot) };
                 (json, anchor)
             }
             Event::SequenceStart(anchor, tag) => {
@@ -211,22 +206,15 @@ impl<'a> Reader<'a> {
     fn check_colon(&mut self, name: &str, start: Mark, end: Mark) {
         let mut rest = self.line(end).chars().skip(end.column - 1);
         let is_number = name.starts_with(|first: char| first.is_ascii_digit());
-        let lacks_colon = if end.column > LINE_MAX {
-            is_number
-        } else {
-            rest.find(|letter| !letter.is_whitespace()) != Some(':')
-        };
+        let lacks_colon =
+            if end.column > LINE_MAX { is_number } else { rest.find(|letter| !letter.is_whitespace()) != Some(':') };
         if lacks_colon {
             let advice = if is_number {
                 "a comma ends a value inside {…}, so write numbers like 2.5 and 1000"
             } else {
                 "inside {…}, put a text with a comma in quotes, and a space after a field's colon"
             };
-            self.remarks.add(
-                &self.path,
-                start,
-                format!("has a field {} without a value; {advice}", quoted(name)),
-            );
+            self.remarks.add(&self.path, start, format!("has a field {} without a value; {advice}", quoted(name)));
         }
     }
 
@@ -305,8 +293,5 @@ fn too_deep(at: Mark) -> Finding {
 }
 
 fn mark(marker: Marker) -> Mark {
-    Mark {
-        line: marker.line().max(1),
-        column: marker.col() + 1,
-    }
+    Mark { line: marker.line().max(1), column: marker.col() + 1 }
 }

@@ -77,19 +77,14 @@ impl<'a> Review<'a> {
             definition: parsed.definition,
             inputs: parsed.inputs,
             references: parsed.references,
-            more_errors: errors
-                .is_full()
-                .then(|| more("document: further errors are not shown".to_owned())),
+            more_errors: errors.is_full().then(|| more("document: further errors are not shown".to_owned())),
             more_warnings: (warnings.left_out > 0)
                 .then(|| more(format!("{} more warnings are not shown", warnings.left_out))),
             errors: errors.kept.into_iter().map(locate).collect(),
             warnings: warnings.kept.into_iter().map(locate).collect(),
         };
         // It is the likely cause of the errors, and a rejection shows no warnings.
-        if let Some(cause) = positions
-            .and_then(Positions::false_space)
-            .filter(|_| !review.errors.is_empty())
-        {
+        if let Some(cause) = positions.and_then(Positions::false_space).filter(|_| !review.errors.is_empty()) {
             review.errors.insert(0, cause.clone());
         }
         let is_new = |remark: &&Finding| review.errors.iter().all(|error| place(error) != place(remark));
@@ -134,10 +129,7 @@ impl<'a> Review<'a> {
     /// All findings, in the order of the text.
     #[must_use]
     pub fn report(self) -> Report {
-        Report::new(
-            sorted(self.errors, self.more_errors),
-            sorted(self.warnings, self.more_warnings),
-        )
+        Report::new(sorted(self.errors, self.more_errors), sorted(self.warnings, self.more_warnings))
     }
 
     /// The document with its warnings.

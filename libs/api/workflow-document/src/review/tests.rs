@@ -57,17 +57,7 @@ fn all_mistakes_are_found_once_and_where_they_stand() {
     assert_eq!(words(MISTAKES, &report.errors), errors, "{report:#?}");
     assert_eq!(words(MISTAKES, &report.warnings), ["timout"]);
     let messages: String = report.errors.iter().map(|error| error.message.as_str()).collect();
-    for meant in [
-        "weight",
-        "input",
-        "lat",
-        "float",
-        "order",
-        "fixed",
-        "human_task",
-        "count",
-        "continue",
-    ] {
+    for meant in ["weight", "input", "lat", "float", "order", "fixed", "human_task", "count", "continue"] {
         assert!(messages.contains(&format!("did you mean {meant:?}?")), "{meant}");
     }
     assert_eq!(check(&MISTAKES.replace('\n', "\r\n")), report);
@@ -89,19 +79,10 @@ fn one_mistake_causes_no_others() {
     for (b, why) in [
         (format!("{{id: b, {call}, depend_on: [a]}}"), "\"depends_on\""),
         (format!("{{id: b, {call}, depends_on: a}}"), "a list"),
-        (
-            format!("{{id: b, {call}, depends_on: [a, z]}}"),
-            "\"b\" waits for itself through \"z\"",
-        ),
+        (format!("{{id: b, {call}, depends_on: [a, z]}}"), "\"b\" waits for itself through \"z\""),
         ("{id: b, typ: wait, for: 1s, depends_on: [a]}".to_owned(), "\"type\""),
-        (
-            "{id: b, depends_on: [a], service: s, action: a, parameters: '${input.n'}".to_owned(),
-            "without its }",
-        ),
-        (
-            format!("{{id: b, {call}, depends_on: [a], condition: input.a && input.b}}"),
-            "write and",
-        ),
+        ("{id: b, depends_on: [a], service: s, action: a, parameters: '${input.n'}".to_owned(), "without its }"),
+        (format!("{{id: b, {call}, depends_on: [a], condition: input.a && input.b}}"), "write and"),
         (format!("{{id: b, {call}, depends_on: [a]}}, 7"), "an object"),
         (format!("{{id: b, {call}, depends_on: [a]}}, {{}}"), "missing"),
     ] {
@@ -144,10 +125,7 @@ fn a_status_is_never_lost() {
         ("status: Draft", Err("status")),
     ] {
         let own = "id: x, steps: [{id: a, type: human_task}]";
-        for text in [
-            format!("{{{fields}, {own}}}"),
-            format!("{{{fields}, workflow: {{{own}}}}}"),
-        ] {
+        for text in [format!("{{{fields}, {own}}}"), format!("{{{fields}, workflow: {{{own}}}}}")] {
             let definition = Definition::new(&read(&text).unwrap().json);
             let found = definition.as_ref().map(|definition| definition.status);
             assert_eq!(found.map_err(|error| error.field().unwrap()), status, "{text}");
@@ -166,17 +144,11 @@ fn errors_are_limited() {
 
     let repeated = json!({ "id": "x", "steps": [{ "id": "a", "type": "human_task", "depends_on": vec!["b"; 5_000] }] });
     let errors = check(&repeated.to_string()).errors;
-    assert!(
-        errors.len() == 2 && errors[1].message.contains("further errors"),
-        "{errors:?}"
-    );
+    assert!(errors.len() == 2 && errors[1].message.contains("further errors"), "{errors:?}");
 
     let unknown: String = (0..2_000).map(|number| format!("n{number}: 1, ")).collect();
     let errors = check(&format!("{{id: x, {unknown}steps: [{{id: a, type: human_task}}]}}")).errors;
-    assert!(
-        errors.len() == 1 && errors[0].message.contains("like 1000 fields"),
-        "{errors:?}"
-    );
+    assert!(errors.len() == 1 && errors[0].message.contains("like 1000 fields"), "{errors:?}");
 }
 
 #[test]
@@ -198,18 +170,12 @@ fn a_start_is_checked_and_gets_its_defaults() {
     for (input, message) in [
         (json!(null), "input.weight: missing; expected a number"),
         (json!([]), "input: []; expected an object"),
-        (
-            json!({ "wieght": 1 }),
-            "input.wieght: is not declared; did you mean \"weight\"?",
-        ),
+        (json!({ "wieght": 1 }), "input.wieght: is not declared; did you mean \"weight\"?"),
         (
             json!({ "weight": "1", "parcels": [{ "id": 1.5 }] }),
             "input.parcels[0].id: 1.5; expected an integer. input.weight: \"1\"; expected a number, without quotes",
         ),
-        (
-            json!({ "weight": 1, "parcels": vec![json!({ "id": 1 }); 20_000] }),
-            "input: it has more than 262144 bytes",
-        ),
+        (json!({ "weight": 1, "parcels": vec![json!({ "id": 1 }); 20_000] }), "input: it has more than 262144 bytes"),
     ] {
         assert_eq!(declared.prepare_input(input.into()).unwrap_err().message(), message);
     }
@@ -225,9 +191,7 @@ fn a_document_of_the_first_level_has_no_later_field() {
     let later = |part: &str, names: &[&'static str]| {
         let known = first.names_in(part).unwrap();
         let later = names.iter().filter(|name| !known.contains(name));
-        later
-            .map(|name| (*name, Json::from("${no such value")))
-            .collect::<Vec<_>>()
+        later.map(|name| (*name, Json::from("${no such value"))).collect::<Vec<_>>()
     };
     let mut count = 0;
     let mut object = |own: serde_json::Value, later: Vec<(&str, Json)>| {
@@ -238,29 +202,16 @@ fn a_document_of_the_first_level_has_no_later_field() {
         object.to_value()
     };
     let of_types = StepType::ALL.iter().flat_map(|step_type| step_type.fields());
-    let of_step: BTreeSet<_> = field_names::<CommonFields>()
-        .iter()
-        .chain(field_names::<ForEachFields>())
-        .chain(of_types)
-        .copied()
-        .collect();
+    let of_step: BTreeSet<_> =
+        field_names::<CommonFields>().iter().chain(field_names::<ForEachFields>()).chain(of_types).copied().collect();
     let retry = object(json!({}), later("retry", field_names::<Retry>()));
-    let undo = object(
-        json!({ "action": "b" }),
-        later("compensate", field_names::<Compensate>()),
-    );
+    let undo = object(json!({ "action": "b" }), later("compensate", field_names::<Compensate>()));
     let step = json!({ "id": "a", "service": "s", "action": "a", "retry": retry, "compensate": undo });
     let step = object(step, later("steps[0]", &Vec::from_iter(of_step)));
-    let document = object(
-        json!({ "id": "x", "steps": [step] }),
-        later("document", field_names::<Document>()),
-    );
+    let document = object(json!({ "id": "x", "steps": [step] }), later("document", field_names::<Document>()));
     let warnings = Definition::stored(&document.into(), first).unwrap().warnings;
     assert_eq!(warnings.len(), count, "{warnings:#?}");
-    assert!(
-        warnings.iter().all(|text| text.contains("is unknown and ignored")),
-        "{warnings:#?}"
-    );
+    assert!(warnings.iter().all(|text| text.contains("is unknown and ignored")), "{warnings:#?}");
 }
 
 #[test]
@@ -271,38 +222,18 @@ fn slips_are_warned_of_and_stay_valid() {
         (inputs, "condition: input.order.lines.length > 1", Some("write |length")),
         ("", "expect: result.length > 1", Some("write |length")),
         ("", "parameters: {n: '${input.lines.length}'}", Some("write |length")),
-        (
-            "trigger: {event: paid, condition: input.data.lines.length}",
-            "",
-            Some("write |length"),
-        ),
+        ("trigger: {event: paid, condition: input.data.lines.length}", "", Some("write |length")),
         (inputs, "condition: input.order.length > 1", None),
         ("", "condition: input.length and input.lines|length", None),
         ("", "condition: \"input.box['length']\"", None),
         ("", "parameters: {weight: 1,5}", Some("a comma ends a value")),
         ("", "parameters: [{weight: -1,50, n: 2}]", Some("a comma ends a value")),
         ("schedule: {cron: 0 7 1 * MON}", "", Some("both a day and a weekday")),
-        (
-            "schedule: {cron: '@daily', enabled: 'false'}",
-            "",
-            Some("the schedule runs"),
-        ),
-        (
-            "schedule: {cron: '@daily', enabeld: true}",
-            "",
-            Some("did you mean \"enabled\""),
-        ),
+        ("schedule: {cron: '@daily', enabled: 'false'}", "", Some("the schedule runs")),
+        ("schedule: {cron: '@daily', enabeld: true}", "", Some("did you mean \"enabled\"")),
         ("schedule: {cron: '@daily', enabled: false}", "", None),
-        (
-            "schedule: {cron: '@daily', enable: false}",
-            "",
-            Some("the schedule still runs"),
-        ),
-        (
-            "trigger: {event: z, enabled: false}",
-            "",
-            Some("the trigger still runs"),
-        ),
+        ("schedule: {cron: '@daily', enable: false}", "", Some("the schedule still runs")),
+        ("trigger: {event: z, enabled: false}", "", Some("the trigger still runs")),
         ("trigger: {event: z, paused: true}", "", Some("the trigger still runs")),
         ("", "compensate: {service: workflow, action: workflows}", None),
     ] {
@@ -313,10 +244,7 @@ fn slips_are_warned_of_and_stay_valid() {
             (true, usize::from(expected.is_some())),
             "{text}: {report:?}"
         );
-        assert!(
-            expected.is_none_or(|part| report.warnings[0].message.contains(part)),
-            "{report:?}"
-        );
+        assert!(expected.is_none_or(|part| report.warnings[0].message.contains(part)), "{report:?}");
     }
 }
 
@@ -343,26 +271,16 @@ fn a_step_that_starts_a_workflow_by_request_is_told_of_children() {
         ("workflow", "POST workflows/7/cancel", 0),
         ("shop", "POST workflows", 0),
     ] {
-        let report = check(&format!(
-            "id: x\nsteps: [{{id: a, service: {service}, action: {action}}}]"
-        ));
+        let report = check(&format!("id: x\nsteps: [{{id: a, service: {service}, action: {action}}}]"));
         assert_eq!((report.valid, report.warnings.len()), (true, count), "{action}");
-        assert!(
-            report
-                .warnings
-                .iter()
-                .all(|warning| warning.message.contains("type: workflow"))
-        );
+        assert!(report.warnings.iter().all(|warning| warning.message.contains("type: workflow")));
     }
 }
 
 #[test]
 fn a_line_break_after_a_single_expression_is_reported() {
-    let call = |field: &str| {
-        check(&format!(
-            "id: a\nsteps:\n- id: b\n  service: shop\n  action: POST pay\n  {field}\n"
-        ))
-    };
+    let call =
+        |field: &str| check(&format!("id: a\nsteps:\n- id: b\n  service: shop\n  action: POST pay\n  {field}\n"));
     let weight = |value: &str| call(&format!("parameters:\n    kg: {value}"));
     for (report, advice) in [
         (weight(">\n      ${input.kg\n      * 2}"), "write >-"),
@@ -384,15 +302,9 @@ fn a_line_break_after_a_single_expression_is_reported() {
 fn a_rejection_begins_with_the_no_break_space_that_caused_it() {
     let text = "id: a\nsteps:\n  - id: b\n    type: wait\n    for: 5m\n";
     assert_eq!(check(text).errors, []);
-    let each = text
-        .match_indices(' ')
-        .map(|(at, _)| format!("{}\u{A0}{}", &text[..at], &text[at + 1..]));
+    let each = text.match_indices(' ').map(|(at, _)| format!("{}\u{A0}{}", &text[..at], &text[at + 1..]));
     let in_expression = format!("{text}    condition: input.a\u{A0}and input.b");
-    for text in each.chain([
-        in_expression,
-        text.replace("  ", "\u{A0}\u{A0}"),
-        text.replace(' ', "\u{A0}"),
-    ]) {
+    for text in each.chain([in_expression, text.replace("  ", "\u{A0}\u{A0}"), text.replace(' ', "\u{A0}")]) {
         let message = match read(&text) {
             Ok(located) => {
                 let review = Review::new(&located.json, Some(&located.positions), Source::Definition);

@@ -189,9 +189,6 @@ mod tests {
             let error = hours("2026-12-02", to).unwrap_err().to_string();
             assert!(error.starts_with("to: ") && error.contains("before from"), "{error}");
         }
-        assert_eq!(
-            period(("from", None), ("to", None)).unwrap(),
-            Timestamp::EPOCH..Timestamp::MAX
-        );
+        assert_eq!(period(("from", None), ("to", None)).unwrap(), Timestamp::EPOCH..Timestamp::MAX);
     }
 }

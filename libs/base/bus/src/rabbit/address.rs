@@ -56,19 +56,11 @@ pub(super) fn parse_all(urls: &str) -> Result<Vec<AMQPUri>, ConfigError> {
 /// Parses a broker's URL. It differs from lapin where lapin's behaviour is surprising: the path `/` means the default
 /// vhost, as in most clients, and values that lapin would silently replace by `localhost` are refused.
 pub(crate) fn parse(url: &str) -> Result<AMQPUri, ConfigError> {
-    let malformed = |reason: String| ConfigError::Malformed {
-        url: without_password(url),
-        reason,
-    };
+    let malformed = |reason: String| ConfigError::Malformed { url: without_password(url), reason };
     let Some((_, rest)) = url.split_once("://") else {
         return Err(malformed("it does not begin with amqp://".into()));
     };
-    if rest
-        .rsplit('@')
-        .next()
-        .and_then(|rest| rest.split('/').next())
-        .is_some_and(|hosts| hosts.contains(','))
-    {
+    if rest.rsplit('@').next().and_then(|rest| rest.split('/').next()).is_some_and(|hosts| hosts.contains(',')) {
         return Err(malformed("each of several addresses must begin with amqp://".into()));
     }
     let mut uri: AMQPUri = url.parse().map_err(|reason: String| {
@@ -84,9 +76,7 @@ pub(crate) fn parse(url: &str) -> Result<AMQPUri, ConfigError> {
         return Err(malformed("the host is missing".into()));
     }
     if host.starts_with('[') {
-        return Err(malformed(
-            "IPv6 addresses are not supported here; use a host name".into(),
-        ));
+        return Err(malformed("IPv6 addresses are not supported here; use a host name".into()));
     }
     if uri.vhost.is_empty() {
         uri.vhost = "/".into();
@@ -105,11 +95,7 @@ fn host_part(url: &str) -> &str {
     let rest = url.split_once("://").map_or("", |(_, rest)| rest);
     let authority = rest.split(['/', '?', '#']).next().unwrap_or("");
     let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
-    if host.starts_with('[') {
-        host
-    } else {
-        host.split(':').next().unwrap_or("")
-    }
+    if host.starts_with('[') { host } else { host.split(':').next().unwrap_or("") }
 }
 
 /// The URL without its password, for messages.
@@ -129,16 +115,10 @@ mod tests {
     #[test]
     fn a_list_names_several_nodes_and_a_password_may_have_commas() {
         let nodes = parse_all("amqp://u:x,y@a/%2f, amqps://b:1,amqp://c,").unwrap();
-        assert_eq!(
-            nodes.iter().map(display).collect::<Vec<_>>(),
-            ["a:5672", "b:1", "c:5672"]
-        );
+        assert_eq!(nodes.iter().map(display).collect::<Vec<_>>(), ["a:5672", "b:1", "c:5672"]);
         assert_eq!(nodes[0].authority.userinfo.password, "x,y");
         for bad in ["amqp://a,b", "amqp://a:1,b:2/%2f"] {
-            assert!(
-                parse_all(bad).unwrap_err().to_string().contains("each of several"),
-                "{bad}"
-            );
+            assert!(parse_all(bad).unwrap_err().to_string().contains("each of several"), "{bad}");
         }
     }
 
@@ -146,10 +126,7 @@ mod tests {
     fn defaults_are_filled_in() {
         let uri = parse("amqp://rabbitmq").unwrap();
         assert_eq!((uri.authority.host.as_str(), uri.authority.port), ("rabbitmq", 5672));
-        assert_eq!(
-            (uri.authority.userinfo.username.as_str(), uri.vhost.as_str()),
-            ("guest", "/")
-        );
+        assert_eq!((uri.authority.userinfo.username.as_str(), uri.vhost.as_str()), ("guest", "/"));
         assert_eq!(uri.query.heartbeat, Some(HEARTBEAT_SEC));
     }
 
@@ -158,10 +135,7 @@ mod tests {
         assert_eq!(parse("amqp://u:p@127.0.0.1:5673/").unwrap().vhost, "/");
         assert_eq!(parse("amqp://u:p@h/%2f").unwrap().vhost, "/");
         assert_eq!(parse("amqp://u:p@h/drones?heartbeat=30").unwrap().vhost, "drones");
-        assert_eq!(
-            parse("amqp://u:p@h/drones?heartbeat=30").unwrap().query.heartbeat,
-            Some(30)
-        );
+        assert_eq!(parse("amqp://u:p@h/drones?heartbeat=30").unwrap().query.heartbeat, Some(30));
     }
 
     #[test]
@@ -189,10 +163,7 @@ mod tests {
     #[test]
     fn a_password_that_breaks_the_url_is_named_as_the_reason() {
         let error = parse("amqp://drone:pa/ss@rabbitmq:5672/%2f").unwrap_err().to_string();
-        assert!(
-            error.contains("percent-encoded") && error.contains("RABBIT_PASS"),
-            "{error}"
-        );
+        assert!(error.contains("percent-encoded") && error.contains("RABBIT_PASS"), "{error}");
         assert!(error.contains("amqp://drone:***@rabbitmq:5672"), "{error}");
     }
 

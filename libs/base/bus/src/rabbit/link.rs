@@ -97,9 +97,7 @@ impl Drop for Socket {
 
 impl fmt::Debug for Link {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Link")
-            .field("connection", &self.connection)
-            .finish_non_exhaustive()
+        f.debug_struct("Link").field("connection", &self.connection).finish_non_exhaustive()
     }
 }
 
@@ -156,20 +154,14 @@ pub(super) async fn open(uri: &AMQPUri, queues: QueueType, tls: &Tls) -> Result<
         _socket: socket,
         queues,
         declared: Mutex::default(),
-        publishers: Publishers {
-            idle: Mutex::default(),
-            permits: Semaphore::new(PUBLISH_CONCURRENCY),
-        },
+        publishers: Publishers { idle: Mutex::default(), permits: Semaphore::new(PUBLISH_CONCURRENCY) },
     })
 }
 
 /// How the broker's management page shows the connection.
 fn properties() -> ConnectionProperties {
     let program = std::env::current_exe().ok();
-    let name = program
-        .as_deref()
-        .and_then(std::path::Path::file_stem)
-        .and_then(std::ffi::OsStr::to_str);
+    let name = program.as_deref().and_then(std::path::Path::file_stem).and_then(std::ffi::OsStr::to_str);
     ConnectionProperties::default().with_connection_name(name.unwrap_or("dronedispatch").into())
 }
 
@@ -215,10 +207,7 @@ impl Link {
     }
 
     pub(super) async fn create_channel(&self) -> Result<Channel, String> {
-        self.connection
-            .create_channel()
-            .await
-            .map_err(|error| error.to_string())
+        self.connection.create_channel().await.map_err(|error| error.to_string())
     }
 
     /// Publishes one message and waits for its confirmation, without a timeout. `headers` come from
@@ -255,9 +244,7 @@ impl Link {
     /// Publishes to an exchange that others have declared, and that must have a queue for the message.
     pub(super) async fn post(&self, letter: &Letter<'_>) -> Result<(), PublishError> {
         self.check_unblocked(&letter.address())?;
-        let properties = BasicProperties::default()
-            .with_message_id(letter.id.into())
-            .with_type(letter.kind.into());
+        let properties = BasicProperties::default().with_message_id(letter.id.into()).with_type(letter.kind.into());
         let sent = self.send(letter.exchange, letter.routing_key, true, properties, letter.body);
         sent.await.map_err(|unsent| self.failed(&letter.address(), unsent))
     }
@@ -291,32 +278,19 @@ impl Link {
         properties: BasicProperties,
         body: &[u8],
     ) -> Result<(), Unsent> {
-        let _permit = self
-            .publishers
-            .permits
-            .acquire()
-            .await
-            .expect("the semaphore of publishers is never closed");
+        let _permit = self.publishers.permits.acquire().await.expect("the semaphore of publishers is never closed");
         let channel = self.publisher().await?;
-        let options = BasicPublishOptions {
-            mandatory: is_mandatory,
-            immediate: false,
-        };
-        let properties = properties
-            .with_content_type("application/json".into())
-            .with_delivery_mode(PERSISTENT);
-        let confirmation = channel
-            .basic_publish(exchange.into(), routing_key.into(), options, body, properties)
-            .await?
-            .await?;
+        let options = BasicPublishOptions { mandatory: is_mandatory, immediate: false };
+        let properties = properties.with_content_type("application/json".into()).with_delivery_mode(PERSISTENT);
+        let confirmation =
+            channel.basic_publish(exchange.into(), routing_key.into(), options, body, properties).await?.await?;
         lock(&self.publishers.idle).push(channel);
         match confirmation {
             Confirmation::Ack(None) => Ok(()),
             Confirmation::Nack(None) => Err(Unsent::Refused("the broker refused it: the queue is full".to_owned())),
-            Confirmation::Ack(Some(returned)) | Confirmation::Nack(Some(returned)) => Err(Unsent::NoQueue(format!(
-                "no queue took it ({} {})",
-                returned.reply_code, returned.reply_text
-            ))),
+            Confirmation::Ack(Some(returned)) | Confirmation::Nack(Some(returned)) => {
+                Err(Unsent::NoQueue(format!("no queue took it ({} {})", returned.reply_code, returned.reply_text)))
+            }
             Confirmation::NotRequested => Err(Unsent::Refused("the channel is not in confirm mode".to_owned())),
         }
     }
@@ -326,19 +300,12 @@ impl Link {
         match lock(&self.declared).get(topic) {
             Some(Declaration::Done) => return Ok(()),
             Some(Declaration::Failed { at, reason }) if at.elapsed() < DECLARE_RETRY_AFTER => {
-                return Err(PublishError::NotConfirmed {
-                    topic: topic.name.clone(),
-                    reason: reason.clone(),
-                });
+                return Err(PublishError::NotConfirmed { topic: topic.name.clone(), reason: reason.clone() });
             }
             Some(Declaration::Failed { .. }) | None => {}
         }
         // Uses a separate channel, because the broker closes it if it refuses the declaration.
-        let channel = self
-            .connection
-            .create_channel()
-            .await
-            .map_err(|error| self.failed(&topic.name, error.into()))?;
+        let channel = self.connection.create_channel().await.map_err(|error| self.failed(&topic.name, error.into()))?;
         match topology::declare(&channel, topic, self.queues).await {
             Ok(()) => {
                 lock(&self.declared).insert(topic.clone(), Declaration::Done);
@@ -346,15 +313,9 @@ impl Link {
             }
             Err(reason) if self.is_up() => {
                 error!(%topic, %reason, "cannot declare");
-                let failed = Declaration::Failed {
-                    at: Instant::now(),
-                    reason: reason.clone(),
-                };
+                let failed = Declaration::Failed { at: Instant::now(), reason: reason.clone() };
                 lock(&self.declared).insert(topic.clone(), failed);
-                Err(PublishError::NotConfirmed {
-                    topic: topic.name.clone(),
-                    reason,
-                })
+                Err(PublishError::NotConfirmed { topic: topic.name.clone(), reason })
             }
             Err(reason) => Err(PublishError::Unavailable(reason)),
         }
@@ -383,10 +344,7 @@ impl Link {
     fn failed(&self, topic: &str, unsent: Unsent) -> PublishError {
         match unsent {
             Unsent::Failed(error) if !self.is_up() => PublishError::Unavailable(error.to_string()),
-            unsent => PublishError::NotConfirmed {
-                topic: topic.to_owned(),
-                reason: unsent.to_string(),
-            },
+            unsent => PublishError::NotConfirmed { topic: topic.to_owned(), reason: unsent.to_string() },
         }
     }
 }

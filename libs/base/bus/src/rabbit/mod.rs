@@ -123,18 +123,9 @@ impl Rabbit {
     ///
     /// # Panics
     /// If called outside a Tokio runtime.
-    #[expect(
-        clippy::needless_pass_by_value,
-        reason = "the bus keeps the right to end with this token"
-    )]
+    #[expect(clippy::needless_pass_by_value, reason = "the bus keeps the right to end with this token")]
     pub fn connect_with_seed(url: &str, shutdown: CancellationToken, seed: u64) -> Result<Arc<Self>, ConfigError> {
-        Ok(Self::start(
-            address::parse_all(url)?,
-            QueueType::Classic,
-            Tls::default(),
-            &shutdown,
-            seed,
-        ))
+        Ok(Self::start(address::parse_all(url)?, QueueType::Classic, Tls::default(), &shutdown, seed))
     }
 
     /// Like [`Rabbit::connect`], with a program's settings, and its certificates for `amqps://`.
@@ -149,19 +140,11 @@ impl Rabbit {
     ) -> anyhow::Result<Arc<Self>> {
         let nodes = address::parse_all(&broker.complete(url))?;
         if security.is_on()
-            && nodes
-                .iter()
-                .any(|uri| DEFAULT_PASSWORDS.contains(&uri.authority.userinfo.password.as_str()))
+            && nodes.iter().any(|uri| DEFAULT_PASSWORDS.contains(&uri.authority.userinfo.password.as_str()))
         {
             return Err(ConfigError::DefaultPassword.into());
         }
-        Ok(Self::start(
-            nodes,
-            broker.rabbit_queues,
-            security.tls.load()?,
-            shutdown,
-            rand::random(),
-        ))
+        Ok(Self::start(nodes, broker.rabbit_queues, security.tls.load()?, shutdown, rand::random()))
     }
 
     fn start(nodes: Vec<AMQPUri>, queues: QueueType, tls: Tls, shutdown: &CancellationToken, seed: u64) -> Arc<Self> {
@@ -179,10 +162,7 @@ impl Rabbit {
             seed: AtomicU64::new(seed),
         });
         tokio::spawn(supervise(Arc::clone(&shared)));
-        Arc::new(Self {
-            shared,
-            _stop: shutdown.drop_guard(),
-        })
+        Arc::new(Self { shared, _stop: shutdown.drop_guard() })
     }
 
     /// Waits until the bus has closed its connection after a shutdown.
@@ -282,11 +262,7 @@ async fn supervise(shared: Arc<Shared>) {
                 };
                 let _ = outage.failed(Instant::now());
                 warn!(%broker, reason = %lost, "connection to the broker lost; reconnecting");
-                drop(
-                    shared
-                        .link
-                        .send_replace(Err(format!("connection to {broker} lost: {lost}"))),
-                );
+                drop(shared.link.send_replace(Err(format!("connection to {broker} lost: {lost}"))));
                 if since.elapsed() >= STABLE_AFTER {
                     backoff.reset();
                 }
@@ -301,11 +277,7 @@ async fn supervise(shared: Arc<Shared>) {
                     }
                     OutageNotice::Nothing => debug!(%broker, %reason, "cannot connect to the broker"),
                 }
-                drop(
-                    shared
-                        .link
-                        .send_replace(Err(format!("cannot connect to {broker}: {reason}"))),
-                );
+                drop(shared.link.send_replace(Err(format!("cannot connect to {broker}: {reason}"))));
             }
         }
         // The pause comes after each round through the nodes.

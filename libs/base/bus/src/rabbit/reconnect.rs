@@ -18,10 +18,7 @@ pub(crate) struct ReconnectDelays {
 
 impl ReconnectDelays {
     pub(crate) fn new(seed: u64) -> Self {
-        Self {
-            backoff: Backoff::new(RECONNECT_DELAY_MIN, RECONNECT_DELAY_MAX),
-            rng: StdRng::seed_from_u64(seed),
-        }
+        Self { backoff: Backoff::new(RECONNECT_DELAY_MIN, RECONNECT_DELAY_MAX), rng: StdRng::seed_from_u64(seed) }
     }
 
     /// Returns the next pause. The one after it is up to twice as long.
@@ -46,11 +43,7 @@ mod tests {
         let mut ceiling = RECONNECT_DELAY_MIN;
         for _ in 0..20 {
             let delay = backoff.next_delay();
-            assert!(
-                delay >= ceiling / 2 && delay <= ceiling,
-                "{delay:?} is outside {:?}..={ceiling:?}",
-                ceiling / 2
-            );
+            assert!(delay >= ceiling / 2 && delay <= ceiling, "{delay:?} is outside {:?}..={ceiling:?}", ceiling / 2);
             ceiling = (ceiling * 2).min(RECONNECT_DELAY_MAX);
         }
         backoff.reset();

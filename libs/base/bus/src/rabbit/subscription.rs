@@ -56,13 +56,7 @@ pub(super) fn start(shared: &Arc<Shared>, topic: &Topic, prefetch: u16) -> (Rabb
         };
         shared.unfinished.spawn(consuming.run());
     }
-    (
-        RabbitSubscription {
-            arrived,
-            shared: Arc::clone(shared),
-        },
-        on_attached,
-    )
+    (RabbitSubscription { arrived, shared: Arc::clone(shared) }, on_attached)
 }
 
 #[async_trait]
@@ -73,13 +67,7 @@ impl Subscription for RabbitSubscription {
             () = self.shared.shutdown.cancelled() => return None,
             arrived = self.arrived.recv() => arrived,
         };
-        let Some(IncomingDelivery {
-            body,
-            redelivered,
-            context,
-            mut acker,
-        }) = arrived
-        else {
+        let Some(IncomingDelivery { body, redelivered, context, mut acker }) = arrived else {
             // The task never started or has ended: no message will come.
             self.shared.shutdown.cancelled().await;
             return None;
@@ -122,10 +110,7 @@ enum ConsumerEnd {
 
 impl ConsumerTask {
     async fn run(mut self) {
-        let stop = Stop {
-            shutdown: self.shared.shutdown.clone(),
-            sender: self.sender.clone(),
-        };
+        let stop = Stop { shutdown: self.shared.shutdown.clone(), sender: self.sender.clone() };
         loop {
             let attached = tokio::select! {
                 biased;
@@ -159,10 +144,7 @@ impl ConsumerTask {
         let link = links.wait_for(Result::is_ok).await.ok()?.clone().ok()?;
         let attached = match timeout(ATTACH_TIMEOUT, attach(&link, &self.topic, self.prefetch)).await {
             Ok(attached) => attached,
-            Err(_) => Err(format!(
-                "no response from the broker within {} s",
-                ATTACH_TIMEOUT.as_secs()
-            )),
+            Err(_) => Err(format!("no response from the broker within {} s", ATTACH_TIMEOUT.as_secs())),
         };
         if let Some(signal) = self.attached.take() {
             // The caller may have stopped waiting.
@@ -266,17 +248,9 @@ impl Stop {
 async fn attach(link: &Link, topic: &Topic, prefetch: u16) -> Result<(Channel, Consumer), String> {
     let channel = link.create_channel().await?;
     let queue = topology::declare_for_subscriber(&channel, topic, link.queues).await?;
-    channel
-        .basic_qos(prefetch, BasicQosOptions::default())
-        .await
-        .map_err(|error| error.to_string())?;
+    channel.basic_qos(prefetch, BasicQosOptions::default()).await.map_err(|error| error.to_string())?;
     let consumer = channel
-        .basic_consume(
-            queue,
-            ShortString::default(),
-            BasicConsumeOptions::default(),
-            FieldTable::default(),
-        )
+        .basic_consume(queue, ShortString::default(), BasicConsumeOptions::default(), FieldTable::default())
         .await
         .map_err(|error| error.to_string())?;
     Ok((channel, consumer))
@@ -345,10 +319,7 @@ impl RabbitAcker {
     }
 
     async fn give_back(&self, requeue: bool) {
-        let options = BasicNackOptions {
-            multiple: false,
-            requeue,
-        };
+        let options = BasicNackOptions { multiple: false, requeue };
         let answered = timeout(ANSWER_TIMEOUT, self.acker.nack(options)).await;
         report(&self.topic, answered);
     }
@@ -383,9 +354,7 @@ impl Acker for RabbitAcker {
     fn dropped(self: Box<Self>) {
         let disposition = self.role.failed(self.deliveries);
         // If the runtime has ended, so has the connection, and the broker delivers the message again by itself.
-        self.runtime
-            .clone()
-            .spawn(async move { self.settle(disposition).await });
+        self.runtime.clone().spawn(async move { self.settle(disposition).await });
     }
 }
 

@@ -48,10 +48,7 @@ pub(super) async fn declare(channel: &Channel, topic: &Topic, queues: QueueType)
             .exchange_declare(
                 short(&topic.name),
                 ExchangeKind::Fanout,
-                ExchangeDeclareOptions {
-                    durable: true,
-                    ..ExchangeDeclareOptions::default()
-                },
+                ExchangeDeclareOptions { durable: true, ..ExchangeDeclareOptions::default() },
                 FieldTable::default(),
             )
             .await
@@ -74,11 +71,7 @@ pub(super) async fn declare_for_subscriber(
         ("x-max-length", number(BROADCAST_QUEUE_MAX)),
         ("x-overflow", text("drop-head")),
     ]);
-    let options = QueueDeclareOptions {
-        exclusive: true,
-        auto_delete: true,
-        ..QueueDeclareOptions::default()
-    };
+    let options = QueueDeclareOptions { exclusive: true, auto_delete: true, ..QueueDeclareOptions::default() };
     // The broker chooses the name, so that no two subscribers share a queue.
     let queue = channel
         .queue_declare(ShortString::default(), options, arguments)
@@ -98,10 +91,7 @@ pub(super) async fn declare_for_subscriber(
 }
 
 async fn declare_dead(channel: &Channel, dead: &Topic, queues: QueueType) -> Result<(), String> {
-    let arguments = table([
-        ("x-max-length", number(DEAD_QUEUE_MAX)),
-        ("x-overflow", text("drop-head")),
-    ]);
+    let arguments = table([("x-max-length", number(DEAD_QUEUE_MAX)), ("x-overflow", text("drop-head"))]);
     declare_durable(channel, dead, queues, arguments).await
 }
 
@@ -120,10 +110,7 @@ async fn declare_durable(
             arguments.insert(short("x-delivery-limit"), AMQPValue::LongInt(i32::MAX))
         }
     };
-    let options = QueueDeclareOptions {
-        durable: true,
-        ..QueueDeclareOptions::default()
-    };
+    let options = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
     match channel.queue_declare(short(name), options, arguments).await {
         Ok(_) => Ok(()),
         Err(error) => Err(explain("queue", name, &error)),
@@ -165,10 +152,7 @@ const DELIVERIES_HEADER: &str = "x-deliveries";
 pub(super) fn headers(deliveries: u32, context: &trace::Context) -> Option<FieldTable> {
     let mut table = FieldTable::default();
     if deliveries > 0 {
-        table.insert(
-            short(DELIVERIES_HEADER),
-            AMQPValue::LongLongInt(LongLongInt::from(deliveries)),
-        );
+        table.insert(short(DELIVERIES_HEADER), AMQPValue::LongLongInt(LongLongInt::from(deliveries)));
     }
     for (name, value) in context.headers() {
         table.insert(short(name), AMQPValue::LongString(value.into()));
@@ -184,20 +168,13 @@ pub(super) fn context_from(headers: Option<&FieldTable>) -> trace::Context {
         _ => None,
     };
     let utf8 = |name| text(name).and_then(|text| std::str::from_utf8(text).ok());
-    trace::Context::read(
-        text(trace::TRACEPARENT),
-        utf8(trace::TRACESTATE),
-        utf8(trace::REQUEST_ID),
-    )
+    trace::Context::read(text(trace::TRACEPARENT), utf8(trace::TRACESTATE), utf8(trace::REQUEST_ID))
 }
 
 /// How often a message was delivered, according to its [`headers`]. 0 if the header is missing or invalid.
 pub(super) fn deliveries_from(headers: Option<&FieldTable>) -> u32 {
     let value = headers.and_then(|headers| headers.inner().get(DELIVERIES_HEADER));
-    value
-        .and_then(AMQPValue::as_long_long_int)
-        .and_then(|count| u32::try_from(count).ok())
-        .unwrap_or(0)
+    value.and_then(AMQPValue::as_long_long_int).and_then(|count| u32::try_from(count).ok()).unwrap_or(0)
 }
 
 fn table<const N: usize>(entries: [(&str, AMQPValue); N]) -> FieldTable {

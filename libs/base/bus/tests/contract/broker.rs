@@ -51,11 +51,7 @@ async fn publishing_fails_fast_while_the_broker_is_away_and_subscriptions_surviv
     let broker = blocking(broker, Broker::kill).await;
     until("the loss is noticed", async || !bus.connected()).await;
     for topic in [&work, &news] {
-        let error = bus
-            .publish(topic, body(0))
-            .now_or_never()
-            .expect("no wait")
-            .unwrap_err();
+        let error = bus.publish(topic, body(0)).now_or_never().expect("no wait").unwrap_err();
         assert!(matches!(error, PublishError::Unavailable(_)), "{error}");
     }
     assert!(bus.ping().now_or_never().expect("no wait").is_err());
@@ -83,10 +79,7 @@ async fn publishing_fails_fast_while_the_broker_is_away_and_subscriptions_surviv
         if let Ok(Some(delivery)) = timeout(Duration::from_millis(200), readers.next()).await {
             break delivery;
         }
-        assert!(
-            Instant::now() < deadline,
-            "the broadcast subscription did not come back"
-        );
+        assert!(Instant::now() < deadline, "the broadcast subscription did not come back");
     };
     assert_eq!(number(&heard.body), 3);
     heard.ack().await;
@@ -98,20 +91,14 @@ async fn publishing_fails_fast_while_the_broker_is_away_and_subscriptions_surviv
     assert!(matches!(error, PublishError::Unavailable(_)), "{error}");
 
     shutdown.cancel();
-    timeout(Duration::from_secs(4), bus.closed())
-        .await
-        .expect("closing takes no longer than draining");
+    timeout(Duration::from_secs(4), bus.closed()).await.expect("closing takes no longer than draining");
     drop(broker);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bus_without_a_broker_waits_for_it_and_can_be_shut_down() {
     // A port that was free a moment ago: nobody listens there.
-    let port = std::net::TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port();
+    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
     let shutdown = CancellationToken::new();
     let bus = Rabbit::connect_with_seed(&format!("amqp://127.0.0.1:{port}"), shutdown.clone(), 2).unwrap();
     let mut subscription = bus.subscribe(&Topic::work("work"), 10).await;
@@ -146,14 +133,8 @@ async fn queues_of_others_are_reported_and_deleted_ones_come_back() {
     let other = Connection::connect(url, ConnectionProperties::default()).await.unwrap();
     let channel = other.create_channel().await.unwrap();
     // A queue as another program may have declared it: durable, without arguments.
-    let plain = QueueDeclareOptions {
-        durable: true,
-        ..QueueDeclareOptions::default()
-    };
-    channel
-        .queue_declare("of_others".into(), plain, FieldTable::default())
-        .await
-        .unwrap();
+    let plain = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
+    channel.queue_declare("of_others".into(), plain, FieldTable::default()).await.unwrap();
 
     let bus = Rabbit::connect_with_seed(url, CancellationToken::new(), 4).unwrap();
     until("the bus is connected", async || bus.connected()).await;
@@ -171,10 +152,7 @@ async fn queues_of_others_are_reported_and_deleted_ones_come_back() {
 
     // First the bus deletes the queue, then somebody else deletes it while the bus consumes from it.
     for round in 2..4 {
-        channel
-            .queue_delete("of_others".into(), QueueDeleteOptions::default())
-            .await
-            .unwrap();
+        channel.queue_delete("of_others".into(), QueueDeleteOptions::default()).await.unwrap();
         publish_soon(&bus, &topic, round).await;
         let delivery = next(&mut subscription).await;
         assert_eq!(number(&delivery.body), round);

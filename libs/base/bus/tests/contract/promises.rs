@@ -47,11 +47,7 @@ pub(crate) async fn what_a_message_is_on_behalf_of_goes_along(fixture: Fixture) 
         delivery.ack().await;
     }
     seen.sort_by_key(|(number, _)| *number);
-    assert_eq!(
-        seen,
-        [(1, context), (2, trace::Context::default())],
-        "retried, it is on behalf of the same"
-    );
+    assert_eq!(seen, [(1, context), (2, trace::Context::default())], "retried, it is on behalf of the same");
 }
 
 pub(crate) async fn work_is_shared_and_each_message_handled_once(fixture: Fixture) {
@@ -77,10 +73,7 @@ pub(crate) async fn work_is_shared_and_each_message_handled_once(fixture: Fixtur
     }
     let (mut numbers, mut busy) = (Vec::new(), BTreeSet::new());
     for _ in 0..MESSAGES {
-        let (worker, number) = timeout(SOON, handled.recv())
-            .await
-            .expect("every message is handled")
-            .unwrap();
+        let (worker, number) = timeout(SOON, handled.recv()).await.expect("every message is handled").unwrap();
         numbers.push(number);
         busy.insert(worker);
     }
@@ -144,11 +137,7 @@ pub(crate) async fn a_retried_message_comes_back_and_finally_becomes_a_dead_lett
         assert_eq!(delivery.redelivered, delivered > 0);
         delivery.retry().await;
     }
-    assert!(
-        start.elapsed() > Duration::from_secs(1),
-        "retries must slow down, these took {:?}",
-        start.elapsed()
-    );
+    assert!(start.elapsed() > Duration::from_secs(1), "retries must slow down, these took {:?}", start.elapsed());
     let letter = next(&mut dead).await;
     assert_eq!(number(&letter.body), 1);
     letter.ack().await;
@@ -284,11 +273,7 @@ pub(crate) async fn waiting_for_a_message_can_be_given_up(fixture: Fixture) {
             assert!(Instant::now() < deadline, "messages were lost: only {numbers:?} came");
             // Cancels `next` again and again, at any point.
             if let Ok(Some(delivery)) = timeout(Duration::from_micros(200), subscription.next()).await {
-                assert!(
-                    !delivery.redelivered,
-                    "{:?} was lost on the way and came again",
-                    delivery.body
-                );
+                assert!(!delivery.redelivered, "{:?} was lost on the way and came again", delivery.body);
                 numbers.insert(number(&delivery.body));
                 delivery.ack().await;
             }
@@ -299,13 +284,8 @@ pub(crate) async fn waiting_for_a_message_can_be_given_up(fixture: Fixture) {
 
 pub(crate) async fn a_message_too_large_is_refused(fixture: Fixture) {
     let (bus, topic) = (&fixture.bus, fixture.work());
-    bus.publish(&topic, Bytes::from(vec![b'x'; MESSAGE_MAX_BYTES]))
-        .await
-        .unwrap();
-    let error = bus
-        .publish(&topic, Bytes::from(vec![b'x'; MESSAGE_MAX_BYTES + 1]))
-        .await
-        .unwrap_err();
+    bus.publish(&topic, Bytes::from(vec![b'x'; MESSAGE_MAX_BYTES])).await.unwrap();
+    let error = bus.publish(&topic, Bytes::from(vec![b'x'; MESSAGE_MAX_BYTES + 1])).await.unwrap_err();
     assert!(
         matches!(&error, PublishError::TooLarge { size, limit, .. } if (*size, *limit) == (MESSAGE_MAX_BYTES + 1, MESSAGE_MAX_BYTES)),
         "{error}"
@@ -334,27 +314,12 @@ pub(crate) async fn a_full_work_queue_refuses(fixture: Fixture) {
         .collect()
         .await;
     // Counted in total, because concurrent messages arrive in any order.
-    let refusals: Vec<String> = results
-        .iter()
-        .filter_map(|r| r.as_ref().err())
-        .map(ToString::to_string)
-        .collect();
+    let refusals: Vec<String> = results.iter().filter_map(|r| r.as_ref().err()).map(ToString::to_string).collect();
     let accepted = results.len() - refusals.len();
-    let odd: Vec<_> = refusals
-        .iter()
-        .filter(|refusal| !refusal.contains("queue is full"))
-        .collect();
-    assert!(
-        odd.is_empty(),
-        "refused for another reason, {} times: {}",
-        odd.len(),
-        odd[0]
-    );
+    let odd: Vec<_> = refusals.iter().filter(|refusal| !refusal.contains("queue is full")).collect();
+    assert!(odd.is_empty(), "refused for another reason, {} times: {}", odd.len(), odd[0]);
     assert!(accepted >= WORK_QUEUE_MAX, "it took only {accepted}");
-    assert!(
-        !refusals.is_empty(),
-        "it took {accepted} messages, well beyond its limit"
-    );
+    assert!(!refusals.is_empty(), "it took {accepted} messages, well beyond its limit");
 }
 
 pub(crate) async fn a_slow_broadcast_subscriber_loses_the_oldest(fixture: Fixture) {
@@ -375,11 +340,7 @@ pub(crate) async fn a_slow_broadcast_subscriber_loses_the_oldest(fixture: Fixtur
     }
     assert!(numbers.is_sorted());
     // Its queue, plus one message that was on its way.
-    assert!(
-        (BROADCAST_QUEUE_MAX..=BROADCAST_QUEUE_MAX + 1).contains(&numbers.len()),
-        "{} messages",
-        numbers.len()
-    );
+    assert!((BROADCAST_QUEUE_MAX..=BROADCAST_QUEUE_MAX + 1).contains(&numbers.len()), "{} messages", numbers.len());
     nothing(&mut slow).await;
 }
 
@@ -394,12 +355,7 @@ pub(crate) async fn shutting_down_ends_subscriptions_and_publishing(fixture: Fix
     };
     fixture.shutdown.cancel();
     for subscription in [&mut busy, &mut idle] {
-        assert!(
-            timeout(SOON, subscription.next())
-                .await
-                .expect("the subscription ends")
-                .is_none()
-        );
+        assert!(timeout(SOON, subscription.next()).await.expect("the subscription ends").is_none());
     }
     in_hand.expect("a message").ack().await;
     test_support::until("the bus is closed", async || !bus.connected()).await;

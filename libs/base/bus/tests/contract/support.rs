@@ -26,11 +26,7 @@ pub(crate) struct Fixture {
 impl Fixture {
     pub(crate) fn in_process(name: &'static str) -> Self {
         let shutdown = CancellationToken::new();
-        Self {
-            bus: InProcess::with_shutdown(shutdown.clone()),
-            shutdown,
-            name,
-        }
+        Self { bus: InProcess::with_shutdown(shutdown.clone()), shutdown, name }
     }
 
     /// A bus over the shared broker of all tests in this binary.
@@ -44,17 +40,10 @@ impl Fixture {
     /// The same with quorum queues, and with a first address that refuses the connection.
     pub(crate) async fn quorum(name: &'static str) -> Self {
         let (shutdown, url) = (CancellationToken::new(), shared_broker().await);
-        let broker = BrokerArgs {
-            rabbit_queues: QueueType::Quorum,
-            ..BrokerArgs::default()
-        };
-        let bus = Rabbit::connect_secured(
-            &format!("{url}/no-such-vhost,{url}"),
-            &broker,
-            &Default::default(),
-            &shutdown,
-        )
-        .expect("the URLs are right");
+        let broker = BrokerArgs { rabbit_queues: QueueType::Quorum, ..BrokerArgs::default() };
+        let bus =
+            Rabbit::connect_secured(&format!("{url}/no-such-vhost,{url}"), &broker, &Default::default(), &shutdown)
+                .expect("the URLs are right");
         until("the bus is connected", async || bus.connected()).await;
         Self { bus, shutdown, name }
     }
@@ -72,35 +61,25 @@ impl Fixture {
 pub(crate) async fn shared_broker() -> &'static str {
     // A static is never dropped. The broker ends when its standard input does, which is when this process ends.
     static SHARED: OnceLock<Broker> = OnceLock::new();
-    let shared = tokio::task::spawn_blocking(|| SHARED.get_or_init(start_broker))
-        .await
-        .expect("starting a broker");
+    let shared = tokio::task::spawn_blocking(|| SHARED.get_or_init(start_broker)).await.expect("starting a broker");
     &shared.url
 }
 
 /// A broker for a test that stops it.
 pub(crate) async fn own_broker() -> Broker {
-    tokio::task::spawn_blocking(start_broker)
-        .await
-        .expect("starting a broker")
+    tokio::task::spawn_blocking(start_broker).await.expect("starting a broker")
 }
 
 fn start_broker() -> Broker {
     // Every test with a broker calls this. The first call sets the logger, and later calls fail, which is fine.
     let filter = tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| "bus=debug".into());
-    let _ = tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_test_writer()
-        .try_init();
+    let _ = tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init();
     Broker::start().expect("RabbitMQ starts")
 }
 
 /// The next message, which must come.
 pub(crate) async fn next(subscription: &mut Box<dyn Subscription>) -> Delivery {
-    timeout(SOON, subscription.next())
-        .await
-        .expect("a message arrives")
-        .expect("the bus is running")
+    timeout(SOON, subscription.next()).await.expect("a message arrives").expect("the bus is running")
 }
 
 /// Checks for a while that no message arrives.

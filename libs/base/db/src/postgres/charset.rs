@@ -20,12 +20,7 @@ impl Charset {
             if (letter.is_ascii() && letter != '\0') || self.0.contains(&letter) {
                 escaped.push(letter);
             } else {
-                escaped.extend(
-                    letter
-                        .encode_utf16(&mut [0; 2])
-                        .iter()
-                        .map(|unit| format!("\\u{unit:04x}")),
-                );
+                escaped.extend(letter.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")));
             }
         }
         escaped.into()

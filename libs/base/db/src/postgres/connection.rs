@@ -141,11 +141,7 @@ pub(super) enum Attempt {
 
 impl Connection {
     pub(super) fn new(traffic: Traffic, session: Session) -> Self {
-        Self {
-            traffic,
-            session,
-            statements: HashMap::new(),
-        }
+        Self { traffic, session, statements: HashMap::new() }
     }
 
     /// The time of the last reply, for other threads to watch.
@@ -314,9 +310,7 @@ impl Open<'_> {
         let checked = replied.and_then(|(begun, earlier, reply)| {
             self.is_held = boolean(&begun) == Some(false);
             if self.is_held {
-                return Err(DbError::Unavailable(
-                    "recording results is paused for a backup".to_owned(),
-                ));
+                return Err(DbError::Unavailable("recording results is paused for a backup".to_owned()));
             }
             for ((_, values, sql), found) in unsent.into_iter().zip(earlier.into_iter().flatten()) {
                 if let Some(sql) = sql {
@@ -330,8 +324,7 @@ impl Open<'_> {
 
     fn buffer(&mut self, sql: &str, values: &[Value], keeps_rows: bool) -> Result<(), DbError> {
         let (statement, values) = (self.prepare(sql)?, self.encodable(values));
-        self.unsent
-            .push((statement, values.into_owned(), keeps_rows.then(|| sql.to_owned())));
+        self.unsent.push((statement, values.into_owned(), keeps_rows.then(|| sql.to_owned())));
         if self.unsent.len() < UNSENT_MAX {
             return Ok(());
         }
@@ -366,17 +359,10 @@ impl Open<'_> {
 impl Transaction for Open<'_> {
     fn query(&mut self, sql: &str, values: &[Value]) -> Result<Vec<Row>, DbError> {
         let (statement, values) = (self.prepare(sql)?, self.encodable(values));
-        if self
-            .unsent
-            .iter()
-            .any(|(_, with, text)| text.as_deref() == Some(sql) && *with == *values)
-        {
+        if self.unsent.iter().any(|(_, with, text)| text.as_deref() == Some(sql) && *with == *values) {
             self.wait(ready(Ok(())))?;
         }
-        let index = self
-            .prefetched
-            .iter()
-            .position(|(text, with, _)| text == sql && *with == *values);
+        let index = self.prefetched.iter().position(|(text, with, _)| text == sql && *with == *values);
         if let Some((_, _, rows)) = index.and_then(|index| self.prefetched.remove(index)) {
             return Ok(rows);
         }

@@ -58,10 +58,7 @@ impl Connector {
         if let Some(authority) = authority {
             authority.apply_to(&mut tls);
         }
-        if config
-            .get_options()
-            .is_some_and(|options| options.contains("search_path"))
-        {
+        if config.get_options().is_some_and(|options| options.contains("search_path")) {
             tracing::warn!(
                 "the search_path in the database's URL has no effect: the tables are in the schema {schema}"
             );
@@ -106,10 +103,7 @@ impl Connector {
         let session = Session {
             charset: self.charset.get().cloned(),
             local_settings: (!is_direct).then(|| self.settings().into_iter().map(set_local).collect()),
-            results_lock_id: self
-                .has_advisory_locks
-                .load(Ordering::Relaxed)
-                .then(|| self.results_lock_id()),
+            results_lock_id: self.has_advisory_locks.load(Ordering::Relaxed).then(|| self.results_lock_id()),
         };
         Ok(Connection::new(traffic, session))
     }

@@ -36,10 +36,7 @@ impl Logins {
 
     /// The error of a login that is still being retried.
     pub(super) fn error(&self) -> Option<DbError> {
-        self.failure()
-            .as_ref()
-            .filter(|last| last.tried_at.elapsed() < 2 * PAUSE_MAX)
-            .map(|last| last.error.clone())
+        self.failure().as_ref().filter(|last| last.tried_at.elapsed() < 2 * PAUSE_MAX).map(|last| last.error.clone())
     }
 
     fn failure(&self) -> MutexGuard<'_, Option<Failure>> {

@@ -60,9 +60,7 @@ struct Pool {
 impl std::fmt::Debug for Postgres {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         // The configuration has a password.
-        f.debug_struct("Postgres")
-            .field("schema", &self.0.connector.schema)
-            .finish_non_exhaustive()
+        f.debug_struct("Postgres").field("schema", &self.0.connector.schema).finish_non_exhaustive()
     }
 }
 
@@ -118,10 +116,7 @@ impl Postgres {
 
     /// For how long the oldest running write has made no progress. Younger ones may be waiting for its locks.
     pub(super) fn write_silence(&self) -> Duration {
-        lock(&self.0.writes)
-            .first()
-            .map(|at| lock(at).elapsed())
-            .unwrap_or_default()
+        lock(&self.0.writes).first().map(|at| lock(at).elapsed()).unwrap_or_default()
     }
 
     /// Why writes get no connection.

@@ -34,9 +34,7 @@ pub(super) fn migrate(connector: &Connector, tables: Migrations) -> anyhow::Resu
     if open.end(false).is_ok() && are_done {
         // Only a publication needs this, so a long reader such as pg_dump must not prevent the start.
         let mut open = connection.begin(Access::Write);
-        let provided = open
-            .batch(BRIEF_LOCK_WAIT)
-            .and_then(|()| provide_replica_identities(&mut open));
+        let provided = open.batch(BRIEF_LOCK_WAIT).and_then(|()| provide_replica_identities(&mut open));
         if let Err(error) = open.end(provided.is_ok()).and(provided) {
             let schema = connector.schema;
             tracing::warn!(schema, %error, "cannot give the tables a replica identity; the next start tries again");
@@ -102,14 +100,11 @@ fn provide_schema(tx: &mut dyn Transaction, schema: &str) -> anyhow::Result<()> 
             "this user may not create tables in the schema {schema}; \
              an administrator can run `GRANT USAGE, CREATE ON SCHEMA {schema} TO <user>`"
         ),
-        None => tx
-            .execute(&format!("CREATE SCHEMA {schema}"), &[])
-            .map(drop)
-            .map_err(|error| {
-                anyhow!(
-                    "cannot create the schema {schema}: {error}; \
+        None => tx.execute(&format!("CREATE SCHEMA {schema}"), &[]).map(drop).map_err(|error| {
+            anyhow!(
+                "cannot create the schema {schema}: {error}; \
                  an administrator can run `CREATE SCHEMA {schema} AUTHORIZATION <user>`"
-                )
-            }),
+            )
+        }),
     }
 }

@@ -47,19 +47,13 @@ impl Authority {
         if roots.is_empty() {
             return Err(AuthorityError::Empty(path.to_owned()));
         }
-        Ok(Self {
-            certificates,
-            roots,
-            check,
-        })
+        Ok(Self { certificates, roots, check })
     }
 
     /// Replaces the certificate authorities that `config` trusts.
     pub(super) fn apply_to(self, config: &mut ClientConfig) {
-        let verifier = Verifier {
-            authority: self,
-            algorithms: config.crypto_provider().signature_verification_algorithms,
-        };
+        let verifier =
+            Verifier { authority: self, algorithms: config.crypto_provider().signature_verification_algorithms };
         config.dangerous().set_certificate_verifier(Arc::new(verifier));
     }
 }
@@ -79,19 +73,13 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let Authority {
-            certificates,
-            roots,
-            check,
-        } = &self.authority;
+        let Authority { certificates, roots, check } = &self.authority;
         let parsed = ParsedCertificate::try_from(end_entity)?;
         match verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, self.algorithms.all) {
             // `openssl req -x509` marks a self-signed certificate as an authority, which webpki rejects for a server after it has
             // checked the dates. libpq accepts it if it is the very certificate in the file.
             Err(Error::InvalidCertificate(CertificateError::Other(_)))
-                if certificates
-                    .iter()
-                    .any(|trusted| trusted.as_ref() == end_entity.as_ref()) => {}
+                if certificates.iter().any(|trusted| trusted.as_ref() == end_entity.as_ref()) => {}
             verified => verified?,
         }
         if *check == Check::AuthorityAndName {

@@ -48,14 +48,8 @@ pub(super) struct ServerUrl {
 impl ServerUrl {
     pub(super) fn parse(text: &str) -> Result<Self, UrlError> {
         let mut tls = TlsParameters::default();
-        let is_url = ["postgres://", "postgresql://"]
-            .iter()
-            .any(|scheme| text.starts_with(scheme));
-        let rest = if is_url {
-            tls.take_from_url(text)
-        } else {
-            tls.take_from_keywords(text)
-        };
+        let is_url = ["postgres://", "postgresql://"].iter().any(|scheme| text.starts_with(scheme));
+        let rest = if is_url { tls.take_from_url(text) } else { tls.take_from_keywords(text) };
         let mut config: Config = rest.parse()?;
         let check = match (tls.mode.as_deref(), &tls.root) {
             // libpq's default would try encryption, and go on without it.
@@ -66,18 +60,11 @@ impl ServerUrl {
             (Some(mode @ ("allow" | "prefer")), _) => return Err(UrlError::Unprotected(mode.to_owned())),
             (Some(mode), _) => return Err(UrlError::UnknownMode(mode.to_owned())),
         };
-        config.ssl_mode(if check.is_some() {
-            SslMode::Require
-        } else {
-            SslMode::Disable
-        });
+        config.ssl_mode(if check.is_some() { SslMode::Require } else { SslMode::Disable });
         // Anybody can get a certificate from a public authority, so with those the name is checked in every mode.
         let authority = tls.root.filter(|root| root != "system").zip(check);
         let authority = authority.map(|(root, check)| Authority::read(Path::new(&root), check));
-        Ok(Self {
-            config,
-            authority: authority.transpose()?,
-        })
+        Ok(Self { config, authority: authority.transpose()? })
     }
 }
 
@@ -108,11 +95,8 @@ impl TlsParameters {
         let (base, query) = url.split_at(host + mark + 1);
         let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
         let mut others: Vec<&str> = query.split('&').collect();
-        others.retain(|pair| {
-            !pair
-                .split_once('=')
-                .is_some_and(|(name, value)| self.take(&decode(name), decode(value)))
-        });
+        others
+            .retain(|pair| !pair.split_once('=').is_some_and(|(name, value)| self.take(&decode(name), decode(value))));
         format!("{base}{}", others.join("&"))
     }
 
@@ -152,24 +136,15 @@ mod tests {
 
     #[test]
     fn tls_parameters_are_taken_from_both_forms() {
-        let expected = TlsParameters {
-            mode: Some("verify-ca".to_owned()),
-            root: Some("/my ca.pem".to_owned()),
-        };
+        let expected = TlsParameters { mode: Some("verify-ca".to_owned()), root: Some("/my ca.pem".to_owned()) };
         let mut found = TlsParameters::default();
         let rest =
             found.take_from_url("postgres://u:a?sslmode=b@h/d?sslmode=verify-ca&port=1&sslrootcert=%2Fmy%20ca.pem");
-        assert_eq!(
-            (rest.as_str(), &found),
-            ("postgres://u:a?sslmode=b@h/d?port=1", &expected)
-        );
+        assert_eq!((rest.as_str(), &found), ("postgres://u:a?sslmode=b@h/d?port=1", &expected));
         let mut found = TlsParameters::default();
         let rest = found
             .take_from_keywords(r"host=h sslmode = verify-ca password='x\' sslmode=b' sslrootcert='/my ca.pem' port=1");
-        assert_eq!(
-            (rest.as_str(), &found),
-            (r"host=h password='x\' sslmode=b' port=1", &expected)
-        );
+        assert_eq!((rest.as_str(), &found), (r"host=h password='x\' sslmode=b' port=1", &expected));
     }
 
     #[test]
@@ -178,10 +153,7 @@ mod tests {
             ("sslmode=prefer", "protects nothing"),
             ("sslmode=verify", "`sslmode=verify` is unknown"),
             ("sslmode=disable&sslrootcert=ca.pem", "no effect"),
-            (
-                "sslmode=verify-full&sslrootcert=/missing.pem",
-                "sslrootcert \"/missing.pem\"",
-            ),
+            ("sslmode=verify-full&sslrootcert=/missing.pem", "sslrootcert \"/missing.pem\""),
             ("sslcert=client.pem", "sslcert"),
         ] {
             let error = check_url(&format!("postgres://u:secret@h/d?{query}")).unwrap_err();

@@ -97,17 +97,9 @@ struct Readers {
 impl Sqlite {
     /// Opens the file, brings its tables up to date and starts the writer.
     pub(super) fn open(path: &Path, tables: Migrations) -> Result<Self, OpenError> {
-        let io = |source| OpenError::Io {
-            path: path.to_owned(),
-            source,
-        };
-        let sqlite = |source| OpenError::Sqlite {
-            path: path.to_owned(),
-            source,
-        };
-        let lock = service::files::lock_beside(path)
-            .map_err(io)?
-            .ok_or_else(|| OpenError::InUse(path.to_owned()))?;
+        let io = |source| OpenError::Io { path: path.to_owned(), source };
+        let sqlite = |source| OpenError::Sqlite { path: path.to_owned(), source };
+        let lock = service::files::lock_beside(path).map_err(io)?.ok_or_else(|| OpenError::InUse(path.to_owned()))?;
         if path.exists() {
             // A failed sync may have ended the last process.
             sqlite::rewrite_log(path).map_err(io)?;
@@ -120,10 +112,7 @@ impl Sqlite {
             return Err(OpenError::Foreign(path.to_owned()));
         }
         prepare(&connection).map_err(sqlite)?;
-        migrate(&connection, tables).map_err(|source| OpenError::Tables {
-            path: path.to_owned(),
-            source,
-        })?;
+        migrate(&connection, tables).map_err(|source| OpenError::Tables { path: path.to_owned(), source })?;
         keep_savepoints_in_memory(&connection).map_err(sqlite)?;
         let readers = Arc::new(Readers {
             path: path.to_owned(),
@@ -143,16 +132,8 @@ impl Sqlite {
             readers: Arc::clone(&readers),
             lock,
         };
-        std::thread::Builder::new()
-            .name("database".to_owned())
-            .spawn(move || thread.run(queue))
-            .map_err(io)?;
-        Ok(Self {
-            writer,
-            empties_log,
-            close_request,
-            readers,
-        })
+        std::thread::Builder::new().name("database".to_owned()).spawn(move || thread.run(queue)).map_err(io)?;
+        Ok(Self { writer, empties_log, close_request, readers })
     }
 
     pub(super) fn empty_log(&self) {

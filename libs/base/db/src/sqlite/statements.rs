@@ -43,9 +43,7 @@ impl<'a> Open<'a> {
     fn bound(&self, sql: &str, values: &[Value]) -> rusqlite::Result<rusqlite::CachedStatement<'_>> {
         let mut statement = self.connection.prepare_cached(sql)?;
         for index in 1..=statement.parameter_count() {
-            let number = statement
-                .parameter_name(index)
-                .and_then(|name| name.strip_prefix('$')?.parse::<usize>().ok());
+            let number = statement.parameter_name(index).and_then(|name| name.strip_prefix('$')?.parse::<usize>().ok());
             let value = number.and_then(|number| values.get(number.checked_sub(1)?));
             let value = value.ok_or(rusqlite::Error::InvalidParameterCount(index, values.len()))?;
             statement.raw_bind_parameter(index, value)?;
@@ -63,10 +61,7 @@ impl Transaction for Open<'_> {
             while let Some(row) = rows.next()? {
                 let names = names.get_or_insert_with(|| row.as_ref().column_names().map(String::from).collect());
                 let values = (0..names.len()).map(|column| row.get_ref(column).map(value));
-                found.push(Row {
-                    columns: Arc::clone(names),
-                    values: values.collect::<rusqlite::Result<_>>()?,
-                });
+                found.push(Row { columns: Arc::clone(names), values: values.collect::<rusqlite::Result<_>>()? });
             }
             Ok(found)
         };
@@ -74,9 +69,7 @@ impl Transaction for Open<'_> {
     }
 
     fn execute(&mut self, sql: &str, values: &[Value]) -> Result<u64, DbError> {
-        let changed = self
-            .bound(sql, values)
-            .and_then(|mut statement| statement.raw_execute());
+        let changed = self.bound(sql, values).and_then(|mut statement| statement.raw_execute());
         changed.map(|rows| rows as u64).map_err(|error| db_error(&error))
     }
 

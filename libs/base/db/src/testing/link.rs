@@ -38,11 +38,7 @@ impl Link {
     pub fn start() -> Self {
         let server = Server::shared().expect("PostgreSQL must be installed");
         let (listener, direct) = (TcpListener::bind("127.0.0.1:0").unwrap(), server.new_database());
-        let url = format!(
-            "postgres://test@{}/{}",
-            listener.local_addr().unwrap(),
-            direct.rsplit('/').next().unwrap()
-        );
+        let url = format!("postgres://test@{}/{}", listener.local_addr().unwrap(), direct.rsplit('/').next().unwrap());
         let counts = Arc::<Mutex<Counts>>::default();
         let shared = Arc::clone(&counts);
         thread::spawn(move || {
@@ -81,9 +77,7 @@ fn relay(client: &TcpStream, server: &UnixStream, counts: &Mutex<Counts>) {
             trips += usize::from(has_replied.swap(false, Ordering::SeqCst));
             let mut counts = counts.lock().unwrap();
             counts.longest = counts.longest.max(trips);
-            counts
-                .results
-                .extend((is_result && text.contains("COMMIT")).then_some(trips));
+            counts.results.extend((is_result && text.contains("COMMIT")).then_some(trips));
         });
         drop(server.shutdown(Shutdown::Both));
     });

@@ -41,9 +41,7 @@ impl Server {
     #[must_use]
     pub fn shared() -> Option<&'static Self> {
         static SERVER: OnceLock<Option<Server>> = OnceLock::new();
-        SERVER
-            .get_or_init(|| Self::start(&std::env::temp_dir(), "fsync=off"))
-            .as_ref()
+        SERVER.get_or_init(|| Self::start(&std::env::temp_dir(), "fsync=off")).as_ref()
     }
 
     /// Starts another server, for a test that changes its settings.
@@ -62,19 +60,11 @@ impl Server {
         let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
         let programs = versions.map(|version| version.path().join("bin")).max()?;
         let dir = tempfile::tempdir_in(dir).unwrap().keep();
-        let server = Self {
-            programs,
-            dir,
-            databases: AtomicU32::new(0),
-            watchdog: Mutex::default(),
-        };
+        let server = Self { programs, dir, databases: AtomicU32::new(0), watchdog: Mutex::default() };
         server.own_the_folder();
         let data = server.dir.join("data");
-        let initialised = server
-            .program("initdb")
-            .args(["--auth=trust", "--username=test", "--no-sync", "-D"])
-            .arg(&data)
-            .output();
+        let initialised =
+            server.program("initdb").args(["--auth=trust", "--username=test", "--no-sync", "-D"]).arg(&data).output();
         let initialised = initialised.unwrap();
         assert!(initialised.status.success(), "{initialised:?}");
         // Listen on a Unix socket only, because a TCP port could be in use.
@@ -83,15 +73,7 @@ impl Server {
             .args(["-c", WATCHDOG, "watchdog"])
             .arg(postgres.get_program())
             .args(postgres.get_args())
-            .args([
-                "-c",
-                "listen_addresses=",
-                "-c",
-                fsync,
-                "-c",
-                "max_connections=200",
-                "-k",
-            ])
+            .args(["-c", "listen_addresses=", "-c", fsync, "-c", "max_connections=200", "-k"])
             .arg(&server.dir)
             .arg("-D")
             .arg(&data)
@@ -124,18 +106,13 @@ impl Server {
             return Command::new(path);
         }
         let mut command = Command::new("setpriv");
-        command
-            .args(["--reuid=postgres", "--regid=postgres", "--clear-groups"])
-            .arg(path)
-            .current_dir("/");
+        command.args(["--reuid=postgres", "--regid=postgres", "--clear-groups"]).arg(path).current_dir("/");
         command
     }
 
     fn sql(&self, statement: &str) -> bool {
         let mut psql = self.program("psql");
-        psql.args(["-U", "test", "-d", "postgres", "-h"])
-            .arg(&self.dir)
-            .args(["-c", statement]);
+        psql.args(["-U", "test", "-d", "postgres", "-h"]).arg(&self.dir).args(["-c", statement]);
         psql.output().unwrap().status.success()
     }
 

@@ -51,11 +51,7 @@ pub(super) struct Size {
 impl Budget {
     /// A budget of at most `units`.
     pub(super) fn new(units: usize) -> Self {
-        Self {
-            spent: 0,
-            total: units.min(TOTAL_MAX),
-            limit: 0,
-        }
+        Self { spent: 0, total: units.min(TOTAL_MAX), limit: 0 }
     }
 
     pub(super) fn start_expression(&mut self) {
@@ -69,11 +65,7 @@ impl Budget {
 
     pub(super) fn spend(&mut self, units: usize) -> Result<(), NoValue> {
         self.spent = self.spent.saturating_add(units);
-        if self.spent > self.limit {
-            Err(exhausted())
-        } else {
-            Ok(())
-        }
+        if self.spent > self.limit { Err(exhausted()) } else { Ok(()) }
     }
 
     pub(super) fn spend_each(&mut self, count: usize, units: usize) -> Result<(), NoValue> {
@@ -146,11 +138,7 @@ impl Budget {
 
     /// Measures `value`, and returns it with all exact numbers rounded, so that minijinja can compare it or compute with it.
     pub(super) fn round_all(&mut self, value: &Value) -> Result<Value, NoValue> {
-        if self.measure(value)?.has_exact {
-            self.rounded_copy(value)
-        } else {
-            Ok(value.clone())
-        }
+        if self.measure(value)?.has_exact { self.rounded_copy(value) } else { Ok(value.clone()) }
     }
 
     /// Like [`round_all`](Self::round_all), for a value that is already measured.

@@ -100,11 +100,7 @@ impl Evaluator<'_> {
             self.budget.spend(left.len().min(right.len()))?;
         }
         let plain = |value: &Value| {
-            if value.is_undefined() {
-                Value::from(())
-            } else {
-                rounded(value)
-            }
+            if value.is_undefined() { Value::from(()) } else { rounded(value) }
         };
         Ok((plain(left), plain(right)))
     }

@@ -28,10 +28,7 @@ impl Evaluator<'_> {
                 indented(&self.json_of(value)?, indent)
             }
             _ => {
-                return Err(invalid(&format!(
-                    "tojson takes only indent, from 0 to {}",
-                    INDENT.len()
-                )));
+                return Err(invalid(&format!("tojson takes only indent, from 0 to {}", INDENT.len())));
             }
         };
         self.budget.adopt(text.into())
@@ -41,9 +38,7 @@ impl Evaluator<'_> {
     pub(super) fn urlencode(&mut self, value: &Value, arguments: &Arguments) -> Result<Value, NoValue> {
         arguments.expect_none("urlencode")?;
         if self.is_encoded_later && fields(value).is_some() {
-            return Err(invalid(
-                "in a URL, |urlencode of an object must be the last operation of its ${…}",
-            ));
+            return Err(invalid("in a URL, |urlencode of an object must be the last operation of its ${…}"));
         }
         self.budget.print(value)?;
         let text = match self.json_of(value)? {

@@ -69,21 +69,14 @@ impl Evaluator<'_> {
         };
         self.budget.spend(path.len())?;
         path.split('.').try_fold(value.clone(), |value, field| {
-            self.field(
-                &value,
-                &field.parse::<usize>().map_or_else(|_| field.into(), Value::from),
-                is_optional,
-            )
+            self.field(&value, &field.parse::<usize>().map_or_else(|_| field.into(), Value::from), is_optional)
         })
     }
 
     /// The attribute at `path` of each item.
     pub(super) fn attributes(&mut self, list: &Value, path: &Value, is_optional: bool) -> Result<Vec<Value>, NoValue> {
         let items = self.budget.collect(list)?;
-        items
-            .iter()
-            .map(|item| self.attribute(item, path, is_optional))
-            .collect()
+        items.iter().map(|item| self.attribute(item, path, is_optional)).collect()
     }
 
     fn map(&mut self, list: &Value, mut arguments: Arguments) -> Result<Value, NoValue> {
@@ -93,11 +86,7 @@ impl Evaluator<'_> {
                 return Err(invalid("map takes either a filter, or attribute and default"));
             }
             let or_default = |value: Value| if value.is_undefined() { default.clone() } else { value };
-            return Ok(self
-                .attributes(list, &path, !default.is_undefined())?
-                .into_iter()
-                .map(or_default)
-                .collect());
+            return Ok(self.attributes(list, &path, !default.is_undefined())?.into_iter().map(or_default).collect());
         }
         let names = arguments.positional.iter().map(Value::as_str);
         if names.take_while(|name| *name == Some("map")).count() >= MAP_NESTING_MAX {
@@ -151,10 +140,7 @@ impl Evaluator<'_> {
 
     fn pass_on(&mut self, arguments: &[Value]) -> Result<Arguments, NoValue> {
         self.budget.spend_each(arguments.len(), VISIT)?;
-        Ok(Arguments {
-            positional: arguments.to_vec(),
-            ..Arguments::default()
-        })
+        Ok(Arguments { positional: arguments.to_vec(), ..Arguments::default() })
     }
 
     /// For filters that move items without looking inside them.
@@ -162,11 +148,7 @@ impl Evaluator<'_> {
         for operand in [list].into_iter().chain(arguments.values()) {
             self.budget.read_text(operand)?;
         }
-        if let Some(count) = arguments
-            .positional
-            .first_mut()
-            .filter(|_| matches!(name, "batch" | "slice"))
-        {
+        if let Some(count) = arguments.positional.first_mut().filter(|_| matches!(name, "batch" | "slice")) {
             *count = rounded(count);
             let count = count.as_usize().unwrap_or(0);
             let is_filled = arguments.positional.len() > 1;
@@ -184,10 +166,7 @@ impl Evaluator<'_> {
     fn prepare_number(&mut self, name: &str, value: &Value, arguments: &mut Arguments) -> Result<Value, NoValue> {
         self.budget.read_text(value)?;
         if name == "round" {
-            let precision = arguments
-                .positional
-                .first_mut()
-                .or(arguments.named.get_mut("precision"));
+            let precision = arguments.positional.first_mut().or(arguments.named.get_mut("precision"));
             if let Some(precision) = precision {
                 *precision = rounded(precision);
                 if precision.as_usize().is_none_or(|digits| digits > 20) {
@@ -203,9 +182,7 @@ impl Evaluator<'_> {
     fn project(&mut self, list: &Value, arguments: &mut Arguments, position: usize) -> Result<Value, NoValue> {
         let positional = arguments.positional.get_mut(position).map(std::mem::take);
         let is_given = |path: &Value| !path.is_none() && !path.is_undefined();
-        let path = positional
-            .filter(is_given)
-            .or_else(|| arguments.named.remove("attribute"));
+        let path = positional.filter(is_given).or_else(|| arguments.named.remove("attribute"));
         let items = match path.filter(is_given) {
             Some(path) => self.attributes(list, &path, false)?,
             None if is_container(list) => return Ok(list.clone()),

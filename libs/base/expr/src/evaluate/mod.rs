@@ -108,8 +108,7 @@ impl<'a> Evaluator<'a> {
         if let Some((fuel, _)) = self.state.take().and_then(|state| state.fuel_levels()) {
             // What minijinja did for the previous expression counts for the template.
             self.budget.start_expression();
-            self.budget
-                .spend(usize::try_from(fuel * UNITS_PER_FUEL).unwrap_or(usize::MAX))?;
+            self.budget.spend(usize::try_from(fuel * UNITS_PER_FUEL).unwrap_or(usize::MAX))?;
         }
         self.budget.start_expression();
         catch_panic(|| self.node(node)).unwrap_or_else(|| Err(invalid("an argument is out of range")))

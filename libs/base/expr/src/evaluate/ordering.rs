@@ -28,11 +28,7 @@ impl Evaluator<'_> {
         if let Some(default) = arguments.named.get_mut("default") {
             *default = self.budget.round_all(default)?;
         }
-        let copy = if has_exact {
-            self.budget.rounded_copy(list)?
-        } else {
-            list.clone()
-        };
+        let copy = if has_exact { self.budget.rounded_copy(list)? } else { list.clone() };
         let mut result = self.builtin(name, copy.clone(), arguments)?;
         // minijinja has checked the arguments, but it orders times as text.
         if let Some(result) = ordered.and_then(|items| by_time(name, items, &keys, is_reversed)) {
@@ -94,11 +90,7 @@ fn by_time(name: &str, items: &[Value], keys: &[Value], is_reversed: bool) -> Op
     let is_descending = name == "max" || (name == "sort" && is_reversed);
     timed.cold_sort_by(|(a, _), (b, _)| if is_descending { b.cmp(a) } else { a.cmp(b) });
     let mut sorted = timed.into_iter().map(|(_, item)| item.clone());
-    if name == "sort" {
-        Some(sorted.collect())
-    } else {
-        sorted.next()
-    }
+    if name == "sort" { Some(sorted.collect()) } else { sorted.next() }
 }
 
 /// The items of a list, by their counterparts in its rounded copy.

@@ -20,8 +20,7 @@ impl Evaluator<'_> {
         self.budget.spend(CONVERSION)?;
         let unix_ms = self.item(self.names, &NOW.into())?.as_i64();
         let now = unix_ms.and_then(|unix_ms| Timestamp::from_millisecond(unix_ms).ok());
-        now.map(text_of)
-            .ok_or_else(|| invalid("now() is not available in this place"))
+        now.map(text_of).ok_or_else(|| invalid("now() is not available in this place"))
     }
 
     /// A time plus or minus a duration, or the seconds between two times. `None` for any other operation.

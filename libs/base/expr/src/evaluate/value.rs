@@ -79,10 +79,7 @@ pub(crate) fn number(number: &Number) -> Value {
     if serde_json::Number::from_f64(float).is_some_and(|written| written.to_string() == text) {
         return float.into();
     }
-    Value::from_object(Exact {
-        text: number.clone(),
-        rounded: float.into(),
-    })
+    Value::from_object(Exact { text: number.clone(), rounded: float.into() })
 }
 
 /// Parses an integer of up to 128 bits.

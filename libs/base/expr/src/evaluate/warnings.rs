@@ -59,9 +59,7 @@ impl Evaluator<'_> {
 
     /// For the keys by which `filter` orders a list.
     pub(super) fn warn_of_text_order(&mut self, filter: &str, keys: &[Value]) {
-        let mut numeric = keys
-            .iter()
-            .filter(|key| is_numeric_text(key) || rounded(key).is_number());
+        let mut numeric = keys.iter().filter(|key| is_numeric_text(key) || rounded(key).is_number());
         if numeric.nth(1).is_some()
             && let Some(text) = keys.iter().find(|key| is_numeric_text(key))
         {
@@ -76,13 +74,7 @@ impl Evaluator<'_> {
     pub(super) fn warn_of_unequal_types(&mut self, left: &Value, right: &Value) {
         for (text, other) in [(left, right), (right, left)] {
             if rounded(other).is_number() && number_in(text).is_some_and(|number| number == rounded(other)) {
-                self.warn(|| {
-                    format!(
-                        "the text {} is not equal to the number {}; {CONVERT}",
-                        show(text),
-                        show(other)
-                    )
-                });
+                self.warn(|| format!("the text {} is not equal to the number {}; {CONVERT}", show(text), show(other)));
             } else if let Some(word) = text.as_str()
                 && other.kind() == minijinja::value::ValueKind::Bool
                 && word.eq_ignore_ascii_case(if other.is_true() { "true" } else { "false" })
@@ -165,10 +157,7 @@ pub(super) fn show(value: &Value) -> String {
 }
 
 fn number_in(value: &Value) -> Option<Value> {
-    value
-        .as_str()
-        .filter(|text| text.len() <= EXAMINED_MAX)
-        .and_then(parse_number)
+    value.as_str().filter(|text| text.len() <= EXAMINED_MAX).and_then(parse_number)
 }
 
 fn is_numeric_text(value: &Value) -> bool {

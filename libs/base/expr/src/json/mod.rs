@@ -51,12 +51,7 @@ pub enum Json {
 impl Json {
     /// Builds an object.
     pub fn object<T: Into<String>>(fields: impl IntoIterator<Item = (T, Self)>) -> Self {
-        Self::Object(
-            fields
-                .into_iter()
-                .map(|(name, value)| (name.into(), value))
-                .cold_collect(),
-        )
+        Self::Object(fields.into_iter().map(|(name, value)| (name.into(), value)).cold_collect())
     }
 
     /// The field `name`, if this is an object that has it.
@@ -235,11 +230,7 @@ impl Index<usize> for Json {
 /// Compact JSON, or indented with `{:#}`.
 impl fmt::Display for Json {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = if formatter.alternate() {
-            serde_json::to_string_pretty(self)
-        } else {
-            serde_json::to_string(self)
-        };
+        let text = if formatter.alternate() { serde_json::to_string_pretty(self) } else { serde_json::to_string(self) };
         formatter.write_str(&text.map_err(|_| fmt::Error)?)
     }
 }

@@ -41,9 +41,9 @@ struct Reader<'a> {
 impl<'a> Reader<'a> {
     fn value(&mut self, depth: usize) -> Result<Json, Error> {
         match self.peek() {
-            Some(b'[' | b'{') if depth == self.nesting_max => Err(Error::custom(format_args!(
-                "arrays and objects nest more than {depth} levels deep"
-            ))),
+            Some(b'[' | b'{') if depth == self.nesting_max => {
+                Err(Error::custom(format_args!("arrays and objects nest more than {depth} levels deep")))
+            }
             Some(b'[') => {
                 self.take(1);
                 let mut items = Vec::new();

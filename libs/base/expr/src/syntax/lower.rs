@@ -37,10 +37,7 @@ fn last_step<'a, 's>(expr: &'a Expr<'s>, depth: usize) -> Result<Option<(&'a Exp
         Expr::Slice(slice) => {
             let bounds = [&slice.start, &slice.stop, &slice.step].map(Option::as_ref);
             let bounds = bounds.into_iter().map(|bound| optional(bound, Value::from(()), depth));
-            (
-                &slice.expr,
-                Step::Operator(Operator::Slice, bounds.collect::<Result<_, _>>()?),
-            )
+            (&slice.expr, Step::Operator(Operator::Slice, bounds.collect::<Result<_, _>>()?))
         }
         Expr::UnaryOp(unary) => match unary.op {
             UnaryOpKind::Not => (&unary.expr, Step::Not),
@@ -58,10 +55,7 @@ fn last_step<'a, 's>(expr: &'a Expr<'s>, depth: usize) -> Result<Option<(&'a Exp
             filter.expr.as_ref().expect("only a filter block has no operand"),
             Step::Filter(filter.name.to_owned(), arguments(&filter.args, depth)?),
         ),
-        Expr::Test(test) => (
-            &test.expr,
-            Step::Test(test.name.to_owned(), arguments(&test.args, depth)?),
-        ),
+        Expr::Test(test) => (&test.expr, Step::Test(test.name.to_owned(), arguments(&test.args, depth)?)),
         Expr::Call(call) if matches!(&call.expr, Expr::Var(var) if var.id == "now") => return Ok(None),
         Expr::Call(call) => (&call.expr, Step::Call(arguments(&call.args, depth)?)),
         Expr::Var(_) | Expr::Const(_) | Expr::IfExpr(_) | Expr::List(_) | Expr::Tuple(_) | Expr::Map(_) => {
@@ -98,10 +92,7 @@ fn nodes<'a, 's: 'a>(exprs: impl IntoIterator<Item = &'a Expr<'s>>, depth: usize
 fn optional(expr: Option<&Expr<'_>>, default: Value, depth: usize) -> Result<Node, NoExpression> {
     match expr {
         Some(expr) => node(expr, depth),
-        None => Ok(Node {
-            start: Start::Constant(default),
-            steps: Vec::new(),
-        }),
+        None => Ok(Node { start: Start::Constant(default), steps: Vec::new() }),
     }
 }
 

@@ -89,9 +89,7 @@ impl Node {
     pub(crate) fn parse(text: &str) -> Result<Self, NoExpression> {
         if text.len() > LENGTH_MAX {
             let length = text.len();
-            return Err(NoExpression(format!(
-                "it has {length} bytes; at most {LENGTH_MAX} are allowed"
-            )));
+            return Err(NoExpression(format!("it has {length} bytes; at most {LENGTH_MAX} are allowed")));
         }
         let parse = || {
             check_tokens(text)?;
@@ -140,9 +138,7 @@ fn check_tokens(text: &str) -> Result<(), NoExpression> {
         }
         follows_prefix = is_prefix;
         if brackets > BRACKETS_MAX {
-            return Err(NoExpression(format!(
-                "syntax error: brackets nest more than {BRACKETS_MAX} levels deep"
-            )));
+            return Err(NoExpression(format!("syntax error: brackets nest more than {BRACKETS_MAX} levels deep")));
         }
         if recursions > DEPTH_MAX {
             return Err(too_deep());
@@ -152,7 +148,5 @@ fn check_tokens(text: &str) -> Result<(), NoExpression> {
 }
 
 fn too_deep() -> NoExpression {
-    NoExpression(format!(
-        "it nests more than {DEPTH_MAX} levels deep; each field, filter and operand is one level"
-    ))
+    NoExpression(format!("it nests more than {DEPTH_MAX} levels deep; each field, filter and operand is one level"))
 }

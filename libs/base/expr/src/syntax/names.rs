@@ -22,9 +22,7 @@ impl Node {
             unknown.dedup();
             unknown.truncate(SHOWN_MAX);
             let (unknown, expected) = (unknown.join(" and no "), names[..names.len().min(SHOWN_MAX)].join(", "));
-            return Err(NoExpression(format!(
-                "there is no {unknown}; expected {expected}{hint}"
-            )));
+            return Err(NoExpression(format!("there is no {unknown}; expected {expected}{hint}")));
         }
         let mut steps = Vec::new();
         self.for_each(&mut |node| steps.extend(&node.steps));
@@ -42,10 +40,7 @@ fn unknown(path: &Path, names: &[&str]) -> Option<String> {
     if names.contains(&first.as_str()) {
         return None;
     }
-    let mut fields = names
-        .iter()
-        .filter_map(|name| name.strip_prefix(first.as_str())?.strip_prefix('.'))
-        .peekable();
+    let mut fields = names.iter().filter_map(|name| name.strip_prefix(first.as_str())?.strip_prefix('.')).peekable();
     if fields.peek().is_none() {
         return Some(first.clone());
     }

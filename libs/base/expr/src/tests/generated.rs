@@ -66,11 +66,7 @@ fn expressions(leaves: &'static [&str], depth: u32) -> impl Strategy<Value = Str
 }
 
 fn runner(cases: u32) -> TestRunner {
-    TestRunner::new(Config {
-        cases,
-        failure_persistence: None,
-        ..Config::default()
-    })
+    TestRunner::new(Config { cases, failure_persistence: None, ..Config::default() })
 }
 
 #[test]
@@ -101,10 +97,7 @@ impl Reference {
     fn new() -> Self {
         let items = json!([{ "a": 2, "b": "x" }, { "a": 1.5, "b": "Y" }, { "a": 2, "b": "z" }]);
         let json = json!({ "data": { "order": { "a": 7, "b": "text", "c": [true] }, "items": items } });
-        Self {
-            theirs: Value::from(Serde(&json)),
-            ours: Values::new(&json),
-        }
+        Self { theirs: Value::from(Serde(&json)), ours: Values::new(&json) }
     }
 
     fn result(&self, expression: &str) -> Option<Json> {
@@ -144,32 +137,10 @@ fn each_operation_gives_the_result_of_minijinja() {
 
 #[test]
 fn rows_of_operators_give_the_result_of_minijinja() {
-    const OPERANDS: &[&str] = &[
-        "2",
-        "-3",
-        "2.5",
-        "data.order.a",
-        "data.items|length",
-        "data.items[1].a",
-        "(1 + 2)",
-        "0",
-    ];
-    const OPERATORS: &[&str] = &[
-        "+",
-        "-",
-        "*",
-        "/",
-        "//",
-        "%",
-        "<",
-        ">=",
-        "==",
-        "!=",
-        "and",
-        "or",
-        "and not",
-        "if 0 else",
-    ];
+    const OPERANDS: &[&str] =
+        &["2", "-3", "2.5", "data.order.a", "data.items|length", "data.items[1].a", "(1 + 2)", "0"];
+    const OPERATORS: &[&str] =
+        &["+", "-", "*", "/", "//", "%", "<", ">=", "==", "!=", "and", "or", "and not", "if 0 else"];
     let reference = Reference::new();
     let rest = proptest::collection::vec((select(OPERATORS), select(OPERANDS)), 1..8);
     let outcome = runner(500).run(&(select(OPERANDS), rest), |(first, rest)| {

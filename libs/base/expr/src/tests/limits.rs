@@ -149,10 +149,7 @@ fn expressions_that_amplify_fail() {
             let error = render(&expression, &values).result.map(drop).unwrap_err();
             assert!(Condition::new(&expression, &["data"]).is_ok());
             let reasons = ["time or memory", "bytes", "levels deep"];
-            assert!(
-                reasons.iter().any(|reason| error.to_string().contains(reason)),
-                "{error}"
-            );
+            assert!(reasons.iter().any(|reason| error.to_string().contains(reason)), "{error}");
         }
     });
 }
@@ -196,21 +193,13 @@ fn deep_data_is_usable_or_fails_only_its_readers() {
 
 #[test]
 fn a_document_of_a_megabyte_is_usable() {
-    let item = |n: usize| {
-        format!(
-            r#"{{"id":{n},"sku":"SKU-{n:06}","price":2.50,"note":"{}"}}"#,
-            "x".repeat(130)
-        )
-    };
+    let item = |n: usize| format!(r#"{{"id":{n},"sku":"SKU-{n:06}","price":2.50,"note":"{}"}}"#, "x".repeat(130));
     let text = format!("[{}]", (0..5_000).map(item).collect::<Vec<_>>().join(","));
     let values = data(&text);
     for (expression, expected) in [
         ("data|length", json!(5_000)),
         ("data|sum(attribute='price')", json!(12_500.0)),
-        (
-            "data|selectattr('id', 'ge', 4000)|map(attribute='sku')|map('lower')|list|length",
-            json!(1_000),
-        ),
+        ("data|selectattr('id', 'ge', 4000)|map(attribute='sku')|map('lower')|list|length", json!(1_000)),
         ("(data|sort(attribute='sku', reverse=true)|first).id", json!(4_999)),
         ("data|groupby('price')|length", json!(1)),
         ("data|map(attribute='sku')|unique|join(',')|length", json!(54_999)),
@@ -224,15 +213,6 @@ fn a_document_of_a_megabyte_is_usable() {
 #[test]
 fn an_argument_that_makes_minijinja_panic_is_an_error() {
     // The arithmetic overflows, which only builds with overflow checks notice.
-    let evaluated = render(
-        "range(9223372036854775807, -9223372036854775807, -1)|first / 0",
-        &data("1"),
-    );
-    assert!(
-        evaluated
-            .result
-            .unwrap_err()
-            .to_string()
-            .starts_with("invalid operation")
-    );
+    let evaluated = render("range(9223372036854775807, -9223372036854775807, -1)|first / 0", &data("1"));
+    assert!(evaluated.result.unwrap_err().to_string().starts_with("invalid operation"));
 }

@@ -13,21 +13,13 @@ fn a_likely_mistake_keeps_its_result_and_warns() {
         ("'7' * 2 > 50", true, "repeated"),
         ("data.p + data.p == '1212'", true, "joined"),
         ("['9', '10']|max == '9'", true, "max orders"),
-        (
-            "(data.items|sort(attribute='price'))[0].price == '10'",
-            true,
-            "sort orders",
-        ),
+        ("(data.items|sort(attribute='price'))[0].price == '10'", true, "sort orders"),
         ("data.amout < 100", true, r#"no field "amout"; did you mean "amount"?"#),
         ("data.NAME", false, r#""name""#),
         ("data['naem'].first", false, r#""name""#),
         ("data.items|selectattr('prize')", false, r#""price""#),
         ("data.items|map(attribute='prize')|first", false, r#""price""#),
-        (
-            "data.items.length > 1",
-            false,
-            r#"a list has no field "length"; write |length"#,
-        ),
+        ("data.items.length > 1", false, r#"a list has no field "length"; write |length"#),
         ("data.items.Count|default(0) > 1", false, "write |length"),
         ("data.name.size > 1", false, "a text has no field"),
         ("data.items.price > 1", false, "choose an item"),
@@ -40,11 +32,7 @@ fn a_likely_mistake_keeps_its_result_and_warns() {
         ("data.off and true", true, "counts as true"),
     ] {
         let evaluated = Condition::stored(text).evaluate(&data(DATA));
-        assert_eq!(
-            (&evaluated.result, evaluated.warnings.len()),
-            (&Ok(expected), 1),
-            "{text}"
-        );
+        assert_eq!((&evaluated.result, evaluated.warnings.len()), (&Ok(expected), 1), "{text}");
         assert!(evaluated.warnings[0].to_string().contains(warning), "{evaluated:?}");
     }
     assert_eq!(render("'Hi ' ~ data.nme", &data(DATA)).warnings.len(), 1);
@@ -84,10 +72,7 @@ fn times_with_a_zone_are_ordered_as_times() {
 
 #[test]
 fn errors_say_what_to_write_instead() {
-    for (text, hint) in [
-        ("${data.weight > 50}", "without ${ and }"),
-        ("data.x == null", "write none"),
-    ] {
+    for (text, hint) in [("${data.weight > 50}", "without ${ and }"), ("data.x == null", "write none")] {
         let error = Condition::new(text, &["data"]).unwrap_err().to_string();
         assert!(error.contains(hint), "{error}");
     }

@@ -36,10 +36,7 @@ fn capped(work: fn()) {
         .env("RUST_BACKTRACE", "0")
         .output()
         .unwrap();
-    let (stdout, stderr) = (
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr),
-    );
+    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(stdout.contains("ok. 1 passed"), "{}\n{stdout}\n{stderr}", output.status);
 }
 

@@ -19,11 +19,7 @@ fn a_missing_value_is_none() {
         "data.items|selectattr('at', 'none')|map(attribute='id') == [2, 3]",
         "data.items|rejectattr('at.x', 'none')|map(attribute='id') == [1]",
     ] {
-        assert_eq!(
-            Condition::new(text, &["data"]).unwrap().check(&values),
-            Ok(true),
-            "{text}"
-        );
+        assert_eq!(Condition::new(text, &["data"]).unwrap().check(&values), Ok(true), "{text}");
     }
 }
 
@@ -81,22 +77,13 @@ fn numbers_that_are_passed_on_keep_their_text() {
         ("data.long", "1234567890123456789012345678901234567890123"),
         ("data.missing|default(data.price)", "1.10"),
         ("data.zero or data.price", "1.10"),
-        (
-            "'€' ~ data.price ~ ' ' ~ data.id|string",
-            r#""€1.10 12345678901234567890123""#,
-        ),
+        ("'€' ~ data.price ~ ' ' ~ data.id|string", r#""€1.10 12345678901234567890123""#),
         ("data.price|replace('.', ',')", r#""1,10""#),
-        (
-            "['%s'|format(data.price), '%.1f'|format(data.price)]",
-            r#"["1.10","1.1"]"#,
-        ),
+        ("['%s'|format(data.price), '%.1f'|format(data.price)]", r#"["1.10","1.1"]"#),
         ("data.prices|join(' ')", r#""2.50 1.10 3 1.1""#),
         ("data.prices[:2] + data.prices|reverse", "[2.50,1.10,1.1,3,1.10,2.50]"),
         ("data.prices|sort", "[1.10,1.1,2.50,3]"),
-        (
-            "[data.prices|min, data.prices|first, data.prices|unique]",
-            "[1.10,2.50,[2.50,1.10,3]]",
-        ),
+        ("[data.prices|min, data.prices|first, data.prices|unique]", "[1.10,2.50,[2.50,1.10,3]]"),
         ("data.prices|select('lt', 2)", "[1.10,1.1]"),
         ("data.items|sort(attribute='p')|map(attribute='p')", "[1.10,2.50,3]"),
         ("data.items|min(attribute='p')", r#"{"k":"b","p":1.10}"#),
@@ -104,19 +91,10 @@ fn numbers_that_are_passed_on_keep_their_text() {
         ("data.items[0]|dictsort", r#"[["k","a"],["p",2.50]]"#),
         ("dict(data.items[0], q=data.price)", r#"{"k":"a","p":2.50,"q":1.10}"#),
         // Computing yields a new number.
-        (
-            "[data.price * 2, data.price|float, data.items|sum(attribute='p')]",
-            "[2.2,1.1,6.6]",
-        ),
+        ("[data.price * 2, data.price|float, data.items|sum(attribute='p')]", "[2.2,1.1,6.6]"),
         ("data.id + 1", "12345678901234567890124"),
-        (
-            "[data.price == 1.1, data.prices[:2] == [2.5, 1.1], 2.5 in data.prices]",
-            "[true,true,true]",
-        ),
-        (
-            "[data.price is number, data.price is float, data.price is string]",
-            "[true,true,false]",
-        ),
+        ("[data.price == 1.1, data.prices[:2] == [2.5, 1.1], 2.5 in data.prices]", "[true,true,true]"),
+        ("[data.price is number, data.price is float, data.price is string]", "[true,true,false]"),
     ] {
         let result = render(expression, &values).result.map(|json| json.to_string());
         assert_eq!(result.as_deref(), Ok(expected), "{expression}");
@@ -135,19 +113,10 @@ fn numbers_that_are_passed_on_keep_their_text() {
 fn paths_are_what_is_read() {
     let dotted = |paths: Vec<Path>| paths.iter().map(Path::to_string).collect::<Vec<_>>().join(" ");
     for (text, expected) in [
-        (
-            "steps.a.reslt.id > 5 and steps['a'].reslt['id'] < 9",
-            "steps.a.reslt.id",
-        ),
-        (
-            "input.items[0].n|default(steps['b-1'].status)",
-            "input.items.0.n steps.b-1.status",
-        ),
+        ("steps.a.reslt.id > 5 and steps['a'].reslt['id'] < 9", "steps.a.reslt.id"),
+        ("input.items[0].n|default(steps['b-1'].status)", "input.items.0.n steps.b-1.status"),
         ("steps[input.name].result", "input.name steps"),
-        (
-            "[a.x, {b: c[d:]}] if range(e)|length is gt(f) else -g",
-            "a.x b c d e f g",
-        ),
+        ("[a.x, {b: c[d:]}] if range(e)|length is gt(f) else -g", "a.x b c d e f g"),
     ] {
         assert_eq!(dotted(Condition::stored(text).paths()), expected, "{text}");
     }
@@ -171,8 +140,5 @@ fn a_stored_expression_beyond_a_limit_loads_and_fails_with_the_reason() {
     assert_eq!(template.fill(&data("1")).unwrap_err().to_string(), reason.to_string());
 
     let sound = Condition::stored("unlisted is none");
-    assert_eq!(
-        (sound.defect(), sound.check(&Values::new(&json!({})))),
-        (None, Ok(true))
-    );
+    assert_eq!((sound.defect(), sound.check(&Values::new(&json!({})))), (None, Ok(true)));
 }

@@ -48,11 +48,7 @@ fn now_exists_only_where_a_time_is_given() {
     assert!(Condition::new("now() > data", &["data", NOW]).unwrap().paths().len() == 1);
     for (text, names, why) in [
         ("1 < [now()]", &["data"][..], "there is no \"now()\"; expected data"),
-        (
-            "now > data",
-            &["data", NOW],
-            "there is no \"now\"; expected data, now()",
-        ),
+        ("now > data", &["data", NOW], "there is no \"now\"; expected data, now()"),
         ("now('UTC')", &[NOW], "takes no arguments"),
     ] {
         let error = Condition::new(text, names).unwrap_err().to_string();
@@ -66,28 +62,17 @@ fn now_exists_only_where_a_time_is_given() {
 fn tojson_and_urlencode_keep_every_digit() {
     let values = data(r#"{"n":12345678901234567890123456789012345678901,"p":1.10,"q":"a/b <ä>&\"","z":null}"#);
     for (expression, expected) in [
-        (
-            "data|tojson",
-            r#"{"n":12345678901234567890123456789012345678901,"p":1.10,"q":"a/b <ä>&\"","z":null}"#,
-        ),
+        ("data|tojson", r#"{"n":12345678901234567890123456789012345678901,"p":1.10,"q":"a/b <ä>&\"","z":null}"#),
         ("data.missing|tojson", "null"),
         ("[data.p]|tojson(indent=1)", "[\n 1.10\n]"),
         ("[1, 'a']|map('tojson')|join(' ')", "1 \"a\""),
         ("data.q|urlencode", "a%2Fb%20%3C%C3%A4%3E%26%22"),
-        (
-            "{'a b': data.p, 'l': [1], 'z': data.z}|urlencode",
-            "a%20b=1.10&l=%5B1%5D",
-        ),
+        ("{'a b': data.p, 'l': [1], 'z': data.z}|urlencode", "a%20b=1.10&l=%5B1%5D"),
     ] {
         assert!(Condition::new(expression, &["data"]).is_ok(), "{expression}");
         assert_eq!(render(expression, &values).result.unwrap(), expected, "{expression}");
     }
-    for expression in [
-        "1|tojson(9)",
-        "1|tojson(1, 2)",
-        "1|tojson(pretty=true)",
-        "1|urlencode(1)",
-    ] {
+    for expression in ["1|tojson(9)", "1|tojson(1, 2)", "1|tojson(pretty=true)", "1|urlencode(1)"] {
         assert!(render(expression, &values).result.is_err(), "{expression}");
     }
 }

@@ -12,10 +12,7 @@ const JOBS: usize = 3;
 /// Stores the jobs, and runs all that are due.
 async fn run(program: &mut Transactions<'_>, fenced: bool) -> Result<(), Died> {
     let worker = format!("{:x}", rand_id());
-    program
-        .write(|tx| tx.execute("UPDATE jobs SET state = 'waiting' WHERE state = 'running'", &[]))
-        .await?
-        .unwrap();
+    program.write(|tx| tx.execute("UPDATE jobs SET state = 'waiting' WHERE state = 'running'", &[])).await?.unwrap();
     for n in 0..JOBS {
         program.write(move |tx| store(tx, &format!("job {n}"))).await?.unwrap();
     }
@@ -23,10 +20,7 @@ async fn run(program: &mut Transactions<'_>, fenced: bool) -> Result<(), Died> {
     loop {
         claims += 1;
         let name = format!("{worker}/{claims}");
-        let claimed = program
-            .write(move |tx| claim(tx, &name, 10, 2, false, &|_| 2))
-            .await?
-            .unwrap();
+        let claimed = program.write(move |tx| claim(tx, &name, 10, 2, false, &|_| 2)).await?.unwrap();
         if claimed.jobs.is_empty() {
             return Ok(());
         }
@@ -58,10 +52,7 @@ fn store(tx: &mut dyn Transaction, id: &str) -> Result<(), DbError> {
 }
 
 fn record(tx: &mut dyn Transaction, job: &Job, fenced: bool) -> Result<(), SettleError> {
-    tx.execute(
-        "INSERT INTO results VALUES ($1, $2)",
-        &[(&job.id).into(), job.run.into()],
-    )?;
+    tx.execute("INSERT INTO results VALUES ($1, $2)", &[(&job.id).into(), job.run.into()])?;
     match settle(tx, job, &Outcome::Done, 10) {
         Ok(Settled::Done) => Ok(()),
         Err(SettleError::Lost) if !fenced => Ok(()),
@@ -78,17 +69,9 @@ fn rand_id() -> usize {
 /// The results that a program leaves which meets `fault` in transaction `at`, and the number of its transactions.
 async fn results_after(db: &Database, fault: Fault, at: usize, fenced: bool) -> (Vec<(String, i64)>, bool) {
     db.write(|tx| tx.execute("DELETE FROM results", &[])).await.unwrap();
-    let mut program = Transactions {
-        db,
-        left: at,
-        fault: Some(fault),
-    };
+    let mut program = Transactions { db, left: at, fault: Some(fault) };
     let reached_the_end = run(&mut program, fenced).await.is_ok() && program.fault.is_some();
-    let mut next = Transactions {
-        db,
-        left: 0,
-        fault: None,
-    };
+    let mut next = Transactions { db, left: 0, fault: None };
     assert!(run(&mut next, fenced).await.is_ok());
     (db.read(results).await.unwrap(), reached_the_end)
 }
@@ -116,7 +99,4 @@ async fn without_the_fence_a_lost_answer_doubles_a_result(fresh: Fresh) {
     assert!(most > JOBS);
 }
 
-on_each_kind!(
-    each_job_has_one_result_wherever_the_program_dies,
-    without_the_fence_a_lost_answer_doubles_a_result,
-);
+on_each_kind!(each_job_has_one_result_wherever_the_program_dies, without_the_fence_a_lost_answer_doubles_a_result,);

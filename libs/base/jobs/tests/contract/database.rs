@@ -7,8 +7,7 @@ use service::{Shutdown, Tasks};
 use super::{Fresh, TABLES, eventually, on_each_kind, open, open_with, postgres, results};
 
 fn add(tx: &mut dyn Transaction, job: &str) -> Result<(), DbError> {
-    tx.execute("INSERT INTO results VALUES ($1, $2)", &[job.into(), 1.into()])
-        .map(drop)
+    tx.execute("INSERT INTO results VALUES ($1, $2)", &[job.into(), 1.into()]).map(drop)
 }
 
 async fn a_transaction_that_fails_changes_nothing(fresh: Fresh) {
@@ -60,10 +59,7 @@ async fn values_return_as_they_were_stored(fresh: Fresh) {
     let row = fresh
         .db
         .write(move |tx| {
-            tx.execute(
-                "CREATE TABLE kinds (t TEXT, n BIGINT, r DOUBLE PRECISION, gap TEXT)",
-                &[],
-            )?;
+            tx.execute("CREATE TABLE kinds (t TEXT, n BIGINT, r DOUBLE PRECISION, gap TEXT)", &[])?;
             // The parameters stand in another order than their numbers say.
             let values: [Value; 4] = [i64::MIN.into(), text.into(), 0.1.into(), None::<String>.into()];
             tx.execute("INSERT INTO kinds VALUES ($2, $1, $3, $4)", &values)?;
@@ -73,10 +69,7 @@ async fn values_return_as_they_were_stored(fresh: Fresh) {
         .unwrap()
         .remove(0);
     assert_eq!(row.by_name::<String>("t").unwrap(), text);
-    assert_eq!(
-        (row.by_name::<i64>("n").unwrap(), row.by_name::<f64>("r").unwrap()),
-        (i64::MIN, 0.1)
-    );
+    assert_eq!((row.by_name::<i64>("n").unwrap(), row.by_name::<f64>("r").unwrap()), (i64::MIN, 0.1));
     assert_eq!(row.by_name::<Option<String>>("gap").unwrap(), None);
     row.by_name::<i64>("t").unwrap_err();
 }
@@ -84,9 +77,7 @@ async fn values_return_as_they_were_stored(fresh: Fresh) {
 /// Two callers that both look for a row before they store it: the second one finds it.
 async fn who_comes_second_sees_what_the_first_has_stored(fresh: Fresh) {
     let db = fresh.db;
-    db.write(|tx| tx.execute("CREATE TABLE keys (key TEXT PRIMARY KEY, owner BIGINT)", &[]))
-        .await
-        .unwrap();
+    db.write(|tx| tx.execute("CREATE TABLE keys (key TEXT PRIMARY KEY, owner BIGINT)", &[])).await.unwrap();
     let claim = |owner: i64| {
         let db = db.clone();
         tokio::spawn(async move {
@@ -113,17 +104,11 @@ async fn tables_grow_with_the_program_and_newer_ones_are_refused(fresh: Fresh) {
     fresh.db.write(|tx| add(tx, "old")).await.unwrap();
     fresh.db.close().await;
     let db = open_with(&fresh.address, NEXT).await.unwrap();
-    let notes = db
-        .read(|tx| tx.query("SELECT job FROM results WHERE note IS NULL", &[]))
-        .await
-        .unwrap();
+    let notes = db.read(|tx| tx.query("SELECT job FROM results WHERE note IS NULL", &[])).await.unwrap();
     assert_eq!(notes.len(), 1, "the old row is there");
     db.close().await;
     let error = open_with(&fresh.address, TABLES).await.unwrap_err().to_string();
-    assert!(
-        error.contains("version 3") && error.contains("newer program"),
-        "{error}"
-    );
+    assert!(error.contains("version 3") && error.contains("newer program"), "{error}");
 }
 
 #[tokio::test]
@@ -146,10 +131,7 @@ async fn files_that_are_not_ours_are_left_alone() {
     let error = Database::sqlite(&missing, TABLES).await.unwrap_err().to_string();
     assert!(error.contains("folder must exist"), "{error}");
     let error = postgres("host", TABLES).await.unwrap_err().to_string();
-    assert!(
-        error.contains("DATABASE_URL") && error.contains("postgres://"),
-        "{error}"
-    );
+    assert!(error.contains("DATABASE_URL") && error.contains("postgres://"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

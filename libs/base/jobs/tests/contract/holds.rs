@@ -15,21 +15,14 @@ const LONG: Duration = Duration::from_mins(1);
 async fn no_process_records_a_result_during_a_hold(fresh: Fresh) {
     let (db, actor) = (fresh.db, Arc::<Actor>::default());
     // A second pool shares nothing with the first, like another process.
-    let holder = if db.is_shared() {
-        open(&fresh.address).await
-    } else {
-        db.clone()
-    };
+    let holder = if db.is_shared() { open(&fresh.address).await } else { db.clone() };
     let hold = holder.hold_results(LONG).await.unwrap();
     let (tasks, wake) = start_with(&db, Arc::clone(&actor));
     // Each job is stored, claimed and attempted after the one before it could have been recorded.
     for (earlier, kind) in ["a", "b", "c", "d"].into_iter().enumerate() {
         add(&db, 0, kind, HOUR_MS).await;
         wake.notify_one();
-        eventually("attempts go on", async || {
-            actor.attempts.load(Ordering::Relaxed) > earlier
-        })
-        .await;
+        eventually("attempts go on", async || actor.attempts.load(Ordering::Relaxed) > earlier).await;
     }
     assert_eq!(db.read(results).await.unwrap(), []);
     assert!(hold.is_held());

@@ -23,10 +23,8 @@ use serde::de::DeserializeOwned;
 use tempfile::TempDir;
 
 /// The queue's tables, and one for results. Nothing keeps a result from being recorded twice but the queue.
-const TABLES: Migrations = Migrations(&[
-    jobs::queue::TABLES,
-    "CREATE TABLE results (job TEXT NOT NULL, run BIGINT NOT NULL)",
-]);
+const TABLES: Migrations =
+    Migrations(&[jobs::queue::TABLES, "CREATE TABLE results (job TEXT NOT NULL, run BIGINT NOT NULL)"]);
 
 /// How long a test waits for a condition.
 const DEADLINE: Duration = Duration::from_secs(90);
@@ -44,20 +42,12 @@ impl Fresh {
     async fn sqlite() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let address = dir.path().join("jobs.db").to_str().unwrap().to_owned();
-        Self {
-            db: open(&address).await,
-            address,
-            _dir: Some(dir),
-        }
+        Self { db: open(&address).await, address, _dir: Some(dir) }
     }
 
     async fn postgres() -> Self {
         let address = Server::shared().expect("PostgreSQL must be installed").new_database();
-        Self {
-            db: open(&address).await,
-            address,
-            _dir: None,
-        }
+        Self { db: open(&address).await, address, _dir: None }
     }
 }
 
@@ -115,7 +105,5 @@ async fn postgres(url: &str, tables: Migrations) -> anyhow::Result<Database> {
 /// The runs that recorded a result, by job.
 fn results(tx: &mut dyn Transaction) -> Result<Vec<(String, i64)>, DbError> {
     let rows = tx.query("SELECT job, run FROM results ORDER BY job, run", &[])?;
-    rows.iter()
-        .map(|row| Ok((row.by_name("job")?, row.by_name("run")?)))
-        .collect()
+    rows.iter().map(|row| Ok((row.by_name("job")?, row.by_name("run")?))).collect()
 }

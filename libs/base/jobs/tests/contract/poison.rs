@@ -52,9 +52,7 @@ impl Handler for Poisoned {
             });
             read.await.unwrap();
             if job.kind == "task" {
-                tokio::spawn(crash_outside_steps(self.0.clone(), job.run))
-                    .await
-                    .unwrap();
+                tokio::spawn(crash_outside_steps(self.0.clone(), job.run)).await.unwrap();
             }
             if job.kind.starts_with("slow") {
                 // The receiver responds by closing the connection.
@@ -109,10 +107,7 @@ async fn restart_until_done(fresh: &Fresh, receiver: &TcpListener) -> usize {
     let restart = async {
         for crashes in 0..40 {
             let mut child = spawn(fresh, receiver);
-            let status = tokio::task::spawn_blocking(move || child.wait())
-                .await
-                .unwrap()
-                .unwrap();
+            let status = tokio::task::spawn_blocking(move || child.wait()).await.unwrap().unwrap();
             if status.success() {
                 return crashes;
             }
@@ -199,11 +194,7 @@ async fn jobs_that_wait_for_a_receiver_are_not_blamed_for_kills(fresh: Fresh) {
         // The calls stay open for a while, as those to a slow receiver do.
         let mut idle_polls = 0;
         let are_waiting = async || {
-            idle_polls = if is_any_executing(&fresh).await {
-                0
-            } else {
-                idle_polls + 1
-            };
+            idle_polls = if is_any_executing(&fresh).await { 0 } else { idle_polls + 1 };
             idle_polls > 10
         };
         eventually("both jobs wait", are_waiting).await;
@@ -211,10 +202,7 @@ async fn jobs_that_wait_for_a_receiver_are_not_blamed_for_kills(fresh: Fresh) {
         child.wait().unwrap();
     }
     assert_eq!(restart_until_done(&fresh, &receiver).await, 0);
-    assert_eq!(
-        outcomes(&open(&fresh.address).await).await,
-        ["slow a 0: 1", "slow b 0: 1"]
-    );
+    assert_eq!(outcomes(&open(&fresh.address).await).await, ["slow a 0: 1", "slow b 0: 1"]);
 }
 
 on_each_kind!(

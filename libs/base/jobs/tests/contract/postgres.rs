@@ -57,11 +57,7 @@ async fn a_restricted_user_starts_in_the_schema_that_an_administrator_made() {
     execute(&open(&url).await, "INSERT INTO results VALUES ('kept', 1)").await;
     server.administer(&admin, "REVOKE CREATE ON SCHEMA shop FROM restricted");
     let db = open(&url).await;
-    assert_eq!(
-        db.read(results).await.unwrap().len(),
-        1,
-        "current tables need no CREATE"
-    );
+    assert_eq!(db.read(results).await.unwrap().len(), 1, "current tables need no CREATE");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -84,9 +80,7 @@ async fn jobs_run_behind_pgbouncer_and_leave_nothing_in_its_sessions() {
         assert_eq!(db.snapshot(results).await.unwrap(), []);
         hold.release().await.unwrap();
         wait_for(&db, 20).await;
-        let invalid = db
-            .write(|tx| tx.send("INSERT INTO results VALUES ('no run', NULL)", &[]))
-            .await;
+        let invalid = db.write(|tx| tx.send("INSERT INTO results VALUES ('no run', NULL)", &[])).await;
         assert!(matches!(invalid, Err(DbError::Unexpected(_))), "{invalid:?}");
         assert_eq!(value::<String>(&db, "SHOW statement_timeout").await, "10s");
         for (tasks, _) in workers {
@@ -132,10 +126,7 @@ async fn a_lost_commit_reply_gives_an_unknown_outcome_unless_the_retry_succeeds(
         db.write(move |tx| {
             attempt += 1;
             committed.note(tx, attempt);
-            if !tx
-                .query("SELECT job FROM results WHERE job = $1", &[job.into()])?
-                .is_empty()
-            {
+            if !tx.query("SELECT job FROM results WHERE job = $1", &[job.into()])?.is_empty() {
                 return if_present.clone();
             }
             tx.execute("INSERT INTO results VALUES ($1, 1)", &[job.into()])?;

@@ -15,15 +15,7 @@ use super::{Fresh, on_each_kind};
 pub(super) const FAR: i64 = 1_000_000_000;
 
 fn new_job(id: &'static str, lane: &'static str, priority: Priority, due_at: i64) -> NewJob<'static> {
-    NewJob {
-        id,
-        kind: "send",
-        body: "{}",
-        lane,
-        priority,
-        due_at,
-        expires_at: FAR,
-    }
+    NewJob { id, kind: "send", body: "{}", lane, priority, due_at, expires_at: FAR }
 }
 
 pub(super) async fn add(db: &Database, id: &'static str, lane: &'static str, priority: Priority, due_at: i64) {
@@ -33,9 +25,7 @@ pub(super) async fn add(db: &Database, id: &'static str, lane: &'static str, pri
 
 pub(super) async fn claim_at(db: &Database, now: i64, places: usize, oldest_first: bool) -> Claimed {
     let name = uuid::Uuid::new_v4().to_string();
-    db.write(move |tx| claim(tx, &name, now, places, oldest_first, &|_| 10))
-        .await
-        .unwrap()
+    db.write(move |tx| claim(tx, &name, now, places, oldest_first, &|_| 10)).await.unwrap()
 }
 
 pub(super) fn ids(claimed: &Claimed) -> Vec<&str> {
@@ -48,11 +38,7 @@ async fn settle_at(db: &Database, job: &Job, outcome: Outcome, now: i64) -> Resu
 }
 
 fn failed(repeats_max: Option<i64>) -> Outcome {
-    Outcome::Failed {
-        error: "500".to_owned(),
-        repeats_max,
-        pause: None,
-    }
+    Outcome::Failed { error: "500".to_owned(), repeats_max, pause: None }
 }
 
 async fn jobs_run_by_priority_and_then_by_age(fresh: Fresh) {
@@ -109,10 +95,7 @@ async fn an_outage_pauses_the_lane_and_one_success_opens_it(fresh: Fresh) {
     settle_at(&db, &first.jobs[0], outage(30), 0).await.unwrap();
     add(&db, "other", "here", Priority::Normal, 0).await;
     assert_eq!(ids(&claim_at(&db, 0, 9, false).await), ["other"], "other lanes go on");
-    assert!(
-        claim_at(&db, 29_999, 9, false).await.jobs.is_empty(),
-        "as the receiver asked"
-    );
+    assert!(claim_at(&db, 29_999, 9, false).await.jobs.is_empty(), "as the receiver asked");
     let trial = claim_at(&db, 30_000, 9, false).await;
     assert_eq!(trial.jobs.len(), 1, "one job finds out");
     assert!(claim_at(&db, 30_001, 9, false).await.jobs.is_empty());
@@ -127,24 +110,15 @@ async fn only_a_trial_ends_a_pause(fresh: Fresh) {
         add(&db, id, "a", Priority::Normal, 0).await;
     }
     let claimed = claim_at(&db, 0, 3, false).await.jobs;
-    let outage = Outcome::Unavailable {
-        error: "429".to_owned(),
-        retry_after: Some(Duration::from_secs(600)),
-    };
+    let outage = Outcome::Unavailable { error: "429".to_owned(), retry_after: Some(Duration::from_secs(600)) };
     settle_at(&db, &claimed[0], outage, 0).await.unwrap();
     settle_at(&db, &claimed[1], Outcome::Done, 1).await.unwrap();
     settle_at(&db, &claimed[2], failed(Some(0)), 2).await.unwrap();
     assert!(claim_at(&db, 599_000, 9, false).await.jobs.is_empty());
     let trial = claim_at(&db, 600_000, 9, false).await.jobs.remove(0);
-    let gone = Outcome::Dead {
-        error: "410".to_owned(),
-    };
+    let gone = Outcome::Dead { error: "410".to_owned() };
     settle_at(&db, &trial, gone, 600_001).await.unwrap();
-    assert_eq!(
-        claim_at(&db, 600_002, 9, false).await.jobs.len(),
-        1,
-        "the next one is the trial"
-    );
+    assert_eq!(claim_at(&db, 600_002, 9, false).await.jobs.len(), 1, "the next one is the trial");
 }
 
 /// A claim whose answer was lost is made again under its name.
@@ -214,17 +188,11 @@ async fn expired_jobs_are_handed_out_although_their_lane_pauses(fresh: Fresh) {
     add(&db, "1", "a", Priority::Normal, 0).await;
     add(&db, "2", "a", Priority::Normal, 0).await;
     let claimed = claim_at(&db, 0, 1, false).await;
-    let outage = Outcome::Unavailable {
-        error: "503".to_owned(),
-        retry_after: Some(Duration::from_hours(9)),
-    };
+    let outage = Outcome::Unavailable { error: "503".to_owned(), retry_after: Some(Duration::from_hours(9)) };
     let Settled::Again(at) = settle_at(&db, &claimed.jobs[0], outage, FAR - 1_000).await.unwrap() else {
         panic!("it is repeated")
     };
-    assert!(
-        at <= FAR - 1_000 + 3_600_000,
-        "no receiver may ask for more than an hour"
-    );
+    assert!(at <= FAR - 1_000 + 3_600_000, "no receiver may ask for more than an hour");
     let expired = claim_at(&db, FAR, 9, false).await;
     assert_eq!(expired.jobs.len(), 2);
     assert!(expired.jobs.iter().all(|job| job.expires_at <= FAR));

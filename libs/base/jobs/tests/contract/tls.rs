@@ -67,18 +67,12 @@ async fn sslmode_and_sslrootcert_choose_what_is_checked() {
     ] {
         let address = encrypted(server.socket(), &shown.0, &shown.1).await;
         let parameter = root.map(|root| format!("&sslrootcert={}", root.0.display()));
-        let url = format!(
-            "postgres://test@{address}/{name}?sslmode={mode}{}",
-            parameter.unwrap_or_default()
-        );
+        let url = format!("postgres://test@{address}/{name}?sslmode={mode}{}", parameter.unwrap_or_default());
         // The program's own authorities always accept the certificate, and `sslrootcert` replaces them.
         let tls = client_config(Some(&shown.0)).unwrap();
         match Database::postgres(&url, "shop", TABLES, tls).await {
             Ok(_) => assert!(is_accepted, "{url}"),
-            Err(error) => assert!(
-                !is_accepted && error.to_string().contains("certificate"),
-                "{url}: {error}"
-            ),
+            Err(error) => assert!(!is_accepted && error.to_string().contains("certificate"), "{url}: {error}"),
         }
     }
 }
@@ -92,14 +86,7 @@ fn new_certificate(dir: &Path, extensions: &str) -> (PathBuf, PathBuf) {
     std::fs::write(&settings, text).unwrap();
     let (certificate, key) = (dir.join("server.pem"), dir.join("server.key"));
     let made = Command::new("openssl")
-        .args([
-            "req",
-            "-x509",
-            "-nodes",
-            "-days=2",
-            "-newkey=ec",
-            "-pkeyopt=ec_paramgen_curve:prime256v1",
-        ])
+        .args(["req", "-x509", "-nodes", "-days=2", "-newkey=ec", "-pkeyopt=ec_paramgen_curve:prime256v1"])
         .arg("-config")
         .arg(&settings)
         .arg("-out")

@@ -77,19 +77,13 @@ async fn structs_are_written_and_read_by_column_name(fresh: Fresh) {
         tx.upsert_except("shops", &["id"], &["created_at"], &changed("b", 5))?;
         let reordered =
             "SELECT 1 AS extra, created_at, tags, rating, is_open, orders, status, id FROM shops ORDER BY id";
-        assert_eq!(
-            tx.query_as::<Shop>(reordered, &[])?,
-            [shop("a"), changed("b", 1_234), changed("c", 5)]
-        );
+        assert_eq!(tx.query_as::<Shop>(reordered, &[])?, [shop("a"), changed("b", 1_234), changed("c", 5)]);
 
         let (status, id) = (Status::Active, "b");
         tx.update("shops", &["id"], &Change { status, id })?;
         let active = tx.query(select!(Shop, "FROM shops WHERE status = $1"), params![Status::Active])?;
         assert_eq!((active.len(), active[0].parse::<Shop>()?.id.0.as_str()), (1, "b"));
-        assert_eq!(
-            tx.query_opt::<ShopId>("SELECT id FROM shops WHERE id = 'z'", &[])?,
-            None
-        );
+        assert_eq!(tx.query_opt::<ShopId>("SELECT id FROM shops WHERE id = 'z'", &[])?, None);
         Ok(())
     });
     checked.await.unwrap();
@@ -102,25 +96,15 @@ async fn a_mismatch_names_the_column_and_the_type(fresh: Fresh) {
         ("status", "no column `id`"),
         ("id, status, orders", "no column `is_open`"),
         ("id, 'gone' AS status", "column `status`: unknown variant `gone`"),
-        (
-            "id, status, -1 AS orders",
-            "column `orders`: invalid value: integer `-1`, expected u16",
-        ),
-        (
-            "nullif(id, id) AS id",
-            "column `id`: invalid type: NULL, expected a string",
-        ),
+        ("id, status, -1 AS orders", "column `orders`: invalid value: integer `-1`, expected u16"),
+        ("nullif(id, id) AS id", "column `id`: invalid type: NULL, expected a string"),
         ("id, status, orders, is_open, rating, '[' AS tags", "column `tags`: EOF"),
     ] {
-        let read = fresh
-            .db
-            .read(move |tx| tx.query_one::<Shop>(&format!("SELECT {columns} FROM shops"), &[]));
+        let read = fresh.db.read(move |tx| tx.query_one::<Shop>(&format!("SELECT {columns} FROM shops"), &[]));
         let error = read.await.unwrap_err().to_string();
         assert!(error.contains("typed::Shop") && error.contains(expected), "{error}");
     }
-    let pair = fresh
-        .db
-        .read(|tx| tx.query_one::<(String, i64)>("SELECT id, orders FROM shops", &[]));
+    let pair = fresh.db.read(|tx| tx.query_one::<(String, i64)>("SELECT id, orders FROM shops", &[]));
     assert!(pair.await.unwrap_err().to_string().contains("need a struct"));
     assert!(db::to_value(&u64::MAX).unwrap_err().to_string().contains("too large"));
     assert!(db::to_value(&["a"]).unwrap_err().to_string().contains("`Json`"));
@@ -130,9 +114,7 @@ async fn a_locked_row_loses_no_update(fresh: Fresh) {
     execute(&fresh.db, SHOPS).await;
     fresh.db.write(|tx| tx.insert("shops", &shop("a"))).await.unwrap();
     let increment = |tx: &mut dyn Transaction| {
-        let mut shop: Shop = tx
-            .lock(select!(Shop, "FROM shops WHERE id = $1"), params!["a"])?
-            .unwrap();
+        let mut shop: Shop = tx.lock(select!(Shop, "FROM shops WHERE id = $1"), params!["a"])?.unwrap();
         shop.order_count += 1;
         tx.update("shops", &["id"], &shop)
     };
@@ -225,10 +207,7 @@ impl TaskHandler for Recorder {
         run: Option<&i64>,
         now: Timestamp,
     ) -> Result<(Settled, Next), SettleError> {
-        tx.send(
-            "INSERT INTO results VALUES ($1, $2)",
-            params![format!("{task:?}"), run.unwrap_or(&0)],
-        )?;
+        tx.send("INSERT INTO results VALUES ($1, $2)", params![format!("{task:?}"), run.unwrap_or(&0)])?;
         Ok((settle(tx, job, &Outcome::Done, now)?, Next::default()))
     }
 
@@ -252,34 +231,18 @@ async fn a_task_is_stored_as_kind_and_body_and_an_unreadable_one_dies(fresh: Fre
             ("3", Task::Call(Json(vec![1])), Timestamp::EPOCH),
             ("4", Task::Deliver, NEVER),
         ] {
-            let job = NewTask {
-                id,
-                task: &task,
-                lane: id,
-                priority: Priority::Normal,
-                due_at: Timestamp::EPOCH,
-                expires_at,
-            };
+            let job =
+                NewTask { id, task: &task, lane: id, priority: Priority::Normal, due_at: Timestamp::EPOCH, expires_at };
             job.enqueue(tx)?;
         }
         tx.send("UPDATE jobs SET kind = 'unknown' WHERE id = '4'", &[])?;
         tx.query_as::<String>("SELECT kind || ':' || body FROM jobs ORDER BY id", &[])
     });
-    assert_eq!(
-        stored.await.unwrap(),
-        ["deliver:", "health_check:a\"", "call:[1]", "unknown:"]
-    );
+    assert_eq!(stored.await.unwrap(), ["deliver:", "health_check:a\"", "call:[1]", "unknown:"]);
     let (tasks, _) = start_with(&fresh.db, Arc::new(Recorder));
     wait_for(&fresh.db, 3).await;
-    let runs = [
-        ("Call(Json([1]))", 0),
-        ("Deliver", 1),
-        (r#"HealthCheck(ShopId("a\""))"#, 1),
-    ];
-    assert_eq!(
-        fresh.db.read(results).await.unwrap(),
-        runs.map(|(task, run)| (task.to_owned(), run))
-    );
+    let runs = [("Call(Json([1]))", 0), ("Deliver", 1), (r#"HealthCheck(ShopId("a\""))"#, 1)];
+    assert_eq!(fresh.db.read(results).await.unwrap(), runs.map(|(task, run)| (task.to_owned(), run)));
     let is_dead = async || value::<String>(&fresh.db, "SELECT state FROM jobs").await == "dead";
     eventually("the unreadable job is dead", is_dead).await;
     tasks.stop().await;

@@ -34,11 +34,7 @@ impl Handler for Actor {
             self.attempts.fetch_add(1, Ordering::Relaxed);
             match job.kind.as_str() {
                 "reject" if job.run > 1 => std::future::pending().await,
-                "reject" => Outcome::Failed {
-                    error: "400".to_owned(),
-                    repeats_max: None,
-                    pause: Some(Duration::ZERO),
-                },
+                "reject" => Outcome::Failed { error: "400".to_owned(), repeats_max: None, pause: Some(Duration::ZERO) },
                 "always panic" => panic!("on purpose"),
                 "hang" => std::future::pending().await,
                 "panic" if job.run == 1 => panic!("on purpose"),
@@ -60,22 +56,14 @@ impl Handler for Actor {
             "panic in record" => panic!("on purpose"),
             _ => {}
         }
-        let expired = Outcome::Dead {
-            error: "expired".to_owned(),
-        };
-        tx.execute(
-            "INSERT INTO results VALUES ($1, $2)",
-            &[(&job.id).into(), job.run.into()],
-        )?;
+        let expired = Outcome::Dead { error: "expired".to_owned() };
+        tx.execute("INSERT INTO results VALUES ($1, $2)", &[(&job.id).into(), job.run.into()])?;
         settle(tx, job, result.unwrap_or(&expired), now)
     }
 
     fn abandon(&self, tx: &mut dyn Transaction, job: &Job, reason: &str, now: i64) -> Result<Settled, SettleError> {
         assert_ne!(job.kind, "unabandonable", "on purpose");
-        tx.execute(
-            "INSERT INTO results VALUES ($1, 0)",
-            &[format!("{}: {reason}", job.id).into()],
-        )?;
+        tx.execute("INSERT INTO results VALUES ($1, 0)", &[format!("{}: {reason}", job.id).into()])?;
         let error = reason.to_owned();
         settle(tx, job, &Outcome::Dead { error }, now)
     }
@@ -186,13 +174,7 @@ async fn rejections_widen_a_lane_and_their_retries_leave_a_place_for_fresh_jobs(
 
 async fn jobs_that_panic_or_cannot_be_recorded_become_dead_with_a_reason(fresh: Fresh) {
     let db = fresh.db;
-    for kind in [
-        "always panic",
-        "panic in record",
-        "unabandonable",
-        "unrecordable",
-        "work",
-    ] {
+    for kind in ["always panic", "panic in record", "unabandonable", "unrecordable", "work"] {
         add(&db, 0, kind, HOUR_MS).await;
     }
     let (tasks, _) = start(&db);

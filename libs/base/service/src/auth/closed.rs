@@ -23,8 +23,7 @@ pub fn keep_closed(security: &SecurityArgs, data_file: &Path) -> anyhow::Result<
         (Some(true), false) => {
             let folder = marker.parent().filter(|folder| !folder.as_os_str().is_empty());
             let made = folder.map_or(Ok(()), make_private_folder);
-            made.and_then(|()| write_private(&marker, MARKER_TEXT))
-                .with_context(|| format!("cannot write {marker:?}"))
+            made.and_then(|()| write_private(&marker, MARKER_TEXT)).with_context(|| format!("cannot write {marker:?}"))
         }
         (None, true) => bail!(
             "SECURE is not set, but {marker:?} marks these data as closed; expected SECURE=1 with the installation's secret, \
@@ -54,10 +53,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let folder = root.path().join("new");
         let start = |secure| {
-            let security = SecurityArgs {
-                secure,
-                ..SecurityArgs::default()
-            };
+            let security = SecurityArgs { secure, ..SecurityArgs::default() };
             keep_closed(&security, &folder.join("a.db"))
         };
         start(None).unwrap();

@@ -66,9 +66,7 @@ impl Principal {
     /// Whether it is the drone with this id.
     #[must_use]
     pub fn is_drone(&self, id: &str) -> bool {
-        self.roles
-            .iter()
-            .any(|role| matches!(role, Role::Drone(own) if own == id))
+        self.roles.iter().any(|role| matches!(role, Role::Drone(own) if own == id))
     }
 
     /// Refuses a sender without the right.
@@ -85,11 +83,7 @@ impl Principal {
     /// A 403 with this reason and the sender's roles.
     #[must_use]
     pub fn forbidden(&self, reason: &str) -> ApiError {
-        let detail = format!(
-            "{reason}; the roles of {:?} are: {}",
-            self.name,
-            Role::list(&self.roles)
-        );
+        let detail = format!("{reason}; the roles of {:?} are: {}", self.name, Role::list(&self.roles));
         ApiError::new(StatusCode::FORBIDDEN, detail)
     }
 }

@@ -107,27 +107,14 @@ impl Role {
     /// The roles that users can give, with placeholders.
     fn all() -> [Self; 8] {
         let (drone, kv) = (Self::Drone("ID".to_owned()), Self::Kv("PREFIX".to_owned()));
-        [
-            Self::Customer,
-            Self::Viewer,
-            Self::Operator,
-            drone,
-            kv,
-            Self::kv_read("PREFIX"),
-            Self::Metrics,
-            Self::Admin,
-        ]
+        [Self::Customer, Self::Viewer, Self::Operator, drone, kv, Self::kv_read("PREFIX"), Self::Metrics, Self::Admin]
     }
 
     /// The names of roles, for a message.
     #[must_use]
     pub fn list(roles: &[Self]) -> String {
         let names: Vec<_> = roles.iter().map(Self::to_string).collect();
-        if names.is_empty() {
-            "none".to_owned()
-        } else {
-            names.join(", ")
-        }
+        if names.is_empty() { "none".to_owned() } else { names.join(", ") }
     }
 }
 
@@ -162,9 +149,7 @@ impl FromStr for Role {
 
     fn from_str(text: &str) -> Result<Self, String> {
         if text.len() > ROLE_MAX_BYTES || text.contains(char::is_control) {
-            return Err(format!(
-                "a role has at most {ROLE_MAX_BYTES} bytes, and no control characters"
-            ));
+            return Err(format!("a role has at most {ROLE_MAX_BYTES} bytes, and no control characters"));
         }
         let role = match text.split_once(':') {
             Some(("drone", id)) if !id.is_empty() => Some(Self::Drone(id.to_owned())),

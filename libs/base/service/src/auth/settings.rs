@@ -74,16 +74,12 @@ impl SecurityArgs {
         issuer_tls()?;
         let is_url = |text| Url::parse(text).is_ok_and(|url| matches!(url.scheme(), "http" | "https"));
         match (&self.jwt_issuer, &self.jwt_audience) {
-            (Some(issuer), _) if !is_url(issuer) => Err(SettingError::new(
-                "JWT_ISSUER (--jwt-issuer)",
-                format!("{issuer:?}"),
-                "https://host/path",
-            )),
-            (Some(_), None) | (None, Some(_)) => Err(SettingError::new(
-                "JWT_ISSUER and JWT_AUDIENCE",
-                "only one",
-                "both or neither",
-            )),
+            (Some(issuer), _) if !is_url(issuer) => {
+                Err(SettingError::new("JWT_ISSUER (--jwt-issuer)", format!("{issuer:?}"), "https://host/path"))
+            }
+            (Some(_), None) | (None, Some(_)) => {
+                Err(SettingError::new("JWT_ISSUER and JWT_AUDIENCE", "only one", "both or neither"))
+            }
             _ => self.validate_claims(),
         }
     }
@@ -111,14 +107,8 @@ impl SecurityArgs {
     }
 
     fn validate_claims(&self) -> Result<(), SettingError> {
-        let roles = self
-            .jwt_roles_claim
-            .iter()
-            .map(|name| ("JWT_ROLES_CLAIM (--jwt-roles-claim)", name));
-        let tenant = self
-            .jwt_tenant_claim
-            .iter()
-            .map(|name| ("JWT_TENANT_CLAIM (--jwt-tenant-claim)", name));
+        let roles = self.jwt_roles_claim.iter().map(|name| ("JWT_ROLES_CLAIM (--jwt-roles-claim)", name));
+        let tenant = self.jwt_tenant_claim.iter().map(|name| ("JWT_TENANT_CLAIM (--jwt-tenant-claim)", name));
         for (setting, name) in roles.chain(tenant) {
             let is_name =
                 |part: &str| !part.is_empty() && !part.contains(|letter: char| letter == ',' || letter.is_whitespace());
@@ -149,9 +139,7 @@ struct IssuerArgs {
 /// The file cannot be used.
 pub fn issuer_tls() -> Result<Option<Tls>, SettingError> {
     let path = added::read::<IssuerArgs>()?.jwt_ca_file;
-    Ok(path
-        .map(|path| Tls::trusting(PemFile::new("JWT_CA_FILE", &path), None))
-        .transpose()?)
+    Ok(path.map(|path| Tls::trusting(PemFile::new("JWT_CA_FILE", &path), None)).transpose()?)
 }
 
 /// For programs that derive their keys.

@@ -29,9 +29,7 @@ pub fn tenant_of(record: &str) -> Option<String> {
 /// # Errors
 /// What was expected, for the user.
 pub fn check_tenant(name: &str) -> Result<(), String> {
-    let is_plain = name
-        .bytes()
-        .all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
     if is_plain && (1..=TENANT_MAX_CHARS).contains(&name.len()) {
         return Ok(());
     }

@@ -25,9 +25,7 @@ async fn rewrite(response: Response) -> Response {
         error,
         request_id: trace::with_current(|scope| scope.context.request_id.as_deref().map(str::to_owned)).flatten(),
         timestamp: Clock::system().timestamp(),
-        retry_after_seconds: headers
-            .get(RETRY_AFTER)
-            .and_then(|wait| wait.to_str().ok()?.parse().ok()),
+        retry_after_seconds: headers.get(RETRY_AFTER).and_then(|wait| wait.to_str().ok()?.parse().ok()),
     };
     (status, headers, super::Json(body)).into_response()
 }

@@ -39,11 +39,7 @@ struct Parts {
 impl ApiError {
     /// An error with this status.
     pub fn new(status: StatusCode, detail: impl Into<String>) -> Self {
-        Self {
-            status,
-            detail: detail.into(),
-            parts: Box::default(),
-        }
+        Self { status, detail: detail.into(), parts: Box::default() }
     }
 
     /// 400: the request cannot be parsed.
@@ -170,13 +166,7 @@ impl ApiError {
     /// The status and the body for APIs whose errors have codes. Bulk responses have such a body for each failed item.
     #[must_use]
     pub fn coded(&self) -> (StatusCode, CodedError) {
-        let Parts {
-            field,
-            issue,
-            code,
-            warnings,
-            ..
-        } = &*self.parts;
+        let Parts { field, issue, code, warnings, .. } = &*self.parts;
         // In these APIs a body of the wrong shape is a validation error like any other.
         let status = match self.status {
             StatusCode::UNPROCESSABLE_ENTITY if code.is_none() => StatusCode::BAD_REQUEST,
@@ -253,17 +243,9 @@ impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         // A 500 is a fault that somebody must fix. Other server errors come in floods during an outage, which is logged once.
         if self.status == StatusCode::INTERNAL_SERVER_ERROR {
-            tracing::error!(
-                status = self.status.as_u16(),
-                detail = self.detail,
-                "answered with an error"
-            );
+            tracing::error!(status = self.status.as_u16(), detail = self.detail, "answered with an error");
         } else if self.status.is_server_error() {
-            tracing::debug!(
-                status = self.status.as_u16(),
-                detail = self.detail,
-                "answered with an error"
-            );
+            tracing::debug!(status = self.status.as_u16(), detail = self.detail, "answered with an error");
         }
         let mut response = (self.status, self.parts.headers.clone(), axum::Json(self.body())).into_response();
         // The error is attached so that services with another error format can rewrite the response.
@@ -279,10 +261,7 @@ mod tests {
     #[test]
     fn an_error_is_rendered_in_both_shapes() {
         let error = ApiError::from(Error::invalid("name", "too long")).with("id", 7);
-        assert_eq!(
-            error.body(),
-            json!({"detail": "name: too long", "field": "name", "id": 7})
-        );
+        assert_eq!(error.body(), json!({"detail": "name: too long", "field": "name", "id": 7}));
         let expected = json!({
             "error": "VALIDATION_ERROR", "message": "name: too long", "detail": "name: too long",
             "details": {"field": "name", "issue": "too long"},

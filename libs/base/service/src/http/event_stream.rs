@@ -14,10 +14,6 @@ const UNBUFFERED: (HeaderName, &str) = (HeaderName::from_static("x-accel-bufferi
 
 /// An answer with Server-Sent Events. Each piece is sent as it is.
 pub fn event_stream(events: impl Stream<Item = Bytes> + Send + 'static) -> Response {
-    let headers = [
-        (CONTENT_TYPE, "text/event-stream"),
-        (CACHE_CONTROL, "no-store"),
-        UNBUFFERED,
-    ];
+    let headers = [(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-store"), UNBUFFERED];
     (headers, Body::from_stream(events.map(Ok::<_, Infallible>))).into_response()
 }

@@ -100,21 +100,13 @@ pub fn body_text(packed: Packed, body: &[u8], unpacked_max_bytes: usize) -> Resu
     let takes_gzip = unpacked_max_bytes > 0;
     let is_gzip = packed == Packed::Gzip || body.starts_with(b"\x1F\x8B");
     if packed == Packed::Other || (is_gzip && !takes_gzip) {
-        let (expected, takes) = if takes_gzip {
-            ("gzip or none", "gzip")
-        } else {
-            ("none", "identity")
-        };
+        let (expected, takes) = if takes_gzip { ("gzip or none", "gzip") } else { ("none", "identity") };
         let detail = format!("the request body is compressed (Content-Encoding); expected {expected} here");
         return Err(ApiError::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, detail)
             .with_header(ACCEPT_ENCODING, HeaderValue::from_static(takes)));
     }
     // The length was checked before. UTF-16 becomes at most half as long again in UTF-8.
-    let max_bytes = if is_gzip {
-        unpacked_max_bytes
-    } else {
-        body.len().saturating_mul(2)
-    };
+    let max_bytes = if is_gzip { unpacked_max_bytes } else { body.len().saturating_mul(2) };
     text::plain(body, max_bytes).map_err(|error| match error {
         TextError::TooLarge { .. } => ApiError::too_large(format!("the request body: {error}")),
         TextError::NoText { .. } => {
@@ -145,9 +137,7 @@ fn json_response(body: serde_json::Result<Vec<u8>>) -> Response {
 
 fn expect_object(bytes: &[u8]) -> Result<(), ApiError> {
     if bytes.is_empty() {
-        return Err(ApiError::malformed(
-            "the request body is empty; a JSON object is expected",
-        ));
+        return Err(ApiError::malformed("the request body is empty; a JSON object is expected"));
     }
     // serde also reads structs from arrays, field by field, which nobody intends.
     if bytes.trim_ascii_start().first() != Some(&b'{') {
@@ -314,11 +304,7 @@ mod tests {
         assert_eq!(refuse("{\"origin\":{\"lat\":1}} x").status, 400);
         let wrong = refuse("{\"origin\":{\"lat\":\"north\"}}");
         assert_eq!(wrong.status, 422);
-        assert!(
-            wrong.detail.contains("origin.lat") && wrong.detail.contains("north"),
-            "{}",
-            wrong.detail
-        );
+        assert!(wrong.detail.contains("origin.lat") && wrong.detail.contains("north"), "{}", wrong.detail);
         assert_eq!(wrong.body()["field"], "origin.lat");
         for no_object in ["[1]", " [{\"lat\":1}]", "null", "\"text\"", "7"] {
             assert_eq!(refuse(no_object).status, 422, "{no_object}");

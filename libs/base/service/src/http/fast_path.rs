@@ -80,10 +80,7 @@ impl FastPath {
         H: Handler<T, S> + Sync,
         S: Clone + Send + Sync + 'static,
     {
-        Self {
-            whole: true,
-            ..Self::prefix(state, body_limit_bytes, (method, path, path), handler)
-        }
+        Self { whole: true, ..Self::prefix(state, body_limit_bytes, (method, path, path), handler) }
     }
 
     /// The same fast path behind a guard.
@@ -105,11 +102,7 @@ impl FastPath {
 
     fn takes(&self, request: &hyper::Request<Incoming>) -> bool {
         let path = request.uri().path();
-        let is_there = if self.whole {
-            path == self.path
-        } else {
-            path.starts_with(self.path)
-        };
+        let is_there = if self.whole { path == self.path } else { path.starts_with(self.path) };
         is_there && request.method() == self.method
     }
 }
@@ -136,10 +129,7 @@ impl FastPaths {
 impl From<Router> for FastPaths {
     /// A router without fast paths.
     fn from(router: Router) -> Self {
-        Self {
-            router: TowerToHyperService::new(router),
-            fast_paths: Arc::new([]),
-        }
+        Self { router: TowerToHyperService::new(router), fast_paths: Arc::new([]) }
     }
 }
 

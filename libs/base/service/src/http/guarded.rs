@@ -105,13 +105,8 @@ fn asked(request: &Request<Incoming>, is_local: bool) -> Asked<'_> {
     let origin = value(ORIGIN);
     // The host of an absolute target takes precedence over the header.
     let host = request.uri().authority().map(|authority| authority.as_str().as_bytes());
-    let mut asked = Asked {
-        is_local,
-        changes: !is_safe,
-        host: host.or_else(|| value(HOST)),
-        origin,
-        ..Asked::default()
-    };
+    let mut asked =
+        Asked { is_local, changes: !is_safe, host: host.or_else(|| value(HOST)), origin, ..Asked::default() };
     if origin.is_some() || asked.changes {
         // Browsers send an origin with every attempt to open a WebSocket.
         asked.changes |= headers.contains_key(UPGRADE);
@@ -119,9 +114,7 @@ fn asked(request: &Request<Incoming>, is_local: bool) -> Asked<'_> {
         asked.is_preflight =
             *request.method() == Method::OPTIONS && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD);
         asked.is_forwarded = request.version() == Version::HTTP_10
-            || [X_FORWARDED_FOR, FORWARDED, VIA]
-                .iter()
-                .any(|name| headers.contains_key(name));
+            || [X_FORWARDED_FOR, FORWARDED, VIA].iter().any(|name| headers.contains_key(name));
     }
     asked
 }
@@ -133,11 +126,7 @@ fn reject_misdirected(name: &str, headers: &HeaderMap) -> Option<Response<axum::
     let detail =
         format!("Dronedispatch-For: got \"{other:.64}\", but this is a {name}; check the URL and its DNS record");
     let error = ApiError::new(StatusCode::MISDIRECTED_REQUEST, detail);
-    Some(
-        error
-            .with_header(CONNECTION, HeaderValue::from_static("close"))
-            .into_response(),
-    )
+    Some(error.with_header(CONNECTION, HeaderValue::from_static("close")).into_response())
 }
 
 fn refuse(refusal: &Refusal) -> Response<axum::body::Body> {

@@ -154,9 +154,7 @@ impl RequestMetrics {
         let seconds = started.elapsed().as_secs_f64();
         self.seconds.get_or_create(&labels).observe(seconds);
         let RouteLabels { route } = labels;
-        self.requests
-            .get_or_create(&RequestLabels { method, route, status })
-            .inc();
+        self.requests.get_or_create(&RequestLabels { method, route, status }).inc();
         response
     }
 }

@@ -61,19 +61,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RefusalRewriter<S> {
                 StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
                 "the request's headers are too large, or more than 100".to_owned(),
             ),
-            Some(StatusCode::URI_TOO_LONG) => (
-                StatusCode::URI_TOO_LONG,
-                "the path and query are longer than this server accepts".to_owned(),
-            ),
+            Some(StatusCode::URI_TOO_LONG) => {
+                (StatusCode::URI_TOO_LONG, "the path and query are longer than this server accepts".to_owned())
+            }
             Some(status) => (status, format!("the request is malformed: {error}")),
-            None if unread.starts_with(HTTP2_PREFACE) => (
-                StatusCode::HTTP_VERSION_NOT_SUPPORTED,
-                "HTTP/2 is not supported; use HTTP/1.1".to_owned(),
-            ),
-            None if error.is_timeout() && !unread.is_empty() => (
-                StatusCode::REQUEST_TIMEOUT,
-                format!("incomplete request headers after {patience:?}"),
-            ),
+            None if unread.starts_with(HTTP2_PREFACE) => {
+                (StatusCode::HTTP_VERSION_NOT_SUPPORTED, "HTTP/2 is not supported; use HTTP/1.1".to_owned())
+            }
+            None if error.is_timeout() && !unread.is_empty() => {
+                (StatusCode::REQUEST_TIMEOUT, format!("incomplete request headers after {patience:?}"))
+            }
             None => return,
         };
         let body = ApiError::new(status, detail).body().to_string();

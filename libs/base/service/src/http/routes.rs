@@ -68,10 +68,7 @@ impl Server {
 
     /// The router that serves `routes`. With a guard, `GET /rights` lists them.
     pub fn router(self, routes: Routes) -> Router {
-        let common = [
-            route::ready("/ready", self.tasks),
-            route::metrics("/metrics", self.metrics),
-        ];
+        let common = [route::ready("/ready", self.tasks), route::metrics("/metrics", self.metrics)];
         let mut routes = routes.group(SERVICE_TAG, common);
         if self.guard.is_some() {
             let table = Arc::new(routes.table.rights());
@@ -90,9 +87,7 @@ impl Server {
                 ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed")
             })
             .layer(DefaultBodyLimit::max(self.body_limit_bytes))
-            .layer(middleware::from_fn(move |request, next| {
-                Arc::clone(&checks).answer(request, next)
-            }))
+            .layer(middleware::from_fn(move |request, next| Arc::clone(&checks).answer(request, next)))
     }
 
     /// Like [`Self::router`], with fast paths in front, the busiest first. Each fast path requires the right of its route.
@@ -218,11 +213,7 @@ where
 
 async fn run_detached<T: Send + 'static>(work: BoxFuture<'static, Result<T, ApiError>>) -> Result<T, ApiError> {
     let ticket = current_ticket();
-    let work = Box::pin(
-        AssertUnwindSafe(trace::carried(work))
-            .catch_unwind()
-            .inspect(move |_| drop(ticket)),
-    );
+    let work = Box::pin(AssertUnwindSafe(trace::carried(work)).catch_unwind().inspect(move |_| drop(ticket)));
     Detached(Some(work)).await.unwrap_or_else(|_| {
         tracing::error!("a request handler panicked");
         Err(died())

@@ -57,10 +57,7 @@ pub struct Limits {
 impl From<DoorArgs> for Limits {
     /// The default limits with these settings for browsers.
     fn from(door: DoorArgs) -> Self {
-        Self {
-            door,
-            ..Self::default()
-        }
+        Self { door, ..Self::default() }
     }
 }
 
@@ -97,12 +94,7 @@ pub fn serve_fast_paths(
     limits: Limits,
     shutdown: Shutdown,
 ) -> BoxFuture<'static, ()> {
-    serve_handler(
-        listener,
-        Arc::new(move |request| routes.call(request)),
-        limits,
-        shutdown,
-    )
+    serve_handler(listener, Arc::new(move |request| routes.call(request)), limits, shutdown)
 }
 
 /// A function that responds to every request.
@@ -155,9 +147,7 @@ where
         let _ = stream.set_nodelay(true);
         let (service, origin_check, tls) = (make(peer), Arc::clone(&origin_check), limits.tls.clone());
         let (mut builder, mut stopping) = (builder.clone(), stopping.clone());
-        let patience = slot
-            .surplus
-            .map_or(limits.header_timeout, |Surplus| SURPLUS_HEADER_TIMEOUT);
+        let patience = slot.surplus.map_or(limits.header_timeout, |Surplus| SURPLUS_HEADER_TIMEOUT);
         builder.header_read_timeout(patience).keep_alive(slot.surplus.is_none());
         let (name, write_timeout) = (limits.service, limits.write_timeout);
         let has_guard = limits.door.security.is_on() || tls.is_mutual();
@@ -177,15 +167,8 @@ where
             });
             let stream = RefusalRewriter::new(WriteTimeout::new(stream, write_timeout));
             let upgrade = Arc::new(OnceLock::new());
-            let service = guarded(
-                service,
-                name,
-                origin_check,
-                peer.ip(),
-                for_guard,
-                slot.surplus,
-                Arc::clone(&upgrade),
-            );
+            let service =
+                guarded(service, name, origin_check, peer.ip(), for_guard, slot.surplus, Arc::clone(&upgrade));
             let mut connection = builder.serve_connection(TokioIo::new(stream), service);
             let mut distrusted = Box::pin(distrusted(certificate));
             let (ended, is_stopping) = tokio::select! {
@@ -204,11 +187,7 @@ where
                 tracing::debug!(%peer, %error, "connection ended");
                 stream.explain(&error, &left.read_buf, patience).await;
             } else if let Some(upgrade) = upgrade.get() {
-                upgrade
-                    .clone()
-                    .until(distrusted)
-                    .run(stream.into_inner(), left.read_buf)
-                    .await;
+                upgrade.clone().until(distrusted).run(stream.into_inner(), left.read_buf).await;
                 return;
             }
             drop(left.read_buf);
@@ -219,10 +198,7 @@ where
     drop((listener, stopping));
     stop.send_replace(());
     if tokio::time::timeout(limits.grace, stop.closed()).await.is_err() {
-        tracing::debug!(
-            "connections were still open after the grace period of {:?}",
-            limits.grace
-        );
+        tracing::debug!("connections were still open after the grace period of {:?}", limits.grace);
     }
 }
 
@@ -262,19 +238,13 @@ mod tests {
                 let pieces = futures_util::stream::repeat_with(move || {
                     let _held = &alive;
                     asked_bytes += PIECE.len();
-                    assert!(
-                        asked_bytes < 64 * 1024 * 1024,
-                        "an answer nobody reads is not asked for"
-                    );
+                    assert!(asked_bytes < 64 * 1024 * 1024, "an answer nobody reads is not asked for");
                     Ok::<_, Infallible>(Bytes::from_static(&PIECE))
                 });
                 axum::body::Body::from_stream(pieces)
             }
         });
-        let limits = Limits {
-            write_timeout: Duration::from_millis(100),
-            ..Limits::default()
-        };
+        let limits = Limits { write_timeout: Duration::from_millis(100), ..Limits::default() };
         let router = Router::new().route("/", endless);
         let server = tokio::spawn(serve_router(listener, router, limits, shutdown.clone()));
         let mut client = TcpStream::connect(addr).await.unwrap();
@@ -321,15 +291,7 @@ mod tests {
         let server = tokio::spawn(serve_router(listener, router, Limits::default(), shutdown.clone()));
 
         let client = reqwest::Client::new();
-        let status = async |path: &str| {
-            client
-                .get(format!("{base}{path}"))
-                .send()
-                .await
-                .unwrap()
-                .status()
-                .as_u16()
-        };
+        let status = async |path: &str| client.get(format!("{base}{path}")).send().await.unwrap().status().as_u16();
         assert_eq!(status("/ready").await, 503);
         beat.ok();
         assert_eq!(status("/ready").await, 200);
@@ -340,28 +302,12 @@ mod tests {
         let large = post(format!("\"{}\"", "x".repeat(65))).await;
         assert_eq!(large.status().as_u16(), 413);
         assert!(large.json::<serde_json::Value>().await.unwrap()["detail"].is_string());
-        let text = client
-            .get(format!("{base}/metrics"))
-            .send()
-            .await
-            .unwrap()
-            .text()
-            .await
-            .unwrap();
-        assert!(
-            text.contains("test_http_requests_total{method=\"GET\",route=\"/ready\",status=\"503\"} 1"),
-            "{text}"
-        );
+        let text = client.get(format!("{base}/metrics")).send().await.unwrap().text().await.unwrap();
+        assert!(text.contains("test_http_requests_total{method=\"GET\",route=\"/ready\",status=\"503\"} 1"), "{text}");
 
         shutdown.stop();
-        tokio::time::timeout(Duration::from_secs(10), server)
-            .await
-            .unwrap()
-            .unwrap();
-        assert!(
-            client.get(format!("{base}/ready")).send().await.is_err(),
-            "nobody listens any more"
-        );
+        tokio::time::timeout(Duration::from_secs(10), server).await.unwrap().unwrap();
+        assert!(client.get(format!("{base}/ready")).send().await.is_err(), "nobody listens any more");
     }
 
     /// Sends bytes as they are, and reads until the server closes.
@@ -410,17 +356,11 @@ mod tests {
         let router = with_common_routes(Router::new(), Tasks::new(shutdown.child()), Metrics::new("test"), 64);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
-        let limits = Limits {
-            max_connections: 1,
-            ..Limits::default()
-        };
+        let limits = Limits { max_connections: 1, ..Limits::default() };
         tokio::spawn(serve_router(listener, router, limits, shutdown.clone()));
         let _idle = TcpStream::connect(addr).await.unwrap();
         let rejected = raw(addr, b"GET /x HTTP/1.1\r\nhost: x\r\n\r\n").await;
-        assert!(
-            rejected.starts_with("HTTP/1.1 503 ") && rejected.contains("retry-after: 1"),
-            "{rejected}"
-        );
+        assert!(rejected.starts_with("HTTP/1.1 503 ") && rejected.contains("retry-after: 1"), "{rejected}");
         let ready = raw(addr, b"GET /ready HTTP/1.1\r\nhost: x\r\n\r\n").await;
         assert!(ready.starts_with("HTTP/1.1 200 "), "{ready}");
         shutdown.stop();
@@ -429,10 +369,7 @@ mod tests {
     #[tokio::test]
     async fn whatever_is_refused_before_a_handler_runs_says_why() {
         let shutdown = Shutdown::new();
-        let limits = Limits {
-            header_timeout: Duration::from_millis(200),
-            ..Limits::default()
-        };
+        let limits = Limits { header_timeout: Duration::from_millis(200), ..Limits::default() };
         let impatient = served(limits, &shutdown).await;
         let patient = served(Limits::default(), &shutdown).await;
         let many = "x: y\r\n".repeat(101);
@@ -453,20 +390,12 @@ mod tests {
             let addr = if status == 408 { impatient } else { patient };
             let answer = raw(addr, request.as_bytes()).await;
             let shown = &request[..request.len().min(60)];
-            let (head, body) = answer
-                .rsplit_once("\r\n\r\n")
-                .unwrap_or_else(|| panic!("{shown:?}: {answer:?}"));
+            let (head, body) = answer.rsplit_once("\r\n\r\n").unwrap_or_else(|| panic!("{shown:?}: {answer:?}"));
             assert!(head.contains(&format!("HTTP/1.1 {status} ")), "{shown:?}: {answer}");
             assert!(head.contains("content-type: application/json"), "{shown:?}: {answer}");
-            assert!(
-                head.contains(&format!("content-length: {}", body.len())),
-                "{shown:?}: {answer}"
-            );
+            assert!(head.contains(&format!("content-length: {}", body.len())), "{shown:?}: {answer}");
             let body: serde_json::Value = serde_json::from_str(body).unwrap();
-            assert!(
-                body["detail"].as_str().is_some_and(|detail| detail.len() > 10),
-                "{body}"
-            );
+            assert!(body["detail"].as_str().is_some_and(|detail| detail.len() > 10), "{body}");
         }
         assert_eq!(raw(impatient, b"").await, "", "an idle connection ends without a word");
         shutdown.stop();
@@ -486,10 +415,7 @@ mod tests {
 
         let foreign = "origin: https://evil.example\r\nsec-fetch-site: cross-site\r\n";
         let refused = ask(&format!("POST /x HTTP/1.1\r\nhost: 127.0.0.1:{port}\r\n{foreign}")).await;
-        assert!(
-            refused.starts_with("HTTP/1.1 403 ") && refused.contains("HOSTS"),
-            "{refused}"
-        );
+        assert!(refused.starts_with("HTTP/1.1 403 ") && refused.contains("HOSTS"), "{refused}");
         let upgrade = "connection: upgrade\r\nupgrade: websocket\r\norigin: http://evil.example\r\n";
         let refused = ask(&format!("GET /x HTTP/1.1\r\nhost: 127.0.0.1:{port}\r\n{upgrade}")).await;
         assert!(refused.starts_with("HTTP/1.1 403 "), "{refused}");
@@ -498,17 +424,11 @@ mod tests {
             format!("GET http://evil.example:{port}/x HTTP/1.1\r\nhost: localhost\r\n"),
         ] {
             let refused = ask(&rebound).await;
-            assert!(
-                refused.starts_with("HTTP/1.1 421 ") && refused.contains("HOSTS"),
-                "{refused}"
-            );
+            assert!(refused.starts_with("HTTP/1.1 421 ") && refused.contains("HOSTS"), "{refused}");
         }
 
         let read = ask(&format!("GET /x HTTP/1.1\r\nhost: 127.0.0.1:{port}\r\n{foreign}")).await;
-        assert!(
-            read.starts_with("HTTP/1.1 201 ") && !read.contains("access-control"),
-            "{read}"
-        );
+        assert!(read.starts_with("HTTP/1.1 201 ") && !read.contains("access-control"), "{read}");
         assert!(read.contains("vary: Origin\r\n"), "{read}");
         let plain = ask("POST /x HTTP/1.0\r\n").await;
         assert!(plain.starts_with("HTTP/1.0 201 ") && !plain.contains("vary"), "{plain}");
@@ -517,10 +437,7 @@ mod tests {
             let own = format!("host: 127.0.0.1:{port}\r\norigin: {origin}\r\nsec-fetch-site: cross-site\r\n");
             let answer = ask(&format!("POST /x HTTP/1.1\r\n{own}")).await;
             assert!(answer.starts_with("HTTP/1.1 201 "), "{answer}");
-            assert!(
-                answer.contains(&format!("access-control-allow-origin: {origin}\r\n")),
-                "{answer}"
-            );
+            assert!(answer.contains(&format!("access-control-allow-origin: {origin}\r\n")), "{answer}");
             assert!(answer.contains("access-control-expose-headers: Location, "), "{answer}");
             let wish = "access-control-request-method: POST\r\naccess-control-request-headers: idempotency-key\r\n\
                         access-control-request-private-network: true\r\n";
@@ -556,10 +473,7 @@ mod tests {
         ] {
             let head = format!("{start}\r\nhost: x\r\ncontent-length: 2\r\n\r\n");
             let answer = raw(addr, head.as_bytes()).await;
-            assert!(
-                answer[9..].starts_with(status) && answer.contains("connection: close\r\n"),
-                "{start}: {answer}"
-            );
+            assert!(answer[9..].starts_with(status) && answer.contains("connection: close\r\n"), "{start}: {answer}");
 
             // With the whole body there, the connection serves the next request.
             let both = format!("{head}{{}}GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
@@ -581,10 +495,7 @@ mod tests {
         tokio::spawn(serve_router(listener, router, Limits::default(), shutdown.clone()));
         let head = format!("POST / HTTP/1.1\r\nhost: x\r\ncontent-length: {}\r\n\r\n", 40 << 20);
         let answer = raw(addr, &[head.into_bytes(), vec![b'x'; 40 << 20]].concat()).await;
-        assert!(
-            answer.starts_with("HTTP/1.1 413 ") && answer.contains("larger than"),
-            "{answer}"
-        );
+        assert!(answer.starts_with("HTTP/1.1 413 ") && answer.contains("larger than"), "{answer}");
         shutdown.stop();
     }
 

@@ -81,16 +81,10 @@ impl Slots {
     async fn take(&self, has_file: bool) -> std::io::Result<Slot> {
         let has_room = has_file && (self.open() < ASSURED_CONNECTIONS || !self.gauge.is_full());
         if has_room && let Ok(permit) = Arc::clone(&self.regular).try_acquire_owned() {
-            return Ok(Slot {
-                _permit: permit,
-                surplus: None,
-            });
+            return Ok(Slot { _permit: permit, surplus: None });
         }
         let permit = Arc::clone(&self.surplus).acquire_owned().await;
-        Ok(Slot {
-            _permit: permit.map_err(std::io::Error::other)?,
-            surplus: Some(Surplus),
-        })
+        Ok(Slot { _permit: permit.map_err(std::io::Error::other)?, surplus: Some(Surplus) })
     }
 }
 
@@ -100,17 +94,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_full_process_keeps_only_the_assured_connections() {
-        let full = Gauge {
-            limit_bytes: 1_600,
-            resident_bytes: || 1_500,
-        };
+        let full = Gauge { limit_bytes: 1_600, resident_bytes: || 1_500 };
         let (slots, mut taken) = (Slots::new(8_192, full, FileBudget { limit: usize::MAX }), Vec::new());
         for _ in 0..=ASSURED_CONNECTIONS {
             taken.push(slots.take(true).await.unwrap());
         }
-        assert_eq!(
-            taken.iter().position(|slot| slot.surplus.is_some()),
-            Some(ASSURED_CONNECTIONS)
-        );
+        assert_eq!(taken.iter().position(|slot| slot.surplus.is_some()), Some(ASSURED_CONNECTIONS));
     }
 }

@@ -44,10 +44,7 @@ struct RouteRight {
 
 impl<S: Clone + Send + Sync + 'static> Default for Routes<S> {
     fn default() -> Self {
-        Self {
-            router: Router::new(),
-            table: Table::default(),
-        }
+        Self { router: Router::new(), table: Table::default() }
     }
 }
 
@@ -72,12 +69,7 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
 
     /// Adds a route for `POST`.
     pub fn post<T: 'static>(self, path: &str, right: Right, handler: impl Handler<T, S>) -> Self {
-        self.add(undescribed(
-            Method::POST,
-            path,
-            right,
-            routing::post(Boxed::new(handler)),
-        ))
+        self.add(undescribed(Method::POST, path, right, routing::post(Boxed::new(handler))))
     }
 
     /// Adds a route for `PUT`.
@@ -87,22 +79,12 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
 
     /// Adds a route for `PATCH`.
     pub fn patch<T: 'static>(self, path: &str, right: Right, handler: impl Handler<T, S>) -> Self {
-        self.add(undescribed(
-            Method::PATCH,
-            path,
-            right,
-            routing::patch(Boxed::new(handler)),
-        ))
+        self.add(undescribed(Method::PATCH, path, right, routing::patch(Boxed::new(handler))))
     }
 
     /// Adds a route for `DELETE`.
     pub fn delete<T: 'static>(self, path: &str, right: Right, handler: impl Handler<T, S>) -> Self {
-        self.add(undescribed(
-            Method::DELETE,
-            path,
-            right,
-            routing::delete(Boxed::new(handler)),
-        ))
+        self.add(undescribed(Method::DELETE, path, right, routing::delete(Boxed::new(handler))))
     }
 
     fn add(mut self, Route { entry, handler }: Route<S>) -> Self {
@@ -147,18 +129,12 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
 
     /// Wraps the routes so far in axum's layers. They run after the right was checked.
     pub fn layered(self, wrap: impl FnOnce(Router<S>) -> Router<S>) -> Self {
-        Self {
-            router: wrap(self.router),
-            ..self
-        }
+        Self { router: wrap(self.router), ..self }
     }
 
     /// Gives the handlers their state.
     pub fn with_state<T>(self, state: S) -> Routes<T> {
-        Routes {
-            router: self.router.with_state(state),
-            table: self.table,
-        }
+        Routes { router: self.router.with_state(state), table: self.table }
     }
 }
 

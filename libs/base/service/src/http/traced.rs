@@ -31,10 +31,7 @@ impl Traced {
             Self::Following(tracer) => {
                 let is_traced = tracer.is_on() && headers.contains_key(TRACEPARENT);
                 let context = is_traced.then(|| read(headers))?;
-                (
-                    tracer,
-                    context.span.is_some_and(|span| span.sampled).then_some(context)?,
-                )
+                (tracer, context.span.is_some_and(|span| span.sampled).then_some(context)?)
             }
             Self::Beginning(tracer) => (tracer, read(headers)),
         };
@@ -71,10 +68,7 @@ impl RequestTrace {
 fn read(headers: &HeaderMap) -> Context {
     let mut parents = headers.get_all(TRACEPARENT).iter();
     let parent = parents.next().filter(|_| parents.next().is_none());
-    let mut states = headers
-        .get_all(TRACESTATE)
-        .iter()
-        .filter_map(|state| state.to_str().ok());
+    let mut states = headers.get_all(TRACESTATE).iter().filter_map(|state| state.to_str().ok());
     let first = states.next().map(str::to_owned);
     let state = first.map(|first| states.fold(first, |all, state| format!("{all},{state}")));
     let id = headers.get(REQUEST_ID).and_then(|id| id.to_str().ok());
@@ -105,12 +99,7 @@ mod tests {
     fn a_request_goes_on_with_the_trace_it_came_with() {
         let kept = Kept::default();
         let tracer = Tracer::new(Box::new(kept.clone()), 1.0, Arc::new(|| 7));
-        let came = headers(&[
-            (TRACEPARENT, PARENT),
-            (TRACESTATE, "a=1"),
-            (TRACESTATE, "b=2"),
-            (REQUEST_ID, "id-7"),
-        ]);
+        let came = headers(&[(TRACEPARENT, PARENT), (TRACESTATE, "a=1"), (TRACESTATE, "b=2"), (REQUEST_ID, "id-7")]);
         for traced in [Traced::Beginning(tracer.clone()), Traced::Following(tracer)] {
             let answering = traced.begin("GET", "/kv/{*key}", &came).unwrap();
             let context = answering.scope.context.clone();
@@ -135,22 +124,12 @@ mod tests {
             assert!(Traced::Following(tracer.clone()).begin("GET", "/kv", came).is_none());
         }
         assert!(Traced::No.begin("GET", "/kv", &twice).is_none());
-        let begun = |route, came| {
-            Traced::Beginning(tracer.clone())
-                .begin("GET", route, came)
-                .unwrap()
-                .scope
-                .context
-        };
+        let begun = |route, came| Traced::Beginning(tracer.clone()).begin("GET", route, came).unwrap().scope.context;
         let trace_of = |context: Context| context.span.map(|span| span.trace_id.to_string());
         assert!(trace_of(begun("/zones", &plain)).is_some() && trace_of(begun("/health", &plain)).is_none());
         assert_ne!(trace_of(begun("/zones", &twice)), trace_of(begun("/zones", &unsampled)));
         let off = Traced::Beginning(Tracer::off()).begin("GET", "/zones", &headers(&[(TRACEPARENT, PARENT)]));
         let passed = off.unwrap().scope.context;
-        assert_eq!(
-            passed.span.unwrap().traceparent().as_str(),
-            PARENT,
-            "passed on as it came"
-        );
+        assert_eq!(passed.span.unwrap().traceparent().as_str(), PARENT, "passed on as it came");
     }
 }

@@ -30,9 +30,7 @@ impl Upgrade {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        Self(Arc::new(Mutex::new(Some(Box::new(|socket, sent| {
-            Box::pin(work(socket, sent))
-        })))))
+        Self(Arc::new(Mutex::new(Some(Box::new(|socket, sent| Box::pin(work(socket, sent)))))))
     }
 
     /// The same work, which is cut off when `end` comes first.

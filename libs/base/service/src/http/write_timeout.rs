@@ -19,11 +19,7 @@ pub(super) struct WriteTimeout<S> {
 
 impl<S> WriteTimeout<S> {
     pub(super) fn new(stream: S, timeout: Duration) -> Self {
-        Self {
-            stream,
-            timeout,
-            stalled: None,
-        }
+        Self { stream, timeout, stalled: None }
     }
 
     /// Returns the result of a write, or an error if it has waited for too long.
@@ -33,9 +29,7 @@ impl<S> WriteTimeout<S> {
             return written;
         }
         let timeout = self.timeout;
-        let stalled = self
-            .stalled
-            .get_or_insert_with(|| Box::pin(tokio::time::sleep(timeout)));
+        let stalled = self.stalled.get_or_insert_with(|| Box::pin(tokio::time::sleep(timeout)));
         stalled.as_mut().poll(cx).map(|()| {
             let what = format!("the peer read no data for {timeout:?}");
             Err(io::Error::new(io::ErrorKind::TimedOut, what))

@@ -52,10 +52,7 @@ pub(crate) struct Gauge {
 
 impl Gauge {
     pub(crate) fn of_process() -> Self {
-        Self {
-            limit_bytes: process::limit_bytes(),
-            resident_bytes: process::resident_bytes,
-        }
+        Self { limit_bytes: process::limit_bytes(), resident_bytes: process::resident_bytes }
     }
 
     fn share(self, sixteenths: usize) -> usize {
@@ -93,18 +90,8 @@ impl Budget {
     }
 
     pub(crate) fn new(gauge: Gauge) -> Self {
-        let pool = |share| {
-            Arc::new(Pool {
-                gauge,
-                size_bytes: gauge.share(share),
-                used_bytes: AtomicUsize::new(0),
-            })
-        };
-        Self {
-            requests: pool(REQUESTS),
-            bodies: pool(BODIES),
-            responses: pool(RESPONSES),
-        }
+        let pool = |share| Arc::new(Pool { gauge, size_bytes: gauge.share(share), used_bytes: AtomicUsize::new(0) });
+        Self { requests: pool(REQUESTS), bodies: pool(BODIES), responses: pool(RESPONSES) }
     }
 }
 
@@ -124,10 +111,7 @@ impl Pool {
     }
 
     pub(crate) fn reserve_nothing(self: &Arc<Self>) -> Reservation {
-        Reservation {
-            pool: Arc::clone(self),
-            bytes: AtomicUsize::new(0),
-        }
+        Reservation { pool: Arc::clone(self), bytes: AtomicUsize::new(0) }
     }
 }
 
@@ -143,13 +127,10 @@ impl Reservation {
     pub(crate) fn grow_to(&self, bytes: usize) -> bool {
         let (pool, held) = (&*self.pool, self.bytes());
         let more = bytes.min(self.max_bytes()).saturating_sub(held);
-        let grown = pool
-            .used_bytes
-            .try_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
-                let is_nearly_empty = used.saturating_sub(held) < pool.size_bytes / NEARLY_EMPTY;
-                (is_nearly_empty || used + more <= pool.size_bytes && pool.gauge.has_room_for(more))
-                    .then_some(used + more)
-            });
+        let grown = pool.used_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
+            let is_nearly_empty = used.saturating_sub(held) < pool.size_bytes / NEARLY_EMPTY;
+            (is_nearly_empty || used + more <= pool.size_bytes && pool.gauge.has_room_for(more)).then_some(used + more)
+        });
         if grown.is_ok() {
             self.bytes.fetch_add(more, Ordering::Relaxed);
         }
@@ -170,10 +151,7 @@ impl Reservation {
 
     /// Moves the reserved bytes to a new owner.
     pub(crate) fn take(&self) -> Self {
-        Self {
-            pool: Arc::clone(&self.pool),
-            bytes: AtomicUsize::new(self.bytes.swap(0, Ordering::Relaxed)),
-        }
+        Self { pool: Arc::clone(&self.pool), bytes: AtomicUsize::new(self.bytes.swap(0, Ordering::Relaxed)) }
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -199,11 +177,7 @@ mod tests {
     /// A pool of 2,400 bytes.
     fn pool(resident_bytes: fn() -> usize) -> Arc<Pool> {
         let limit_bytes = 9_600;
-        Budget::new(Gauge {
-            limit_bytes,
-            resident_bytes,
-        })
-        .requests
+        Budget::new(Gauge { limit_bytes, resident_bytes }).requests
     }
 
     fn fill(pool: &Arc<Pool>, bytes: usize) -> Vec<Reservation> {

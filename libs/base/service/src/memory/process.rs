@@ -43,11 +43,7 @@ fn parse_limit(text: &str) -> Result<usize, &'static str> {
 }
 
 /// Parses a size as Compose does: a number and a binary unit.
-#[expect(
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "not negative, and the cast saturates"
-)]
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "not negative, and the cast saturates")]
 fn parse_size(text: &str) -> Option<usize> {
     let text = text.trim().to_ascii_lowercase();
     let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
@@ -78,10 +74,7 @@ pub fn hard_limit_bytes() -> usize {
 fn limit_among(processes: usize) -> usize {
     let configured =
         configured_limit().inspect_err(|error| tracing::warn!(%error, "ignoring the configured memory limit"));
-    configured
-        .ok()
-        .flatten()
-        .unwrap_or_else(|| system_limit(read, processes))
+    configured.ok().flatten().unwrap_or_else(|| system_limit(read, processes))
 }
 
 fn read(path: &Path) -> Option<String> {
@@ -101,9 +94,7 @@ fn system_limit(read: impl Fn(&Path) -> Option<String>, processes: usize) -> usi
             _ => return None,
         };
         // A container has its own group mounted at the root, which is the last ancestor.
-        let files = Path::new(group)
-            .ancestors()
-            .map(|group| Path::new(root).join(group).join(file));
+        let files = Path::new(group).ancestors().map(|group| Path::new(root).join(group).join(file));
         files.filter_map(|file| read(&file)?.trim().parse::<usize>().ok()).min()
     });
     // Version 1 shows "unlimited" as a huge number.
@@ -153,10 +144,7 @@ mod tests {
         assert_eq!(parse("lb --service-memory 0").unwrap().service_memory, 0);
         assert_eq!(parse("lb --service-memory 6m").unwrap().service_memory, 6 << 20);
         let error = parse("lb --service-memory 256").unwrap_err().to_string();
-        assert!(
-            error.starts_with("SERVICE_MEMORY (--service-memory): got \"256\""),
-            "{error}"
-        );
+        assert!(error.starts_with("SERVICE_MEMORY (--service-memory): got \"256\""), "{error}");
     }
 
     #[test]
@@ -174,30 +162,16 @@ mod tests {
         for (groups, file, content, expected) in [
             ("0::/", "memory.max", "500\n", 500),
             ("0::/system.slice/lb.service", "system.slice/memory.max", "500\n", 500),
-            (
-                "4:memory:/docker/1f\n0::/",
-                "memory/memory.limit_in_bytes",
-                "500\n",
-                500,
-            ),
+            ("4:memory:/docker/1f\n0::/", "memory/memory.limit_in_bytes", "500\n", 500),
             ("0::/", "memory.max", "max\n", 2048),
-            (
-                "4:memory:/",
-                "memory/memory.limit_in_bytes",
-                "9223372036854771712\n",
-                2048,
-            ),
+            ("4:memory:/", "memory/memory.limit_in_bytes", "9223372036854771712\n", 2048),
         ] {
             let read = |path: &Path| match path.to_str()? {
                 "/proc/meminfo" => Some("MemTotal:   8 kB\n".to_owned()),
                 "/proc/self/cgroup" => Some(groups.to_owned()),
                 path => (path.strip_prefix("/sys/fs/cgroup/")? == file).then(|| content.to_owned()),
             };
-            assert_eq!(
-                system_limit(read, PROCESSES_PER_MACHINE),
-                expected,
-                "{groups} {content}"
-            );
+            assert_eq!(system_limit(read, PROCESSES_PER_MACHINE), expected, "{groups} {content}");
         }
     }
 

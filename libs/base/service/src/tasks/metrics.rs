@@ -22,18 +22,14 @@ impl Collector for Health {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut gauge = |name: &str, help: &str, value_of: fn(&Check) -> Option<i64>| {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            lock(&self.0.checks)
-                .iter()
-                .try_for_each(|(name, check)| match value_of(check) {
-                    Some(value) => family.encode_family(&[("check", *name)])?.encode_gauge(&value),
-                    None => Ok(()),
-                })
+            lock(&self.0.checks).iter().try_for_each(|(name, check)| match value_of(check) {
+                Some(value) => family.encode_family(&[("check", *name)])?.encode_gauge(&value),
+                None => Ok(()),
+            })
         };
-        gauge(
-            "check_failing",
-            "1 while a check of /ready has an error or has stalled.",
-            |check| Some(check.failure().is_some().into()),
-        )?;
+        gauge("check_failing", "1 while a check of /ready has an error or has stalled.", |check| {
+            Some(check.failure().is_some().into())
+        })?;
         gauge(
             "certificate_expiry_timestamp_seconds",
             "The Unix time at which a certificate or its issuer expires.",

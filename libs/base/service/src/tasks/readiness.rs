@@ -133,10 +133,7 @@ impl CodedReadiness {
 
     pub(super) fn without_codes(self) -> Readiness {
         let checks = self.checks.into_iter().map(|(name, check)| (name, check.report));
-        Readiness {
-            status: self.status,
-            checks: checks.collect(),
-        }
+        Readiness { status: self.status, checks: checks.collect() }
     }
 }
 
@@ -153,9 +150,5 @@ fn json(status: &str, whole: Option<&impl Serialize>) -> String {
 }
 
 fn status_code(status: &str) -> StatusCode {
-    if status == "ready" {
-        StatusCode::OK
-    } else {
-        StatusCode::SERVICE_UNAVAILABLE
-    }
+    if status == "ready" { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }

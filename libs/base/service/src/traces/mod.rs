@@ -57,12 +57,7 @@ const NEVER: Duration = Duration::MAX;
 pub struct TraceArgs {
     /// OpenTelemetry collector for traces, http://host:port (OTLP over HTTP, /v1/traces is appended); empty disables
     /// tracing
-    #[arg(
-        long,
-        env = "OTEL_EXPORTER_OTLP_ENDPOINT",
-        value_name = "URL",
-        help_heading = "Tracing"
-    )]
+    #[arg(long, env = "OTEL_EXPORTER_OTLP_ENDPOINT", value_name = "URL", help_heading = "Tracing")]
     pub otel_exporter_otlp_endpoint: Option<String>,
 
     /// Headers for trace exports, NAME=VALUE,NAME=VALUE, with percent-encoded values
@@ -124,10 +119,7 @@ impl TraceArgs {
             failing: false,
         };
         tasks.spawn("traces", NEVER, |beat, shutdown| exporter.run(queue, beat, shutdown));
-        let sink = Queue {
-            sender,
-            dropped: counts.dropped,
-        };
+        let sink = Queue { sender, dropped: counts.dropped };
         let random = Arc::new(rand::random::<u64>);
         Ok(Tracer::new(Box::new(sink), self.otel_traces_sampler_arg.0, random))
     }
@@ -140,18 +132,11 @@ impl TraceArgs {
             return Ok(None);
         }
         // The value may contain a password, so it is not repeated.
-        let refused = |why: &str| {
-            SettingError::new(
-                ENDPOINT,
-                format!("a URL that cannot be used ({why})"),
-                "http://host:port",
-            )
-        };
+        let refused =
+            |why: &str| SettingError::new(ENDPOINT, format!("a URL that cannot be used ({why})"), "http://host:port");
         let mut url = Url::parse(endpoint).map_err(|error| refused(&error.to_string()))?;
         if url.scheme() != "http" {
-            return Err(refused(
-                "its scheme is not http; use a local collector to forward over TLS",
-            ));
+            return Err(refused("its scheme is not http; use a local collector to forward over TLS"));
         }
         if url.query().is_some() || url.fragment().is_some() {
             return Err(refused("it has a query or a fragment"));
@@ -171,13 +156,8 @@ fn headers(text: &str) -> Result<header::HeaderMap, SettingError> {
     let mut headers = header::HeaderMap::new();
     for (number, pair) in (1..).zip(text.split(',')).filter(|(_, pair)| !pair.trim().is_empty()) {
         // Values are often secrets, so they are not repeated.
-        let refused = || {
-            SettingError::new(
-                HEADERS,
-                format!("an invalid header at position {number}"),
-                "NAME=VALUE,NAME=VALUE",
-            )
-        };
+        let refused =
+            || SettingError::new(HEADERS, format!("an invalid header at position {number}"), "NAME=VALUE,NAME=VALUE");
         let (name, value) = pair.split_once('=').ok_or_else(refused)?;
         let name = header::HeaderName::try_from(name.trim()).map_err(|_| refused())?;
         let value = percent_encoding::percent_decode_str(value.trim()).collect::<Vec<u8>>();
@@ -199,10 +179,7 @@ impl Counts {
         let counter = |name, help| metrics.register(name, help, Counter::default());
         Self {
             sent: counter("trace_spans_sent", "Spans accepted by the collector"),
-            dropped: counter(
-                "trace_spans_dropped",
-                "Spans dropped because the queue was full or the export failed",
-            ),
+            dropped: counter("trace_spans_dropped", "Spans dropped because the queue was full or the export failed"),
         }
     }
 }

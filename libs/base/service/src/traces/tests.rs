@@ -25,10 +25,7 @@ impl Collector {
         collector.answers.lock().unwrap().extend(answers.iter().rev());
         let of = collector.clone();
         let take = post(move |headers: HeaderMap, body: String| async move {
-            of.got
-                .lock()
-                .unwrap()
-                .push((headers, serde_json::from_str(&body).unwrap()));
+            of.got.lock().unwrap().push((headers, serde_json::from_str(&body).unwrap()));
             let (status, text) = of.answers.lock().unwrap().pop().unwrap_or((200, "{}"));
             let headers = [("retry-after", "0")];
             (StatusCode::from_u16(status).unwrap(), headers, text)
@@ -43,12 +40,7 @@ impl Collector {
     fn spans(&self) -> Vec<Json> {
         let got = self.got.lock().unwrap();
         got.iter()
-            .flat_map(|(_, body)| {
-                body["resourceSpans"][0]["scopeSpans"][0]["spans"]
-                    .as_array()
-                    .unwrap()
-                    .clone()
-            })
+            .flat_map(|(_, body)| body["resourceSpans"][0]["scopeSpans"][0]["spans"].as_array().unwrap().clone())
             .collect()
     }
 }
@@ -98,10 +90,7 @@ async fn spans_arrive_as_the_protocol_has_them() {
     );
     let name = json!({"key": "service.name", "value": {"stringValue": "gateway"}});
     assert_eq!(body["resourceSpans"][0]["resource"]["attributes"][0], name);
-    until("it is counted", async || {
-        metrics.render().contains("gateway_trace_spans_sent_total 1")
-    })
-    .await;
+    until("it is counted", async || metrics.render().contains("gateway_trace_spans_sent_total 1")).await;
     tasks.stop().await;
 }
 
@@ -142,9 +131,7 @@ async fn what_finds_no_room_is_dropped_and_counted_and_nobody_waits() {
     }
     assert!(started.elapsed() < SEND_TIMEOUT, "nobody waited for the collector");
     let dropped = |text: &str| {
-        let line = text
-            .lines()
-            .find_map(|line| line.strip_prefix("x_trace_spans_dropped_total "));
+        let line = text.lines().find_map(|line| line.strip_prefix("x_trace_spans_dropped_total "));
         line.and_then(|number| number.parse::<usize>().ok()).unwrap_or_default()
     };
     // The loop cannot have run meanwhile, because it is on the same thread.
@@ -168,10 +155,7 @@ async fn what_was_recorded_before_the_stop_is_sent() {
 async fn without_an_endpoint_nothing_runs() {
     let (metrics, tasks) = (Metrics::new("x"), Tasks::new(Shutdown::new()));
     for endpoint in [None, Some(" ".to_owned())] {
-        let args = TraceArgs {
-            otel_exporter_otlp_endpoint: endpoint,
-            ..TraceArgs::default()
-        };
+        let args = TraceArgs { otel_exporter_otlp_endpoint: endpoint, ..TraceArgs::default() };
         assert!(!args.start("x", &metrics, &tasks).unwrap().is_on());
     }
     assert!(tasks.readiness().checks.is_empty() && !metrics.render().contains("trace_spans"));
@@ -179,28 +163,13 @@ async fn without_an_endpoint_nothing_runs() {
 
 #[test]
 fn bad_settings_are_named_and_secrets_are_not() {
-    for bad in [
-        "collector:4318",
-        "https://x",
-        "http://",
-        "http://x?secret=1",
-        "grpc://x",
-    ] {
+    for bad in ["collector:4318", "https://x", "http://", "http://x?secret=1", "grpc://x"] {
         let error = args(bad).validate().unwrap_err().to_string();
-        assert!(
-            error.contains("OTEL_EXPORTER_OTLP_ENDPOINT") && !error.contains("secret"),
-            "{bad}: {error}"
-        );
+        assert!(error.contains("OTEL_EXPORTER_OTLP_ENDPOINT") && !error.contains("secret"), "{bad}: {error}");
     }
     for bad in ["secret", "a=1,secret", "bad name=secret", "a=%0Asecret"] {
-        let args = TraceArgs {
-            otel_exporter_otlp_headers: Some(bad.to_owned()),
-            ..args("http://x:4318")
-        };
+        let args = TraceArgs { otel_exporter_otlp_headers: Some(bad.to_owned()), ..args("http://x:4318") };
         let error = args.validate().unwrap_err().to_string();
-        assert!(
-            error.contains("OTEL_EXPORTER_OTLP_HEADERS") && !error.contains("secret"),
-            "{bad}: {error}"
-        );
+        assert!(error.contains("OTEL_EXPORTER_OTLP_HEADERS") && !error.contains("secret"), "{bad}: {error}");
     }
 }

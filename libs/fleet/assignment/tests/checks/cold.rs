@@ -80,15 +80,9 @@ proptest! {
 
 #[test]
 fn every_kind_of_problem_gets_a_valid_certificate() {
-    for kind in [
-        Costs::AllEqual,
-        Costs::Few,
-        Costs::Wide,
-        Costs::PowerLaw,
-        Costs::Extreme,
-        Costs::Distances,
-        Costs::Clusters,
-    ] {
+    for kind in
+        [Costs::AllEqual, Costs::Few, Costs::Wide, Costs::PowerLaw, Costs::Extreme, Costs::Distances, Costs::Clusters]
+    {
         for (rows, columns, fill) in [(600, 100, 0.2), (100, 600, 0.2), (400, 400, 0.03), (300, 300, 1.0)] {
             let (mut solver, ..) = told(&problem(kind, rows, columns, fill, 5));
             solver.solve();
@@ -100,15 +94,7 @@ fn every_kind_of_problem_gets_a_valid_certificate() {
 #[test]
 fn an_empty_problem_is_solved() {
     let mut solver = Solver::new();
-    assert_eq!(
-        solver.solve(),
-        Summary {
-            cost: 0,
-            matched: 0,
-            work: 0,
-            searches: 0
-        }
-    );
+    assert_eq!(solver.solve(), Summary { cost: 0, matched: 0, work: 0, searches: 0 });
     solver.add_column().unwrap();
     assert_eq!(solver.solve().cost, 0);
     let row = solver.add_row(-5, &[]).unwrap();
@@ -144,36 +130,21 @@ fn invalid_input_is_rejected_and_changes_nothing() {
     let before = solver.export();
     assert_eq!(solver.remove_column(gone), Err(Error::NoSuchColumn(gone)));
     assert_eq!(solver.set_row(row, 9, &[(gone, 3)]), Err(Error::NoSuchColumn(gone)));
-    assert_eq!(
-        solver.add_row(COST_MAX + 1, &[]),
-        Err(Error::CostOutOfRange(COST_MAX + 1))
-    );
-    assert_eq!(
-        solver.add_candidates(row, &[(column, i64::MIN)]),
-        Err(Error::CostOutOfRange(i64::MIN))
-    );
+    assert_eq!(solver.add_row(COST_MAX + 1, &[]), Err(Error::CostOutOfRange(COST_MAX + 1)));
+    assert_eq!(solver.add_candidates(row, &[(column, i64::MIN)]), Err(Error::CostOutOfRange(i64::MIN)));
     assert_eq!(solver.export(), before);
     assert_eq!(solver.solve().cost, 3);
     solver.remove_row(row).unwrap();
     assert_eq!(solver.remove_row(row), Err(Error::NoSuchRow(row)));
     assert_eq!(solver.set_unserved(row, 1), Err(Error::NoSuchRow(row)));
-    assert_eq!(
-        (solver.column_of(row), solver.row_of(gone), solver.row_of(column)),
-        (None, None, None)
-    );
+    assert_eq!((solver.column_of(row), solver.row_of(gone), solver.row_of(column)), (None, None, None));
     assert_eq!(solver.solve().cost, 0);
 }
 
 #[test]
 fn every_flaw_is_found() {
-    let row = |unserved, candidates: &[(usize, i64)]| InstanceRow {
-        unserved,
-        candidates: candidates.to_vec(),
-    };
-    let instance = Instance {
-        columns: 2,
-        rows: vec![row(10, &[(0, 1), (1, 4)]), row(10, &[(0, 2)])],
-    };
+    let row = |unserved, candidates: &[(usize, i64)]| InstanceRow { unserved, candidates: candidates.to_vec() };
+    let instance = Instance { columns: 2, rows: vec![row(10, &[(0, 1), (1, 4)]), row(10, &[(0, 2)])] };
     let (mut solver, ..) = told(&instance);
     solver.solve();
     let (_, right) = solver.export();
@@ -184,36 +155,18 @@ fn every_flaw_is_found() {
         wrong.verify(&instance).expect_err("spoilt")
     };
     assert_eq!(flaw(|it| it.prices.truncate(1)), Flaw::Shape);
-    assert_eq!(
-        flaw(|it| it.column_of[1] = Some(1)),
-        Flaw::NotACandidate { row: 1, column: 1 }
-    );
+    assert_eq!(flaw(|it| it.column_of[1] = Some(1)), Flaw::NotACandidate { row: 1, column: 1 });
     assert_eq!(flaw(|it| it.cost = 5), Flaw::Cost { stated: 5, actual: 6 });
     assert!(matches!(flaw(|it| it.prices[1] = -1), Flaw::Offer { column: 1, .. }));
     assert!(matches!(flaw(|it| it.values[0] = 3), Flaw::Offer { row: 0, .. }));
     assert!(matches!(flaw(|it| it.values[0] = 11), Flaw::Value { row: 0, .. }));
     assert!(matches!(flaw(|it| it.column_of[1] = None), Flaw::Value { row: 1, .. }));
-    let lonely = Instance {
-        columns: 1,
-        rows: vec![row(1, &[(0, 5)])],
-    };
-    let unmatched = |price| assignment::Solution {
-        column_of: vec![None],
-        cost: 1,
-        values: vec![1],
-        prices: vec![price],
-    };
+    let lonely = Instance { columns: 1, rows: vec![row(1, &[(0, 5)])] };
+    let unmatched =
+        |price| assignment::Solution { column_of: vec![None], cost: 1, values: vec![1], prices: vec![price] };
     assert_eq!(unmatched(0).verify(&lonely), Ok(()));
     assert_eq!(unmatched(2).verify(&lonely), Err(Flaw::Price { column: 0, price: 2 }));
-    let twice = Instance {
-        columns: 1,
-        rows: vec![row(9, &[(0, 5)]), row(9, &[(0, 5)])],
-    };
-    let both = assignment::Solution {
-        column_of: vec![Some(0); 2],
-        cost: 10,
-        values: vec![5; 2],
-        prices: vec![0],
-    };
+    let twice = Instance { columns: 1, rows: vec![row(9, &[(0, 5)]), row(9, &[(0, 5)])] };
+    let both = assignment::Solution { column_of: vec![Some(0); 2], cost: 10, values: vec![5; 2], prices: vec![0] };
     assert_eq!(both.verify(&twice), Err(Flaw::TakenTwice { column: 0 }));
 }

@@ -49,8 +49,5 @@ pub(crate) fn least_cost(instance: &Instance) -> i64 {
             column = way[column];
         }
     }
-    (1..=columns)
-        .filter(|&column| row_at[column] != 0)
-        .map(|column| costs[row_at[column]][column])
-        .sum()
+    (1..=columns).filter(|&column| row_at[column] != 0).map(|column| costs[row_at[column]][column]).sum()
 }

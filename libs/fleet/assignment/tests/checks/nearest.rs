@@ -57,10 +57,8 @@ proptest! {
 #[test]
 fn distances_are_returned() {
     let grid = Grid::new(&[(0.0, 0.0), (3.0, 4.0)]).unwrap();
-    let told: Vec<(usize, String)> = grid
-        .nearest(0.0, 0.0)
-        .map(|near| (near.index, format!("{:.3}", near.distance())))
-        .collect();
+    let told: Vec<(usize, String)> =
+        grid.nearest(0.0, 0.0).map(|near| (near.index, format!("{:.3}", near.distance()))).collect();
     assert_eq!(told, [(0, "0.000".to_owned()), (1, "5.000".to_owned())]);
     assert_eq!((grid.len(), grid.is_empty()), (2, false));
 }
@@ -75,10 +73,7 @@ fn unusable_points_are_refused() {
     let none = Grid::new(&[]).unwrap();
     assert!(none.is_empty() && none.nearest(1.0, 1.0).next().is_none());
     let limit = Grid::new(&[(COORDINATE_MAX, -COORDINATE_MAX), (-COORDINATE_MAX, COORDINATE_MAX)]).unwrap();
-    assert_eq!(
-        limit.nearest(COORDINATE_MAX, 0.0).next().map(|near| near.index),
-        Some(0)
-    );
+    assert_eq!(limit.nearest(COORDINATE_MAX, 0.0).next().map(|near| near.index), Some(0));
 }
 
 #[test]

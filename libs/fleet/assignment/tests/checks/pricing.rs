@@ -34,18 +34,13 @@ proptest! {
 #[test]
 fn with_a_grid() {
     let mut solver = Solver::new();
-    let drones: Vec<(f64, f64)> = (0..200)
-        .map(|n| (f64::from(n * 37 % 200), f64::from(n * 91 % 200)))
-        .collect();
-    let orders: Vec<(f64, f64)> = (0..300)
-        .map(|n| (f64::from(n * 53 % 90), f64::from(n * 17 % 90)))
-        .collect();
+    let drones: Vec<(f64, f64)> = (0..200).map(|n| (f64::from(n * 37 % 200), f64::from(n * 91 % 200))).collect();
+    let orders: Vec<(f64, f64)> = (0..300).map(|n| (f64::from(n * 53 % 90), f64::from(n * 17 % 90))).collect();
     let grid = Grid::new(&drones).unwrap();
     let columns: Vec<_> = drones.iter().map(|_| solver.add_column().unwrap()).collect();
     #[expect(clippy::cast_possible_truncation, reason = "below 300")]
     let near = |order: (f64, f64)| {
-        grid.nearest(order.0, order.1)
-            .map(|near| (columns[near.index], (near.distance() * 1e3) as i64))
+        grid.nearest(order.0, order.1).map(|near| (columns[near.index], (near.distance() * 1e3) as i64))
     };
     for &order in &orders {
         let candidates: Vec<_> = near(order).take(4).collect();
@@ -57,10 +52,7 @@ fn with_a_grid() {
             pairs.extend(near(orders[row.slot()]).take_while(|pair| pair.1 < below));
         })
         .unwrap();
-    assert!(
-        summary.cost < few,
-        "orders crowd in a corner: four candidates are not enough"
-    );
+    assert!(summary.cost < few, "orders crowd in a corner: four candidates are not enough");
     let mut full = Solver::new();
     for _ in &drones {
         full.add_column().unwrap();

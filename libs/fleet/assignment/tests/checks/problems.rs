@@ -33,16 +33,9 @@ pub(crate) fn costs() -> impl Strategy<Value = Costs> {
 pub(crate) fn problem(kind: Costs, rows: usize, columns: usize, fill: f64, seed: u64) -> Instance {
     let mut random = StdRng::seed_from_u64(seed);
     let mut place = |centre: bool| {
-        let around = if centre {
-            f64::from(random.random_range(0..4_u8)) * 300.0
-        } else {
-            0.0
-        };
+        let around = if centre { f64::from(random.random_range(0..4_u8)) * 300.0 } else { 0.0 };
         let breadth = if centre { 50.0 } else { 1000.0 };
-        (
-            around + random.random_range(0.0..breadth),
-            random.random_range(0.0..breadth),
-        )
+        (around + random.random_range(0.0..breadth), random.random_range(0.0..breadth))
     };
     let is_clustered = matches!(kind, Costs::Clusters);
     let row_places: Vec<(f64, f64)> = (0..rows).map(|_| place(is_clustered)).collect();
@@ -75,10 +68,7 @@ pub(crate) fn problem(kind: Costs, rows: usize, columns: usize, fill: f64, seed:
                     candidates.push((column, draw(row, Some(column))));
                 }
             }
-            InstanceRow {
-                unserved: draw(row, None),
-                candidates,
-            }
+            InstanceRow { unserved: draw(row, None), candidates }
         })
         .collect();
     Instance { columns, rows }
@@ -86,31 +76,19 @@ pub(crate) fn problem(kind: Costs, rows: usize, columns: usize, fill: f64, seed:
 
 /// Problems with up to so many rows and columns.
 pub(crate) fn problems(rows: usize, columns: usize) -> impl Strategy<Value = Instance> {
-    (
-        costs(),
-        0..=rows,
-        0..=columns,
-        prop_oneof![Just(0.0), Just(0.2), Just(0.6), Just(1.0)],
-        any::<u64>(),
-    )
+    (costs(), 0..=rows, 0..=columns, prop_oneof![Just(0.0), Just(0.2), Just(0.6), Just(1.0)], any::<u64>())
         .prop_map(|(kind, rows, columns, fill, seed)| problem(kind, rows, columns, fill, seed))
 }
 
 /// A solver loaded with the problem, and the ids of rows and columns.
 pub(crate) fn told(instance: &Instance) -> (Solver, Vec<RowId>, Vec<ColumnId>) {
     let mut solver = Solver::new();
-    let columns: Vec<ColumnId> = (0..instance.columns)
-        .map(|_| solver.add_column().expect("it is there"))
-        .collect();
+    let columns: Vec<ColumnId> = (0..instance.columns).map(|_| solver.add_column().expect("it is there")).collect();
     let rows = instance
         .rows
         .iter()
         .map(|row| {
-            let candidates: Vec<_> = row
-                .candidates
-                .iter()
-                .map(|&(column, cost)| (columns[column], cost))
-                .collect();
+            let candidates: Vec<_> = row.candidates.iter().map(|&(column, cost)| (columns[column], cost)).collect();
             solver.add_row(row.unserved, &candidates).expect("it is there")
         })
         .collect();

@@ -78,10 +78,7 @@ impl Model {
 
     /// Distinct columns, each a little dearer than the one before.
     fn candidates(&self, columns: &[usize], cost: i64) -> BTreeMap<ColumnId, i64> {
-        (0..)
-            .zip(columns)
-            .filter_map(|(more, &column)| Some((self.column(column)?, cost + more)))
-            .collect()
+        (0..).zip(columns).filter_map(|(more, &column)| Some((self.column(column)?, cost + more))).collect()
     }
 
     fn tell(&mut self, row: RowId) {
@@ -117,11 +114,7 @@ impl Model {
                     }
                 }
             }
-            Change::AddRow {
-                unserved,
-                columns,
-                cost,
-            } => {
+            Change::AddRow { unserved, columns, cost } => {
                 let row = self.solver.add_row(*unserved, &[]).expect("it is there");
                 self.rows.insert(row, (*unserved, self.candidates(columns, *cost)));
                 self.tell(row);
@@ -131,12 +124,7 @@ impl Model {
                 self.rows.remove(&row);
                 self.solver.remove_row(row).expect("it is there");
             }
-            Change::SetRow {
-                row,
-                unserved,
-                columns,
-                cost,
-            } => {
+            Change::SetRow { row, unserved, columns, cost } => {
                 let Some(row) = self.row(*row) else { return };
                 let candidates = self.candidates(columns, *cost);
                 self.rows.insert(row, (*unserved, candidates));
@@ -147,9 +135,7 @@ impl Model {
                     return;
                 };
                 self.rows.get_mut(&row).expect("it is there").1.insert(column, *cost);
-                self.solver
-                    .add_candidates(row, &[(column, *cost)])
-                    .expect("it is there");
+                self.solver.add_candidates(row, &[(column, *cost)]).expect("it is there");
             }
             Change::Age(more) => {
                 for (&row, (unserved, _)) in &mut self.rows {
@@ -171,16 +157,10 @@ impl Model {
     /// The least cost, by a new solver.
     fn cold(&self) -> i64 {
         let mut solver = Solver::new();
-        let columns: BTreeMap<ColumnId, ColumnId> = self
-            .columns
-            .iter()
-            .map(|&column| (column, solver.add_column().expect("it is there")))
-            .collect();
+        let columns: BTreeMap<ColumnId, ColumnId> =
+            self.columns.iter().map(|&column| (column, solver.add_column().expect("it is there"))).collect();
         for (unserved, candidates) in self.rows.values() {
-            let candidates: Vec<_> = candidates
-                .iter()
-                .map(|(column, &cost)| (columns[column], cost))
-                .collect();
+            let candidates: Vec<_> = candidates.iter().map(|(column, &cost)| (columns[column], cost)).collect();
             solver.add_row(*unserved, &candidates).expect("it is there");
         }
         solver.solve().cost

@@ -24,18 +24,10 @@ pub(super) struct Site {
 
 /// Takes the area out of `parsed`.
 pub(super) fn site(parsed: &mut Parsed, current: &ZonesConfig) -> Result<Site, Error> {
-    let parts: Vec<Surface> = parsed
-        .surfaces
-        .extract_if(.., |surface| surface.role == Some(Role::Area))
-        .collect();
+    let parts: Vec<Surface> = parsed.surfaces.extract_if(.., |surface| surface.role == Some(Role::Area)).collect();
     check_broken(parsed, &parts)?;
-    let title = parts
-        .first()
-        .and_then(|part| parsed.documents[part.document].title.clone());
-    let part_name = parts
-        .first()
-        .filter(|_| parts.len() == 1)
-        .and_then(|part| part.place.name.clone());
+    let title = parts.first().and_then(|part| parsed.documents[part.document].title.clone());
+    let part_name = parts.first().filter(|_| parts.len() == 1).and_then(|part| part.place.name.clone());
     let place = parts.first().map(|part| part.place.clone());
     let has_districts = parts.len() > 1;
     // An exported city, which comes with its grid, is stored unchanged.
@@ -50,10 +42,8 @@ pub(super) fn site(parsed: &mut Parsed, current: &ZonesConfig) -> Result<Site, E
         None if parsed.settings.replace => return Err(Reason::NoArea.at(&Place::default())),
         None => with_current_area(parsed, current)?,
     };
-    let is_same_city = !parsed.settings.replace
-        && Shape::area_of(&site.grid)
-            .rect
-            .intersects(&Shape::area_of(current).rect);
+    let is_same_city =
+        !parsed.settings.replace && Shape::area_of(&site.grid).rect.intersects(&Shape::area_of(current).rect);
     if !is_same_city {
         parsed.settings.ceiling.get_or_insert(Ceiling::Unlimited);
         parsed.settings.stay_in_area.get_or_insert(false);
@@ -66,10 +56,7 @@ pub(super) fn site(parsed: &mut Parsed, current: &ZonesConfig) -> Result<Site, E
 
 /// Rejects a broken feature that is a part of the area, or may have been meant as the area. One without a surface adds nothing to it.
 fn check_broken(parsed: &mut Parsed, parts: &[Surface]) -> Result<(), Error> {
-    for broken in parsed
-        .broken
-        .extract_if(.., |broken| broken.extent.role == Some(Role::Area))
-    {
+    for broken in parsed.broken.extract_if(.., |broken| broken.extent.role == Some(Role::Area)) {
         if !broken.is_flat || parts.is_empty() {
             return Err(broken.error);
         }
@@ -78,11 +65,7 @@ fn check_broken(parsed: &mut Parsed, parts: &[Surface]) -> Result<(), Error> {
     if !parts.is_empty() || parsed.settings.bounds.is_some() {
         return Ok(());
     }
-    let largest_km2 = parsed
-        .surfaces
-        .iter()
-        .map(|zone| km2_of(&zone.outlines))
-        .fold(0.0, f64::max);
+    let largest_km2 = parsed.surfaces.iter().map(|zone| km2_of(&zone.outlines)).fold(0.0, f64::max);
     let mut unlabelled = parsed.broken.iter().filter(|broken| broken.extent.role.is_none());
     let largest = unlabelled.find(|broken| {
         parsed.surfaces.is_empty() || (!broken.is_flat && km2_of(&broken.extent.outlines) > largest_km2)
@@ -103,11 +86,7 @@ fn merged(given: Vec<Outline>, has_districts: bool, notes: &mut Notes) -> Result
     }
     let (polygons, parts) = (given.len(), union.outlines.len());
     let holes: usize = union.outlines.iter().map(|part| part.holes.len()).sum();
-    let gaps = if has_districts {
-        "; slivers and narrow gaps are closed"
-    } else {
-        ""
-    };
+    let gaps = if has_districts { "; slivers and narrow gaps are closed" } else { "" };
     notes.add(
         NoteKind::AreaMerged,
         format_args!("polygons: {polygons}, connected parts: {parts}, holes: {holes}{gaps}"),
@@ -129,27 +108,16 @@ fn with_new_area(
 ) -> Result<Site, Error> {
     let given = parsed.settings.grid.take().filter(|grid| grid.bounds == bounds);
     if let Some((place, _)) = parsed.settings.bounds.as_ref().filter(|(_, stated)| *stated != bounds) {
-        parsed.notes.add(
-            NoteKind::FeatureIgnored,
-            format_args!("{place}: bounds, which follow from the area"),
-        );
+        parsed.notes.add(NoteKind::FeatureIgnored, format_args!("{place}: bounds, which follow from the area"));
     }
     let is_grid_new = given.is_none();
     let grid = given.map_or_else(|| grid(parsed, current, bounds), Ok)?;
-    Ok(Site {
-        grid: ZonesConfig { area, ..grid },
-        name: None,
-        is_area_new: true,
-        is_grid_new,
-    })
+    Ok(Site { grid: ZonesConfig { area, ..grid }, name: None, is_area_new: true, is_grid_new })
 }
 
 fn with_current_area(parsed: &mut Parsed, current: &ZonesConfig) -> Result<Site, Error> {
     parsed.notes.add(NoteKind::Kept, "the area");
-    let fresh = ZonesConfig {
-        area: current.area.clone(),
-        ..grid(parsed, current, current.bounds)?
-    };
+    let fresh = ZonesConfig { area: current.area.clone(), ..grid(parsed, current, current.bounds)? };
     // Without an outline and without chargers, the cells' charge points are those of the settings or of a hand-written grid.
     let has_own_points = current.area.is_empty() && current.chargers.is_empty();
     let is_grid_kept = has_own_points && (fresh.rows, fresh.cols) == (current.rows, current.cols);

@@ -19,11 +19,7 @@ use crate::shape::Shape;
 /// Runs before the area is chosen. A file that is named after zones is a whole city only if no other file describes the city.
 pub(super) fn drop_from_zone_files(parsed: &mut Parsed) {
     let is_of_zones = |document: &usize| parsed.documents[*document].role == Some(Role::Zone);
-    let polygons = parsed
-        .surfaces
-        .iter()
-        .filter(|part| part.role != Some(Role::Zone))
-        .map(|part| part.document);
+    let polygons = parsed.surfaces.iter().filter(|part| part.role != Some(Role::Zone)).map(|part| part.document);
     if polygons
         .chain(parsed.chargers.iter().map(|candidate| candidate.document))
         .any(|document| !is_of_zones(&document))
@@ -45,9 +41,9 @@ fn drop_assumed(parsed: &mut Parsed, mut documents: BTreeSet<usize>) {
     for part in parsed.surfaces.iter().filter(|part| part.role == Some(Role::Area)) {
         documents.remove(&part.document);
     }
-    for candidate in parsed.chargers.extract_if(.., |candidate| {
-        candidate.is_assumed && documents.contains(&candidate.document)
-    }) {
+    for candidate in
+        parsed.chargers.extract_if(.., |candidate| candidate.is_assumed && documents.contains(&candidate.document))
+    {
         parsed.markers.push((candidate.place, vec![candidate.charger.pos]));
     }
 }
@@ -60,9 +56,10 @@ fn drop_far(parsed: &mut Parsed, area: &Shape) {
     if parsed.chargers.iter().all(is_far) {
         return;
     }
-    for candidate in parsed.chargers.extract_if(.., |candidate| {
-        parsed.documents[candidate.document].declared.is_some() && is_far(candidate)
-    }) {
+    for candidate in parsed
+        .chargers
+        .extract_if(.., |candidate| parsed.documents[candidate.document].declared.is_some() && is_far(candidate))
+    {
         parsed.notes.add(NoteKind::FarCharger, candidate.place);
     }
 }
@@ -81,9 +78,7 @@ pub(super) fn select(
             .map(|(index, charger)| (of_current("chargers", index, charger.name.as_ref()), charger.clone()))
             .collect();
         if !kept.is_empty() {
-            parsed
-                .notes
-                .add(NoteKind::Kept, format_args!("chargers: {}", kept.len()));
+            parsed.notes.add(NoteKind::Kept, format_args!("chargers: {}", kept.len()));
         }
         return Ok(kept);
     }
@@ -102,11 +97,7 @@ pub(super) fn select(
         let mut cells = site.grid.zones.iter().enumerate();
         cells.try_for_each(|(index, cell)| check_near(site, area, cell.charge, &file.entry("zones", index)))?;
     }
-    Ok(parsed
-        .chargers
-        .drain(..)
-        .map(|candidate| (candidate.place, candidate.charger))
-        .collect())
+    Ok(parsed.chargers.drain(..).map(|candidate| (candidate.place, candidate.charger)).collect())
 }
 
 fn check_near(site: &Site, area: &Shape, at: Point, place: &Place) -> Result<(), Error> {
@@ -127,9 +118,7 @@ pub(super) fn spread(city: &mut ZonesConfig, area: &Shape, notes: &mut Notes) {
         if !(area.contains(cell.charge) && is_free(&cell.charge)) {
             let free = free.get_or_insert_with(|| area.samples().into_iter().filter(is_free).collect());
             let places = free.iter().map(|at| (at.distance_km(cell.charge), *at));
-            cell.charge = places
-                .min_by(|a, b| a.0.total_cmp(&b.0))
-                .map_or(cell.charge, |(_, at)| at);
+            cell.charge = places.min_by(|a, b| a.0.total_cmp(&b.0)).map_or(cell.charge, |(_, at)| at);
         }
         let Point { lat, lon } = cell.charge;
         notes.add(NoteKind::NoChargers, format_args!("lat {lat:.5}, lon {lon:.5}"));
@@ -143,21 +132,15 @@ pub(super) fn note_closed(city: &ZonesConfig, places: &[Place], notes: &mut Note
         closed += 1;
         match places.get(index) {
             Some(place) => notes.add(NoteKind::ChargerClosed, place),
-            None => notes.add(
-                NoteKind::ChargerClosed,
-                format_args!("the grid's charge point at lat {lat:.5}, lon {lon:.5}"),
-            ),
+            None => notes
+                .add(NoteKind::ChargerClosed, format_args!("the grid's charge point at lat {lat:.5}, lon {lon:.5}")),
         }
     }
     if closed == city.charge_points().len() {
-        let zones: BTreeSet<usize> = city
-            .charge_points()
-            .filter_map(|at| city.no_fly.zone_near_charge(at))
-            .cold_collect();
-        let names: BTreeSet<_> = zones
-            .iter()
-            .filter_map(|zone| city.no_fly.zones()[*zone].name.as_deref())
-            .cold_collect();
+        let zones: BTreeSet<usize> =
+            city.charge_points().filter_map(|at| city.no_fly.zone_near_charge(at)).cold_collect();
+        let names: BTreeSet<_> =
+            zones.iter().filter_map(|zone| city.no_fly.zones()[*zone].name.as_deref()).cold_collect();
         let mut advise = |advice: &str| notes.add(NoteKind::AllChargersClosed, advice);
         advise(if city.ceiling_m().is_some() {
             "move a charger, or leave out with --except the zones that you may fly in or below"

@@ -32,9 +32,7 @@ pub(super) fn mark_area(parsed: &mut Parsed, current: &ZonesConfig) -> Result<()
     if let Some((index, why)) = AreaSearch::new(parsed, current).decide()? {
         let area = &mut parsed.surfaces[index];
         area.role = Some(Role::Area);
-        parsed
-            .notes
-            .add(NoteKind::AreaChosen, format_args!("{}: {why}", area.place));
+        parsed.notes.add(NoteKind::AreaChosen, format_args!("{}: {why}", area.place));
     }
     Ok(())
 }
@@ -51,11 +49,8 @@ fn mark_districts(parsed: &mut Parsed, current: &ZonesConfig) -> Result<(), Erro
     }
     let is_named = files.keys().any(|document| parsed.documents[*document].is_area);
     files.retain(|document, _| parsed.documents[*document].is_area == is_named);
-    let lone: BTreeSet<usize> = files
-        .iter()
-        .filter(|(_, indices)| indices.len() == 1)
-        .map(|(document, _)| *document)
-        .cold_collect();
+    let lone: BTreeSet<usize> =
+        files.iter().filter(|(_, indices)| indices.len() == 1).map(|(document, _)| *document).cold_collect();
     let mut is_chosen = false;
     for (document, indices) in files.into_iter().filter(|(_, indices)| indices.len() > 1) {
         let members = districts::among(&parsed.surfaces, &indices, is_named);
@@ -63,24 +58,13 @@ fn mark_districts(parsed: &mut Parsed, current: &ZonesConfig) -> Result<(), Erro
             continue;
         }
         is_chosen = true;
-        let why = if is_named {
-            "the name of the file says so"
-        } else {
-            "they lie side by side, like districts"
-        };
+        let why = if is_named { "the name of the file says so" } else { "they lie side by side, like districts" };
         let (file, count) = (&parsed.surfaces[members[0]].place.file, members.len());
-        parsed.notes.add(
-            NoteKind::AreaChosen,
-            format_args!("{file}, {count} of its polygons: {why}"),
-        );
+        parsed.notes.add(NoteKind::AreaChosen, format_args!("{file}, {count} of its polygons: {why}"));
         for index in members {
             parsed.surfaces[index].role = Some(Role::Area);
         }
-        for broken in parsed
-            .broken
-            .iter_mut()
-            .filter(|broken| broken.extent.document == document)
-        {
+        for broken in parsed.broken.iter_mut().filter(|broken| broken.extent.document == document) {
             broken.extent.role.get_or_insert(Role::Area);
         }
     }
@@ -88,10 +72,7 @@ fn mark_districts(parsed: &mut Parsed, current: &ZonesConfig) -> Result<(), Erro
     for surface in &mut parsed.surfaces {
         if is_chosen && lone.contains(&surface.document) && is_named && surface.role.is_none() {
             surface.role = Some(Role::Area);
-            parsed.notes.add(
-                NoteKind::AreaChosen,
-                format_args!("{}: the name of its file says so", surface.place),
-            );
+            parsed.notes.add(NoteKind::AreaChosen, format_args!("{}: the name of its file says so", surface.place));
         }
     }
     Ok(())
@@ -106,16 +87,10 @@ fn are_the_city(
     has_lone: bool,
     is_chosen: bool,
 ) -> Result<bool, Error> {
-    let outlines: Vec<_> = members
-        .iter()
-        .flat_map(|index| parsed.surfaces[*index].outlines.clone())
-        .collect();
+    let outlines: Vec<_> = members.iter().flat_map(|index| parsed.surfaces[*index].outlines.clone()).collect();
     let (shape, current_area) = (Shape::new(&outlines), Shape::area_of(current));
     let document = parsed.surfaces[members[0]].document;
-    let (km2, mut elsewhere) = (
-        shape.km2(),
-        parsed.surfaces.iter().filter(|other| other.document != document),
-    );
+    let (km2, mut elsewhere) = (shape.km2(), parsed.surfaces.iter().filter(|other| other.document != document));
     let is_larger =
         |other: &Surface| other.role.is_none() && may_be_area(parsed, other) && km2_of(&other.outlines) > 2.0 * km2;
     if !is_chosen && elsewhere.any(|other| other.role == Some(Role::Area)) {
@@ -127,25 +102,16 @@ fn are_the_city(
     let intersects_current = !parsed.settings.replace && outlines.iter().any(|part| current_area.intersects(part));
     let ambiguity = Err(Reason::Ambiguous.at(&parsed.surfaces[members[0]].place));
     if !parsed.chargers.is_empty() {
-        let holds_chargers = is_majority(parsed.chargers.iter().map(|candidate| candidate.charger.pos), |at| {
-            shape.contains(at)
-        });
+        let holds_chargers =
+            is_majority(parsed.chargers.iter().map(|candidate| candidate.charger.pos), |at| shape.contains(at));
         let is_small_part = is_custom && intersects_current && shape.km2() < SMALL_SHARE * current_area.km2();
-        return if holds_chargers && (has_rival || is_small_part) {
-            ambiguity
-        } else {
-            Ok(holds_chargers)
-        };
+        return if holds_chargers && (has_rival || is_small_part) { ambiguity } else { Ok(holds_chargers) };
     }
     if intersects_current && is_majority(current.charge_points(), |at| shape.contains(at)) {
         return ambiguity;
     }
     let qualifies = !intersects_current && !is_custom && !has_larger;
-    if qualifies && has_rival {
-        ambiguity
-    } else {
-        Ok(qualifies)
-    }
+    if qualifies && has_rival { ambiguity } else { Ok(qualifies) }
 }
 
 /// The index of a polygon, and why it is the area.
@@ -196,29 +162,18 @@ impl<'a> AreaSearch<'a> {
 
     fn decide(&self) -> Result<Chosen, Error> {
         let is_named = |index: usize| self.parsed.documents[self.surface(index).document].role == Some(Role::Area);
-        if let Some((index, _)) = self
-            .candidates
-            .iter()
-            .find(|(index, _)| self.is_alone(*index) && is_named(*index))
-        {
+        if let Some((index, _)) = self.candidates.iter().find(|(index, _)| self.is_alone(*index) && is_named(*index)) {
             return Ok(Some((*index, "the name of its file says so")));
         }
-        if self.parsed.chargers.is_empty() {
-            self.by_other_polygons()
-        } else {
-            self.by_chargers()
-        }
+        if self.parsed.chargers.is_empty() { self.by_other_polygons() } else { self.by_chargers() }
     }
 
     /// A zone rarely contains chargers, so the polygon around most of them is the area.
     fn by_chargers(&self) -> Result<Chosen, Error> {
         let chargers = self.parsed.chargers.iter().map(|candidate| candidate.charger.pos);
         // Chargers with exchanged coordinates count, so that the error names them.
-        let holds = |shape: &Shape| {
-            is_majority(chargers.clone(), |at| {
-                shape.contains(at) || shape.contains_exchanged(at)
-            })
-        };
+        let holds =
+            |shape: &Shape| is_majority(chargers.clone(), |at| shape.contains(at) || shape.contains_exchanged(at));
         let Some((index, shape)) = self.candidates.iter().find(|(_, shape)| holds(shape)) else {
             return Ok(None);
         };
@@ -229,19 +184,13 @@ impl<'a> AreaSearch<'a> {
     }
 
     fn by_other_polygons(&self) -> Result<Chosen, Error> {
-        let mut dominant = self
-            .candidates
-            .iter()
-            .filter(|(index, shape)| self.dominates_its_file(*index, shape));
+        let mut dominant = self.candidates.iter().filter(|(index, shape)| self.dominates_its_file(*index, shape));
         let Some((index, shape)) = dominant.next() else {
             return Ok(None);
         };
         let (index, surface) = (*index, self.surface(*index));
-        let why = if self.is_alone(index) {
-            "it is the only polygon of its file"
-        } else {
-            "it contains the other polygons"
-        };
+        let why =
+            if self.is_alone(index) { "it is the only polygon of its file" } else { "it contains the other polygons" };
         if !self.parsed.settings.replace {
             check_exchanged(&self.current_area, surface.first_corner(), &surface.place)?;
             if self.intersects_current(index) {
@@ -263,9 +212,7 @@ impl<'a> AreaSearch<'a> {
 
     /// Whether each other polygon of its file is much smaller, and reaches into it.
     fn dominates_its_file(&self, index: usize, shape: &Shape) -> bool {
-        let mut neighbours = self
-            .others(index)
-            .filter(|other| other.document == self.surface(index).document);
+        let mut neighbours = self.others(index).filter(|other| other.document == self.surface(index).document);
         let is_smaller = |other: &Surface| km2_of(&other.outlines) < shape.km2() / 2.0;
         neighbours.all(|other| other.corners().any(|at| shape.contains(at)) && is_smaller(other))
     }
@@ -276,17 +223,12 @@ impl<'a> AreaSearch<'a> {
         let siblings = || self.others(index).filter(move |other| other.document == document);
         let peers = siblings().filter(|other| other.role.is_none() && km2_of(&other.outlines) > SMALL_SHARE * km2);
         peers.count() > 1
-            && self
-                .parsed
-                .chargers
-                .iter()
-                .all(|candidate| candidate.document != document)
+            && self.parsed.chargers.iter().all(|candidate| candidate.document != document)
             && !siblings().any(|other| other.corners().all(|at| shape.contains(at)))
     }
 
     fn holds_another(&self, index: usize, shape: &Shape) -> bool {
-        self.others(index)
-            .any(|other| other.corners().any(|at| shape.contains(at)))
+        self.others(index).any(|other| other.corners().any(|at| shape.contains(at)))
     }
 
     fn others(&self, index: usize) -> impl Iterator<Item = &'a Surface> {
@@ -295,10 +237,7 @@ impl<'a> AreaSearch<'a> {
     }
 
     fn intersects_current(&self, index: usize) -> bool {
-        self.surface(index)
-            .outlines
-            .iter()
-            .any(|outline| self.current_area.intersects(outline))
+        self.surface(index).outlines.iter().any(|outline| self.current_area.intersects(outline))
     }
 
     /// Whether the current city is user-defined. Replacing the default one loses nothing.
@@ -319,12 +258,7 @@ impl<'a> AreaSearch<'a> {
 /// In a file that is named after zones, only chargers in the same file make a polygon the area.
 fn may_be_area(parsed: &Parsed, surface: &Surface) -> bool {
     let document = &parsed.documents[surface.document];
-    let has_chargers = || {
-        parsed
-            .chargers
-            .first()
-            .is_some_and(|candidate| candidate.place.file == surface.place.file)
-    };
+    let has_chargers = || parsed.chargers.first().is_some_and(|candidate| candidate.place.file == surface.place.file);
     !document.is_no_fly && (document.role != Some(Role::Zone) || has_chargers())
 }
 

@@ -27,21 +27,14 @@ struct Candidate {
 
 /// Those of `indices`, the polygons of one file, that together form an area; none if they do not. `is_named` if the file's name says so.
 pub(super) fn among(surfaces: &[Surface], indices: &[usize], is_named: bool) -> Vec<usize> {
-    let mut all: Vec<_> = indices
-        .iter()
-        .map(|index| Candidate::new(*index, &surfaces[*index]))
-        .collect();
+    let mut all: Vec<_> = indices.iter().map(|index| Candidate::new(*index, &surfaces[*index])).collect();
     all.cold_sort_by(|a, b| b.km2.total_cmp(&a.km2));
     let is_nested = |part: &Candidate| all.iter().take(SEARCHED_MAX).any(|host| part.lies_in(host));
     let is_zone = |part: &Candidate| surfaces[part.index].role == Some(Role::Zone);
     let searched = all.iter().step_by(all.len().div_ceil(SEARCHED_MAX));
-    let adjoining = searched
-        .clone()
-        .filter(|part| !is_nested(part) && all.iter().any(|other| part.adjoins(other)));
+    let adjoining = searched.clone().filter(|part| !is_nested(part) && all.iter().any(|other| part.adjoins(other)));
     let members: Vec<_> = if 2 * adjoining.count() > searched.len() {
-        all.iter()
-            .filter(|part| (is_named && !is_zone(part)) || !is_nested(part))
-            .collect()
+        all.iter().filter(|part| (is_named && !is_zone(part)) || !is_nested(part)).collect()
     } else if is_named && !all.iter().any(|part| !is_zone(part) && is_nested(part)) {
         all.iter().filter(|part| !is_zone(part)).collect()
     } else {
@@ -53,19 +46,14 @@ pub(super) fn among(surfaces: &[Surface], indices: &[usize], is_named: bool) -> 
 impl Candidate {
     fn new(index: usize, surface: &Surface) -> Self {
         let shape = Shape::new(&surface.outlines);
-        let rings = surface
-            .outlines
-            .iter()
-            .flat_map(|outline| outline.holes.iter().chain([&outline.vertices]));
+        let rings = surface.outlines.iter().flat_map(|outline| outline.holes.iter().chain([&outline.vertices]));
         let edges = rings.flat_map(|ring| ring.iter().zip(ring.iter().cycle().skip(1)));
         let step = edges.clone().count().div_ceil(EDGES_MAX);
         let sides = edges.step_by(step).map(|(from, to)| sides(*from, *to));
         let probes = sides.flat_map(|[left, right]| [(left, right), (right, left)]);
         Self {
             index,
-            probes: probes
-                .filter(|(inner, outer)| shape.contains(*inner) && !shape.contains(*outer))
-                .collect(),
+            probes: probes.filter(|(inner, outer)| shape.contains(*inner) && !shape.contains(*outer)).collect(),
             km2: shape.km2(),
             corner: surface.first_corner(),
             shape,
@@ -95,9 +83,6 @@ fn sides(from: Point, to: Point) -> [Point; 2] {
     let (sin, cos) = north.atan2(east * shrink).sin_cos();
     [PROBE_KM, -PROBE_KM].map(|km| {
         let degrees = km / KM_PER_DEGREE;
-        Point::new(
-            from.lat + north / 2.0 + degrees * cos,
-            from.lon + east / 2.0 - degrees * sin / shrink,
-        )
+        Point::new(from.lat + north / 2.0 + degrees * cos, from.lon + east / 2.0 - degrees * sin / shrink)
     })
 }

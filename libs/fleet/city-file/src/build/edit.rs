@@ -25,10 +25,7 @@ pub(super) fn zones(parsed: &mut Parsed, current: &ZonesConfig, now: f64, detour
     check_only_zones(parsed)?;
     let (present, removals) = (current.no_fly.zones(), &parsed.settings.remove);
     // Not an error: a request may be repeated after it has taken effect.
-    for unused in removals
-        .iter()
-        .filter(|removal| !present.iter().any(|zone| selects(removal, zone)))
-    {
+    for unused in removals.iter().filter(|removal| !present.iter().any(|zone| selects(removal, zone))) {
         parsed.notes.add(NoteKind::RemoveUnused, describe(unused, present));
     }
     let mut all: Vec<_> = (present.iter().enumerate())
@@ -48,11 +45,7 @@ pub(super) fn zones(parsed: &mut Parsed, current: &ZonesConfig, now: f64, detour
     if added.is_empty() {
         // A success would suggest that the airspace is now closed.
         let got = format!("without effect ({})", parsed.notes.omissions());
-        return Err(invalid(
-            "add",
-            got,
-            "a zone in or near the area that applies now or later",
-        ));
+        return Err(invalid("add", got, "a zone in or near the area that applies now or later"));
     }
     for (place, zone) in added {
         if all.iter().any(|(_, other)| *other == zone) {
@@ -68,10 +61,7 @@ pub(super) fn zones(parsed: &mut Parsed, current: &ZonesConfig, now: f64, detour
 fn check_only_zones(parsed: &Parsed) -> Result<(), Error> {
     let settings = &parsed.settings;
     let others = [
-        (
-            "an area",
-            settings.bounds.is_some() || parsed.surfaces.iter().any(|part| part.role == Some(Role::Area)),
-        ),
+        ("an area", settings.bounds.is_some() || parsed.surfaces.iter().any(|part| part.role == Some(Role::Area))),
         ("chargers", settings.lists_chargers || !parsed.chargers.is_empty()),
         (
             "zones, but without add",
@@ -86,17 +76,10 @@ fn check_only_zones(parsed: &Parsed) -> Result<(), Error> {
         ("ceiling_m", settings.ceiling.is_some()),
         ("stay_in_area", settings.stay_in_area.is_some()),
     ];
-    others
-        .into_iter()
-        .find(|(_, is_given)| *is_given)
-        .map_or(Ok(()), |(what, _)| {
-            let field = if settings.add { "add" } else { "remove" };
-            Err(invalid(
-                field,
-                format!("given with {what}"),
-                "only the zones to add or remove",
-            ))
-        })
+    others.into_iter().find(|(_, is_given)| *is_given).map_or(Ok(()), |(what, _)| {
+        let field = if settings.add { "add" } else { "remove" };
+        Err(invalid(field, format!("given with {what}"), "only the zones to add or remove"))
+    })
 }
 
 fn selects(removal: &Removal, zone: &NoFlyZone) -> bool {
@@ -111,27 +94,16 @@ fn contains(zone: &NoFlyZone, at: Point) -> bool {
 /// Describes a removal, with the `present` zones at its position.
 fn describe(removal: &Removal, present: &[NoFlyZone]) -> String {
     let label = |name: Option<&str>| {
-        name.map_or_else(
-            || "a zone without a name".to_owned(),
-            |name| format!("\"{}\"", excerpt(name)),
-        )
+        name.map_or_else(|| "a zone without a name".to_owned(), |name| format!("\"{}\"", excerpt(name)))
     };
     let name = label(removal.name.as_deref());
     let Some(at) = removal.at else {
         return name;
     };
     let there = present.iter().filter(|zone| contains(zone, at));
-    let there: BTreeSet<_> = there
-        .map(|zone| label(zone.name.as_deref()))
-        .take(SUGGESTED_MAX)
-        .cold_collect();
+    let there: BTreeSet<_> = there.map(|zone| label(zone.name.as_deref())).take(SUGGESTED_MAX).cold_collect();
     let there = there.into_iter().reduce(|all, next| format!("{all}, {next}"));
-    format!(
-        "{name} at lat {}, lon {} (zones there: {})",
-        at.lat,
-        at.lon,
-        there.as_deref().unwrap_or("none")
-    )
+    format!("{name} at lat {}, lon {} (zones there: {})", at.lat, at.lon, there.as_deref().unwrap_or("none"))
 }
 
 fn invalid(field: &str, got: String, expected: &'static str) -> Error {

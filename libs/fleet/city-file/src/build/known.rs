@@ -74,11 +74,7 @@ pub(crate) fn completes(city: &ZonesConfig, stored: &ZonesConfig) -> bool {
     let (frame, known) = (Shape::area_of(stored).frame, known_region(stored));
     let (zones, present) = (city.no_fly.zones(), stored.no_fly.zones());
     let is_expected = |zone: &&NoFlyZone| frame.rect(&outline_of(zone)).intersects(&known) || present.contains(zone);
-    let rest = |city: &ZonesConfig| {
-        city.clone()
-            .with_airspace(NoFly::default())
-            .with_no_fly_known_within(None)
-    };
+    let rest = |city: &ZonesConfig| city.clone().with_airspace(NoFly::default()).with_no_fly_known_within(None);
     zones.iter().filter(is_expected).eq(present) && rest(city) == rest(stored)
 }
 
@@ -87,11 +83,7 @@ fn known_region(city: &ZonesConfig) -> Rect {
     let area = Shape::area_of(city);
     match city.no_fly_known_within() {
         Some(bounds) => area.frame.rect_of(bounds),
-        None => core(
-            &area,
-            city.chargers.iter().map(|charger| charger.pos),
-            city.no_fly.zones(),
-        ),
+        None => core(&area, city.chargers.iter().map(|charger| charger.pos), city.no_fly.zones()),
     }
 }
 
@@ -127,8 +119,5 @@ fn routes(city: &ZonesConfig, area: &Shape, detour: Detour) -> Rect {
     if city.stays_in_area() {
         return area.rect;
     }
-    detour.routes(
-        region::flown(area, city.charge_points()),
-        area.frame.rects(city.no_fly.zones()),
-    )
+    detour.routes(region::flown(area, city.charge_points()), area.frame.rects(city.no_fly.zones()))
 }

@@ -54,24 +54,14 @@ pub(crate) fn city(
         .with_stay_in_area(parsed.settings.stays_in_area(current));
     city.check().map_err(|error| origins.locate(error))?;
 
-    let city = known::record(
-        city,
-        current,
-        coverage,
-        (&origins.chargers, &origins.zones),
-        detour,
-        &mut parsed,
-    );
+    let city = known::record(city, current, coverage, (&origins.chargers, &origins.zones), detour, &mut parsed);
     chargers::note_closed(&city, &origins.chargers, &mut parsed.notes);
     note_removed(&mut parsed, current, &city);
     for (place, _) in parsed.ends.iter().filter(|(_, end)| *end < options.now) {
         parsed.notes.add(NoteKind::Outdated, place);
     }
     let warnings = parsed.notes.warnings();
-    let report = Report {
-        notes: parsed.notes.into_list(),
-        ..Report::of(&city)
-    };
+    let report = Report { notes: parsed.notes.into_list(), ..Report::of(&city) };
     Ok((Import { city, report }, warnings))
 }
 
@@ -87,9 +77,7 @@ fn edited(
     let (places, zones) = selection.zones.into_iter().unzip();
     let chargers = current.chargers.iter().enumerate();
     let origins = Origins {
-        chargers: chargers
-            .map(|(index, charger)| of_current("chargers", index, charger.name.as_ref()))
-            .collect(),
+        chargers: chargers.map(|(index, charger)| of_current("chargers", index, charger.name.as_ref())).collect(),
         zones: places,
     };
     let mut city = current.clone();
@@ -115,24 +103,13 @@ fn described(
     let stops: Vec<Point> = chargers.iter().map(|charger| charger.pos).collect();
     let selection = zones::select(parsed, current, &shape, &stops, now, detour)?;
     let (zone_places, zones): (Vec<_>, Vec<_>) = selection.zones.into_iter().unzip();
-    let origins = Origins {
-        chargers: charger_places,
-        zones: zone_places,
-    };
+    let origins = Origins { chargers: charger_places, zones: zone_places };
     let no_fly = NoFly::new(zones).map_err(|error| origins.locate(error.into()))?;
 
     let mut city = site.grid;
     if !chargers.is_empty() {
-        let described = City {
-            name: None,
-            bounds: city.bounds,
-            area: city.area,
-            chargers,
-            no_fly: NoFly::default(),
-        };
-        city = described
-            .with_grid(city.rows, city.cols)
-            .map_err(|error| origins.locate(error))?;
+        let described = City { name: None, bounds: city.bounds, area: city.area, chargers, no_fly: NoFly::default() };
+        city = described.with_grid(city.rows, city.cols).map_err(|error| origins.locate(error))?;
     }
     city.no_fly = no_fly;
     city.name = site.name;
@@ -183,10 +160,7 @@ fn note_removed(parsed: &mut Parsed, current: &ZonesConfig, city: &ZonesConfig) 
 /// Names the last zones, as those were added singly and are in no file.
 fn removal_warning(names: &[Option<&str>], is_edit: bool) -> String {
     let quoted = |name: &Option<&str>| {
-        name.map_or_else(
-            || "one without a name".to_owned(),
-            |name| format!("\"{}\"", excerpt(name)),
-        )
+        name.map_or_else(|| "one without a name".to_owned(), |name| format!("\"{}\"", excerpt(name)))
     };
     let mut list: Vec<String> = names.iter().rev().take(NAMED_MAX).map(quoted).collect();
     if names.len() > NAMED_MAX {

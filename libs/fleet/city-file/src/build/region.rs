@@ -35,13 +35,7 @@ impl Detour {
 
     pub(crate) fn of_consumption(battery_per_km: f64) -> Self {
         let km = domain::energy::FULL_PCT / battery_per_km / 2.0;
-        if km > DETOUR_MIN_KM {
-            Self {
-                km: km.min(DETOUR_MAX_KM),
-            }
-        } else {
-            Self::DEFAULT
-        }
+        if km > DETOUR_MIN_KM { Self { km: km.min(DETOUR_MAX_KM) } } else { Self::DEFAULT }
     }
 
     /// How far from the area a route can lead, whatever zones and chargers are added later.

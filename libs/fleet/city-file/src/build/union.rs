@@ -70,17 +70,11 @@ pub(super) fn of(outlines: &[Outline], closes_gaps: bool) -> Result<Option<Union
         return Ok(None);
     }
     let mut unions = TOLERANCES_M.into_iter().map(|tolerance_m| Union {
-        outlines: merged
-            .iter()
-            .filter_map(|part| plane.outline(part, tolerance_m))
-            .collect(),
+        outlines: merged.iter().filter_map(|part| plane.outline(part, tolerance_m)).collect(),
         simplified_m: (tolerance_m > TOLERANCES_M[0]).then_some(tolerance_m),
     });
     let fitting = unions.find(|union| corner_count(&union.outlines) <= AREA_CORNERS_MAX);
-    fitting.map(Some).ok_or(Reason::Limit {
-        what: "corners of the area",
-        max: AREA_CORNERS_MAX,
-    })
+    fitting.map(Some).ok_or(Reason::Limit { what: "corners of the area", max: AREA_CORNERS_MAX })
 }
 
 fn check_crossings(polygons: &MultiPolygon) -> Result<(), Reason> {
@@ -91,10 +85,9 @@ fn check_crossings(polygons: &MultiPolygon) -> Result<(), Reason> {
     let mut pairs = tree.intersection_candidates_with_other_tree(&tree);
     match pairs.nth(2 * CROSSINGS_MAX + NEIGHBOURS * tree.size()) {
         None => Ok(()),
-        Some(_) => Err(Reason::Limit {
-            what: "pairs of edges of the area that cross or run side by side",
-            max: CROSSINGS_MAX,
-        }),
+        Some(_) => {
+            Err(Reason::Limit { what: "pairs of edges of the area that cross or run side by side", max: CROSSINGS_MAX })
+        }
     }
 }
 
@@ -103,15 +96,8 @@ fn untangled(polygon: &Polygon) -> MultiPolygon {
     let filled = |ring: &LineString| {
         Polygon::new(ring.clone(), Vec::new()).union_with_fill_rule(&MultiPolygon::empty(), FillRule::NonZero)
     };
-    let (inside, holes) = (
-        filled(polygon.exterior()),
-        polygon.interiors().iter().map(filled).collect::<Vec<_>>(),
-    );
-    if holes.is_empty() {
-        inside
-    } else {
-        inside.difference(&unary_union(&holes))
-    }
+    let (inside, holes) = (filled(polygon.exterior()), polygon.interiors().iter().map(filled).collect::<Vec<_>>());
+    if holes.is_empty() { inside } else { inside.difference(&unary_union(&holes)) }
 }
 
 /// Growing and shrinking by the same distance restores every border except those of narrow gaps.
@@ -125,10 +111,7 @@ fn without_gaps(area: &MultiPolygon) -> MultiPolygon {
 
 fn without_slivers(area: &MultiPolygon) -> MultiPolygon {
     let is_sliver = |hole: &LineString| {
-        let (m2, perimeter_m) = (
-            Polygon::new(hole.clone(), Vec::new()).unsigned_area(),
-            Euclidean.length(hole),
-        );
+        let (m2, perimeter_m) = (Polygon::new(hole.clone(), Vec::new()).unsigned_area(), Euclidean.length(hole));
         let width_m = 2.0 * m2 / perimeter_m;
         m2 < PART_MIN_M2 || (width_m < SLIVER_MAX_M && perimeter_m > SLIVER_MIN_WIDTHS * width_m)
     };
@@ -145,10 +128,7 @@ struct Plane(Point);
 impl Plane {
     fn m_per_degree(&self) -> Coord {
         let y = KM_PER_DEGREE * 1_000.0;
-        Coord {
-            x: y * self.0.lat.clamp(-89.0, 89.0).to_radians().cos(),
-            y,
-        }
+        Coord { x: y * self.0.lat.clamp(-89.0, 89.0).to_radians().cos(), y }
     }
 
     fn polygon(&self, outline: &Outline) -> Polygon {
@@ -162,24 +142,15 @@ impl Plane {
     }
 
     fn outline(&self, polygon: &Polygon, tolerance_m: f64) -> Option<Outline> {
-        let holes = polygon
-            .interiors()
-            .iter()
-            .filter_map(|hole| self.corners(hole, tolerance_m));
-        Some(Outline {
-            vertices: self.corners(polygon.exterior(), tolerance_m)?,
-            holes: holes.collect(),
-        })
+        let holes = polygon.interiors().iter().filter_map(|hole| self.corners(hole, tolerance_m));
+        Some(Outline { vertices: self.corners(polygon.exterior(), tolerance_m)?, holes: holes.collect() })
     }
 
     fn corners(&self, ring: &LineString, tolerance_m: f64) -> Option<Vec<Point>> {
         let (origin, scale) = (self.0, self.m_per_degree());
         let round = |degrees: f64| (degrees * STEPS_PER_DEGREE).round() / STEPS_PER_DEGREE;
         let point = |at: Coord| {
-            Point::new(
-                round(origin.lat + at.y / scale.y),
-                round(lon_near(origin.lon + at.x / scale.x, 0.0)),
-            )
+            Point::new(round(origin.lat + at.y / scale.y), round(lon_near(origin.lon + at.x / scale.x, 0.0)))
         };
         let simplified = |piece: &[Coord]| LineString::new(piece.to_vec()).simplify(tolerance_m);
         let mut corners: Vec<Point> = ring.0.chunks(SIMPLIFIED_MAX).flat_map(simplified).map(point).collect();

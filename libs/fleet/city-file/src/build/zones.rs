@@ -40,9 +40,7 @@ pub(super) fn select(
     let horizon = grown(area.rect, detour.horizon_km());
     note_markers(parsed, area, grown(flown, BROKEN_MARGIN_KM));
     let mut zones = std::mem::take(&mut parsed.surfaces);
-    zones
-        .iter_mut()
-        .for_each(|zone| zone.outlines.append(&mut zone.slivers));
+    zones.iter_mut().for_each(|zone| zone.outlines.append(&mut zone.slivers));
     zones
         .iter()
         .chain(parsed.broken.iter().map(|broken| &broken.extent))
@@ -54,11 +52,7 @@ pub(super) fn select(
         parsed.settings.add || keeps_current(parsed, &zones, current, area, grown(flown, MARGIN_KM), horizon);
     if is_inherited && !parsed.settings.add {
         check_ceiling(ceiling_m, current, area, &mut parsed.notes)?;
-        let repeated: Vec<_> = zones
-            .iter()
-            .filter(|zone| reaches(zone, area, horizon))
-            .flat_map(polygons)
-            .collect();
+        let repeated: Vec<_> = zones.iter().filter(|zone| reaches(zone, area, horizon)).flat_map(polygons).collect();
         let present = current.no_fly.zones().iter().enumerate();
         zones.extend(present.filter(|(_, zone)| !repeated.contains(zone)).map(surface_of));
     }
@@ -69,26 +63,16 @@ pub(super) fn select(
         skip_reasons.push(why_inactive(zone, &mut exceptions, now).or_else(|| cut_at(ceiling_m?, zone)));
     }
     let mut broken = std::mem::take(&mut parsed.broken);
-    for inactive in broken.extract_if(.., |broken| {
-        why_inactive(&broken.extent, &mut exceptions, now).is_some()
-    }) {
+    for inactive in broken.extract_if(.., |broken| why_inactive(&broken.extent, &mut exceptions, now).is_some()) {
         parsed.notes.add(NoteKind::BrokenSkipped, inactive.error);
     }
     exceptions.note_unused(&mut parsed.notes);
 
     // A zone that a city has already is not dropped to make room.
     let is_pinned = |index: usize, zone: &Surface| index >= given || parsed.settings.is_saved(&zone.place);
-    let mut present = if parsed.settings.add {
-        current.no_fly.zones().to_vec()
-    } else {
-        Vec::new()
-    };
+    let mut present = if parsed.settings.add { current.no_fly.zones().to_vec() } else { Vec::new() };
     let mut new: Vec<_> = broken.iter().flat_map(|broken| polygons(&broken.extent)).collect();
-    for (index, zone) in zones
-        .iter()
-        .enumerate()
-        .filter(|(index, _)| skip_reasons[*index].is_none())
-    {
+    for (index, zone) in zones.iter().enumerate().filter(|(index, _)| skip_reasons[*index].is_none()) {
         let list = if is_pinned(index, zone) { &mut present } else { &mut new };
         list.extend(polygons(zone));
     }
@@ -101,22 +85,14 @@ pub(super) fn select(
     let region = capacity::widest_region((area.rect, core), detour.horizon_km(), &present, &candidates, percent);
     // It may have been loaded for drones with a longer range.
     let is_same_area = parsed.settings.saved.is_some() || area.rect == Shape::area_of(current).rect;
-    let pinned_region = if is_same_area {
-        grown(flown, Detour::LONGEST.horizon_km())
-    } else {
-        widest
-    };
+    let pinned_region = if is_same_area { grown(flown, Detour::LONGEST.horizon_km()) } else { widest };
 
     // Notes on distant zones come last, so that a national file does not bury what matters.
     let (mut selected, mut kept, mut distant) = (Selected::default(), 0, Notes::default());
     for (index, (zone, skip_reason)) in zones.into_iter().zip(skip_reasons).enumerate() {
         let region = if is_pinned(index, &zone) { pinned_region } else { region };
         let is_near = reaches(&zone, area, region);
-        let notes = if reaches(&zone, area, core) {
-            &mut parsed.notes
-        } else {
-            &mut distant
-        };
+        let notes = if reaches(&zone, area, core) { &mut parsed.notes } else { &mut distant };
         match skip_reason {
             None if is_near => {
                 kept += usize::from(index >= given);
@@ -128,22 +104,13 @@ pub(super) fn select(
             _ => note_outside(&zone, area, notes),
         }
     }
-    broken
-        .into_iter()
-        .try_for_each(|broken| selected.add_broken(broken, area, region, &mut parsed.notes))?;
+    broken.into_iter().try_for_each(|broken| selected.add_broken(broken, area, region, &mut parsed.notes))?;
     parsed.notes.append(distant);
     if kept > 0 {
         parsed.notes.add(NoteKind::Kept, format_args!("no-fly zones: {kept}"));
     }
-    let coverage = if is_inherited {
-        Coverage::Inherited
-    } else {
-        Coverage::Fresh
-    };
-    Ok(Selection {
-        zones: selected.zones,
-        coverage: coverage(region),
-    })
+    let coverage = if is_inherited { Coverage::Inherited } else { Coverage::Fresh };
+    Ok(Selection { zones: selected.zones, coverage: coverage(region) })
 }
 
 /// Whether the current zones stay beside the `given` ones. The file of a neighbouring town must not remove those `near` the area.
@@ -165,9 +132,7 @@ fn keeps_current(
         parsed.notes.add(NoteKind::NoZoneNear, file);
     }
     if is_elsewhere && !given.is_empty() {
-        parsed
-            .notes
-            .escalate(NoteKind::NoZoneNear, NoteKind::NoZoneNear.message());
+        parsed.notes.escalate(NoteKind::NoZoneNear, NoteKind::NoZoneNear.message());
     }
     let present = area.frame.rects(current.no_fly.zones());
     !parsed.settings.lists_zones
@@ -189,14 +154,9 @@ fn note_markers(parsed: &mut Parsed, area: &Shape, near: Rect) {
     let advice = "give it a property such as \"radius\": 150, in metres, or give chargers as --chargers";
     for (place, points) in &parsed.markers {
         let is_near = points.iter().any(|at| near.intersects(&area.frame.coord(*at)));
-        let (kind, detail) = if is_near {
-            (NoteKind::NoGeometry, advice)
-        } else {
-            (NoteKind::FeatureIgnored, "it is outside the area")
-        };
-        parsed
-            .notes
-            .add(kind, format_args!("{place}: a point among zones; {detail}"));
+        let (kind, detail) =
+            if is_near { (NoteKind::NoGeometry, advice) } else { (NoteKind::FeatureIgnored, "it is outside the area") };
+        parsed.notes.add(kind, format_args!("{place}: a point among zones; {detail}"));
     }
 }
 
@@ -249,9 +209,7 @@ fn surface_of((index, zone): (usize, &NoFlyZone)) -> Surface {
 }
 
 fn reaches(zone: &Surface, area: &Shape, region: Rect) -> bool {
-    zone.outlines
-        .iter()
-        .any(|part| area.frame.rect(part).intersects(&region))
+    zone.outlines.iter().any(|part| area.frame.rect(part).intersects(&region))
 }
 
 fn why_inactive(zone: &Surface, exceptions: &mut Exceptions<'_>, now: f64) -> Option<NoteKind> {
@@ -283,19 +241,11 @@ struct Exceptions<'a> {
 
 impl<'a> Exceptions<'a> {
     fn new(entries: &'a [String]) -> Self {
-        Self {
-            entries,
-            listed: entries.iter().map(|entry| entry.to_lowercase()).collect(),
-            used: BTreeSet::new(),
-        }
+        Self { entries, listed: entries.iter().map(|entry| entry.to_lowercase()).collect(), used: BTreeSet::new() }
     }
 
     fn lists(&mut self, zone: &Surface) -> bool {
-        let labels = zone
-            .labels
-            .iter()
-            .chain(&zone.place.name)
-            .map(|label| label.to_lowercase());
+        let labels = zone.labels.iter().chain(&zone.place.name).map(|label| label.to_lowercase());
         let matching: Vec<_> = labels.filter(|label| self.listed.contains(label)).collect();
         let is_listed = !matching.is_empty();
         self.used.extend(matching);
@@ -303,10 +253,7 @@ impl<'a> Exceptions<'a> {
     }
 
     fn note_unused(&self, notes: &mut Notes) {
-        let unused = self
-            .entries
-            .iter()
-            .filter(|entry| !self.used.contains(&entry.to_lowercase()));
+        let unused = self.entries.iter().filter(|entry| !self.used.contains(&entry.to_lowercase()));
         unused.for_each(|entry| notes.add(NoteKind::ExceptUnused, excerpt(entry)));
     }
 }
@@ -321,14 +268,10 @@ struct Selected {
 impl Selected {
     fn add(&mut self, mut zone: Surface, area: &Shape, region: Rect, notes: &mut Notes) -> Result<(), Error> {
         let place = zone.place.clone();
-        let (near, far): (Vec<_>, Vec<_>) = std::mem::take(&mut zone.outlines)
-            .into_iter()
-            .partition(|part| area.frame.rect(part).intersects(&region));
+        let (near, far): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut zone.outlines).into_iter().partition(|part| area.frame.rect(part).intersects(&region));
         if !far.is_empty() {
-            notes.add(
-                NoteKind::OutsideArea,
-                format_args!("{place}: {} of its polygons", far.len()),
-            );
+            notes.add(NoteKind::OutsideArea, format_args!("{place}: {} of its polygons", far.len()));
         }
         self.corners += corner_count(&near);
         self.check_limits(near.len()).map_err(|reason| reason.at(&place))?;
@@ -336,17 +279,12 @@ impl Selected {
             zone.role.is_none().then_some(NoteKind::ZoneAssumed),
             (!near.iter().any(|part| area.intersects(part))).then_some(NoteKind::NearArea),
         ];
-        remarks
-            .into_iter()
-            .flatten()
-            .chain(zone.remarks.iter().copied())
-            .for_each(|kind| match kind {
-                NoteKind::AboveCeiling => notes.add(kind, format_args!("{place}: only its upper volumes")),
-                _ => notes.add(kind, &place),
-            });
+        remarks.into_iter().flatten().chain(zone.remarks.iter().copied()).for_each(|kind| match kind {
+            NoteKind::AboveCeiling => notes.add(kind, format_args!("{place}: only its upper volumes")),
+            _ => notes.add(kind, &place),
+        });
         zone.outlines = near;
-        self.zones
-            .extend(polygons(&zone).map(|polygon| (place.clone(), polygon)));
+        self.zones.extend(polygons(&zone).map(|polygon| (place.clone(), polygon)));
         Ok(())
     }
 

@@ -33,13 +33,7 @@ pub(super) fn defer(
     error: Error,
 ) -> Result<(), Error> {
     // These limits count for all files together.
-    if matches!(
-        *error.reason,
-        Reason::Limit {
-            max: FEATURES_MAX | CORNERS_MAX,
-            ..
-        }
-    ) {
+    if matches!(*error.reason, Reason::Limit { max: FEATURES_MAX | CORNERS_MAX, .. }) {
         return Err(error);
     }
     let mut scan = GeometryScan::default();
@@ -110,9 +104,7 @@ impl GeometryScan {
     }
 
     fn search_object(&mut self, object: &Object<'_>, unit_m: f64, depth: usize) {
-        let unit = object
-            .text("uomDimensions")
-            .and_then(|unit| geometry::unit_m(&normalise(&unit)));
+        let unit = object.text("uomDimensions").and_then(|unit| geometry::unit_m(&normalise(&unit)));
         let unit_m = unit_m.max(unit.unwrap_or(1.0));
         let kind = normalise(&object.text("type").unwrap_or_default());
         self.has_center |= matches!(kind.as_str(), "point" | "multipoint" | "circle");
@@ -136,14 +128,7 @@ impl GeometryScan {
     }
 
     fn extent(&self) -> Outline {
-        let radius_m = if self.has_center {
-            self.radius_m.unwrap_or(UNKNOWN_RADIUS_M)
-        } else {
-            0.0
-        };
-        box_around(
-            &self.points,
-            (radius_m * geometry::ELLIPSOID_ALLOWANCE + MARGIN_M) / 1_000.0,
-        )
+        let radius_m = if self.has_center { self.radius_m.unwrap_or(UNKNOWN_RADIUS_M) } else { 0.0 };
+        box_around(&self.points, (radius_m * geometry::ELLIPSOID_ALLOWANCE + MARGIN_M) / 1_000.0)
     }
 }

@@ -12,12 +12,7 @@ use crate::place::Place;
 use crate::report::NoteKind;
 
 /// Properties that make a point a circle, and their unit in metres.
-const RADII: [(&str, f64); 4] = [
-    ("radius", 1.0),
-    ("radius_m", 1.0),
-    ("radius_km", 1_000.0),
-    ("radius_ft", FOOT_M),
-];
+const RADII: [(&str, f64); 4] = [("radius", 1.0), ("radius_m", 1.0), ("radius_km", 1_000.0), ("radius_ft", FOOT_M)];
 
 const SLOTS: [&str; 2] = ["slots", "capacity"];
 
@@ -70,13 +65,7 @@ pub(super) fn read(
             // Among zones, `"type": "depot"` is a depot that must not be overflown.
             let is_stated =
                 role.is_some() && (roles::is_explicit(properties) || reader.document().role != Some(Role::Zone));
-            add_chargers(
-                reader,
-                &shapes,
-                properties,
-                !is_stated && !properties.has("slots"),
-                place,
-            )?;
+            add_chargers(reader, &shapes, properties, !is_stated && !properties.has("slots"), place)?;
         }
     }
     add_polygons(reader, shapes, properties, role, place)
@@ -124,9 +113,7 @@ fn add_chargers(
 
 /// The property that holds a radius, and its unit in metres.
 pub(super) fn radius<'a>(properties: &Object<'a>) -> Option<(Node<'a>, f64)> {
-    RADII
-        .iter()
-        .find_map(|(key, unit_m)| Some((properties.get(key)?, *unit_m)))
+    RADII.iter().find_map(|(key, unit_m)| Some((properties.get(key)?, *unit_m)))
 }
 
 /// Geoman's `shape`, or the `subType` of Azure Maps.
@@ -158,18 +145,14 @@ pub(super) fn points_to_circles(
     }
     let radius_m = geometry::radius_m(&radius, unit_m)?;
     for center in std::mem::take(&mut shapes.points) {
-        shapes
-            .circles
-            .push(geometry::circle(center, radius_m, &mut reader.budget)?);
+        shapes.circles.push(geometry::circle(center, radius_m, &mut reader.budget)?);
     }
     Ok(())
 }
 
 /// Checks that the geometry can be what the feature says that it is.
 pub(super) fn check_role(shapes: &Shapes, role: Option<Role>) -> Result<(), Reason> {
-    let has_surface = [&shapes.polygons, &shapes.circles, &shapes.loops]
-        .iter()
-        .any(|list| !list.is_empty());
+    let has_surface = [&shapes.polygons, &shapes.circles, &shapes.loops].iter().any(|list| !list.is_empty());
     if let Some(reason) = shapes.flat_ring.as_ref().filter(|_| !has_surface) {
         return Err(reason.clone());
     }
@@ -179,11 +162,7 @@ pub(super) fn check_role(shapes: &Shapes, role: Option<Role>) -> Result<(), Reas
         Some(Role::Area | Role::Zone) if !has_surface => ("empty", "a polygon or a circle"),
         _ => return Ok(()),
     };
-    Err(Reason::Value {
-        field: "geometry".to_owned(),
-        got: got.to_owned(),
-        expected,
-    })
+    Err(Reason::Value { field: "geometry".to_owned(), got: got.to_owned(), expected })
 }
 
 /// Why the points or lines of a feature are not used, if it has any.

@@ -47,10 +47,7 @@ impl CornerBudget {
         if self.0 <= CORNERS_MAX {
             return Ok(());
         }
-        Err(Reason::Limit {
-            what: "corners",
-            max: CORNERS_MAX,
-        })
+        Err(Reason::Limit { what: "corners", max: CORNERS_MAX })
     }
 }
 
@@ -85,11 +82,8 @@ impl Shapes {
         // Exports of geozones as GeoJSON keep the volume among the properties.
         let volume = properties.get("geometry").and_then(|volume| volume.object().ok());
         let volume = Some(volume.as_ref().unwrap_or(properties)).filter(|volume| heights::has_lower_limit(volume));
-        let mut shapes = Self {
-            has_heights: volume.is_some(),
-            floor_m: volume.and_then(heights::floor_m),
-            ..Self::default()
-        };
+        let mut shapes =
+            Self { has_heights: volume.is_some(), floor_m: volume.and_then(heights::floor_m), ..Self::default() };
         match feature.get("geometry") {
             Some(geometry) => shapes.add(&geometry.object()?, budget, 0)?,
             None if feature.text("type").is_some_and(|kind| normalise(&kind) == "feature") => {}
@@ -106,16 +100,10 @@ impl Shapes {
             (self.is_repaired, NoteKind::Repaired),
         ];
         Surface {
-            outlines: [self.polygons, self.circles, self.loops]
-                .into_iter()
-                .flatten()
-                .collect(),
+            outlines: [self.polygons, self.circles, self.loops].into_iter().flatten().collect(),
             floors_m: self.floors_m.concat(),
             slivers: self.slivers,
-            remarks: remarks
-                .into_iter()
-                .filter_map(|(is, kind)| is.then_some(kind))
-                .collect(),
+            remarks: remarks.into_iter().filter_map(|(is, kind)| is.then_some(kind)).collect(),
             ..Surface::default()
         }
     }
@@ -141,13 +129,9 @@ impl Shapes {
         match normalise(&kind.text().unwrap_or_default()).as_str() {
             "point" | "circle" => self.add_point(geometry, budget),
             "polygon" => self.add_polygon(&coordinates()?, budget),
-            "multipolygon" => coordinates()?
-                .parts()?
-                .try_for_each(|part| self.add_polygon(&part, budget)),
+            "multipolygon" => coordinates()?.parts()?.try_for_each(|part| self.add_polygon(&part, budget)),
             "linestring" => self.add_line(&coordinates()?, budget),
-            "multilinestring" => coordinates()?
-                .parts()?
-                .try_for_each(|part| self.add_line(&part, budget)),
+            "multilinestring" => coordinates()?.parts()?.try_for_each(|part| self.add_line(&part, budget)),
             "multipoint" => {
                 let points = self.positions(&coordinates()?, budget)?;
                 self.points.extend(points);
@@ -212,9 +196,8 @@ impl Shapes {
         // Some publishers list the parts of a multipolygon as the rings of one polygon.
         let outer = outline(vertices);
         let bounds = bounds_of(std::slice::from_ref(&outer)).expect("a ring has corners");
-        let (holes, parts): (Vec<_>, Vec<_>) = holes
-            .into_iter()
-            .partition(|hole| hole.iter().any(|at| bounds.contains(*at)));
+        let (holes, parts): (Vec<_>, Vec<_>) =
+            holes.into_iter().partition(|hole| hole.iter().any(|at| bounds.contains(*at)));
         self.is_repaired |= !parts.is_empty();
         self.polygons.push(Outline { holes, ..outer });
         self.polygons.extend(parts.into_iter().map(outline));
@@ -311,9 +294,7 @@ pub(super) fn radius_m(node: &Node<'_>, unit_m: f64) -> Result<f64, Reason> {
     let unit = UNITS.iter().find(|(unit, _)| *unit == &text[number.len()..]);
     let metres = unit.zip(number.trim().parse::<f64>().ok());
     let metres = metres.map(|((unit, m), number)| number * if unit.is_empty() { unit_m } else { *m });
-    metres
-        .filter(|m| RADIUS_M.contains(m))
-        .ok_or_else(|| node.invalid(RADIUS))
+    metres.filter(|m| RADIUS_M.contains(m)).ok_or_else(|| node.invalid(RADIUS))
 }
 
 /// A polygon that contains the circle.
@@ -332,22 +313,9 @@ pub(super) fn circle(center: Point, radius_m: f64, budget: &mut CornerBudget) ->
 /// Rejects a `crs` other than WGS 84 and the datums within about two metres of it: ETRS89, NAD83, GDA94, GDA2020 and SIRGAS 2000.
 pub(super) fn check_crs(object: &Object<'_>) -> Result<(), Reason> {
     let Some(crs) = object.get("crs") else { return Ok(()) };
-    let inner = || {
-        crs.object()
-            .ok()?
-            .get("properties")?
-            .object()
-            .ok()?
-            .any(&["name", "code"])
-    };
+    let inner = || crs.object().ok()?.get("properties")?.object().ok()?.any(&["name", "code"]);
     let node = inner().unwrap_or_else(|| crs.clone());
     let name = normalise(&node.text().unwrap_or_default());
-    let degrees = [
-        "crs84", "crs84h", "wgs84", "4326", "4979", "4258", "crs83", "4269", "4283", "7844", "4674",
-    ];
-    if degrees.iter().any(|code| name.ends_with(code)) {
-        Ok(())
-    } else {
-        Err(node.invalid(DEGREES))
-    }
+    let degrees = ["crs84", "crs84h", "wgs84", "4326", "4979", "4258", "crs83", "4269", "4283", "7844", "4674"];
+    if degrees.iter().any(|code| name.ends_with(code)) { Ok(()) } else { Err(node.invalid(DEGREES)) }
 }

@@ -44,10 +44,7 @@ fn restriction_word(zone: &Object<'_>) -> Option<String> {
 
 /// Other names by which `except` can select a zone.
 pub(super) fn labels(zone: &Object<'_>) -> Vec<String> {
-    zone.text("identifier")
-        .into_iter()
-        .chain(restriction_word(zone))
-        .collect()
+    zone.text("identifier").into_iter().chain(restriction_word(zone)).collect()
 }
 
 /// Whether a zone restricts nobody.
@@ -73,9 +70,7 @@ pub(super) fn read_ed269(reader: &mut Reader, zone: &Object<'_>, place: &Place) 
     for volume in volumes.one_or_more("volumes", FEATURES_MAX)? {
         let volume = volume.object()?;
         shapes.has_heights |= volume.has("lowerLimit") || volume.has("upperLimit");
-        let projection = volume
-            .required("horizontalProjection", "a Circle or a Polygon")?
-            .object()?;
+        let projection = volume.required("horizontalProjection", "a Circle or a Polygon")?.object()?;
         if projection.text("type").is_some_and(|kind| normalise(&kind) == "circle") {
             shapes.has_circle_in_feet |= is_in_feet(&volume)?;
         }

@@ -43,9 +43,7 @@ pub(super) fn normalise(name: &str) -> String {
 }
 
 fn normalised_chars(name: &str) -> impl Iterator<Item = char> + '_ {
-    name.chars()
-        .filter(|c| c.is_alphanumeric())
-        .map(|c| c.to_ascii_lowercase())
+    name.chars().filter(|c| c.is_alphanumeric()).map(|c| c.to_ascii_lowercase())
 }
 
 impl<'a> Node<'a> {
@@ -74,11 +72,7 @@ impl<'a> Node<'a> {
     /// The error for a value that is not the `expected` one.
     pub(super) fn invalid(&self, expected: &'static str) -> Reason {
         let field = if self.path.is_empty() { "the value" } else { &self.path };
-        Reason::Value {
-            field: field.to_owned(),
-            got: excerpt(self.raw.get()),
-            expected,
-        }
+        Reason::Value { field: field.to_owned(), got: excerpt(self.raw.get()), expected }
     }
 
     pub(super) fn parse<T: DeserializeOwned>(&self, expected: &'static str) -> Result<T, Reason> {
@@ -109,10 +103,7 @@ impl<'a> Node<'a> {
         }
         let entries = serde_json::Deserializer::from_str(self.raw.get()).deserialize_seq(Entries(max));
         let (entries, path) = (entries.map_err(|_| Reason::Limit { what, max })?, self.path.clone());
-        Ok(entries.into_iter().enumerate().map(move |(index, raw)| Self {
-            raw,
-            path: format!("{path}[{index}]"),
-        }))
+        Ok(entries.into_iter().enumerate().map(move |(index, raw)| Self { raw, path: format!("{path}[{index}]") }))
     }
 
     /// The entries of a list of coordinates, rings or polygons.
@@ -122,11 +113,7 @@ impl<'a> Node<'a> {
 
     /// Like [`Self::list`], but a single value stands for a list of one.
     pub(super) fn one_or_more(&self, what: &'static str, max: usize) -> Result<Vec<Self>, Reason> {
-        if self.is_list() {
-            Ok(self.list(what, max)?.collect())
-        } else {
-            Ok(vec![self.clone()])
-        }
+        if self.is_list() { Ok(self.list(what, max)?.collect()) } else { Ok(vec![self.clone()]) }
     }
 
     pub(super) fn object(&self) -> Result<Object<'a>, Reason> {
@@ -166,18 +153,13 @@ impl<'a> Object<'a> {
 
     /// The values whose names have the form of a language tag, such as `de` or `en-GB`.
     pub(super) fn translations(&self) -> impl Iterator<Item = (String, String)> {
-        let tagged = self
-            .members
-            .iter()
-            .filter(|member| member.name.find(['-', '_']).unwrap_or(member.name.len()) == 2);
+        let tagged =
+            self.members.iter().filter(|member| member.name.find(['-', '_']).unwrap_or(member.name.len()) == 2);
         tagged.filter_map(|member| Some((member.normalised.clone(), Node::new(member.raw).text()?)))
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Node<'a>> {
-        self.member(name).map(|member| Node {
-            raw: member.raw,
-            path: join(&self.path, &member.name),
-        })
+        self.member(name).map(|member| Node { raw: member.raw, path: join(&self.path, &member.name) })
     }
 
     /// The first of `names` that it has.
@@ -194,20 +176,13 @@ impl<'a> Object<'a> {
     }
 
     pub(super) fn missing(&self, name: &str, expected: &'static str) -> Reason {
-        Reason::Value {
-            field: join(&self.path, name),
-            got: "missing".to_owned(),
-            expected,
-        }
+        Reason::Value { field: join(&self.path, name), got: "missing".to_owned(), expected }
     }
 
     /// The members that are not among `known`, each with the absent known name that it resembles.
     pub(super) fn unknown(&self, known: &[&'static str]) -> Vec<(String, Option<&'static str>)> {
-        let is_known = |member: &Member<'_>| {
-            known
-                .iter()
-                .any(|name| normalised_chars(name).eq(member.normalised.chars()))
-        };
+        let is_known =
+            |member: &Member<'_>| known.iter().any(|name| normalised_chars(name).eq(member.normalised.chars()));
         let unknown = self.members.iter().filter(|member| !is_known(member));
         let meant = |member: &Member<'_>| resembling(&member.normalised, known).filter(|name| !self.has(name));
         unknown.map(|member| (excerpt(&member.name), meant(member))).collect()

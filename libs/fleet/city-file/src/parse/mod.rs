@@ -26,11 +26,7 @@ const WRAPPERS_MAX: usize = 6;
 
 /// JSON formats that are given by mistake: a member that only they have, what they are, and what to do.
 const OTHER_FORMATS: [(&str, &str, &str); 3] = [
-    (
-        "elements",
-        "the raw JSON of Overpass",
-        "export it as GeoJSON in overpass turbo",
-    ),
+    ("elements", "the raw JSON of Overpass", "export it as GeoJSON in overpass turbo"),
     ("arcs", "TopoJSON", CONVERT),
     ("spatialReference", "Esri JSON", CONVERT),
 ];
@@ -64,19 +60,10 @@ fn unwrap(reader: &mut Reader, node: &Node<'_>, place: &Place, role: Option<Role
     let object = node.object().map_err(at)?;
     // Reported last, because the errors of a format are more specific.
     let options = options::check(&object, place).map_err(at);
-    if let Some(document) = object
-        .get("document")
-        .filter(|_| object.has("file") || object.has("role"))
-    {
-        let place = object
-            .text("file")
-            .map_or_else(|| place.clone(), |file| Place::file(&file));
-        reader
-            .check_members(&object, &["file", "role", "document"], &["role"], &place)
-            .map_err(at)?;
-        let stated = object
-            .get("role")
-            .map(|role| role.parse::<Role>("area, zones or chargers"));
+    if let Some(document) = object.get("document").filter(|_| object.has("file") || object.has("role")) {
+        let place = object.text("file").map_or_else(|| place.clone(), |file| Place::file(&file));
+        reader.check_members(&object, &["file", "role", "document"], &["role"], &place).map_err(at)?;
+        let stated = object.get("role").map(|role| role.parse::<Role>("area, zones or chargers"));
         let stated = stated.transpose().map_err(at)?;
         return unwrap(reader, &document.rooted(), &place, role.or(stated), depth + 1).and(options);
     }
@@ -97,10 +84,7 @@ fn document(reader: &mut Reader, object: &Object<'_>, place: &Place, role: Optio
     if let Some(list) = ["features", "UASZoneList"].into_iter().find(|list| object.has(list)) {
         return collection(reader, object, list, place);
     }
-    if object
-        .text("type")
-        .is_some_and(|kind| normalise(&kind) == "featurecollection")
-    {
+    if object.text("type").is_some_and(|kind| normalise(&kind) == "featurecollection") {
         return Err(at(object.missing("features", "a list of features")));
     }
     if ["type", "geometry"].iter().any(|member| object.has(member)) {
@@ -148,9 +132,7 @@ fn collection(reader: &mut Reader, object: &Object<'_>, list: &str, place: &Plac
 
 fn feature(reader: &mut Reader, object: &Object<'_>, place: Place) -> Result<(), Error> {
     // PHP writes an empty object as an empty list.
-    let properties = object
-        .get("properties")
-        .filter(|node| node.list("properties", 0).is_err());
+    let properties = object.get("properties").filter(|node| node.list("properties", 0).is_err());
     let (properties, fault) = match properties.map(|node| node.object()).transpose() {
         Ok(properties) => (properties.unwrap_or_default(), None),
         Err(reason) => (Object::default(), Some(reason)),

@@ -47,9 +47,7 @@ pub(super) fn check(object: &Object<'_>, place: &Place) -> Result<(), Reason> {
 
 /// Finds `"preview": true` and `"options": {"dry_run": …}`. With other values, such members are third-party properties.
 fn asks_for_dry_run(object: &Object<'_>, field: &str) -> bool {
-    object
-        .get(field)
-        .is_some_and(|value| value.is_true() && restriction::is_parameter(field))
+    object.get(field).is_some_and(|value| value.is_true() && restriction::is_parameter(field))
         || has_option(object, field, restriction::is_field)
 }
 
@@ -65,8 +63,5 @@ fn has_option(object: &Object<'_>, field: &str, is_option: fn(&str) -> bool) -> 
     let holds_options = WRAPPERS.iter().any(|start| normalise(field).starts_with(start));
     let is_set =
         |name: &str| holds_options || field != "properties" && inner.get(name).is_some_and(|value| value.is_true());
-    inner
-        .unknown(&[])
-        .iter()
-        .any(|(name, _)| is_option(name) && is_set(name))
+    inner.unknown(&[]).iter().any(|(name, _)| is_option(name) && is_set(name))
 }

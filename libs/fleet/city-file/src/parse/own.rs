@@ -44,26 +44,17 @@ pub(super) fn read(reader: &mut Reader, city: &Object<'_>, place: &Place) -> Res
     if !FIELDS.iter().any(|field| city.has(field)) {
         return Err(at(Reason::Nothing));
     }
-    for (field, role) in [
-        ("area", Role::Area),
-        ("bounds", Role::Area),
-        ("bbox", Role::Area),
-        ("chargers", Role::Charger),
-    ] {
+    for (field, role) in
+        [("area", Role::Area), ("bounds", Role::Area), ("bbox", Role::Area), ("chargers", Role::Charger)]
+    {
         if let Some(node) = city.get(field).filter(|_| !reader.may_hold(role)) {
-            return Err(at(
-                node.invalid("none in a file that is declared to hold something else")
-            ));
+            return Err(at(node.invalid("none in a file that is declared to hold something else")));
         }
     }
     read_settings(&mut reader.parsed.settings, city, place).map_err(at)?;
     read_flight_rules(&mut reader.parsed.settings, city).map_err(at)?;
     read_edit(&mut reader.parsed.settings, city).map_err(at)?;
-    for (list, role) in [
-        ("area", Role::Area),
-        ("chargers", Role::Charger),
-        ("no_fly", Role::Zone),
-    ] {
+    for (list, role) in [("area", Role::Area), ("chargers", Role::Charger), ("no_fly", Role::Zone)] {
         let entries = city.get(list).map(|node| node.one_or_more("features", FEATURES_MAX));
         for (index, entry) in entries.transpose().map_err(at)?.into_iter().flatten().enumerate() {
             let place = place.entry(list, index);
@@ -111,13 +102,9 @@ fn read_settings(settings: &mut Settings, city: &Object<'_>, place: &Place) -> R
     if let Some(replace) = city.get("replace") {
         settings.replace |= replace.parse::<bool>("true or false")?;
     }
-    let except = city
-        .get("except")
-        .map(|list| list.one_or_more("exceptions", FEATURES_MAX));
+    let except = city.get("except").map(|list| list.one_or_more("exceptions", FEATURES_MAX));
     for entry in except.transpose()?.unwrap_or_default() {
-        let label = entry
-            .text()
-            .ok_or_else(|| entry.invalid("the name, identifier or type of a zone"))?;
+        let label = entry.text().ok_or_else(|| entry.invalid("the name, identifier or type of a zone"))?;
         settings.except.push(label);
     }
     settings.lists_chargers |= city.has("chargers");
@@ -154,12 +141,7 @@ fn read_edit(settings: &mut Settings, city: &Object<'_>) -> Result<(), Reason> {
         settings.zone_name = Some(name.ok_or_else(|| node.invalid("a text, together with \"add\": true"))?);
     }
     let (what, max) = ("zones to remove", REMOVALS_MAX);
-    for entry in city
-        .get("remove")
-        .map(|list| list.one_or_more(what, max))
-        .transpose()?
-        .unwrap_or_default()
-    {
+    for entry in city.get("remove").map(|list| list.one_or_more(what, max)).transpose()?.unwrap_or_default() {
         settings.remove.push(removal(&entry)?);
     }
     if settings.remove.len() > max {
@@ -170,21 +152,12 @@ fn read_edit(settings: &mut Settings, city: &Object<'_>) -> Result<(), Reason> {
 
 fn removal(entry: &Node<'_>) -> Result<Removal, Reason> {
     if let Some(name) = entry.text() {
-        return Ok(Removal {
-            name: Some(name),
-            at: None,
-        });
+        return Ok(Removal { name: Some(name), at: None });
     }
-    let object = entry
-        .object()
-        .ok()
-        .filter(|object| object.unknown(&["name", "at"]).is_empty());
+    let object = entry.object().ok().filter(|object| object.unknown(&["name", "at"]).is_empty());
     let object = object.filter(|object| object.text("name").is_some() || object.has("at"));
     let object = object.ok_or_else(|| entry.invalid("the name of a zone, or an object with name, at or both"))?;
-    Ok(Removal {
-        name: object.text("name"),
-        at: object.get("at").as_ref().map(point).transpose()?,
-    })
+    Ok(Removal { name: object.text("name"), at: object.get("at").as_ref().map(point).transpose()? })
 }
 
 fn bounds(city: &Object<'_>) -> Result<Option<Bounds>, Reason> {
@@ -192,23 +165,14 @@ fn bounds(city: &Object<'_>) -> Result<Option<Bounds>, Reason> {
         (Some(node), _) => (node.clone(), node.parse(BOUNDS)?),
         (None, Some(node)) => {
             let [lon_min, lat_min, lon_max, lat_max] = node.parse("[west, south, east, north] in degrees")?;
-            let bounds = Bounds {
-                lat_min,
-                lat_max,
-                lon_min,
-                lon_max,
-            };
+            let bounds = Bounds { lat_min, lat_max, lon_min, lon_max };
             (node, bounds)
         }
         (None, None) => return Ok(None),
     };
     let is_on_globe =
         bounds.lat_min >= -90.0 && bounds.lat_max <= 90.0 && bounds.lon_min >= -360.0 && bounds.lon_max <= 360.0;
-    if bounds.is_sound() && is_on_globe {
-        Ok(Some(bounds))
-    } else {
-        Err(node.invalid(BOUNDS))
-    }
+    if bounds.is_sound() && is_on_globe { Ok(Some(bounds)) } else { Err(node.invalid(BOUNDS)) }
 }
 
 fn grid(settings: &Settings, city: &Object<'_>, cells: &Node<'_>) -> Result<ZonesConfig, Reason> {
@@ -256,10 +220,7 @@ fn periods(reader: &mut Reader, zone: &Object<'_>, place: &Place) -> Result<Vec<
         reader.check_members(&node.object()?, &PERIOD_FIELDS, &PERIOD_FIELDS, place)?;
         node.parse("a period with from and until in Unix seconds, and weekly windows")
     };
-    list.one_or_more("periods of one zone", PERIODS_MAX)?
-        .iter()
-        .map(period)
-        .collect()
+    list.one_or_more("periods of one zone", PERIODS_MAX)?.iter().map(period).collect()
 }
 
 fn outline(entry: &Object<'_>, budget: &mut CornerBudget) -> Result<Outline, Reason> {
@@ -269,18 +230,12 @@ fn outline(entry: &Object<'_>, budget: &mut CornerBudget) -> Result<Outline, Rea
             geometry::circle(point(&center)?, radius_m, budget)?
         }
         None => Outline {
-            vertices: ring(
-                &entry.required("vertices", "a list of corners, or center and radius_m")?,
-                budget,
-            )?,
+            vertices: ring(&entry.required("vertices", "a list of corners, or center and radius_m")?, budget)?,
             holes: Vec::new(),
         },
     };
     if let Some(holes) = entry.get("holes") {
-        outline.holes = holes
-            .parts()?
-            .map(|hole| ring(&hole, budget))
-            .collect::<Result<_, _>>()?;
+        outline.holes = holes.parts()?.map(|hole| ring(&hole, budget)).collect::<Result<_, _>>()?;
     }
     Ok(outline)
 }
@@ -302,9 +257,7 @@ fn point(node: &Node<'_>) -> Result<Point, Reason> {
 
 fn coordinates(object: &Object<'_>) -> Result<Point, Reason> {
     const DEGREES: &str = "a number of degrees";
-    let lon = object
-        .any(&["lon", "lng"])
-        .ok_or_else(|| object.missing("lon", DEGREES))?;
+    let lon = object.any(&["lon", "lng"]).ok_or_else(|| object.missing("lon", DEGREES))?;
     let lat = object.required("lat", DEGREES)?;
     Ok(Point::new(lat.number(DEGREES)?, lon.number(DEGREES)?))
 }

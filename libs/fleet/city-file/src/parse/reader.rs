@@ -37,10 +37,7 @@ impl Reader {
 
     /// The document that is being read.
     pub(super) fn document(&self) -> &Document {
-        self.parsed
-            .documents
-            .last()
-            .expect("features are read within a document")
+        self.parsed.documents.last().expect("features are read within a document")
     }
 
     /// Whether that document is not declared to hold something else.
@@ -52,27 +49,17 @@ impl Reader {
     pub(super) fn check_declared(&self) -> Result<(), Error> {
         let parsed = &self.parsed;
         let declared = |role: Role| parsed.documents.iter().find(|document| document.declared == Some(role));
-        let mut surfaces = parsed
-            .surfaces
-            .iter()
-            .chain(parsed.broken.iter().map(|broken| &broken.extent));
+        let mut surfaces = parsed.surfaces.iter().chain(parsed.broken.iter().map(|broken| &broken.extent));
         let has_area = parsed.settings.bounds.is_some() || surfaces.any(|part| part.role == Some(Role::Area));
         let has_chargers = !parsed.chargers.is_empty() || parsed.settings.lists_chargers;
         let (file, got, expected) = if let Some(file) = declared(Role::Area).filter(|_| !has_area) {
-            (
-                file,
-                "area",
-                "a polygon that is not a no-fly zone; give zones as --zones, and points as --chargers",
-            )
+            (file, "area", "a polygon that is not a no-fly zone; give zones as --zones, and points as --chargers")
         } else if let Some(file) = declared(Role::Charger).filter(|_| !has_chargers) {
             (file, "chargers", "a point; give polygons as --area or --zones")
         } else {
             return Ok(());
         };
-        let (field, got) = (
-            "role".to_owned(),
-            format!("\"{got}\" (--{got}), but the file has no {got}"),
-        );
+        let (field, got) = ("role".to_owned(), format!("\"{got}\" (--{got}), but the file has no {got}"));
         Err(Reason::Value { field, got, expected }.at(&file.place))
     }
 
@@ -106,11 +93,7 @@ impl Reader {
         slots: Option<&Node<'_>>,
         is_assumed: bool,
     ) -> Result<(), Reason> {
-        let charger = Charger {
-            name: place.name.clone(),
-            pos,
-            slots: slots.map(slots_of).transpose()?,
-        };
+        let charger = Charger { name: place.name.clone(), pos, slots: slots.map(slots_of).transpose()? };
         self.parsed.chargers.push(ChargerCandidate {
             place: place.clone(),
             document: self.parsed.documents.len() - 1,
@@ -180,11 +163,7 @@ impl Reader {
 
 fn check_count(what: &'static str, count: usize) -> Result<(), Reason> {
     let max = FEATURES_MAX;
-    if count <= max {
-        Ok(())
-    } else {
-        Err(Reason::Limit { what, max })
-    }
+    if count <= max { Ok(()) } else { Err(Reason::Limit { what, max }) }
 }
 
 /// A plain name, or one in several languages. Exports of tables write the latter as JSON within a string.
@@ -192,9 +171,7 @@ fn name_of(node: &Node<'_>) -> Option<String> {
     let Some(name) = node.text() else {
         return translated(node);
     };
-    let within = serde_json::from_str(&name)
-        .ok()
-        .and_then(|raw| translated(&Node::new(raw)));
+    let within = serde_json::from_str(&name).ok().and_then(|raw| translated(&Node::new(raw)));
     within.or(Some(name)).filter(|name| !name.is_empty())
 }
 
@@ -208,10 +185,7 @@ fn translated(node: &Node<'_>) -> Option<String> {
             None => names.extend(entry.translations()),
         }
     }
-    names
-        .into_iter()
-        .min_by_key(|(lang, _)| !lang.starts_with("en"))
-        .map(|(_, name)| name)
+    names.into_iter().min_by_key(|(lang, _)| !lang.starts_with("en")).map(|(_, name)| name)
 }
 
 fn slots_of(node: &Node<'_>) -> Result<u32, Reason> {

@@ -5,16 +5,8 @@ use crate::error::Reason;
 use crate::parsed::Role;
 use crate::place::excerpt;
 
-const AREA: [&str; 8] = [
-    "area",
-    "service_area",
-    "served_area",
-    "delivery_area",
-    "operating_area",
-    "city",
-    "city_area",
-    "boundary",
-];
+const AREA: [&str; 8] =
+    ["area", "service_area", "served_area", "delivery_area", "operating_area", "city", "city_area", "boundary"];
 const CHARGER: [&str; 5] = ["charger", "chargers", "charging_station", "charge_point", "depot"];
 const ZONE: [&str; 4] = ["no_fly", "no_fly_zone", "zone", "zones"];
 
@@ -84,9 +76,7 @@ pub(super) fn stated(properties: &Object<'_>) -> Result<StatedRole, Reason> {
         };
     }
     let flags = [("no_fly", Role::Zone), ("area", Role::Area), ("charger", Role::Charger)];
-    let flagged = flags
-        .into_iter()
-        .find_map(|(key, role)| properties.get(key)?.is_true().then_some(role));
+    let flagged = flags.into_iter().find_map(|(key, role)| properties.get(key)?.is_true().then_some(role));
     // In OpenStreetMap a nature reserve has `"type": "boundary"` too.
     let words = SHARED_KEYS.iter().filter_map(|key| properties.text(key));
     let named = || words.filter(|word| word != "boundary").find_map(|word| of_word(&word));
@@ -95,10 +85,7 @@ pub(super) fn stated(properties: &Object<'_>) -> Result<StatedRole, Reason> {
 
 /// Whether a property says "no-fly" or the like, and not merely "zone".
 pub(super) fn says_no_fly(properties: &Object<'_>) -> bool {
-    let mut words = OWN_KEYS
-        .iter()
-        .chain(&SHARED_KEYS)
-        .filter_map(|key| properties.text(key));
+    let mut words = OWN_KEYS.iter().chain(&SHARED_KEYS).filter_map(|key| properties.text(key));
     words.any(|word| is_no_fly(&word)) || properties.has("no_fly")
 }
 

@@ -40,10 +40,7 @@ struct Times {
 
 /// Reads `valid_from` and `valid_until` of a plain feature.
 pub(super) fn read_plain(surface: &mut Surface, properties: &Object<'_>) -> Result<(), Reason> {
-    let (from, until) = (
-        properties.get("valid_from"),
-        properties.any(&["valid_until", "valid_to"]),
-    );
+    let (from, until) = (properties.get("valid_from"), properties.any(&["valid_until", "valid_to"]));
     let mut times = Times::at(surface);
     let period = times.period(from.as_ref(), until.as_ref())?;
     times.apply(vec![period], surface);
@@ -68,33 +65,20 @@ pub(super) fn read_last_end(surface: &mut Surface, zone: &Object<'_>) {
     let mut times = Times::at(surface);
     let mut end = |period: &Object<'_>| {
         let is_limited = |flag: Node<'_>| !flag.is_true() && flag.text().is_none_or(|word| normalise(&word) == "no");
-        let until = times
-            .instant(&period.any(&["endDateTime", "valid_until", "valid_to"])?)
-            .ok()?
-            .1;
-        let from = period
-            .any(&["startDateTime", "valid_from"])
-            .map(|node| times.instant(&node));
+        let until = times.instant(&period.any(&["endDateTime", "valid_until", "valid_to"])?).ok()?.1;
+        let from = period.any(&["startDateTime", "valid_from"]).map(|node| times.instant(&node));
         let last = from.transpose().ok()?.map_or(until, |from| from.1.max(until));
         period.get("permanent").is_none_or(is_limited).then_some(last)
     };
     let until = match zone.any(&["limitedApplicability", "applicability"]) {
         None => end(zone),
         Some(list) => {
-            let entries = list
-                .one_or_more("periods of one zone", FEATURES_MAX)
-                .unwrap_or_default();
+            let entries = list.one_or_more("periods of one zone", FEATURES_MAX).unwrap_or_default();
             let ends: Option<Vec<f64>> = entries.iter().map(|entry| end(&entry.object().ok()?)).collect();
             ends.into_iter().flatten().reduce(f64::max)
         }
     };
-    times.apply(
-        vec![Period {
-            until,
-            ..Period::default()
-        }],
-        surface,
-    );
+    times.apply(vec![Period { until, ..Period::default() }], surface);
 }
 
 /// The end of validity of an ED-318 file as a whole, Unix seconds.
@@ -111,10 +95,7 @@ impl Times {
     #[expect(clippy::cast_possible_truncation, reason = "a longitude is at most 180")]
     fn at(surface: &Surface) -> Self {
         let hours = (surface.first_corner().lon.abs() / 15.0).round() as i32;
-        Self {
-            slack_sec: (hours * HOUR_SEC + CLOCKS_OFF_SEC).min(14 * HOUR_SEC),
-            is_widened: false,
-        }
+        Self { slack_sec: (hours * HOUR_SEC + CLOCKS_OFF_SEC).min(14 * HOUR_SEC), is_widened: false }
     }
 
     fn apply(self, periods: Vec<Period>, surface: &mut Surface) {
@@ -165,15 +146,10 @@ impl Times {
             return Ok((seconds(exact), seconds(exact)));
         }
         let local: civil::DateTime = text.parse().map_err(|_| node.invalid(INSTANT))?;
-        let as_utc = local
-            .duration_since(civil::date(1970, 1, 1).at(0, 0, 0, 0))
-            .as_secs_f64();
+        let as_utc = local.duration_since(civil::date(1970, 1, 1).at(0, 0, 0, 0)).as_secs_f64();
         let length_sec = if text.contains(':') { 0 } else { DAY_SEC };
         self.is_widened = true;
-        Ok((
-            as_utc - f64::from(self.slack_sec),
-            as_utc + f64::from(length_sec + self.slack_sec),
-        ))
+        Ok((as_utc - f64::from(self.slack_sec), as_utc + f64::from(length_sec + self.slack_sec)))
     }
 
     /// A daily period; `None` if it has no limits.
@@ -194,11 +170,7 @@ impl Times {
             (_, _, (start, end)) => {
                 let is_daylight =
                     matches!(start.as_deref(), Some("bmct" | "sr")) && matches!(end.as_deref(), Some("ss" | "eect"));
-                (
-                    TimeOfDay::default(),
-                    if is_daylight { DAY_SEC } else { 2 * DAY_SEC },
-                    false,
-                )
+                (TimeOfDay::default(), if is_daylight { DAY_SEC } else { 2 * DAY_SEC }, false)
             }
         };
         self.is_widened |= !is_exact;
@@ -217,10 +189,7 @@ impl Times {
 
 /// The days of a daily period; all of them if it names none.
 fn days(daily: &Object<'_>) -> Result<Vec<Weekday>, Reason> {
-    let nodes = daily
-        .get("day")
-        .map(|list| list.one_or_more("days", PERIODS_MAX))
-        .transpose()?;
+    let nodes = daily.get("day").map(|list| list.one_or_more("days", PERIODS_MAX)).transpose()?;
     let mut words = Vec::new();
     for node in nodes.unwrap_or_default() {
         let word = normalise(&node.text().unwrap_or_default());
@@ -230,10 +199,7 @@ fn days(daily: &Object<'_>) -> Result<Vec<Weekday>, Reason> {
         words.push(word);
     }
     let is_named = |name: &str| words.is_empty() || words.iter().any(|word| word == name || word == "any");
-    Ok(DAYS
-        .into_iter()
-        .filter_map(|(name, day)| is_named(name).then_some(day))
-        .collect())
+    Ok(DAYS.into_iter().filter_map(|(name, day)| is_named(name).then_some(day)).collect())
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -248,9 +214,7 @@ fn time_of_day(node: &Node<'_>) -> Result<TimeOfDay, Reason> {
     // Some files give a whole date.
     let text = text.rsplit('T').next().unwrap_or_default();
     let (time, offset) = text.split_at(text.find(['Z', '+', '-']).unwrap_or(text.len()));
-    let is_midnight = time
-        .strip_prefix("24:00")
-        .is_some_and(|rest| rest.trim_matches([':', '0', '.']).is_empty());
+    let is_midnight = time.strip_prefix("24:00").is_some_and(|rest| rest.trim_matches([':', '0', '.']).is_empty());
     let sec = match time.parse::<civil::Time>() {
         Ok(time) => i32::from(time.hour()) * HOUR_SEC + i32::from(time.minute()) * 60 + i32::from(time.second()),
         Err(_) if is_midnight => DAY_SEC,

@@ -21,10 +21,7 @@ fn the_evident_polygon_is_the_area_and_the_report_says_why() {
     let larger_elsewhere = plain(square(8.0, 46.0, 0.5));
     for (file, why) in [
         (square(7.3, 46.9, 0.2), "f.json: it is the only polygon of its file"),
-        (
-            collection(&[small.clone(), area.clone()]),
-            "f.json, features[1]: it contains the other polygons",
-        ),
+        (collection(&[small.clone(), area.clone()]), "f.json, features[1]: it contains the other polygons"),
         (
             collection(&[larger_elsewhere, small, area, plain(point(7.31, 46.91))]),
             "f.json, features[2]: it contains the chargers",
@@ -40,10 +37,7 @@ fn the_evident_polygon_is_the_area_and_the_report_says_why() {
 #[test]
 fn a_zone_is_not_taken_for_the_area() {
     let inside = in_bern(&square(7.41, 46.95, 0.01)).unwrap();
-    assert_eq!(
-        (&inside.city.area, &inside.city.chargers),
-        (&bern().area, &bern().chargers)
-    );
+    assert_eq!((&inside.city.area, &inside.city.chargers), (&bern().area, &bern().chargers));
     assert_eq!(items(&inside, NoteKind::ZoneAssumed), ["f.json"]);
 
     let elsewhere = square(8.5, 47.3, 0.1);
@@ -60,28 +54,15 @@ fn a_zone_is_not_taken_for_the_area() {
 #[test]
 fn a_new_area_keeps_what_fits_it() {
     let import = in_bern(&square(7.41, 46.9, 0.1)).unwrap();
-    assert_eq!(
-        (import.city.name.as_deref(), import.city.chargers.len()),
-        (Some("Bern"), 2)
-    );
+    assert_eq!((import.city.name.as_deref(), import.city.chargers.len()), (Some("Bern"), 2));
     assert_eq!(zone_names(&import.city), ["Old town", "Hospital"]);
-    assert_eq!(
-        items(&import, NoteKind::Removed),
-        ["the current city, chargers[0] \"West\""]
-    );
+    assert_eq!(items(&import, NoteKind::Removed), ["the current city, chargers[0] \"West\""]);
 
-    let moved = read(&[source("area.geojson", square(8.5, 47.3, 0.1))], &bern())
-        .unwrap()
-        .city;
+    let moved = read(&[source("area.geojson", square(8.5, 47.3, 0.1))], &bern()).unwrap().city;
     assert!(moved.name.is_none() && moved.chargers.is_empty() && moved.no_fly.is_empty());
-    let replaced = in_bern(&json!([square(7.41, 46.9, 0.1), {"replace": true}]))
-        .unwrap()
-        .city;
+    let replaced = in_bern(&json!([square(7.41, 46.9, 0.1), {"replace": true}])).unwrap().city;
     assert!(replaced.chargers.is_empty() && replaced.no_fly.is_empty());
-    assert_rejected(
-        in_bern(&json!([point(7.41, 46.96), {"replace": true}])),
-        &["no area found"],
-    );
+    assert_rejected(in_bern(&json!([point(7.41, 46.96), {"replace": true}])), &["no area found"]);
 }
 
 #[test]
@@ -113,10 +94,7 @@ fn zones_that_a_route_could_ever_reach_are_kept() {
     assert_eq!(zone_names(&import.city), ["beyond the wall", "wall", "apart"]);
     assert_eq!(
         items(&import, NoteKind::NearArea),
-        [
-            "f.json, features[0] \"beyond the wall\"",
-            "f.json, features[2] \"apart\""
-        ]
+        ["f.json, features[0] \"beyond the wall\"", "f.json, features[2] \"apart\""]
     );
     assert_eq!(items(&import, NoteKind::OutsideArea).len(), 20);
     assert!(import.report.to_string().contains("  and 10 more\n"));
@@ -144,13 +122,7 @@ fn only_an_unambiguous_file_name_decides_the_role() {
 
 #[test]
 fn a_timed_zone_may_cover_a_charger() {
-    let fair = feature(
-        point(7.395, 46.945),
-        json!({"radius": 200, "valid_until": "2030-08-01T00:00Z"}),
-    );
+    let fair = feature(point(7.395, 46.945), json!({"radius": 200, "valid_until": "2030-08-01T00:00Z"}));
     let import = in_bern(&fair).unwrap();
-    assert_eq!(
-        items(&import, NoteKind::ChargerClosed),
-        ["the current city, chargers[0] \"West\""]
-    );
+    assert_eq!(items(&import, NoteKind::ChargerClosed), ["the current city, chargers[0] \"West\""]);
 }

@@ -15,17 +15,11 @@ use crate::{rome, source, zone_names};
 const KM_PER_DEG: f64 = 111.195;
 
 fn at(east: f64, north: f64) -> Point {
-    Point::new(
-        north / KM_PER_DEG,
-        domain::geo::lon_near(180.0 + east / KM_PER_DEG, 0.0),
-    )
+    Point::new(north / KM_PER_DEG, domain::geo::lon_near(180.0 + east / KM_PER_DEG, 0.0))
 }
 
 fn km_of(point: Point) -> (f64, f64) {
-    (
-        (point.lon.rem_euclid(360.0) - 180.0) * KM_PER_DEG,
-        point.lat * KM_PER_DEG,
-    )
+    ((point.lon.rem_euclid(360.0) - 180.0) * KM_PER_DEG, point.lat * KM_PER_DEG)
 }
 
 fn block(east: f64, north: f64, half: f64) -> Rect {
@@ -75,10 +69,7 @@ fn town(zones: &[Value]) -> Outcome {
 }
 
 fn national() -> [Value; 2] {
-    [
-        zone("Prison", block(3.0, -3.0, 0.5)),
-        zone("Airport", block(0.0, 9.0, 2.0)),
-    ]
+    [zone("Prison", block(3.0, -3.0, 0.5)), zone("Airport", block(0.0, 9.0, 2.0))]
 }
 
 fn fire() -> Value {
@@ -88,10 +79,8 @@ fn fire() -> Value {
 /// The town as release 81593f3e stored it: with the zones within 1 km of the area or of a detour, and no known region.
 fn released_town(zones: &[Rect]) -> ZonesConfig {
     let is_near = |zone: &Rect, to: Rect| {
-        zone.intersects(&Rect::new(
-            (to.min().x - 1.0, to.min().y - 1.0),
-            (to.max().x + 1.0, to.max().y + 1.0),
-        )) && zone.intersects(&block(0.0, 0.0, 25.0))
+        zone.intersects(&Rect::new((to.min().x - 1.0, to.min().y - 1.0), (to.max().x + 1.0, to.max().y + 1.0)))
+            && zone.intersects(&block(0.0, 0.0, 25.0))
     };
     let mut reached = block(0.0, 0.0, 5.0);
     for zone in zones.iter().cycle().take(zones.len().pow(2)) {
@@ -100,11 +89,7 @@ fn released_town(zones: &[Rect]) -> ZonesConfig {
             reached = geo::BoundingRect::bounding_rect(&both).unwrap();
         }
     }
-    let kept: Vec<_> = zones
-        .iter()
-        .filter(|rect| is_near(rect, reached))
-        .map(|rect| zone("Prison", *rect))
-        .collect();
+    let kept: Vec<_> = zones.iter().filter(|rect| is_near(rect, reached)).map(|rect| zone("Prison", *rect)).collect();
     town(&kept).city.with_no_fly_known_within(None)
 }
 
@@ -138,10 +123,7 @@ fn a_released_city_warns_until_its_zones_are_set_again() {
         assert!(is_unsafe(&change, &old), "{change}");
         let changed = apply(&change, &old).city;
         assert!(is_unsafe(&inside, &changed) && is_unsafe(&json!(changed), &rome()));
-        assert!(!is_unsafe(
-            &fire(),
-            &apply(&json!({"no_fly": national()}), &changed).city
-        ));
+        assert!(!is_unsafe(&fire(), &apply(&json!({"no_fly": national()}), &changed).city));
     }
     assert!(is_unsafe(&json!([old, charger(0.0, 14.0)]), &rome()));
 
@@ -172,10 +154,7 @@ fn the_file_of_a_neighbouring_town_is_added_once() {
 
 #[test]
 fn a_longer_range_keeps_zones_farther_out() {
-    let files = [source(
-        "f.json",
-        json!({"no_fly": [zone("Far", block(100.0, 0.0, 1.0))]}),
-    )];
+    let files = [source("f.json", json!({"no_fly": [zone("Far", block(100.0, 0.0, 1.0))]}))];
     for (battery_per_km, kept) in [(2.0, 0), (0.5, 1), (0.0, 1)] {
         let (import, _) =
             city_file::read_for_fleet(&files, &town(&[]).city, &Options::default(), battery_per_km).unwrap();
@@ -200,10 +179,7 @@ fn the_default_city_gets_no_warning_of_missing_zones() {
         json!({"add": true, "no_fly": [{"name": "Fire", "center": {"lat": 41.98, "lon": 12.5}, "radius_m": 3000}]});
     let added = apply(&at_the_border, &rome());
     assert!(!warns(&added, NoteKind::OutsideArea));
-    assert_eq!(
-        apply(&json!({"remove": "Fire"}), &added.city).city.no_fly,
-        NoFly::default()
-    );
+    assert_eq!(apply(&json!({"remove": "Fire"}), &added.city).city.no_fly, NoFly::default());
 }
 
 #[derive(Debug, Clone)]
@@ -245,10 +221,8 @@ fn crossed(city: &ZonesConfig, served: Rect, published: &[Rect]) -> Option<Rect>
     let pairs = (0..ends.len()).flat_map(|to| (0..to).map(move |from| (from, to)));
     let ways = pairs.map(|(from, to)| city.way(ends[from], ends[to]));
     ways.filter(|way| way.km() <= 50.0).find_map(|way| {
-        let meets = |zone: &Rect| {
-            way.pieces()
-                .any(|(from, to)| Line::new(km_of(from), km_of(to)).intersects(&inset(*zone)))
-        };
+        let meets =
+            |zone: &Rect| way.pieces().any(|(from, to)| Line::new(km_of(from), km_of(to)).intersects(&inset(*zone)));
         published.iter().copied().find(meets)
     })
 }

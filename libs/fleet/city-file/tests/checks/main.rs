@@ -1,9 +1,6 @@
 //! Files as users have them, through the public interface.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a panic in a test's helpers is the report, as it is in the tests"
-)]
+#![expect(clippy::unwrap_used, reason = "a panic in a test's helpers is the report, as it is in the tests")]
 
 mod airspace;
 mod area;
@@ -30,10 +27,7 @@ fn time(text: &str) -> f64 {
 }
 
 fn source(name: &str, text: impl std::fmt::Display) -> Source {
-    Source {
-        name: name.to_owned(),
-        text: text.to_string(),
-    }
+    Source { name: name.to_owned(), text: text.to_string() }
 }
 
 fn read(files: &[Source], current: &ZonesConfig) -> Result<Import, Error> {
@@ -61,13 +55,7 @@ fn in_bern(document: &Value) -> Result<Import, Error> {
 
 /// A closed ring with its south-west corner at `lon`, `lat`.
 fn ring(lon: f64, lat: f64, side: f64) -> Value {
-    json!([
-        [lon, lat],
-        [lon + side, lat],
-        [lon + side, lat + side],
-        [lon, lat + side],
-        [lon, lat]
-    ])
+    json!([[lon, lat], [lon + side, lat], [lon + side, lat + side], [lon, lat + side], [lon, lat]])
 }
 
 fn square(lon: f64, lat: f64, side: f64) -> Value {
@@ -79,11 +67,7 @@ fn point(lon: f64, lat: f64) -> Value {
 }
 
 fn feature(geometry: Value, properties: Value) -> Value {
-    Value::from_iter([
-        ("type", json!("Feature")),
-        ("geometry", geometry),
-        ("properties", properties),
-    ])
+    Value::from_iter([("type", json!("Feature")), ("geometry", geometry), ("properties", properties)])
 }
 
 fn collection(features: &[Value]) -> Value {

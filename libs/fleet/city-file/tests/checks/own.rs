@@ -25,10 +25,7 @@ fn an_exported_city_is_imported_unchanged() {
 fn a_value_of_the_kv_keeps_its_charge_points_when_zones_are_added() {
     let milan: Value = serde_json::from_str(include_str!("../../../../../docs/examples/milan.json")).unwrap();
     let city = in_bern(&milan).unwrap().city;
-    assert_eq!(
-        city,
-        serde_json::from_value::<ZonesConfig>(milan["value"].clone()).unwrap()
-    );
+    assert_eq!(city, serde_json::from_value::<ZonesConfig>(milan["value"].clone()).unwrap());
     let with_zone = read(&[source("f.json", square(9.25, 45.5, 0.01))], &city).unwrap().city;
     assert_eq!((with_zone.no_fly.zones().len(), &with_zone.zones), (1, &city.zones));
     let over_one = [source("zones.json", square(9.12, 45.47, 0.01))];
@@ -41,37 +38,22 @@ fn the_short_form_of_the_manual() {
     let manual = include_str!("../../../../../docs/fleet/city.md");
     let example = manual.split("```json\n").nth(1).unwrap().split("```").next().unwrap();
     let city = read(&[source("short.json", example)], &rome()).unwrap().city;
-    assert_eq!(
-        (city.name.as_deref(), zone_names(&city)),
-        (Some("Bern"), vec!["Hospital"])
-    );
+    assert_eq!((city.name.as_deref(), zone_names(&city)), (Some("Bern"), vec!["Hospital"]));
     assert_eq!(city.charge_points().collect::<Vec<_>>(), [Point::new(46.945, 7.395)]);
 }
 
 #[test]
 fn a_mistake_that_would_lose_zones_is_rejected() {
-    assert_rejected(
-        in_bern(&json!({"name": "B", "noflys": []})),
-        &["did you mean \"no_fly\""],
-    );
-    assert_rejected(
-        in_bern(&json!({"name": "B", "no_fly_zones": []})),
-        &["did you mean \"no_fly\""],
-    );
-    assert_rejected(
-        in_bern(&json!({"zones": [{"vertices": []}]})),
-        &["no-fly zones belong in no_fly"],
-    );
+    assert_rejected(in_bern(&json!({"name": "B", "noflys": []})), &["did you mean \"no_fly\""]);
+    assert_rejected(in_bern(&json!({"name": "B", "no_fly_zones": []})), &["did you mean \"no_fly\""]);
+    assert_rejected(in_bern(&json!({"zones": [{"vertices": []}]})), &["no-fly zones belong in no_fly"]);
     let lists = json!({"no_fly": [{"name": "z", "vertices": [[46.9, 7.4], [46.9, 7.5], [47, 7.4]]}]});
     assert_rejected(in_bern(&lists), &["no_fly[0] \"z\": vertices[0] is [46.9,7.4]"]);
 }
 
 #[test]
 fn a_bundle_is_read_like_its_files() {
-    let files = [
-        source("bern.geojson", BERN),
-        source("more.json", json!([square(7.41, 46.96, 0.003)])),
-    ];
+    let files = [source("bern.geojson", BERN), source("more.json", json!([square(7.41, 46.96, 0.003)]))];
     let bundle = source("body", city_file::bundle(&files).unwrap());
     assert_eq!(read(&[bundle], &rome()).unwrap(), read(&files, &rome()).unwrap());
 }

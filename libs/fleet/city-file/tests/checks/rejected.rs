@@ -16,10 +16,7 @@ fn unsupported_files_are_rejected() {
         (b"{\"name\": \"Z\xFCrich\"}", "not UTF-8"),
         (br#"{"version": 0.6, "elements": []}"#, "Overpass"),
         (br#"{"hello": 1}"#, "no area, charger or no-fly zone found"),
-        (
-            br#"{"type": "FeatureCollection", "features": []}"#,
-            "no area, charger or no-fly zone found",
-        ),
+        (br#"{"type": "FeatureCollection", "features": []}"#, "no area, charger or no-fly zone found"),
         (br#"{"no_fly": [], "no_fly": []}"#, "no_fly is given twice"),
     ];
     for (bytes, reason) in files {
@@ -34,32 +31,16 @@ fn invalid_features_are_rejected() {
     let line = json!({"type": "LineString", "coordinates": [[7.4, 46.9], [7.5, 46.9]]});
     let here = || point(7.42, 46.96);
     for (geometry, mut properties, reason) in [
-        (
-            two_corners,
-            json!({}),
-            "geometry.coordinates[0] is [[7.4,46.9],[7.5,46.9],[7.4,46.9]]; expected a ring",
-        ),
+        (two_corners, json!({}), "geometry.coordinates[0] is [[7.4,46.9],[7.5,46.9],[7.4,46.9]]; expected a ring"),
         (point(2_600_000.0, 1_200_000.0), json!({}), "LV95"),
         (point(37.7, -122.4), json!({}), "seem to be exchanged"),
         (point(46.96, 7.42), json!({}), "inside it with the two exchanged"),
-        (
-            square(46.96, 7.42, 0.01),
-            json!({"kind": "no_fly"}),
-            "inside it with the two exchanged",
-        ),
+        (square(46.96, 7.42, 0.01), json!({"kind": "no_fly"}), "inside it with the two exchanged"),
         (point(8.54, 47.37), json!({}), "km outside the area"),
-        (
-            json!({"type": "Point", "coordinates": ["7.4", null]}),
-            json!({}),
-            "expected a position",
-        ),
+        (json!({"type": "Point", "coordinates": ["7.4", null]}), json!({}), "expected a position"),
         (json!({"type": "Blob"}), json!({}), "geometry.type is \"Blob\""),
         (line, json!({"kind": "no_fly"}), "geometry is an open line"),
-        (
-            square(7.4, 46.9, 0.1),
-            json!({"kind": "charger"}),
-            "expected a Point for a charger",
-        ),
+        (square(7.4, 46.9, 0.1), json!({"kind": "charger"}), "expected a Point for a charger"),
         (square(7.4, 46.9, 0.1), json!({"kind": "aera"}), "did you mean \"area\""),
         (here(), json!({"slots": 2.5}), "properties.slots is 2.5"),
         (here(), json!({"slots": -1}), "properties.slots is -1"),
@@ -67,17 +48,10 @@ fn invalid_features_are_rejected() {
         (here(), json!({"raduis": 300}), "did you mean \"radius\""),
         (here(), json!({"kind": "no_fly"}), "properties.radius is missing"),
         (here(), json!({"radius": 300, "slots": 2}), "both slots and a radius"),
-        (
-            point(7.40, 46.94),
-            json!({}),
-            "at the same place as f.json, features[0] \"first\"",
-        ),
+        (point(7.40, 46.94), json!({}), "at the same place as f.json, features[0] \"first\""),
     ] {
         properties["name"] = json!("bad\u{1b}[2J\none");
-        let file = collection(&[
-            feature(point(7.40, 46.94), json!({"name": "first"})),
-            feature(geometry, properties),
-        ]);
+        let file = collection(&[feature(point(7.40, 46.94), json!({"name": "first"})), feature(geometry, properties)]);
         assert_rejected(in_bern(&file), &["f.json, features[1] \"bad [2J one\": ", reason]);
     }
 }
@@ -98,19 +72,13 @@ fn files_beyond_the_limits_are_rejected() {
     let zone = format!("[{}]", crate::ring(7.41, 46.96, 0.001));
     for (text, reason) in [
         (" ".repeat(BYTES_MAX + 1), "more than 33554432 bytes"),
-        (
-            format!(r#"{{"features": [{}]}}"#, many("{}", FEATURES_MAX + 1)),
-            "more than 20000 features",
-        ),
+        (format!(r#"{{"features": [{}]}}"#, many("{}", FEATURES_MAX + 1)), "more than 20000 features"),
         (
             format!(r#"{{"type": "MultiPoint", "coordinates": [{}]}}"#, many("0", 1_000_001)),
             "more than 1000000 corners",
         ),
         (
-            format!(
-                r#"{{"type": "MultiPoint", "coordinates": [{}]}}"#,
-                many("[7.4,46.9]", 1_025)
-            ),
+            format!(r#"{{"type": "MultiPoint", "coordinates": [{}]}}"#, many("[7.4,46.9]", 1_025)),
             "more than 1024 chargers",
         ),
         (
@@ -118,9 +86,7 @@ fn files_beyond_the_limits_are_rejected() {
             "more than 5000 no-fly zones",
         ),
     ] {
-        let error = read(&[source("f.json", text)], &bern())
-            .map(|import| import.report)
-            .unwrap_err();
+        let error = read(&[source("f.json", text)], &bern()).map(|import| import.report).unwrap_err();
         assert!(error.is_too_large() && error.to_string().contains(reason), "{error}");
     }
     let deep = format!("{}{}", "[".repeat(10_000), "]".repeat(10_000));

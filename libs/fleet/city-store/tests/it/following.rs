@@ -90,11 +90,9 @@ async fn a_lost_or_altered_chunk_is_a_problem_and_the_spare_keeps_the_city() {
     set(&fake, large("a")).await;
     let key = chunk_keys(&fake).remove(1);
     let altered = fake.record::<String>(&key).unwrap().replacen("41", "42", 1);
-    for (value, expected) in [
-        (Some(json!(altered)), "chunks.sha256"),
-        (Some(json!(7)), "is not a string"),
-        (None, "is missing"),
-    ] {
+    for (value, expected) in
+        [(Some(json!(altered)), "chunks.sha256"), (Some(json!(7)), "is not a string"), (None, "is missing")]
+    {
         match value {
             Some(value) => fake.set(&key, &value),
             None => drop(fake.with(|store| store.remove(&key))),
@@ -136,10 +134,7 @@ async fn a_reader_starts_again_if_its_chunks_were_swept() {
     for key in old_keys {
         fake.with(|store| store.remove(&key));
     }
-    let source = Stale {
-        kv: fake.client(),
-        first: Mutex::new(old_head),
-    };
+    let source = Stale { kv: fake.client(), first: Mutex::new(old_head) };
     let mut follower = Follower::new(small("default"));
     follower.refresh(&source, NOW).await.unwrap();
     assert!(*follower.snapshot().city == large("new") && follower.snapshot().problem.is_none());
@@ -202,10 +197,7 @@ async fn a_failed_copy_to_the_fallback_is_retried() {
 async fn the_zones_in_force_follow_the_time_even_while_the_kv_is_down() {
     let begins = NOW + 2.0 * LEAD_SEC;
     let later = NoFlyZone {
-        valid: vec![Period {
-            from: Some(begins),
-            ..Period::default()
-        }],
+        valid: vec![Period { from: Some(begins), ..Period::default() }],
         ..small("a").no_fly.zones()[0].clone()
     };
     let no_fly = NoFly::new(vec![later]).unwrap();

@@ -21,10 +21,7 @@ async fn a_small_city_is_whole_in_the_key_and_a_large_one_leaves_only_its_grid_t
     set(&fake, large("b")).await;
     let head = fake.value(ZONES_CONFIG).unwrap();
     assert!(head.to_string().len() < 2_000 && head["chunks"]["count"] == 3, "{head}");
-    assert_eq!(
-        fake.record::<ZonesConfig>(ZONES_CONFIG).unwrap().zones,
-        large("b").zones
-    );
+    assert_eq!(fake.record::<ZonesConfig>(ZONES_CONFIG).unwrap().zones, large("b").zones);
     assert!(*fresh_snapshot(&fake).await.city == large("b"));
 }
 
@@ -46,10 +43,7 @@ async fn many_chargers_with_long_names_go_into_the_chunks() {
         pos: Point::new(41.95, 12.4 + f64::from(index) * 1e-4),
         slots: None,
     };
-    let city = ZonesConfig {
-        chargers: (0..1_024).map(charger).collect(),
-        ..small("a")
-    };
+    let city = ZonesConfig { chargers: (0..1_024).map(charger).collect(), ..small("a") };
     let fake = FakeKv::start().await;
     set(&fake, city.clone()).await;
     assert!(fake.value(ZONES_CONFIG).unwrap().get("chargers").is_none());

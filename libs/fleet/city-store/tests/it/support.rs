@@ -26,14 +26,8 @@ pub(crate) fn large(name: &str) -> ZonesConfig {
         let (sin, cos) = (TAU * f64::from(index) / 6_000.0).sin_cos();
         Point::new(41.89 + 0.08 * sin, 12.48 + 0.1 * cos)
     };
-    let outline = Outline {
-        vertices: (0..6_000).map(corner).collect(),
-        holes: Vec::new(),
-    };
-    ZonesConfig {
-        area: vec![outline],
-        ..small(name)
-    }
+    let outline = Outline { vertices: (0..6_000).map(corner).collect(), holes: Vec::new() };
+    ZonesConfig { area: vec![outline], ..small(name) }
 }
 
 /// A program that has just started, and has read the KV once.

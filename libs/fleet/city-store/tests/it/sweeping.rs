@@ -18,10 +18,7 @@ struct TestSweeper {
 
 impl TestSweeper {
     fn new() -> Self {
-        Self {
-            sweeper: Sweeper::default(),
-            now: Instant::now(),
-        }
+        Self { sweeper: Sweeper::default(), now: Instant::now() }
     }
 
     /// The number of sets that a sweep `sec` seconds later leaves.

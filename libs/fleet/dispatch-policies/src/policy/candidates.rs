@@ -43,11 +43,7 @@ pub(super) fn candidate(
         Precision::LowerBound => snapshot.pairs.least_charge(o, d)?,
         Precision::Exact => snapshot.pairs.charge(o, d)?,
     };
-    let kept = if d.heading == Heading::Pickup(order) {
-        swap_gain_min
-    } else {
-        0.0
-    };
+    let kept = if d.heading == Heading::Pickup(order) { swap_gain_min } else { 0.0 };
     Some(Candidate {
         place,
         detour_km: charge.detour_km,
@@ -85,12 +81,7 @@ impl Nearest {
         let is_small = eligible.len() <= DENSE_MAX;
         // If a grid rejects a coordinate (not finite), every drone is a candidate for every order, as in a small fleet.
         let grids = (!is_small).then(|| Some([grid(true)?, grid(false)?])).flatten();
-        Self {
-            grids,
-            coming,
-            eligible: eligible.len(),
-            count,
-        }
+        Self { grids, coming, eligible: eligible.len(), count }
     }
 
     /// Whether an order lists only some of the drones.

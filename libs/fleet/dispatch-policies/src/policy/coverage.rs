@@ -59,11 +59,7 @@ impl Guard {
 
 /// The first guard with the least reach, and the reach.
 fn nearest(guards: &[Guard], point: Point) -> Option<(usize, f64)> {
-    guards
-        .iter()
-        .map(|guard| guard.reach_km(point))
-        .enumerate()
-        .min_by(|a, b| a.1.total_cmp(&b.1))
+    guards.iter().map(|guard| guard.reach_km(point)).enumerate().min_by(|a, b| a.1.total_cmp(&b.1))
 }
 
 /// A grid of the guards, if they are many. [`nearest_in`] relies on delays that are not negative.

@@ -26,12 +26,7 @@ impl Score {
     /// preferred and full ones are kept for long orders. Speeds are only compared, so any unit will do.
     #[must_use]
     pub fn new(pickup_km: f64, ring_km: f64, zones_apart: u8, battery_pct: f64, speed: f64) -> Self {
-        Self {
-            ring: (pickup_km / ring_km).floor(),
-            zones_apart,
-            battery_pct,
-            speed,
-        }
+        Self { ring: (pickup_km / ring_km).floor(), zones_apart, battery_pct, speed }
     }
 
     /// The order of scores: the better one is less.
@@ -78,9 +73,7 @@ impl Policy for Greedy {
             if is_taken[index] {
                 continue;
             }
-            if let Some(drone) = take_best(&mut idle, |&drone| {
-                score(snapshot.pairs, order, &snapshot.drones[drone])
-            }) {
+            if let Some(drone) = take_best(&mut idle, |&drone| score(snapshot.pairs, order, &snapshot.drones[drone])) {
                 plan.pickups.push((index, drone));
             }
         }
@@ -91,13 +84,7 @@ impl Policy for Greedy {
 fn score(pairs: &dyn Pairs, order: &Order, drone: &Drone) -> Option<Score> {
     let pickup_km = drone.at.km_to(order.origin) + pairs.charge(order, drone)?.detour_km;
     let (zones_apart, battery_pct) = (pairs.zones_apart(order, drone), pairs.battery_pct(drone));
-    Some(Score::new(
-        pickup_km,
-        RING_KM,
-        zones_apart,
-        battery_pct,
-        drone.km_per_min,
-    ))
+    Some(Score::new(pickup_km, RING_KM, zones_apart, battery_pct, drone.km_per_min))
 }
 
 #[cfg(test)]

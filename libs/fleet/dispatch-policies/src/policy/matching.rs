@@ -45,12 +45,7 @@ pub struct MatchingSettings {
 
 impl Default for MatchingSettings {
     fn default() -> Self {
-        Self {
-            look_ahead_min: 60.0,
-            swap_gain_min: 0.1,
-            candidates: 32,
-            unserved_min: 10_000.0,
-        }
+        Self { look_ahead_min: 60.0, swap_gain_min: 0.1, candidates: 32, unserved_min: 10_000.0 }
     }
 }
 
@@ -73,24 +68,15 @@ impl Policy for Matching {
 
 /// Minutes as the solver's integers: milliseconds, within its range.
 pub(super) fn milliseconds(minutes: f64) -> i64 {
-    #[expect(
-        clippy::cast_possible_truncation,
-        reason = "`as` saturates; what is out of range is cut off there"
-    )]
+    #[expect(clippy::cast_possible_truncation, reason = "`as` saturates; what is out of range is cut off there")]
     let rounded = (minutes * 60_000.0).round() as i64;
     rounded.clamp(-COST_MAX, COST_MAX)
 }
 
 /// The plan of these pairs: ready drones fly, orders of the others are promised.
 pub(super) fn plan_of(snapshot: &Snapshot<'_>, pairs: Vec<(usize, usize)>) -> Plan {
-    let (pickups, promised) = pairs
-        .into_iter()
-        .partition(|&(_, drone)| snapshot.drones[drone].is_ready());
-    Plan {
-        pickups,
-        promised,
-        moves: Vec::new(),
-    }
+    let (pickups, promised) = pairs.into_iter().partition(|&(_, drone)| snapshot.drones[drone].is_ready());
+    Plan { pickups, promised, moves: Vec::new() }
 }
 
 /// The pairs (order, drone) of least total cost. `terms` are added to a pair's cost, `patience` to the cost of leaving an order unserved.
@@ -111,10 +97,8 @@ pub(super) fn least_cost(
     let eligible: Vec<usize> = (0..snapshot.drones.len())
         .filter(|&drone| snapshot.drones[drone].ready_in_min <= settings.look_ahead_min)
         .collect();
-    let columns: Vec<ColumnId> = eligible
-        .iter()
-        .map(|_| solver.add_column().expect("fleets are below 2^22 drones"))
-        .collect();
+    let columns: Vec<ColumnId> =
+        eligible.iter().map(|_| solver.add_column().expect("fleets are below 2^22 drones")).collect();
     let problem = Problem {
         near: Nearest::new(snapshot, &eligible, settings.candidates),
         snapshot,
@@ -161,33 +145,20 @@ impl<T: Fn(usize, &Drone) -> f64, P: Fn(usize) -> f64> Problem<'_, T, P> {
     /// Adds a row for each order. Returns them, and what is left of `limit`.
     fn add_rows(&self, solver: &mut Solver, limit: u64) -> Result<(Vec<Row>, u64), Stopped> {
         let is_lazy = self.snapshot.pairs.is_slow();
-        let precision = if is_lazy {
-            Precision::LowerBound
-        } else {
-            Precision::Exact
-        };
+        let precision = if is_lazy { Precision::LowerBound } else { Precision::Exact };
         let (mut listed, mut costs, mut left) = (Vec::new(), Vec::new(), limit);
         let orders = self.snapshot.orders.len();
         let add = |order: usize| {
             let looked_at = self.list(order, precision, &mut listed);
-            left = left.checked_sub(looked_at as u64).ok_or(Stopped {
-                work: limit,
-                left: orders - order,
-            })?;
+            left = left.checked_sub(looked_at as u64).ok_or(Stopped { work: limit, left: orders - order })?;
             costs.clear();
             costs.extend(self.costs(&listed));
             // The columns were just added and costs are cut to the range.
-            let id = solver
-                .add_row(self.unserved(order), &costs)
-                .expect("backlogs are below 2^22 orders");
+            let id = solver.add_row(self.unserved(order), &costs).expect("backlogs are below 2^22 orders");
             Ok(Row {
                 order,
                 id,
-                listed: if is_lazy || self.near.is_selective() {
-                    listed.clone()
-                } else {
-                    Vec::new()
-                },
+                listed: if is_lazy || self.near.is_selective() { listed.clone() } else { Vec::new() },
                 detoured: 0,
             })
         };
@@ -212,9 +183,8 @@ impl<T: Fn(usize, &Drone) -> f64, P: Fn(usize) -> f64> Problem<'_, T, P> {
 && ready.clone().count() + row.detoured >= self.settings.candidates
 && ready.all(|listed| is_used[listed.place])
         };
-        let crowded_out: Vec<_> = (rows.iter_mut().filter(|row| is_crowded_out(row)))
-            .map(|row| (solver.value(row.id), row))
-            .collect();
+        let crowded_out: Vec<_> =
+            (rows.iter_mut().filter(|row| is_crowded_out(row))).map(|row| (solver.value(row.id), row)).collect();
         if crowded_out.is_empty() {
             return false;
         }
@@ -235,9 +205,7 @@ impl<T: Fn(usize, &Drone) -> f64, P: Fn(usize) -> f64> Problem<'_, T, P> {
                 .find_map(|(_, place)| self.candidate(row.order, place, Precision::Exact));
             if let Some(found) = nearest.filter(|found| milliseconds(found.minutes) < value) {
                 let edge = (self.columns[found.place], milliseconds(found.minutes));
-                solver
-                    .add_candidates(row.id, &[edge])
-                    .expect("the row and its column are there");
+                solver.add_candidates(row.id, &[edge]).expect("the row and its column are there");
                 row.listed.push(found);
                 is_used[found.place] = true;
                 added += 1;
@@ -274,9 +242,7 @@ impl<T: Fn(usize, &Drone) -> f64, P: Fn(usize) -> f64> Problem<'_, T, P> {
                 self.list(row.order, Precision::Exact, &mut row.listed);
                 return;
             }
-            let priced = self
-                .costs(&row.listed)
-                .map(|(column, cost)| cost + solver.price(column));
+            let priced = self.costs(&row.listed).map(|(column, cost)| cost + solver.price(column));
             let best = priced.enumerate().min_by_key(|(_, cost)| *cost);
             if !best.is_some_and(|(index, _)| self.make_exact(row, index)) {
                 return;
@@ -301,23 +267,12 @@ impl<T: Fn(usize, &Drone) -> f64, P: Fn(usize) -> f64> Problem<'_, T, P> {
     }
 
     fn list(&self, order: usize, precision: Precision, listed: &mut Vec<Candidate>) -> usize {
-        (self.near).list(
-            self.snapshot,
-            order,
-            |place| self.candidate(order, place, precision),
-            listed,
-        )
+        (self.near).list(self.snapshot, order, |place| self.candidate(order, place, precision), listed)
     }
 
     fn candidate(&self, order: usize, place: usize, precision: Precision) -> Option<Candidate> {
         let drone = self.eligible[place];
-        let mut found = candidate(
-            self.snapshot,
-            order,
-            (place, drone),
-            self.settings.swap_gain_min,
-            precision,
-        )?;
+        let mut found = candidate(self.snapshot, order, (place, drone), self.settings.swap_gain_min, precision)?;
         found.minutes += (self.terms)(order, &self.snapshot.drones[drone]);
         Some(found)
     }

@@ -49,10 +49,7 @@ pub struct OptimalSettings {
 impl Default for OptimalSettings {
     fn default() -> Self {
         Self {
-            matching: MatchingSettings {
-                swap_gain_min: 0.3,
-                ..MatchingSettings::default()
-            },
+            matching: MatchingSettings { swap_gain_min: 0.3, ..MatchingSettings::default() },
             coverage_rounds: 2,
             cover_ahead_min: 10.0,
             cover_delay: 0.5,
@@ -130,9 +127,7 @@ fn nearest_other_km(from: &[(f64, f64)], to: &[(f64, f64)]) -> Vec<f64> {
     let grid = Grid::new(to).unwrap_or_default();
     (from.iter().enumerate())
         .map(|(index, &(x, y))| {
-            grid.nearest(x, y)
-                .find(|near| near.index != index)
-                .map_or(f64::INFINITY, |near| near.distance())
+            grid.nearest(x, y).find(|near| near.index != index).map_or(f64::INFINITY, |near| near.distance())
         })
         .collect()
 }

@@ -97,11 +97,7 @@ impl Instance {
     pub fn length(&self, route: &[usize]) -> f64 {
         let ends = route.first().zip(route.last());
         let to_depot = ends.map_or(0.0, |(&first, &last)| self.distance(0, first) + self.distance(last, 0));
-        to_depot
-            + route
-                .windows(2)
-                .map(|pair| self.distance(pair[0], pair[1]))
-                .sum::<f64>()
+        to_depot + route.windows(2).map(|pair| self.distance(pair[0], pair[1])).sum::<f64>()
     }
 
     /// The cost of `solution` and all its faults. The solution is valid if there are no faults. Vehicles leave the depot when it opens, and
@@ -110,16 +106,9 @@ impl Instance {
     pub fn check(&self, solution: &Solution) -> (Cost, Vec<Fault>) {
         let mut faults = Vec::new();
         let mut route_of: Vec<Option<usize>> = vec![None; self.tasks.len()];
-        let mut cost = Cost {
-            vehicles: 0,
-            distance: 0.0,
-        };
+        let mut cost = Cost { vehicles: 0, distance: 0.0 };
         for (route, tasks) in (1..).zip(&solution.routes) {
-            let known: Vec<usize> = tasks
-                .iter()
-                .copied()
-                .filter(|&task| task > 0 && task < self.tasks.len())
-                .collect();
+            let known: Vec<usize> = tasks.iter().copied().filter(|&task| task > 0 && task < self.tasks.len()).collect();
             let unknown = tasks.iter().filter(|&&task| task == 0 || task >= self.tasks.len());
             faults.extend(unknown.map(|&task| Fault::NoSuchTask { route, task }));
             if known.is_empty() {
@@ -141,10 +130,7 @@ impl Instance {
         let missing = (1..self.tasks.len()).filter(|&task| route_of[task].is_none());
         faults.extend(missing.map(|task| Fault::Missing { task }));
         if cost.vehicles > self.vehicles {
-            faults.push(Fault::Vehicles {
-                used: cost.vehicles,
-                allowed: self.vehicles,
-            });
+            faults.push(Fault::Vehicles { used: cost.vehicles, allowed: self.vehicles });
         }
         (cost, faults)
     }
@@ -156,33 +142,18 @@ impl Instance {
             let stop = &self.tasks[task];
             load += stop.demand;
             if load > self.capacity + EPSILON {
-                fail(Fault::Capacity {
-                    route,
-                    task,
-                    load,
-                    capacity: self.capacity,
-                });
+                fail(Fault::Capacity { route, task, load, capacity: self.capacity });
             }
             let arrival = now + self.distance(from, task) / self.speed;
             if arrival > stop.due + EPSILON {
-                fail(Fault::Late {
-                    route,
-                    task,
-                    arrival,
-                    due: stop.due,
-                });
+                fail(Fault::Late { route, task, arrival, due: stop.due });
             }
             now = arrival.max(stop.ready) + stop.service;
             from = task;
         }
         let arrival = now + self.distance(from, 0) / self.speed;
         if arrival > self.tasks[0].due + EPSILON {
-            fail(Fault::Late {
-                route,
-                task: 0,
-                arrival,
-                due: self.tasks[0].due,
-            });
+            fail(Fault::Late { route, task: 0, arrival, due: self.tasks[0].due });
         }
     }
 

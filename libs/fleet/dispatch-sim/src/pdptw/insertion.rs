@@ -54,11 +54,7 @@ impl Instance {
                 };
                 // Checking the windows takes long, so it is done only for places that would be the best.
                 if best.is_none_or(|best| added_distance < best.added_distance) {
-                    let insertion = Insertion {
-                        added_distance,
-                        before_pickup,
-                        before_delivery,
-                    };
+                    let insertion = Insertion { added_distance, before_pickup, before_delivery };
                     if self.is_feasible(&insertion.apply(route, pickup, delivery)) {
                         best = Some(insertion);
                     }
@@ -80,11 +76,7 @@ pub fn insert(instance: &Instance, mut on_progress: impl FnMut(usize)) -> Soluti
     let all = remaining.len();
     while !remaining.is_empty() {
         let best = |insertions: &[Option<Insertion>]| {
-            let mut costs: Vec<f64> = insertions
-                .iter()
-                .flatten()
-                .map(|insertion| insertion.added_distance)
-                .collect();
+            let mut costs: Vec<f64> = insertions.iter().flatten().map(|insertion| insertion.added_distance).collect();
             costs.sort_unstable_by(f64::total_cmp);
             let least = costs.first().copied()?;
             // A request with a single place left goes first: it may not fit anywhere later.
@@ -95,9 +87,8 @@ pub fn insert(instance: &Instance, mut on_progress: impl FnMut(usize)) -> Soluti
             .max_by(|(a, _), (b, _)| a.0.total_cmp(&b.0).then(b.1.total_cmp(&a.1)));
         let route = if let Some(((_, least), index)) = next {
             let (row, pickup) = (insertions.swap_remove(index), remaining.swap_remove(index));
-            let cheapest = row
-                .iter()
-                .position(|insertion| insertion.is_some_and(|insertion| insertion.added_distance <= least));
+            let cheapest =
+                row.iter().position(|insertion| insertion.is_some_and(|insertion| insertion.added_distance <= least));
             let Some((route, insertion)) = cheapest.and_then(|route| Some((route, row[route]?))) else {
                 // Not reached: `least` is the cost of one of the places in `row`.
                 continue;

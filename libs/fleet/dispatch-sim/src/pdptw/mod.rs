@@ -31,9 +31,7 @@ use dispatch_policies::geometry::Point;
 pub const TASKS_MAX: usize = 100_001;
 
 /// Names of the columns, as errors call them.
-const COLUMNS: [&str; 9] = [
-    "task", "x", "y", "demand", "ready", "due", "service", "pick-up", "delivery",
-];
+const COLUMNS: [&str; 9] = ["task", "x", "y", "demand", "ready", "due", "service", "pick-up", "delivery"];
 
 /// A stop: the depot, a pick-up or a delivery.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -89,12 +87,7 @@ struct Line<'a> {
 
 impl Line<'_> {
     fn error(&self, field: &'static str, found: &str, expected: &'static str) -> ReadError {
-        ReadError {
-            line: self.number,
-            field,
-            found: found.chars().take(60).collect(),
-            expected,
-        }
+        ReadError { line: self.number, field, found: found.chars().take(60).collect(), expected }
     }
 
     fn number(&self, column: usize, field: &'static str, min: f64) -> Result<f64, ReadError> {
@@ -148,11 +141,7 @@ impl Instance {
     #[must_use]
     pub fn is_one(text: &str) -> bool {
         lines(text).next().is_some_and(|line| {
-            line.words.len() == 3
-                && line
-                    .words
-                    .iter()
-                    .all(|word| word.replace(',', ".").parse::<f64>().is_ok())
+            line.words.len() == 3 && line.words.iter().all(|word| word.replace(',', ".").parse::<f64>().is_ok())
         })
     }
 
@@ -162,10 +151,7 @@ impl Instance {
     /// Names the first invalid line and column.
     pub fn read(text: &str) -> Result<Self, ReadError> {
         let mut lines = lines(text);
-        let head = lines.next().unwrap_or(Line {
-            number: 1,
-            words: Vec::new(),
-        });
+        let head = lines.next().unwrap_or(Line { number: 1, words: Vec::new() });
         let vehicles = head.index(0, "vehicles", TASKS_MAX, "a whole number from 1 to 100001")?;
         let (capacity, speed) = (head.number(1, "capacity", 0.0)?, head.number(2, "speed", 0.0)?);
         if vehicles == 0 {
@@ -195,17 +181,9 @@ impl Instance {
             tasks.push(task(&line, tasks.len(), pickup?, delivery?)?);
             numbers.push(line.number);
         }
-        let instance = Self {
-            vehicles,
-            capacity,
-            speed,
-            tasks,
-        };
+        let instance = Self { vehicles, capacity, speed, tasks };
         if instance.tasks.is_empty() {
-            let end = Line {
-                number: last + 1,
-                words: Vec::new(),
-            };
+            let end = Line { number: last + 1, words: Vec::new() };
             return Err(end.error("task", "", "the depot, task 0"));
         }
         instance.check_pairs(&numbers)?;
@@ -215,23 +193,12 @@ impl Instance {
     /// Each pick-up and its delivery name each other, and what one loads the other unloads.
     fn check_pairs(&self, numbers: &[usize]) -> Result<(), ReadError> {
         for (index, task) in self.tasks.iter().enumerate().skip(1) {
-            let fail = |field, found: String, expected| {
-                Err(ReadError {
-                    line: numbers[index],
-                    field,
-                    found,
-                    expected,
-                })
-            };
+            let fail = |field, found: String, expected| Err(ReadError { line: numbers[index], field, found, expected });
             let field = if task.is_pickup { "delivery" } else { "pick-up" };
             let other = match self.tasks.get(task.partner) {
                 Some(other) if other.partner == index && other.is_pickup != task.is_pickup => other,
                 _ => {
-                    return fail(
-                        field,
-                        task.partner.to_string(),
-                        "a task that names this one as its other end",
-                    );
+                    return fail(field, task.partner.to_string(), "a task that names this one as its other end");
                 }
             };
             if (task.demand + other.demand).abs() > 1e-9 {
@@ -249,15 +216,7 @@ impl Instance {
     pub fn write(&self) -> String {
         let mut text = format!("{}\t{}\t{}\n", self.vehicles, self.capacity, self.speed);
         for (index, task) in self.tasks.iter().enumerate() {
-            let Task {
-                at,
-                demand,
-                ready,
-                due,
-                service,
-                partner,
-                is_pickup,
-            } = task;
+            let Task { at, demand, ready, due, service, partner, is_pickup } = task;
             let (pickup, delivery) = if *is_pickup { (0, *partner) } else { (*partner, 0) };
             // Writing to a string cannot fail; likewise below.
             let _ = writeln!(
@@ -341,10 +300,7 @@ impl Solution {
             }
         }
         if routes.is_empty() {
-            let end = Line {
-                number: last + 1,
-                words: Vec::new(),
-            };
+            let end = Line { number: last + 1, words: Vec::new() };
             return Err(end.error("route", "", "lines such as `Route 1 : 3 75 4`"));
         }
         Ok(Self { routes })

@@ -40,26 +40,13 @@ impl Online {
         let ends = |pickup: usize| (instance.tasks[pickup], instance.tasks[instance.tasks[pickup].partner]);
         let orders = (0..).zip(&pickups).map(|(id, &pickup)| {
             let (from, to) = ends(pickup);
-            Order {
-                id,
-                origin: from.at,
-                destination: to.at,
-                placed_min: from.ready,
-            }
+            Order { id, origin: from.at, destination: to.at, placed_min: from.ready }
         });
         let doors = pickups.iter().map(|&pickup| {
             let (from, to) = ends(pickup);
-            Doors {
-                pickup_service_min: from.service,
-                open_from_min: to.ready,
-                delivery_service_min: to.service,
-            }
+            Doors { pickup_service_min: from.service, open_from_min: to.ready, delivery_service_min: to.service }
         });
-        Self {
-            orders: orders.collect(),
-            doors: doors.collect(),
-            pickups,
-        }
+        Self { orders: orders.collect(), doors: doors.collect(), pickups }
     }
 
     /// The routes that drones flew; `trips` in the order of the orders.
@@ -108,11 +95,6 @@ impl Instance {
             tasks.push(stop(order.origin, 1.0, time(order.placed_min), number + 1));
             tasks.push(stop(order.destination, -1.0, 0.0, number));
         }
-        Self {
-            vehicles: drones,
-            capacity: 1.0,
-            speed: 1.0,
-            tasks,
-        }
+        Self { vehicles: drones, capacity: 1.0, speed: 1.0, tasks }
     }
 }

@@ -74,10 +74,7 @@ impl World<'_> {
 
     /// Minutes at a slot from `battery_pct` up to the target.
     pub(super) fn charge_min(&self, battery_pct: f64, visit: ChargerVisit) -> f64 {
-        let per_min = self
-            .settings
-            .energy
-            .map_or(f64::INFINITY, |energy| energy.charge_pct_per_min);
+        let per_min = self.settings.energy.map_or(f64::INFINITY, |energy| energy.charge_pct_per_min);
         (visit.target_pct - battery_pct).max(0.0) / per_min
     }
 
@@ -101,10 +98,7 @@ impl World<'_> {
     }
 
     pub(super) fn battery_now(&self, drone: usize) -> f64 {
-        self.battery_after(
-            drone,
-            self.settings.ways.km(self.drones[drone].from, self.position(drone)),
-        )
+        self.battery_after(drone, self.settings.ways.km(self.drones[drone].from, self.position(drone)))
     }
 
     /// Where a drone that delivers to `destination` will be ready, how many minutes after that, and with what battery.
@@ -131,9 +125,7 @@ impl World<'_> {
                     .drones
                     .iter()
                     .filter(|other| matches!(other.task, Task::Charges(it) if it.charger == visit.charger));
-                let free_in_min = at_slots
-                    .map(|other| other.until_min - self.now_min)
-                    .fold(f64::INFINITY, f64::min);
+                let free_in_min = at_slots.map(|other| other.until_min - self.now_min).fold(f64::INFINITY, f64::min);
                 free_in_min + self.charge_min(state.battery_pct, visit)
             }
             _ => {
@@ -144,10 +136,7 @@ impl World<'_> {
     }
 
     pub(super) fn arrive_at_charger(&mut self, drone: usize, visit: ChargerVisit) {
-        let slots = self
-            .settings
-            .energy
-            .map_or(0, |energy| energy.chargers[visit.charger].slots);
+        let slots = self.settings.energy.map_or(0, |energy| energy.chargers[visit.charger].slots);
         if self.charger_queues.charging[visit.charger] >= slots {
             // A drone that only tops up does not queue. It stands by, and is sent again once there is room.
             if visit.purpose == Purpose::TopUp {
@@ -202,9 +191,7 @@ impl World<'_> {
             } else if self.drones[drone].task.is_top_up() {
                 *task = self.drones[drone].task;
             } else if let Task::FliesTo(place) = *task {
-                *task = self
-                    .place_towards(energy, drone, place)
-                    .map_or(Task::Waits, Task::FliesTo);
+                *task = self.place_towards(energy, drone, place).map_or(Task::Waits, Task::FliesTo);
             }
         }
         let mut is_served = vec![false; snapshot.orders.len()];
@@ -223,11 +210,7 @@ impl World<'_> {
     /// The place on the way to `target` that the battery permits.
     fn place_towards(&self, energy: &Energy, drone: usize, target: Point) -> Option<Point> {
         let (ways, here, battery_pct) = (self.settings.ways, self.position(drone), self.battery_now(drone));
-        let range_km = spare_km(
-            battery_pct,
-            energy.critical_pct.max(self.top_up_below_pct),
-            energy.per_km_pct,
-        );
+        let range_km = spare_km(battery_pct, energy.critical_pct.max(self.top_up_below_pct), energy.per_km_pct);
         let place = ways.after(here, target, range_km);
         let km = ways.km(here, place) + energy.nearest(ways, place).1;
         (range_km > 0.0 && battery_pct >= km * energy.per_km_pct + energy.margin_pct).then_some(place)
@@ -237,11 +220,7 @@ impl World<'_> {
     fn top_up(&self, energy: &Energy, unserved: &[usize], snapshot: &Snapshot<'_>, tasks: &mut [Task]) {
         let mut sent = vec![0; energy.chargers.len()];
         for (state, next) in self.drones.iter().zip(&*tasks) {
-            if let Some(visit) = if state.task.is_interruptible() {
-                next.visit()
-            } else {
-                state.task.visit()
-            } {
+            if let Some(visit) = if state.task.is_interruptible() { next.visit() } else { state.task.visit() } {
                 sent[visit.charger] += 1;
             }
         }
@@ -277,14 +256,8 @@ impl World<'_> {
         tasks: &[Task],
     ) -> Option<(usize, ChargerVisit)> {
         let (order_index, wanted) = (self.open[order], &snapshot.orders[order]);
-        let helps = |task: Task| {
-            task.visit()
-                .is_some_and(|visit| visit.purpose == Purpose::Order(order_index))
-        };
-        if (self.drones.iter().map(|state| state.task))
-            .chain(tasks.iter().copied())
-            .any(helps)
-        {
+        let helps = |task: Task| task.visit().is_some_and(|visit| visit.purpose == Purpose::Order(order_index));
+        if (self.drones.iter().map(|state| state.task)).chain(tasks.iter().copied()).any(helps) {
             return None;
         }
         let near = energy.nearest(self.settings.ways, wanted.origin).0;
@@ -297,32 +270,15 @@ impl World<'_> {
             let (here, battery_pct) = (self.position(drone), self.battery_now(drone));
             let km = self.settings.ways.km(here, energy.chargers[near].at);
             let reaches = battery_pct >= km * energy.per_km_pct + energy.margin_pct;
-            let charger = if reaches {
-                near
-            } else {
-                energy.nearest(self.settings.ways, here).0
-            };
+            let charger = if reaches { near } else { energy.nearest(self.settings.ways, here).0 };
             let at = energy.chargers[charger].at;
-            let target_pct = energy
-                .full_pct
-                .max(energy.needed_pct(self.settings.ways, at, wanted))
-                .min(START_PCT);
+            let target_pct = energy.full_pct.max(energy.needed_pct(self.settings.ways, at, wanted)).min(START_PCT);
             // Skip a drone that is already at the charger with the target level: charging gains it nothing.
             let km = self.settings.ways.km(here, at);
             let there_pct = battery_pct - km * energy.per_km_pct;
             let gains = km > 0.0 || there_pct < target_pct;
-            gains.then_some((
-                drone,
-                km,
-                ChargerVisit {
-                    charger,
-                    target_pct,
-                    purpose: Purpose::Order(order_index),
-                },
-            ))
+            gains.then_some((drone, km, ChargerVisit { charger, target_pct, purpose: Purpose::Order(order_index) }))
         });
-        visits
-            .min_by(|a, b| a.1.total_cmp(&b.1))
-            .map(|(drone, _, visit)| (drone, visit))
+        visits.min_by(|a, b| a.1.total_cmp(&b.1)).map(|(drone, _, visit)| (drone, visit))
     }
 }

@@ -44,10 +44,7 @@ impl Pairs for Costs<'_> {
                 extra += CHARGER_SHARE * home_km / drone.km_per_min;
             }
         }
-        Some(Charge {
-            extra_min: extra,
-            detour_km,
-        })
+        Some(Charge { extra_min: extra, detour_km })
     }
 
     fn loaded_km(&self, order: &Order) -> f64 {

@@ -60,10 +60,7 @@ impl Eq for Event {}
 
 impl Ord for Event {
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
-        self.at_min
-            .total_cmp(&other.at_min)
-            .then(self.drone.cmp(&other.drone))
-            .then(self.version.cmp(&other.version))
+        self.at_min.total_cmp(&other.at_min).then(self.drone.cmp(&other.drone)).then(self.version.cmp(&other.version))
     }
 }
 
@@ -167,11 +164,7 @@ pub fn run_topping_up(
 
 /// The first multiple of `step` that is not before `now`; `now` itself without a step.
 fn next_multiple(now: f64, step: f64) -> f64 {
-    if step > 0.0 {
-        ((now / step).ceil() * step).max(now)
-    } else {
-        now
-    }
+    if step > 0.0 { ((now / step).ceil() * step).max(now) } else { now }
 }
 
 impl<'a> World<'a> {
@@ -205,9 +198,8 @@ impl<'a> World<'a> {
             flown: Flown::default(),
             km_per_min: (0..starts.len())
                 .map(|drone| {
-                    (settings.classes).map_or(settings.km_per_min, |classes| {
-                        classes.km_per_min[usize::from(classes.drones[drone])]
-                    })
+                    (settings.classes)
+                        .map_or(settings.km_per_min, |classes| classes.km_per_min[usize::from(classes.drones[drone])])
                 })
                 .collect(),
             charger_queues: ChargerQueues::new(settings.energy.map_or(0, |energy| energy.chargers.len())),
@@ -282,8 +274,7 @@ impl<'a> World<'a> {
     fn position(&self, drone: usize) -> Point {
         let state = &self.drones[drone];
         let km = (self.now_min - state.since_min) * self.km_per_min[drone];
-        self.goal(state.task)
-            .map_or(state.from, |goal| self.settings.ways.after(state.from, goal, km))
+        self.goal(state.task).map_or(state.from, |goal| self.settings.ways.after(state.from, goal, km))
     }
 
     /// When a task is done that begins here and now.
@@ -320,14 +311,8 @@ impl<'a> World<'a> {
         let battery_pct = self.battery_after(drone, km);
         self.charger_queues.least_battery_pct = self.charger_queues.least_battery_pct.min(battery_pct);
         let version = state.version + 1;
-        self.drones[drone] = DroneState {
-            from: here,
-            battery_pct,
-            since_min: self.now_min,
-            until_min: f64::INFINITY,
-            task,
-            version,
-        };
+        self.drones[drone] =
+            DroneState { from: here, battery_pct, since_min: self.now_min, until_min: f64::INFINITY, task, version };
         let at_min = self.end_min(drone, here, task);
         self.drones[drone].until_min = at_min;
         if at_min.is_finite() {
@@ -362,10 +347,7 @@ impl<'a> World<'a> {
             demand: self.settings.demand,
         };
         let plan = policy.plan(&snapshot);
-        plan.check(&snapshot).map_err(|why| Failure::BadPlan {
-            at_min: self.now_min,
-            why,
-        })?;
+        plan.check(&snapshot).map_err(|why| Failure::BadPlan { at_min: self.now_min, why })?;
         let tasks = self.tasks(&plan, &snapshot);
         for (drone, &task) in tasks.iter().enumerate() {
             let current = self.drones[drone].task;
@@ -411,32 +393,23 @@ impl<'a> World<'a> {
             Task::Waits => here(Heading::Nowhere),
             task if task.is_top_up() => here(Heading::Nowhere),
             Task::FliesTo(place) => here(Heading::Place(place)),
-            Task::FliesToPickup(order) => here(
-                self.open
-                    .binary_search(&order)
-                    .map_or(Heading::Nowhere, Heading::Pickup),
-            ),
+            Task::FliesToPickup(order) => {
+                here(self.open.binary_search(&order).map_or(Heading::Nowhere, Heading::Pickup))
+            }
             Task::Delivers(order) => {
                 let left_min = state.until_min - self.now_min;
                 let (at, min, battery_pct) = self.after_delivery(drone, self.orders[order].destination);
                 (at, left_min + min, Heading::Nowhere, battery_pct)
             }
-            Task::FliesToCharger(visit) | Task::Queues(visit) | Task::Charges(visit) => (
-                self.charger(visit),
-                self.charged_in_min(drone, visit),
-                Heading::Nowhere,
-                visit.target_pct,
-            ),
+            Task::FliesToCharger(visit) | Task::Queues(visit) | Task::Charges(visit) => {
+                (self.charger(visit), self.charged_in_min(drone, visit), Heading::Nowhere, visit.target_pct)
+            }
         };
         let drone = Drone {
             id: drone as u64,
             at,
             // Not ready even if it is due this very moment: its event comes next.
-            ready_in_min: if state.task.is_interruptible() {
-                0.0
-            } else {
-                ready_in_min.max(f64::MIN_POSITIVE)
-            },
+            ready_in_min: if state.task.is_interruptible() { 0.0 } else { ready_in_min.max(f64::MIN_POSITIVE) },
             km_per_min: self.km_per_min[drone],
             heading,
         };

@@ -45,11 +45,7 @@ impl<'a> Settings<'a> {
 
 impl<'a> From<&Settings<'a>> for Conditions<'a> {
     fn from(settings: &Settings<'a>) -> Self {
-        Self {
-            km_per_min: settings.km_per_min,
-            classes: settings.classes,
-            doors: settings.doors,
-        }
+        Self { km_per_min: settings.km_per_min, classes: settings.classes, doors: settings.doors }
     }
 }
 

@@ -42,13 +42,7 @@ fn files_saved_by_spreadsheets_are_read() {
     };
     let with_empty_columns = columns(";").replacen("2;10;1", "2;10;1;;;;;;", 1);
     let with_fractions = columns(";").replacen("2;10;1", "2;10,0;1", 1);
-    for text in [
-        columns("\t"),
-        columns(","),
-        columns(", "),
-        with_empty_columns,
-        with_fractions,
-    ] {
+    for text in [columns("\t"), columns(","), columns(", "), with_empty_columns, with_fractions] {
         assert!(Instance::is_one(&text), "{text}");
         assert_eq!(Instance::read(&text).unwrap(), small(), "{text}");
     }
@@ -89,85 +83,37 @@ fn solutions_are_read_and_written() {
     let solution = Solution::read(text).unwrap();
     assert_eq!(solution.routes, [[1, 3], [2, 4]]);
     let written = solution.write("x", "who", "a test");
-    assert!(
-        written.starts_with("Instance name : x\n") && written.ends_with("Route 2 : 2 4\n"),
-        "{written}"
-    );
+    assert!(written.starts_with("Instance name : x\n") && written.ends_with("Route 2 : 2 4\n"), "{written}");
     assert_eq!(Solution::read(&written).unwrap(), solution);
-    assert!(
-        Solution::read("Route 1 : 1 x")
-            .unwrap_err()
-            .to_string()
-            .contains("line 1, route: \"x\"")
-    );
+    assert!(Solution::read("Route 1 : 1 x").unwrap_err().to_string().contains("line 1, route: \"x\""));
     assert!(Solution::read("nothing").is_err());
 }
 
 #[test]
 fn the_checker_finds_each_fault() {
     let instance = small();
-    let (cost, faults_of_good) = instance.check(&Solution {
-        routes: vec![vec![1, 3], vec![2, 4]],
-    });
+    let (cost, faults_of_good) = instance.check(&Solution { routes: vec![vec![1, 3], vec![2, 4]] });
     assert!(faults_of_good.is_empty(), "{faults_of_good:?}");
     assert!(cost.vehicles == 2 && (cost.distance - 140.0).abs() < 1e-9, "{cost:?}");
     // One after the other on a single vehicle: at 30 it turns back for the second.
     assert_eq!(faults(&instance, &[&[1, 3, 2, 4]]), []);
-    assert!(matches!(
-        faults(&instance, &[&[1, 2, 3, 4]])[..],
-        [Fault::Capacity { route: 1, task: 2, .. }]
-    ));
-    assert_eq!(
-        faults(&instance, &[&[1, 3]]),
-        [Fault::Missing { task: 2 }, Fault::Missing { task: 4 }]
-    );
-    assert_eq!(
-        faults(&instance, &[&[3, 1], &[2, 4]]),
-        [Fault::NotPickedUp {
-            route: 1,
-            task: 3,
-            pickup: 1
-        }]
-    );
-    assert_eq!(
-        faults(&instance, &[&[1, 2, 4], &[3]])[1..],
-        [Fault::NotPickedUp {
-            route: 2,
-            task: 3,
-            pickup: 1
-        }]
-    );
-    assert_eq!(
-        faults(&instance, &[&[1, 3], &[2, 4, 9]]),
-        [Fault::NoSuchTask { route: 2, task: 9 }]
-    );
-    assert_eq!(
-        faults(&instance, &[&[1, 3, 3], &[2, 4]]),
-        [Fault::Twice { route: 1, task: 3 }]
-    );
+    assert!(matches!(faults(&instance, &[&[1, 2, 3, 4]])[..], [Fault::Capacity { route: 1, task: 2, .. }]));
+    assert_eq!(faults(&instance, &[&[1, 3]]), [Fault::Missing { task: 2 }, Fault::Missing { task: 4 }]);
+    assert_eq!(faults(&instance, &[&[3, 1], &[2, 4]]), [Fault::NotPickedUp { route: 1, task: 3, pickup: 1 }]);
+    assert_eq!(faults(&instance, &[&[1, 2, 4], &[3]])[1..], [Fault::NotPickedUp { route: 2, task: 3, pickup: 1 }]);
+    assert_eq!(faults(&instance, &[&[1, 3], &[2, 4, 9]]), [Fault::NoSuchTask { route: 2, task: 9 }]);
+    assert_eq!(faults(&instance, &[&[1, 3, 3], &[2, 4]]), [Fault::Twice { route: 1, task: 3 }]);
     let late = Instance::read(&SMALL.replace("20 100 1 1 0", "20 25 1 1 0")).unwrap();
-    assert!(matches!(
-        faults(&late, &[&[1, 3], &[2, 4]])[..],
-        [Fault::Late { route: 1, task: 3, .. }]
-    ));
+    assert!(matches!(faults(&late, &[&[1, 3], &[2, 4]])[..], [Fault::Late { route: 1, task: 3, .. }]));
     let shut = Instance::read(&SMALL.replace("0 200 0", "0 100 0")).unwrap();
-    assert!(matches!(
-        faults(&shut, &[&[1, 3, 2, 4]])[..],
-        [Fault::Late { route: 1, task: 0, .. }]
-    ));
+    assert!(matches!(faults(&shut, &[&[1, 3, 2, 4]])[..], [Fault::Late { route: 1, task: 0, .. }]));
     let alone = Instance::read(&SMALL.replacen("2 10 1", "1 10 1", 1)).unwrap();
-    assert_eq!(
-        faults(&alone, &[&[1, 3], &[2, 4]]),
-        [Fault::Vehicles { used: 2, allowed: 1 }]
-    );
+    assert_eq!(faults(&alone, &[&[1, 3], &[2, 4]]), [Fault::Vehicles { used: 2, allowed: 1 }]);
 }
 
 /// Random requests, each with time windows that a dedicated vehicle can meet.
 fn random_instance(seed: u64, requests: usize) -> Instance {
-    let reference = Reference {
-        orders: requests,
-        ..Reference::new(1, 0.7, seed)
-    };
+    let reference = Reference { orders: requests, ..Reference::new(1, 0.7, seed) };
     let (orders, starts) = reference.draw();
     let mut instance = Instance::of_orders(&orders, requests, 1.0, starts[0]);
     instance.capacity = 3.0;
@@ -193,16 +139,10 @@ fn insertion_meets_all_constraints_and_saves_vehicles() {
         assert!(cost.vehicles < 30, "{cost:?}");
         assert!(progress.is_sorted() && progress.last() == Some(&60));
         let each_alone = Solution {
-            routes: instance
-                .pickups()
-                .map(|pickup| vec![pickup, instance.tasks[pickup].partner])
-                .collect(),
+            routes: instance.pickups().map(|pickup| vec![pickup, instance.tasks[pickup].partner]).collect(),
         };
         let (alone, faults) = instance.check(&each_alone);
-        assert!(
-            faults.is_empty() && cost.distance < 0.8 * alone.distance,
-            "{cost:?} {alone:?}"
-        );
+        assert!(faults.is_empty() && cost.distance < 0.8 * alone.distance, "{cost:?} {alone:?}");
     }
 }
 
@@ -216,19 +156,13 @@ fn requests_are_simulated_as_orders_and_read_back_as_routes() {
         assert!(online.orders.is_sorted_by(|a, b| a.placed_min <= b.placed_min));
         let starts = vec![instance.tasks[0].at; 12];
         let demand = Demand::unknown();
-        let settings = Settings {
-            doors: &online.doors,
-            ..Settings::plain(instance.speed, &demand)
-        };
+        let settings = Settings { doors: &online.doors, ..Settings::plain(instance.speed, &demand) };
         for policy in policies {
             let (_, trips) = world::run(policy, &online.orders, &starts, &settings).unwrap();
             let solution = online.routes(&instance, &trips);
             let (cost, faults) = instance.check(&solution);
             // Windows may be missed; nothing else.
-            assert!(
-                faults.iter().all(|fault| matches!(fault, Fault::Late { .. })),
-                "{faults:?}"
-            );
+            assert!(faults.iter().all(|fault| matches!(fault, Fault::Late { .. })), "{faults:?}");
             assert!(cost.vehicles <= 12 && cost.distance > 0.0);
         }
     }
@@ -237,11 +171,7 @@ fn requests_are_simulated_as_orders_and_read_back_as_routes() {
 /// Exported orders can always be served, if need be by one vehicle in sequence.
 #[test]
 fn our_orders_make_an_instance_that_can_be_solved() {
-    let (orders, _) = Reference {
-        orders: 50,
-        ..Reference::new(3, 0.7, 4)
-    }
-    .draw();
+    let (orders, _) = Reference { orders: 50, ..Reference::new(3, 0.7, 4) }.draw();
     let instance = Instance::of_orders(&orders, 3, 1.0, Point::new(10.0, 10.0));
     let again = Instance::read(&instance.write()).unwrap();
     assert_eq!(again, instance);

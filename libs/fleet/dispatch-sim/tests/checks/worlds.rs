@@ -14,11 +14,8 @@ fn simulate_with(
 ) -> Result<(Report, Vec<Trip>), Failure> {
     let (orders, starts) = reference.draw();
     let demand = Demand::uniform(reference.square_km, 20, reference.orders_per_min());
-    let settings = Settings {
-        decision_every_min: every_min,
-        pairs,
-        ..Settings::plain(reference.km_per_min(), &demand)
-    };
+    let settings =
+        Settings { decision_every_min: every_min, pairs, ..Settings::plain(reference.km_per_min(), &demand) };
     world::run(policy, &orders, &starts, &settings)
 }
 
@@ -27,18 +24,11 @@ fn simulate(policy: &dyn Policy, reference: &Reference) -> (Report, Vec<Trip>) {
 }
 
 pub(crate) fn scenario(drones: usize, utilisation: f64, orders: usize) -> Reference {
-    Reference {
-        orders,
-        ..Reference::new(drones, utilisation, 7)
-    }
+    Reference { orders, ..Reference::new(drones, utilisation, 7) }
 }
 
 pub(crate) fn policies() -> [(&'static str, Box<dyn Policy>); 3] {
-    [
-        ("greedy", Box::new(Greedy)),
-        ("matching", Box::<Matching>::default()),
-        ("optimal", Box::<Optimal>::default()),
-    ]
+    [("greedy", Box::new(Greedy)), ("matching", Box::<Matching>::default()), ("optimal", Box::<Optimal>::default())]
 }
 
 /// Each order is delivered once, by a drone that flies from one job to the next without being in two places.
@@ -54,10 +44,7 @@ fn every_order_is_delivered_once_and_no_drone_has_two() {
             for (number, (trip, order)) in trips.iter().zip(&orders).enumerate() {
                 assert!(trip.placed_min <= trip.assigned_min && trip.assigned_min <= trip.picked_up_min);
                 let loaded_min = trip.delivered_min - trip.picked_up_min;
-                assert!(
-                    (loaded_min - order.direct_km()).abs() < 1e-6,
-                    "{name}: {loaded_min} for {order:?}"
-                );
+                assert!((loaded_min - order.direct_km()).abs() < 1e-6, "{name}: {loaded_min} for {order:?}");
                 jobs[trip.drone].push(number);
             }
             for (drone, jobs) in jobs.iter_mut().enumerate() {
@@ -65,10 +52,7 @@ fn every_order_is_delivered_once_and_no_drone_has_two() {
                 let (mut at, mut since) = (starts[drone], 0.0);
                 for &job in jobs.iter() {
                     let earliest = since + at.km_to(orders[job].origin);
-                    assert!(
-                        trips[job].picked_up_min > earliest - 1e-6,
-                        "{name}: drone {drone} is too fast"
-                    );
+                    assert!(trips[job].picked_up_min > earliest - 1e-6, "{name}: drone {drone} is too fast");
                     (at, since) = (orders[job].destination, trips[job].delivered_min);
                 }
             }
@@ -80,17 +64,9 @@ fn every_order_is_delivered_once_and_no_drone_has_two() {
 fn the_seed_determines_the_run() {
     for (name, policy) in policies() {
         let reference = scenario(18, 0.7, 500);
-        assert_eq!(
-            simulate(policy.as_ref(), &reference),
-            simulate(policy.as_ref(), &reference),
-            "{name}"
-        );
+        assert_eq!(simulate(policy.as_ref(), &reference), simulate(policy.as_ref(), &reference), "{name}");
         let other = Reference { seed: 8, ..reference };
-        assert_ne!(
-            simulate(policy.as_ref(), &reference).0,
-            simulate(policy.as_ref(), &other).0,
-            "{name}"
-        );
+        assert_ne!(simulate(policy.as_ref(), &reference).0, simulate(policy.as_ref(), &other).0, "{name}");
     }
 }
 
@@ -114,12 +90,8 @@ fn no_policy_beats_the_bounds() {
 /// drone. The short one first: 2, 6.
 #[test]
 fn the_fast_machine_bound_serves_the_shortest_remaining_order_first() {
-    let order = |id, km, placed_min| Order {
-        id,
-        origin: Point::new(0.0, 0.0),
-        destination: Point::new(km, 0.0),
-        placed_min,
-    };
+    let order =
+        |id, km, placed_min| Order { id, origin: Point::new(0.0, 0.0), destination: Point::new(km, 0.0), placed_min };
     let mean = |orders: &[Order], drones| Bounds::new(orders, drones, 1.0).fast_machine_min;
     assert!((mean(&[order(0, 4.0, 0.0), order(1, 2.0, 0.0)], 1) - 4.0).abs() < 1e-9);
     // Twice as fast.
@@ -190,29 +162,16 @@ fn invalid_plans_and_stalls_fail_the_run() {
         Failure::BadPlan { why, .. } => why,
         other @ Failure::Stalled { .. } => panic!("{other}"),
     };
-    let two_drones = |_: &Snapshot<'_>| Plan {
-        pickups: vec![(0, 0), (0, 1)],
-        ..Plan::default()
-    };
+    let two_drones = |_: &Snapshot<'_>| Plan { pickups: vec![(0, 0), (0, 1)], ..Plan::default() };
     assert_eq!(reason(two_drones), BadPlan::OrderTwice(0));
-    let two_places = |_: &Snapshot<'_>| Plan {
-        pickups: vec![(0, 0)],
-        moves: vec![(0, Point::new(1.0, 1.0))],
-        ..Plan::default()
-    };
+    let two_places =
+        |_: &Snapshot<'_>| Plan { pickups: vec![(0, 0)], moves: vec![(0, Point::new(1.0, 1.0))], ..Plan::default() };
     assert_eq!(reason(two_places), BadPlan::DroneTwice(0));
-    let nobody = |_: &Snapshot<'_>| Plan {
-        pickups: vec![(0, 2)],
-        ..Plan::default()
-    };
+    let nobody = |_: &Snapshot<'_>| Plan { pickups: vec![(0, 2)], ..Plan::default() };
     assert_eq!(reason(nobody), BadPlan::NotThere { order: 0, drone: 2 });
     // The only drone it ever sends: as soon as that one flies a parcel, it is not ready.
     let always_first = |snapshot: &Snapshot<'_>| Plan {
-        pickups: if snapshot.orders.is_empty() {
-            vec![]
-        } else {
-            vec![(0, 0)]
-        },
+        pickups: if snapshot.orders.is_empty() { vec![] } else { vec![(0, 0)] },
         ..Plan::default()
     };
     assert_eq!(reason(always_first), BadPlan::NotReady(0));
@@ -221,28 +180,15 @@ fn invalid_plans_and_stalls_fail_the_run() {
 /// The policy sees the drone's position and heading in mid-flight.
 #[test]
 fn a_redirected_drone_continues_from_its_current_position() {
-    let order = Order {
-        id: 0,
-        origin: Point::new(0.0, 10.0),
-        destination: Point::new(0.0, 12.0),
-        placed_min: 4.0,
-    };
-    let late = Order {
-        id: 1,
-        placed_min: 10.0,
-        ..order
-    };
+    let order = Order { id: 0, origin: Point::new(0.0, 10.0), destination: Point::new(0.0, 12.0), placed_min: 4.0 };
+    let late = Order { id: 1, placed_min: 10.0, ..order };
     // Flies east until minute 10, then to both orders one after the other.
     let policy = Scripted(|snapshot| match snapshot.drones[0].heading {
         _ if snapshot.orders.is_empty() || !snapshot.drones[0].is_ready() => Plan::default(),
-        Heading::Nowhere if snapshot.now_min < 10.0 => Plan {
-            moves: vec![(0, Point::new(100.0, 0.0))],
-            ..Plan::default()
-        },
-        _ => Plan {
-            pickups: vec![(0, 0)],
-            ..Plan::default()
-        },
+        Heading::Nowhere if snapshot.now_min < 10.0 => {
+            Plan { moves: vec![(0, Point::new(100.0, 0.0))], ..Plan::default() }
+        }
+        _ => Plan { pickups: vec![(0, 0)], ..Plan::default() },
     });
     let demand = Demand::unknown();
     let settings = Settings::plain(1.0, &demand);

@@ -54,10 +54,7 @@ impl Outline {
         let Some(first) = self.vertices.first() else {
             return false;
         };
-        let coord = |at: &Point| Coord {
-            x: lon_near(at.lon, first.lon),
-            y: at.lat,
-        };
+        let coord = |at: &Point| Coord { x: lon_near(at.lon, first.lon), y: at.lat };
         let position = |ring: &[Point]| {
             let mut line: LineString = ring.iter().map(coord).collect();
             line.close();

@@ -7,11 +7,9 @@ use super::{Drone, TROUBLE_FIELD, Trouble};
 pub fn has_unreadable_hold(drone: &Drone) -> bool {
     drone.condition().field(TROUBLE_FIELD).is_some_and(|trouble| {
         drone.trouble().is_none()
-            && trouble.as_object().is_none_or(|members| {
-                members
-                    .iter()
-                    .any(|(name, value)| name != "delivery_id" && !value.is_null())
-            })
+            && trouble
+                .as_object()
+                .is_none_or(|members| members.iter().any(|(name, value)| name != "delivery_id" && !value.is_null()))
     })
 }
 

@@ -29,10 +29,7 @@ impl OutOfService {
     /// Reads the value of [`crate::keys::FLEET_OUT_OF_SERVICE`]. Any value counts as a stop, because flying on is the greater risk.
     #[must_use]
     pub fn of_fleet(value: Value) -> Self {
-        Self {
-            fleet: true,
-            ..serde_json::from_value(value).unwrap_or_default()
-        }
+        Self { fleet: true, ..serde_json::from_value(value).unwrap_or_default() }
     }
 
     /// Reads the field of a drone's record. `false` and `null` are no stop, and any other value is one, with its readable members.

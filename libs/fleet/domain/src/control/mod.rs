@@ -49,21 +49,13 @@ impl Drone {
     /// The record after this drone alone is taken out of service, in any status.
     #[must_use]
     pub fn taken_out(&self, reason: Option<&Note>, now: f64) -> Self {
-        self.marked(Some(OutOfService::renewed(
-            self.out_of_service.as_ref(),
-            reason,
-            false,
-            now,
-        )))
+        self.marked(Some(OutOfService::renewed(self.out_of_service.as_ref(), reason, false, now)))
     }
 
     /// The record with this out-of-service mark, or with none.
     #[must_use]
     pub fn marked(&self, out_of_service: Option<OutOfService>) -> Self {
-        Self {
-            out_of_service,
-            ..self.clone()
-        }
+        Self { out_of_service, ..self.clone() }
     }
 
     /// Whether its mark agrees with `stop`, the stop of the whole fleet. A mark of its own always does, and outlasts the stop.
@@ -75,11 +67,7 @@ impl Drone {
     /// The record with the mark of `stop`, the stop of the whole fleet, unless it has one of its own. A recall stays as it is.
     #[must_use]
     pub fn under_fleet_stop(self, stop: Option<&OutOfService>) -> Self {
-        if self.follows_fleet(stop) {
-            self
-        } else {
-            self.marked(stop.cloned())
-        }
+        if self.follows_fleet(stop) { self } else { self.marked(stop.cloned()) }
     }
 
     /// The record after the delivery `delivery_id` was cancelled or ended. A stopped drone gets no next order, so one in the air is
@@ -96,10 +84,7 @@ impl Drone {
         let recall = self.recall.unwrap_or_else(|| Recall { since, charger }.before(stop));
         let nearest = zones.nearest_charge(self.pos).filter(|(_, km)| km.is_finite());
         let home = recall.charger.or(nearest.map(|(at, _)| at)).filter(|_| !self.stranded);
-        let recalled = Self {
-            recall: Some(recall),
-            ..idle
-        };
+        let recalled = Self { recall: Some(recall), ..idle };
         // It turns at once. An idle drone would hover if the recall is cancelled, and a simulated one counts as landed.
         home.map_or_else(|| Ok(recalled.clone()), |home| recalled.sent_home(home))
     }
@@ -108,10 +93,7 @@ impl Drone {
     #[must_use]
     pub fn recalled(&self, charger: Option<Point>, now: f64) -> Self {
         let mut next = self.clone();
-        let mut recall = Recall {
-            since: self.recall.map_or(now, |earlier| earlier.since),
-            charger,
-        };
+        let mut recall = Recall { since: self.recall.map_or(now, |earlier| earlier.since), charger };
         if let Some(stop) = next.out_of_service.as_mut().filter(|stop| stop.overrides(self.recall)) {
             if stop.is_undated() {
                 stop.since = now;
@@ -136,18 +118,13 @@ impl Drone {
         let status = if self.status.is_active() { Charging } else { Retiring };
         let next = Self {
             charge_at: Some(charger),
-            recall: self.recall.map(|recall| Recall {
-                charger: recall.charger.filter(|chosen| *chosen == charger),
-                ..recall
-            }),
+            recall: self
+                .recall
+                .map(|recall| Recall { charger: recall.charger.filter(|chosen| *chosen == charger), ..recall }),
             ..self.with_status(status)
         };
         // A place in a queue is valid only at its own charger.
-        Ok(if self.pos.is_at_charge(charger) {
-            next
-        } else {
-            next.placed(None)
-        })
+        Ok(if self.pos.is_at_charge(charger) { next } else { next.placed(None) })
     }
 
     /// The charger that it was sent to and does not leave for an order.
@@ -161,10 +138,7 @@ impl Drone {
     #[must_use]
     pub fn arrived_home(&self) -> Option<Self> {
         let is_there = self.recall.is_some() && self.home().is_some_and(|home| self.pos.is_at_charge(home));
-        is_there.then(|| Self {
-            recall: None,
-            ..self.clone()
-        })
+        is_there.then(|| Self { recall: None, ..self.clone() })
     }
 
     /// The record without its recall. A drone on its way flies on, so that it is not left in the air, but may be given an order at once.
@@ -189,10 +163,7 @@ impl Delivery {
             Ending::Delivered => self.arrive(now)?,
             Ending::Failed => self.fail(reason, now)?,
         };
-        Ok(Self {
-            operator_note: Some(note.to_string()),
-            ..ended
-        })
+        Ok(Self { operator_note: Some(note.to_string()), ..ended })
     }
 
     /// Whether an operator has ended it in this way.

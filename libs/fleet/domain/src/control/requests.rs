@@ -98,19 +98,13 @@ impl ChargerChoice {
         let found: Vec<Point> = chargers.iter().filter(fits).map(|(_, at)| *at).collect();
         let given = self.to_string();
         match (found.as_slice(), self) {
-            ([], _) => Err(ChargerError::Unknown {
-                given,
-                known: listed(&chargers),
-            }),
+            ([], _) => Err(ChargerError::Unknown { given, known: listed(&chargers) }),
             ([at], _) => Ok(*at),
             (_, Self::Position(near)) => {
                 let closer = |a: &Point, b: &Point| near.distance_km(*a).total_cmp(&near.distance_km(*b));
                 Ok(found.iter().copied().min_by(closer).unwrap_or(*near))
             }
-            (_, Self::Name(_)) => Err(ChargerError::Ambiguous {
-                given,
-                count: found.len(),
-            }),
+            (_, Self::Name(_)) => Err(ChargerError::Ambiguous { given, count: found.len() }),
         }
     }
 
@@ -146,9 +140,7 @@ fn named_chargers(zones: &ZonesConfig) -> Vec<(Option<&str>, Point)> {
 
 fn listed(chargers: &[(Option<&str>, Point)]) -> String {
     let shown = chargers.iter().take(LISTED_MAX);
-    let mut names: Vec<String> = shown
-        .map(|(name, at)| ChargerChoice::new(*name, *at).to_string())
-        .collect();
+    let mut names: Vec<String> = shown.map(|(name, at)| ChargerChoice::new(*name, *at).to_string()).collect();
     if chargers.len() > LISTED_MAX {
         names.push(format!("or {} more", chargers.len() - LISTED_MAX));
     }

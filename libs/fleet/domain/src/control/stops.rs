@@ -37,20 +37,14 @@ impl Stop {
     /// The stop of one drone.
     #[must_use]
     pub fn of_drone(value: &Value, version: String) -> Self {
-        let mark = OutOfService {
-            fleet: false,
-            ..OutOfService::of_record(value).unwrap_or_default()
-        };
+        let mark = OutOfService { fleet: false, ..OutOfService::of_record(value).unwrap_or_default() };
         Self { mark, version }
     }
 
     /// The drone's id and its stop; `None` for a key that holds no such stop.
     #[must_use]
     pub fn of_key(key: &str, value: &Value, version: String) -> Option<(String, Self)> {
-        Some((
-            key.strip_prefix(STOP_PREFIX)?.to_owned(),
-            Self::of_drone(value, version),
-        ))
+        Some((key.strip_prefix(STOP_PREFIX)?.to_owned(), Self::of_drone(value, version)))
     }
 
     /// The stop of the whole fleet.
@@ -153,9 +147,7 @@ impl<'a> Stops<'a> {
 
     fn own_of(self, mark: Option<&OutOfService>, fields: &Map<String, Value>) -> Option<OutOfService> {
         let unseen = self.own.filter(|stop| !stop.is_noted_in(fields, SEEN_OWN_FIELD));
-        (unseen.map(|stop| &stop.mark).or(mark))
-            .filter(|mark| !mark.fleet)
-            .cloned()
+        (unseen.map(|stop| &stop.mark).or(mark)).filter(|mark| !mark.fleet).cloned()
     }
 
     fn are_new_to(self, fields: &Map<String, Value>) -> bool {
@@ -207,10 +199,7 @@ struct Marks {
 
 impl Marks {
     fn of(drone: &Drone) -> Self {
-        Self {
-            stop: drone.out_of_service.clone(),
-            recall: drone.recall,
-        }
+        Self { stop: drone.out_of_service.clone(), recall: drone.recall }
     }
 
     fn of_fields(fields: &Map<String, Value>) -> Self {

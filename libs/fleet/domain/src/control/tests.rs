@@ -42,10 +42,7 @@ fn any_stored_value_stops_the_fleet() {
 #[test]
 fn a_parked_drone_is_parked_again_after_a_recall() {
     let zones = rome();
-    let parked = Drone {
-        status: DroneStatus::Inactive,
-        ..Drone::new(1, &zones)
-    };
+    let parked = Drone { status: DroneStatus::Inactive, ..Drone::new(1, &zones) };
     let there = zones.zones[1].charge;
     let sent = parked.recalled(Some(there), 1.0).sent_home(there).unwrap();
     assert_eq!((sent.status, sent.home()), (DroneStatus::Retiring, Some(there)));
@@ -72,11 +69,8 @@ fn a_charger_is_found_by_name_or_position() {
     let name = |name: &str| ChargerChoice::Name(name.to_owned());
     let mut zones = rome();
     assert_eq!(name("Zone 3").find(&zones), Ok(zones.zones[3].charge));
-    let charger = |name: Option<&str>, lat| Charger {
-        name: name.map(str::to_owned),
-        pos: Point::new(lat, 12.5),
-        slots: None,
-    };
+    let charger =
+        |name: Option<&str>, lat| Charger { name: name.map(str::to_owned), pos: Point::new(lat, 12.5), slots: None };
     zones.chargers = vec![
         charger(Some("Città"), 41.81),
         charger(Some("Roof"), 41.82),
@@ -86,10 +80,7 @@ fn a_charger_is_found_by_name_or_position() {
     assert_eq!(name("CITTÀ").find(&zones), Ok(zones.chargers[0].pos));
     let near = ChargerChoice::Position(Point::new(41.8401, 12.5));
     assert_eq!(near.find(&zones), Ok(zones.chargers[3].pos));
-    assert!(matches!(
-        name("roof").find(&zones),
-        Err(ChargerError::Ambiguous { count: 2, .. })
-    ));
+    assert!(matches!(name("roof").find(&zones), Err(ChargerError::Ambiguous { count: 2, .. })));
     assert_eq!(
         name("zone 3").find(&zones).unwrap_err().to_string(),
         r#"got "zone 3"; expected one of "Città", "Roof", "Roof", 41.84,12.5"#
@@ -99,13 +90,7 @@ fn a_charger_is_found_by_name_or_position() {
 #[test]
 fn an_unreadable_mark_is_a_stop_that_only_a_new_recall_lifts() {
     let zones = rome();
-    for mark in [
-        json!(true),
-        json!(0),
-        json!("rotor"),
-        json!([9, null, true]),
-        json!({"since": "today", "fleet": 1}),
-    ] {
+    for mark in [json!(true), json!(0), json!("rotor"), json!([9, null, true]), json!({"since": "today", "fleet": 1})] {
         let mut record = json!(Drone::new(1, &zones).recalled(None, 5.0));
         record["out_of_service"] = mark;
         let drone = Drone::from_record("drone-1", &record).unwrap();
@@ -125,16 +110,9 @@ fn a_recall_and_a_stop_keep_their_order_whatever_the_value_of_the_fleets_key() {
             assert_eq!(stops.permission(&drone), Permission::Nothing, "{value}");
             drone = stops.applied_to(&drone).unwrap();
             // Older dispatchers would replace any other mark.
-            assert!(
-                drone.is_grounded(&zones) && drone.follows_fleet(Some(&stop.mark)),
-                "{value}"
-            );
+            assert!(drone.is_grounded(&zones) && drone.follows_fleet(Some(&stop.mark)), "{value}");
             drone = drone.recalled(None, 5.0);
-            assert_eq!(
-                (stops.permission(&drone), stops.applied_to(&drone)),
-                (Permission::TakeOff, None),
-                "{value}"
-            );
+            assert_eq!((stops.permission(&drone), stops.applied_to(&drone)), (Permission::TakeOff, None), "{value}");
         }
     }
 }

@@ -194,9 +194,7 @@ impl AssignmentRequest {
     #[must_use]
     pub fn waited_sec(&self, order: &Delivery, now: f64) -> f64 {
         let changed_at = order.history.last().map(|entry| entry.at);
-        let starts = [Some(order.due_at()), changed_at, self.counted_from]
-            .into_iter()
-            .flatten();
+        let starts = [Some(order.due_at()), changed_at, self.counted_from].into_iter().flatten();
         (self.paused_at.unwrap_or(now) - starts.fold(self.requested_at, f64::max)).max(0.0)
     }
 
@@ -208,11 +206,7 @@ impl AssignmentRequest {
             (Some(_), None) => (None, Some(now - self.waited_sec(order, now))),
             _ => return None,
         };
-        Some(Self {
-            paused_at,
-            counted_from,
-            ..self.clone()
-        })
+        Some(Self { paused_at, counted_from, ..self.clone() })
     }
 
     fn rejected(self, reason: AssignmentRejection, detail: String) -> Self {
@@ -237,21 +231,14 @@ impl AssignmentRequest {
     /// The entry that announces this request to the dispatchers.
     #[must_use]
     pub const fn announced_in(&self, entry: OpenEntry) -> RevisedEntry {
-        RevisedEntry {
-            entry,
-            revision: self.revision,
-        }
+        RevisedEntry { entry, revision: self.revision }
     }
 
     /// `order` with this changed request, and without the estimates and the reason that the former one gave it.
     fn changed_in(self, order: &Delivery) -> Delivery {
         let is_outdated =
             order.status == DeliveryStatus::Pending && order.waits_for.as_deref() != Some(WAITS_FOR_ITS_TIME);
-        let outlook = if is_outdated {
-            Outlook::default()
-        } else {
-            order.outlook()
-        };
+        let outlook = if is_outdated { Outlook::default() } else { order.outlook() };
         self.stored_in(order.clone().expecting(outlook))
     }
 
@@ -286,10 +273,7 @@ impl AssignmentRequest {
         self.releasing.take_if(|_| !order.status.is_open());
         match holder {
             _ if !self.is_in_force() => self,
-            Some(drone) if drone == self.drone_id => Self {
-                state: Assigned,
-                ..self
-            },
+            Some(drone) if drone == self.drone_id => Self { state: Assigned, ..self },
             _ if matches!(order.status, DeliveryStatus::Cancelled | DeliveryStatus::Failed) => {
                 self.rejected(OrderEnded, format!("the order has ended as {}", order.status.name()))
             }

@@ -12,9 +12,5 @@ pub fn end_of(delivery: &Delivery) -> Option<DeliveryStatusChanged> {
         DeliveryStatus::Cancelled => DeliveryEvent::DeliveryCancelled,
         DeliveryStatus::Failed => DeliveryEvent::DeliveryFailed,
     };
-    Some(DeliveryStatusChanged {
-        kind,
-        delivery_id: delivery.id.clone(),
-        drone_id: delivery.drone_id.clone(),
-    })
+    Some(DeliveryStatusChanged { kind, delivery_id: delivery.id.clone(), drone_id: delivery.drone_id.clone() })
 }

@@ -148,15 +148,9 @@ impl Decision {
         if (next.status, next.charge_at) == (drone.status, drone.charge_at) {
             return None;
         }
-        let is_low = self
-            .trouble()
-            .is_some_and(|trouble| trouble.reason == Reason::LowBattery);
+        let is_low = self.trouble().is_some_and(|trouble| trouble.reason == Reason::LowBattery);
         let is_diversion = is_low && self.delivery_id.is_some() && !self.is_on_ground;
-        Some(if is_diversion {
-            next.with_another_diversion()
-        } else {
-            next
-        })
+        Some(if is_diversion { next.with_another_diversion() } else { next })
     }
 
     fn action(&self) -> Option<Action> {
@@ -194,9 +188,5 @@ impl Decision {
 }
 
 fn interrupted(drone: &Drone, status: DroneStatus, charge_at: Option<Point>) -> Drone {
-    Drone {
-        current_delivery: None,
-        charge_at,
-        ..drone.with_status(status)
-    }
+    Drone { current_delivery: None, charge_at, ..drone.with_status(status) }
 }

@@ -71,11 +71,7 @@ impl Goal {
             Task::Charge(_) => (GoalAction::Charge, None),
         };
         let waypoints = match decision.destination(zones) {
-            Some(to) => decision
-                .airspace(zones)
-                .no_fly
-                .way_with_clearance(drone.pos, to)
-                .waypoints(),
+            Some(to) => decision.airspace(zones).no_fly.way_with_clearance(drone.pos, to).waypoints(),
             None => decision.exit(drone.pos, zones).into_iter().collect(),
         };
         let is_open =

@@ -29,9 +29,7 @@ const SWAP_GAIN_PCT: f64 = 10.0;
 /// large fleet most reports come from drones that rest or fly, and those need not read the stops.
 #[must_use]
 pub fn depends_on_stops(drone: &Drone, zones: &ZonesConfig) -> bool {
-    let rests = zones
-        .charge_points()
-        .any(|at| drone.pos.is_at_charge(at) && !zones.no_fly.closes(at))
+    let rests = zones.charge_points().any(|at| drone.pos.is_at_charge(at) && !zones.no_fly.closes(at))
         && matches!(drone.status, DroneStatus::Idle | DroneStatus::Inactive)
         && drone.wait_at().is_none()
         && !drone.keeps_parcel();

@@ -37,12 +37,7 @@ impl Rule {
     /// The rule for drones that have arrived within `arrive_eps_km`.
     #[must_use]
     pub const fn new(energy: EnergyModel, arrive_eps_km: f64) -> Self {
-        Self {
-            energy,
-            arrive_eps_km,
-            full_after_pct: FULL_PCT,
-            km_per_sec: f64::INFINITY,
-        }
+        Self { energy, arrive_eps_km, full_after_pct: FULL_PCT, km_per_sec: f64::INFINITY }
     }
 
     /// The same, where a drone charges beyond `full_after_pct` only if its flight needs that.
@@ -69,14 +64,7 @@ impl Rule {
     }
 
     fn situation<'a>(&'a self, drone: &'a Drone, zones: &'a ZonesConfig, now: f64) -> Situation<'a> {
-        Situation {
-            rule: self,
-            drone,
-            zones,
-            now,
-            previous: drone.trouble(),
-            is_on_ground: drone.is_on_ground(zones),
-        }
+        Situation { rule: self, drone, zones, now, previous: drone.trouble(), is_on_ground: drone.is_on_ground(zones) }
     }
 
     /// What `drone` does at `now`, Unix seconds. `order` is the record of its [`Drone::order_id`], and `zones` has the zones in force.
@@ -84,11 +72,7 @@ impl Rule {
     pub fn decide(&self, drone: &Drone, order: Option<&Delivery>, zones: &ZonesConfig, now: f64) -> Decision {
         let order = order.filter(|order| is_mission_of(drone, order));
         let situation = self.situation(drone, zones, now);
-        let Choice {
-            task,
-            mut trouble,
-            clearance,
-        } = situation.choose(order);
+        let Choice { task, mut trouble, clearance } = situation.choose(order);
         let parcel = order.filter(|order| order.is_on_board());
         if let (Some(trouble), Some(parcel)) = (&mut trouble, parcel) {
             trouble.delivery_id = Some(parcel.id.clone());
@@ -127,11 +111,7 @@ fn is_mission_of(drone: &Drone, order: &Delivery) -> bool {
 }
 
 fn task_of(order: &Delivery) -> Task {
-    if order.is_on_board() {
-        Task::Deliver(order.destination)
-    } else {
-        Task::PickUp(order.origin)
-    }
+    if order.is_on_board() { Task::Deliver(order.destination) } else { Task::PickUp(order.origin) }
 }
 
 struct Choice {
@@ -142,26 +122,15 @@ struct Choice {
 
 impl Choice {
     const fn proceed(task: Task) -> Self {
-        Self {
-            task,
-            trouble: None,
-            clearance: Clearance::Usual,
-        }
+        Self { task, trouble: None, clearance: Clearance::Usual }
     }
 
     const fn interrupt(action: Action, reason: Reason, task: Task) -> Self {
-        Self {
-            task,
-            trouble: Some(Trouble::new(action, reason)),
-            clearance: Clearance::Usual,
-        }
+        Self { task, trouble: Some(Trouble::new(action, reason)), clearance: Clearance::Usual }
     }
 
     fn without_take_off(self) -> Self {
-        Self {
-            clearance: Clearance::NoTakeOff,
-            ..self
-        }
+        Self { clearance: Clearance::NoTakeOff, ..self }
     }
 
     const fn charge_first(reason: Reason, charger: Point) -> Self {
@@ -206,9 +175,7 @@ impl Situation<'_> {
         };
         // A returned parcel is on board until an operator puts the drone back into service.
         if order.is_none() && self.previous_action_is(Action::ReturnParcel) && self.drone.is_out_by_itself() {
-            choice
-                .trouble
-                .get_or_insert(Trouble::new(Action::ReturnParcel, Reason::OutOfRange));
+            choice.trouble.get_or_insert(Trouble::new(Action::ReturnParcel, Reason::OutOfRange));
         }
         choice
     }
@@ -228,10 +195,8 @@ impl Situation<'_> {
         }
         if self.is_on_ground {
             // Without its trouble it would be sent to charge again.
-            let obstacle = self
-                .previous_action_is(Action::StayOnGround)
-                .then(|| self.nearest_charger().err())
-                .flatten();
+            let obstacle =
+                self.previous_action_is(Action::StayOnGround).then(|| self.nearest_charger().err()).flatten();
             return obstacle.map_or(Choice::proceed(Task::Stay), |reason| self.stop(reason, Task::Stay));
         }
         match self.nearest_charger() {
@@ -258,9 +223,7 @@ impl Situation<'_> {
     }
 
     fn sent_to_charge(&self) -> Choice {
-        let charger = match self
-            .assigned_charger()
-            .map_or_else(|| self.nearest_charger().map(|nearest| nearest.at), Ok)
+        let charger = match self.assigned_charger().map_or_else(|| self.nearest_charger().map(|nearest| nearest.at), Ok)
         {
             Ok(charger) => charger,
             Err(reason) => return self.stop(reason, Task::Charge(self.drone.charge_target(self.zones))),
@@ -284,11 +247,7 @@ impl Situation<'_> {
         let is_diverted = self.drone.status != DroneStatus::Busy
             || self.previous_action_is(Action::ChargeFirst) && self.has_done_step(order);
         let is_enough = |km| {
-            if is_diverted {
-                self.may_resume(km)
-            } else {
-                self.has_battery(Reserve::InFlight, km)
-            }
+            if is_diverted { self.may_resume(km) } else { self.has_battery(Reserve::InFlight, km) }
         };
         if rest.is_ok_and(is_enough) {
             return Choice::proceed(task);
@@ -336,26 +295,17 @@ impl Situation<'_> {
             return rest_km <= nearest.km + ON_THE_WAY_KM && self.has_battery(Reserve::Detour, rest_km);
         }
         // Every drone would give back an order at the limit of the range, so this one fetches the parcel and charges with it.
-        self.zones
-            .nearest_charge(order.origin)
-            .is_some_and(|(start, start_km)| {
-                let best_km = mission_km(start, order.origin, order.destination, self.zones);
-                Reserve::Ample.needed_pct(best_km, self.rule.energy) > FULL_PCT
-                    && self.rule.energy.feasible(FULL_PCT, best_km)
-                    && self.has_battery(
-                        Reserve::Ample,
-                        self.zones.way_km(self.drone.pos, order.origin) + start_km,
-                    )
-            })
+        self.zones.nearest_charge(order.origin).is_some_and(|(start, start_km)| {
+            let best_km = mission_km(start, order.origin, order.destination, self.zones);
+            Reserve::Ample.needed_pct(best_km, self.rule.energy) > FULL_PCT
+                && self.rule.energy.feasible(FULL_PCT, best_km)
+                && self.has_battery(Reserve::Ample, self.zones.way_km(self.drone.pos, order.origin) + start_km)
+        })
     }
 
     /// Without any charger in reach, the destination is a better place to come down than the open city.
     fn can_land_at_destination(&self, order: &Delivery) -> bool {
-        let reserve = if self.previous.is_some() {
-            Reserve::Ample
-        } else {
-            Reserve::Last
-        };
+        let reserve = if self.previous.is_some() { Reserve::Ample } else { Reserve::Last };
         order.is_on_board()
             && !self.drone.at_charge
             && self.zones.no_fly.zone_of(order.destination).is_none()
@@ -408,10 +358,7 @@ impl Situation<'_> {
         if self.zones.no_fly.zones().iter().all(NoFlyZone::is_permanent) {
             return false;
         }
-        let open = ZonesConfig {
-            no_fly: NoFly::default(),
-            ..self.zones.clone()
-        };
+        let open = ZonesConfig { no_fly: NoFly::default(), ..self.zones.clone() };
         stopover::next_stop(from, order, &open, self.rule.energy).is_some()
     }
 
@@ -457,11 +404,7 @@ impl Situation<'_> {
         let gets_there = self.drone.pos.is_at_charge(at)
             || self.has_battery(Reserve::InFlight, km) && !self.drone.stranded
             || !is_safe() && !self.rule.energy.is_stranded(self.drone, self.zones);
-        if gets_there {
-            Ok(NearestCharger { at, km })
-        } else {
-            Err(Reason::LowBattery)
-        }
+        if gets_there { Ok(NearestCharger { at, km }) } else { Err(Reason::LowBattery) }
     }
 
     /// 0 if the drone stands there; infinite if that charger is closed, cut off or gone.
@@ -480,11 +423,7 @@ impl Situation<'_> {
         if self.is_on_ground {
             return Choice::interrupt(Action::StayOnGround, reason, task);
         }
-        let reason = if self.must_land(reason) {
-            Reason::LowBattery
-        } else {
-            reason
-        };
+        let reason = if self.must_land(reason) { Reason::LowBattery } else { reason };
         Choice::interrupt(Action::Hold, reason, task)
     }
 
@@ -495,16 +434,9 @@ impl Situation<'_> {
 
     /// Whether it has loaded or unloaded the parcel, and `order` does not show that yet.
     fn has_done_step(&self, order: &Delivery) -> bool {
-        let step = if order.is_on_board() {
-            ParcelState::Unloaded
-        } else {
-            ParcelState::Loaded
-        };
-        let is_done = if self.drone.confirms {
-            self.drone.has_confirmed(&order.id, step)
-        } else {
-            self.is_at(task_of(order))
-        };
+        let step = if order.is_on_board() { ParcelState::Unloaded } else { ParcelState::Loaded };
+        let is_done =
+            if self.drone.confirms { self.drone.has_confirmed(&order.id, step) } else { self.is_at(task_of(order)) };
         is_done && self.drone.status == DroneStatus::Busy
     }
 

@@ -43,9 +43,7 @@ pub(super) fn next_stop(from: Point, order: &Delivery, zones: &ZonesConfig, ener
         if let Some(next) = reached.min_by(|a, b| zones.way_km(from, *a).total_cmp(&zones.way_km(from, *b))) {
             return Some(NextStop::Charger(next));
         }
-        (level, rest) = rest
-            .into_iter()
-            .partition(|at| level.iter().any(|to| flies(*at, *to, 0.0)));
+        (level, rest) = rest.into_iter().partition(|at| level.iter().any(|to| flies(*at, *to, 0.0)));
     }
     None
 }

@@ -12,10 +12,7 @@ use crate::order::NewOrder;
 use crate::parcel::{Confirmation, ParcelState};
 use crate::zones::ZonesConfig;
 
-const ENERGY: EnergyModel = EnergyModel {
-    battery_per_km: 2.0,
-    safety_margin_pct: 5.0,
-};
+const ENERGY: EnergyModel = EnergyModel { battery_per_km: 2.0, safety_margin_pct: 5.0 };
 const RULE: Rule = Rule::new(ENERGY, 0.02).cruising(1.0 / 60.0);
 const NOW: f64 = 1e9;
 
@@ -41,14 +38,7 @@ impl Flight {
     /// A real drone at km 1 that is to fetch a parcel at km 2.
     fn fetching(battery: f64, destination_km: f64, chargers_km: &[f64]) -> Self {
         let mut zones = ZonesConfig::rome(1, 1).unwrap();
-        zones.chargers = chargers_km
-            .iter()
-            .map(|km| Charger {
-                name: None,
-                pos: at(*km),
-                slots: None,
-            })
-            .collect();
+        zones.chargers = chargers_km.iter().map(|km| Charger { name: None, pos: at(*km), slots: None }).collect();
         let mut drone = Drone::new(1, &zones).take("a").unwrap().moved(at(1.0), battery, false);
         drone.self_reporting = true;
         let order = NewOrder {
@@ -60,14 +50,8 @@ impl Flight {
             deadline: None,
             not_before: None,
         };
-        let order = Delivery::new("a".to_owned(), &order, &zones, NOW)
-            .assign(&drone.id, NOW)
-            .unwrap();
-        Self {
-            drone,
-            order: order.first_movement(NOW).unwrap(),
-            zones,
-        }
+        let order = Delivery::new("a".to_owned(), &order, &zones, NOW).assign(&drone.id, NOW).unwrap();
+        Self { drone, order: order.first_movement(NOW).unwrap(), zones }
     }
 
     fn loaded(battery: f64, destination_km: f64, chargers_km: &[f64]) -> Self {
@@ -136,10 +120,7 @@ fn a_low_drone_charges_with_its_parcel_and_resumes_once() {
     let mut flight = Flight::loaded(12.0, 10.5, &[0.0, 12.0]);
     assert_eq!(flight.report().waypoints, [at(0.0)]);
     assert_eq!(flight.trouble(), Some((Action::ChargeFirst, Reason::LowBattery)));
-    assert_eq!(
-        (flight.drone.status, flight.drone.order_id()),
-        (DroneStatus::Charging, Some("a"))
-    );
+    assert_eq!((flight.drone.status, flight.drone.order_id()), (DroneStatus::Charging, Some("a")));
     assert_eq!(flight.fly(1.4), [GoalAction::Charge, GoalAction::Deliver]);
     assert_eq!((flight.drone.status, flight.trouble()), (DroneStatus::Busy, None));
 }
@@ -158,10 +139,8 @@ fn a_low_drone_gives_back_its_order_unless_it_has_loaded_the_parcel() {
     for is_loaded in [false, true] {
         let mut flight = Flight::fetching(12.0, 10.0, &[0.0]);
         flight.drone.confirms = true;
-        flight.drone.confirmed = is_loaded.then(|| Confirmation {
-            delivery_id: "a".to_owned(),
-            state: ParcelState::Loaded,
-        });
+        flight.drone.confirmed =
+            is_loaded.then(|| Confirmation { delivery_id: "a".to_owned(), state: ParcelState::Loaded });
         assert_eq!(flight.report().action, GoalAction::Charge);
         assert_eq!(flight.drone.order_id().is_some(), is_loaded);
     }
@@ -193,14 +172,7 @@ fn a_far_charger_with_an_onward_route_is_preferred_to_returning_the_parcel() {
 fn a_detour_beyond_any_battery_returns_the_parcel_unless_the_zone_will_end() {
     for (until, action) in [(None, Action::ReturnParcel), (Some(NOW + 600.0), Action::ChargeFirst)] {
         let mut flight = Flight::loaded(90.0, 10.0, &[0.0]);
-        flight.close(
-            5.0,
-            15.0,
-            Period {
-                until,
-                ..Period::default()
-            },
-        );
+        flight.close(5.0, 15.0, Period { until, ..Period::default() });
         assert_eq!(flight.fly(1.0), [GoalAction::Charge]);
         assert_eq!(flight.trouble().unwrap().0, action);
     }
@@ -219,14 +191,7 @@ fn a_drone_on_the_ground_leaves_a_zone_only_before_it_applies() {
         for from in [None, Some(NOW + 600.0)] {
             let mut flight = Flight::loaded(90.0, 10.0, &[charger_km, 12.0]);
             flight.drone = flight.drone.with_landed(landed);
-            flight.close(
-                1.0,
-                1.0,
-                Period {
-                    from,
-                    ..Period::default()
-                },
-            );
+            flight.close(1.0, 1.0, Period { from, ..Period::default() });
             assert_eq!(flight.report().waypoints.is_empty(), from.is_none());
             assert_eq!(flight.drone.order_id(), Some("a"));
         }
@@ -267,10 +232,7 @@ fn a_drone_is_not_led_to_an_edge_beyond_its_battery() {
         let mut flight = Flight::loaded(battery, 10.0, &[-3.0]);
         flight.close(1.0, 2.0, Period::default());
         let goal = flight.report();
-        assert_eq!(
-            (goal.reason, goal.waypoints.len()),
-            (Some(Reason::LowBattery), waypoints)
-        );
+        assert_eq!((goal.reason, goal.waypoints.len()), (Some(Reason::LowBattery), waypoints));
     }
 }
 
@@ -281,10 +243,7 @@ fn a_low_drone_that_hovers_over_its_charger_is_in_trouble() {
     flight.drone.pos = at(0.0);
     for (landed, trouble) in [(false, Some((Action::ChargeFirst, Reason::LowBattery))), (true, None)] {
         flight.drone = flight.drone.with_landed(Some(landed));
-        assert_eq!(
-            (flight.report().action, flight.trouble()),
-            (GoalAction::Charge, trouble)
-        );
+        assert_eq!((flight.report().action, flight.trouble()), (GoalAction::Charge, trouble));
     }
 }
 
@@ -328,26 +287,10 @@ fn an_idle_drone_in_the_air_that_reaches_no_charger_is_told_to_land() {
 fn a_landed_drone_does_not_leave_an_announced_zone_through_one_that_applies() {
     let mut flight = Flight::loaded(90.0, 10.0, &[12.0]);
     flight.drone = flight.drone.with_landed(Some(true));
-    flight.close(
-        1.0,
-        0.5,
-        Period {
-            from: Some(NOW + 600.0),
-            ..Period::default()
-        },
-    );
-    let square = |km: f64| {
-        [(-km, -km), (km, -km), (km, km), (-km, km)]
-            .map(|(x, y)| place(1.0 + x, y))
-            .to_vec()
-    };
-    let around = NoFlyZone {
-        holes: vec![square(0.3)],
-        ..NoFlyZone::new(square(1.0))
-    };
-    flight.zones.no_fly = NoFly::new([flight.zones.no_fly.zones(), &[around]].concat())
-        .unwrap()
-        .in_force(NOW);
+    flight.close(1.0, 0.5, Period { from: Some(NOW + 600.0), ..Period::default() });
+    let square = |km: f64| [(-km, -km), (km, -km), (km, km), (-km, km)].map(|(x, y)| place(1.0 + x, y)).to_vec();
+    let around = NoFlyZone { holes: vec![square(0.3)], ..NoFlyZone::new(square(1.0)) };
+    flight.zones.no_fly = NoFly::new([flight.zones.no_fly.zones(), &[around]].concat()).unwrap().in_force(NOW);
     for _ in 0..2 {
         assert_eq!(flight.report().waypoints, []);
         assert_eq!(flight.trouble(), Some((Action::StayOnGround, Reason::NoRoute)));
@@ -357,11 +300,7 @@ fn a_landed_drone_does_not_leave_an_announced_zone_through_one_that_applies() {
 
 #[test]
 fn an_unreadable_trouble_becomes_a_stop_after_its_order() {
-    let Flight {
-        mut drone,
-        order,
-        zones,
-    } = Flight::loaded(100.0, 3.0, &[0.0]);
+    let Flight { mut drone, order, zones } = Flight::loaded(100.0, 3.0, &[0.0]);
     let trouble = serde_json::json!({"action": "glide", "delivery_id": order.id});
     drone.extra.insert("trouble".to_owned(), trouble);
     assert_eq!(RULE.decide(&drone, Some(&order), &zones, NOW).apply(&drone), None);

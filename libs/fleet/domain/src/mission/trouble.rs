@@ -86,11 +86,7 @@ impl Trouble {
     /// The trouble of a drone without a parcel.
     #[must_use]
     pub const fn new(action: Action, reason: Reason) -> Self {
-        Self {
-            action,
-            reason,
-            delivery_id: None,
-        }
+        Self { action, reason, delivery_id: None }
     }
 }
 

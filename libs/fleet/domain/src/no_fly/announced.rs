@@ -16,10 +16,7 @@ impl NoFly {
 
     /// Whether some of these zones do not apply at `now`, Unix seconds.
     pub(crate) fn has_announced(&self, now: f64) -> bool {
-        let timed = self
-            .checked
-            .as_deref()
-            .map_or(&[][..], |checked| checked.in_force.timed());
+        let timed = self.checked.as_deref().map_or(&[][..], |checked| checked.in_force.timed());
         timed.iter().any(|zone| !self.zones()[*zone].applies(now, now))
     }
 
@@ -34,17 +31,13 @@ impl NoFly {
 
     /// The zones that apply, if there are any and `point` is only in announced ones.
     pub(super) fn applying_around(&self, point: Point) -> Option<Self> {
-        self.applying()
-            .filter(|applying| self.zone_of(point).is_some() && applying.zone_of(point).is_none())
+        self.applying().filter(|applying| self.zone_of(point).is_some() && applying.zone_of(point).is_none())
     }
 
     /// The replacement for `way` if its exit is closed: it heads for `to` around the zones that apply, until it is outside all zones. Heading for
     /// the nearest exit could lead in circles, because that changes on the way.
     pub(super) fn around_applying(&self, routing: Routing, way: &Way, to: Point) -> Option<Way> {
-        let (from, _) = way
-            .pieces()
-            .next()
-            .filter(|(from, exit)| self.is_exit_closed(*from, *exit))?;
+        let (from, _) = way.pieces().next().filter(|(from, exit)| self.is_exit_closed(*from, *exit))?;
         let (legal, exact) = (self.applying()?.route(routing, from, to), &self.router()?.exact);
         let outside =
             (legal.pieces().enumerate()).find_map(|(passed, (a, b))| Some((passed, *exact.free_places(a, b).first()?)));
@@ -60,10 +53,6 @@ impl NoFly {
     }
 
     fn applying(&self) -> Option<Self> {
-        self.applying.is_some().then(|| Self {
-            checked: self.applying.clone(),
-            applying: None,
-            known: None,
-        })
+        self.applying.is_some().then(|| Self { checked: self.applying.clone(), applying: None, known: None })
     }
 }

@@ -104,10 +104,7 @@ impl Area {
         if !self.rect.intersects(&Rect::at(p)) {
             return false;
         }
-        let ray = Rect {
-            low: p,
-            high: Xy::new(self.rect.high.x, p.y),
-        };
+        let ray = Rect { low: p, high: Xy::new(self.rect.high.x, p.y) };
         let (mut winding, mut is_in_hole) = (0, false);
         for run in self.index.intersecting(ray).map(|run| &self.runs[run]) {
             for (a, b) in run.edges().filter(|(a, b)| (a.y > p.y) != (b.y > p.y)) {
@@ -129,7 +126,5 @@ impl Area {
 /// Cuts a line into pieces of at most `edges` edges. Each begins with the last corner of the one before.
 pub(super) fn pieces<T>(line: &[T], edges: usize) -> impl Iterator<Item = &[T]> {
     let last = line.len().saturating_sub(1);
-    (0..last)
-        .step_by(edges)
-        .map(move |first| &line[first..=last.min(first + edges)])
+    (0..last).step_by(edges).map(move |first| &line[first..=last.min(first + edges)])
 }

@@ -57,11 +57,7 @@ fn name_and_times(zone: usize, NoFlyZone { name, valid, .. }: &NoFlyZone) -> Res
         return Err(NoFlyError::Name { zone, chars });
     }
     let mut periods = valid.iter().enumerate();
-    periods.try_for_each(|(period, times)| {
-        times
-            .check()
-            .map_err(|error| NoFlyError::Period { zone, period, error })
-    })
+    periods.try_for_each(|(period, times)| times.check().map_err(|error| NoFlyError::Period { zone, period, error }))
 }
 
 /// The rectangle around `places`, also across longitude 180°.

@@ -39,12 +39,7 @@ impl ExactZones {
         };
         let area = |zone: &NoFlyZone| Area::new(vec![closed(&zone.vertices)], zone.holes.iter().map(closed).collect());
         let areas: Vec<Area> = zones.iter().map(area).collect();
-        Self {
-            index: Index::new(areas.iter().map(|area| area.rect)),
-            plane,
-            areas,
-            bounds,
-        }
+        Self { index: Index::new(areas.iter().map(|area| area.rect)), plane, areas, bounds }
     }
 
     /// Checks that the zones fit on the map, and can be merged in reasonable time.
@@ -91,10 +86,7 @@ impl ExactZones {
         let corner = |deg: f64| Xy::of(&self.plane, Point::new(charge.lat + deg, charge.lon + deg));
         let middle = corner(0.0);
         let half = corner(AT_CHARGE_DEG) - middle;
-        let square = Rect {
-            low: middle - half,
-            high: middle + half,
-        };
+        let square = Rect { low: middle - half, high: middle + half };
         let square = square.grown(-2.0 * EPS_KM);
         (self.index.intersecting(square)).filter(move |zone| self.areas[*zone].intersects(square))
     }
@@ -131,10 +123,7 @@ impl ExactZones {
     /// Edges cut the segment from `a` to `b` into stretches. Returns the fractions of it at which they begin, ascending.
     fn stretch_starts(&self, a: Xy, b: Xy) -> Vec<f64> {
         let along = b - a;
-        let runs = self
-            .index
-            .along(a, b)
-            .flat_map(|zone| self.areas[zone].runs_along(a, b));
+        let runs = self.index.along(a, b).flat_map(|zone| self.areas[zone].runs_along(a, b));
         let crossed = runs.flat_map(EdgeRun::edges).filter(|edge| crosses((a, b), *edge));
         let mut shares = vec![0.0];
         shares.extend(crossed.map(|(c, d)| (c - a).cross(d - c) / along.cross(d - c)));

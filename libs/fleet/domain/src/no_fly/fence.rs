@@ -48,11 +48,7 @@ impl Fence {
             parts.push(rectangle(bounds));
         }
         let bounds = bounds_of(parts.iter().flat_map(|part| &part.vertices));
-        Self {
-            parts,
-            vicinity: grown(bounds, SURROUNDINGS_DEG / 2.0),
-            surroundings: OnceLock::new(),
-        }
+        Self { parts, vicinity: grown(bounds, SURROUNDINGS_DEG / 2.0), surroundings: OnceLock::new() }
     }
 
     /// Checks that the parts fit on one map, and can be merged in reasonable time.
@@ -102,18 +98,13 @@ pub(super) struct FencedRouter {
 
 impl FencedRouter {
     pub(super) fn new(fence: Arc<Fence>) -> Self {
-        Self {
-            fence,
-            lengths: LengthCache::default(),
-            inside: OnceLock::new(),
-        }
+        Self { fence, lengths: LengthCache::default(), inside: OnceLock::new() }
     }
 
     /// The router around the surroundings and `zones`, which must be the same in every call.
     pub(super) fn inside(&self, zones: &[NoFlyZone]) -> &Router {
         let surroundings = || std::slice::from_ref(&self.fence.surroundings().zone);
-        self.inside
-            .get_or_init(|| Router::new(&[zones, surroundings()].concat()))
+        self.inside.get_or_init(|| Router::new(&[zones, surroundings()].concat()))
     }
 
     /// The route between two places. `unfenced` routes around `zones` alone, and is `None` without any.
@@ -133,9 +124,7 @@ impl FencedRouter {
         let inside_from = |start| Some(routing(self.inside(zones), start, to)).filter(is_usable);
         // Once a drone is in the area it keeps inside, so it would be stopped over a part that is cut off from its goal.
         let is_dead_end = |back: &Way| {
-            let mut places = back
-                .pieces()
-                .flat_map(|(a, b)| self.inside(zones).exact.free_places(a, b));
+            let mut places = back.pieces().flat_map(|(a, b)| self.inside(zones).exact.free_places(a, b));
             let first_inside = places.find(|place| fence.contains(*place));
             first_inside.is_some_and(|place| inside_from(place).is_none())
         };

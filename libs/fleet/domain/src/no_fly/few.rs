@@ -33,9 +33,8 @@ impl FewZones {
         {
             return None;
         }
-        let (low, high) = (rings.iter().flatten()).fold((90.0, -90.0), |(low, high): (f64, f64), at| {
-            (low.min(at.lat), high.max(at.lat))
-        });
+        let (low, high) = (rings.iter().flatten())
+            .fold((90.0, -90.0), |(low, high): (f64, f64), at| (low.min(at.lat), high.max(at.lat)));
         let plane = Plane::around(Point::new(f64::midpoint(low, high), rings.first()?.first()?.lon));
         let mut polygons: Vec<Polygon> = Vec::with_capacity(rings.len());
         for ring in &rings {
@@ -45,10 +44,7 @@ impl FewZones {
             }
             polygons.push(polygon);
         }
-        Some(Self {
-            map: Map { plane, polygons },
-            graph: OnceLock::new(),
-        })
+        Some(Self { map: Map { plane, polygons }, graph: OnceLock::new() })
     }
 
     pub(super) fn zone_of(&self, point: Point) -> Option<usize> {
@@ -89,10 +85,7 @@ impl FewZones {
         if zone_a == zone_b {
             return (None, None);
         }
-        (
-            zone_a.map(|zone| self.gate(zone, a)),
-            zone_b.map(|zone| self.gate(zone, b)),
-        )
+        (zone_a.map(|zone| self.gate(zone, a)), zone_b.map(|zone| self.gate(zone, b)))
     }
 
     /// The place on the edge of a zone that is nearest to `at`.

@@ -41,16 +41,8 @@ impl ObstacleField {
         let groups = groups(&rects);
         let rect = |zones: &Vec<usize>| Rect::around(zones.iter().flat_map(|zone| rects[*zone].corners()));
         let index = Index::new(groups.iter().map(rect));
-        let group = |zones| Group {
-            zones,
-            grown: OnceLock::new(),
-        };
-        Self {
-            groups: groups.into_iter().map(group).collect(),
-            exact,
-            margin,
-            index,
-        }
+        let group = |zones| Group { zones, grown: OnceLock::new() };
+        Self { groups: groups.into_iter().map(group).collect(), exact, margin, index }
     }
 
     /// Grows the groups that take long.
@@ -85,9 +77,7 @@ impl ObstacleField {
     fn grown(&self, number: usize) -> &Grown {
         let group = &self.groups[number];
         group.grown.get_or_init(|| {
-            let outlines = self
-                .margin
-                .outlines(group.zones.iter().map(|zone| &self.exact.areas[*zone]));
+            let outlines = self.margin.outlines(group.zones.iter().map(|zone| &self.exact.areas[*zone]));
             let index = Index::new(outlines.iter().map(Obstacle::rect_of));
             let obstacle = |outline| {
                 let rect = Obstacle::rect_of(&outline);

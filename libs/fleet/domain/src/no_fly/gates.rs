@@ -39,9 +39,7 @@ pub(super) fn way(field: &ObstacleField, from: Point, to: Point) -> Option<Way> 
         exits = gates(field, start, || true);
     }
     let entries = gates(field, goal, || exact.is_inside(to));
-    let mut pairs = exits
-        .iter()
-        .flat_map(|exit| entries.iter().map(move |entry| (*exit, *entry)));
+    let mut pairs = exits.iter().flat_map(|exit| entries.iter().map(move |entry| (*exit, *entry)));
     pairs.find_map(|(exit, entry)| {
         // A drone that has passed the gate must not turn back to it.
         let is_past = entry.is_some_and(|gate| (start.at - goal.at).length() <= (gate.at - goal.at).length() + EPS_KM);
@@ -77,10 +75,7 @@ pub(super) fn hole_edges(field: &ObstacleField, point: Point) -> Vec<Point> {
         *count += 1;
         edge.ring != 0 && *count <= HOLE_EDGES_MAX
     };
-    let edges = field
-        .containing(at)
-        .into_iter()
-        .flat_map(|obstacle| obstacle.edge_points(at));
+    let edges = field.containing(at).into_iter().flat_map(|obstacle| obstacle.edge_points(at));
     let wanted = edges.filter(is_wanted).take(HOLES_MAX * HOLE_EDGES_MAX);
     wanted.map(|edge| edge.at.point(plane)).collect()
 }
@@ -121,10 +116,5 @@ fn gates(field: &ObstacleField, end: Position, may_cross_zones: impl FnOnce() ->
     let is_direct = |(rank, gate): &(usize, EdgePoint)| {
         !may_cross_zones || (is_tightest && *rank == 0) || !field.exact.is_entered_again(end.at, gate.at)
     };
-    found
-        .into_iter()
-        .enumerate()
-        .filter(is_direct)
-        .map(|(_, gate)| place(gate))
-        .collect()
+    found.into_iter().enumerate().filter(is_direct).map(|(_, gate)| place(gate)).collect()
 }

@@ -24,10 +24,7 @@ impl Add for Xy {
     type Output = Self;
 
     fn add(self, other: Self) -> Self {
-        Self {
-            x: self.x + other.x,
-            y: self.y + other.y,
-        }
+        Self { x: self.x + other.x, y: self.y + other.y }
     }
 }
 
@@ -35,10 +32,7 @@ impl Sub for Xy {
     type Output = Self;
 
     fn sub(self, other: Self) -> Self {
-        Self {
-            x: self.x - other.x,
-            y: self.y - other.y,
-        }
+        Self { x: self.x - other.x, y: self.y - other.y }
     }
 }
 
@@ -46,10 +40,7 @@ impl Mul<f64> for Xy {
     type Output = Self;
 
     fn mul(self, factor: f64) -> Self {
-        Self {
-            x: self.x * factor,
-            y: self.y * factor,
-        }
+        Self { x: self.x * factor, y: self.y * factor }
     }
 }
 
@@ -86,11 +77,7 @@ pub(super) fn nearest_on(a: Xy, b: Xy, p: Xy) -> Xy {
     let along = b - a;
     let share = (p - a).dot(along) / along.dot(along);
     // A segment of zero length gives NaN. Both its ends are the same point.
-    if share.is_nan() {
-        a
-    } else {
-        a + along * share.clamp(0.0, 1.0)
-    }
+    if share.is_nan() { a } else { a + along * share.clamp(0.0, 1.0) }
 }
 
 /// How far the segments `a`–`b` and `c`–`d` are apart, km; 0 where they cross.
@@ -100,9 +87,7 @@ pub(super) fn apart_km((a, b): (Xy, Xy), (c, d): (Xy, Xy)) -> f64 {
         return 0.0;
     }
     let km = |p: Xy, (a, b): (Xy, Xy)| (p - nearest_on(a, b, p)).length();
-    [km(a, (c, d)), km(b, (c, d)), km(c, (a, b)), km(d, (a, b))]
-        .into_iter()
-        .fold(f64::INFINITY, f64::min)
+    [km(a, (c, d)), km(b, (c, d)), km(c, (a, b)), km(d, (a, b))].into_iter().fold(f64::INFINITY, f64::min)
 }
 
 /// A zone on the map: its corners, counter-clockwise.
@@ -127,19 +112,11 @@ impl Polygon {
             corners.reverse();
         }
         let fold = |pick: fn(f64, f64) -> f64, start: f64| {
-            let both = |at: Xy, corner: &Xy| Xy {
-                x: pick(at.x, corner.x),
-                y: pick(at.y, corner.y),
-            };
+            let both = |at: Xy, corner: &Xy| Xy { x: pick(at.x, corner.x), y: pick(at.y, corner.y) };
             corners.iter().fold(Xy { x: start, y: start }, both)
         };
         let (low, high) = (fold(f64::min, f64::INFINITY), fold(f64::max, f64::NEG_INFINITY));
-        Self {
-            points,
-            corners,
-            low,
-            high,
-        }
+        Self { points, corners, low, high }
     }
 
     /// Its edges, each from one corner to the next.
@@ -150,10 +127,7 @@ impl Polygon {
     /// The corners before and after the one at `index`.
     pub(super) fn around(&self, index: usize) -> (Xy, Xy) {
         let count = self.corners.len();
-        (
-            self.corners[(index + count - 1) % count],
-            self.corners[(index + 1) % count],
-        )
+        (self.corners[(index + count - 1) % count], self.corners[(index + 1) % count])
     }
 
     /// The point of its edge nearest to `p`.
@@ -245,8 +219,7 @@ impl Polygon {
         }
         let cuts = &mut cuts[..count];
         cuts.sort_unstable_by(f64::total_cmp);
-        cuts.windows(2)
-            .any(|pair| self.contains(a + along * f64::midpoint(pair[0], pair[1])))
+        cuts.windows(2).any(|pair| self.contains(a + along * f64::midpoint(pair[0], pair[1])))
     }
 }
 

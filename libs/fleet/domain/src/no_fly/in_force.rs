@@ -17,10 +17,7 @@ pub(super) struct SubsetCache<T> {
 
 impl<T: Clone> SubsetCache<T> {
     pub(super) fn new(zones: &[NoFlyZone]) -> Self {
-        Self {
-            timed: (0..zones.len()).filter(|zone| !zones[*zone].valid.is_empty()).collect(),
-            sets: Mutex::default(),
-        }
+        Self { timed: (0..zones.len()).filter(|zone| !zones[*zone].valid.is_empty()).collect(), sets: Mutex::default() }
     }
 
     /// The indices of the zones that do not always apply.

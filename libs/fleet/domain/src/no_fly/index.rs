@@ -19,10 +19,7 @@ impl Rect {
     /// The smallest one around `places`. Without any, it intersects nothing.
     pub(super) fn around(places: impl IntoIterator<Item = Xy>) -> Self {
         let far = Xy::new(f64::INFINITY, f64::INFINITY);
-        let nothing = Self {
-            low: far,
-            high: far * -1.0,
-        };
+        let nothing = Self { low: far, high: far * -1.0 };
         places.into_iter().fold(nothing, |Self { low, high }, p| Self {
             low: Xy::new(low.x.min(p.x), low.y.min(p.y)),
             high: Xy::new(high.x.max(p.x), high.y.max(p.y)),
@@ -30,10 +27,7 @@ impl Rect {
     }
 
     pub(super) fn grown(self, km: f64) -> Self {
-        Self {
-            low: self.low - Xy::new(km, km),
-            high: self.high + Xy::new(km, km),
-        }
+        Self { low: self.low - Xy::new(km, km), high: self.high + Xy::new(km, km) }
     }
 
     pub(super) fn corners(&self) -> [Xy; 4] {
@@ -63,10 +57,7 @@ impl Rect {
 
     fn of_envelope(envelope: &AABB<[f64; 2]>) -> Self {
         let ([west, south], [east, north]) = (envelope.lower(), envelope.upper());
-        Self {
-            low: Xy::new(west, south),
-            high: Xy::new(east, north),
-        }
+        Self { low: Xy::new(west, south), high: Xy::new(east, north) }
     }
 }
 
@@ -102,10 +93,7 @@ pub(super) struct Index(RTree<Entry>);
 
 impl Index {
     pub(super) fn new(rects: impl IntoIterator<Item = Rect>) -> Self {
-        let entries = rects
-            .into_iter()
-            .enumerate()
-            .map(|(number, rect)| Entry { rect, number });
+        let entries = rects.into_iter().enumerate().map(|(number, rect)| Entry { rect, number });
         Self(RTree::bulk_load(entries.collect()))
     }
 

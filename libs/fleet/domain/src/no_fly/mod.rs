@@ -120,11 +120,7 @@ impl NoFly {
                 city_indices,
             })
         });
-        Self {
-            checked,
-            applying: None,
-            known: None,
-        }
+        Self { checked, applying: None, known: None }
     }
 
     fn router(&self) -> Option<&Router> {
@@ -136,10 +132,7 @@ impl NoFly {
     }
 
     fn flight_limits(&self) -> FlightLimits {
-        FlightLimits {
-            fence: self.fenced().map(|fenced| Arc::clone(&fenced.fence)),
-            ceiling_m: self.ceiling_m(),
-        }
+        FlightLimits { fence: self.fenced().map(|fenced| Arc::clone(&fenced.fence)), ceiling_m: self.ceiling_m() }
     }
 
     fn with_flight_limits(&self, flight_limits: FlightLimits) -> Self {
@@ -147,19 +140,13 @@ impl NoFly {
             return self.clone();
         }
         let city_indices = (0..self.zones().len()).map(|zone| self.city_index(zone));
-        Self {
-            known: self.known,
-            ..Self::of_checked(self.zones().to_vec(), city_indices.collect(), flight_limits)
-        }
+        Self { known: self.known, ..Self::of_checked(self.zones().to_vec(), city_indices.collect(), flight_limits) }
     }
 
     /// The same zones, fenced in by the polygons of `area`, or by `bounds` if it has none. `None` removes the fence.
     pub(crate) fn with_fence(&self, area: Option<Vec<NoFlyZone>>, bounds: Bounds) -> Self {
         let fence = area.map(|parts| Arc::new(Fence::new(parts, bounds)));
-        self.with_flight_limits(FlightLimits {
-            fence,
-            ..self.flight_limits()
-        })
+        self.with_flight_limits(FlightLimits { fence, ..self.flight_limits() })
     }
 
     pub(crate) fn has_fence(&self) -> bool {
@@ -172,10 +159,7 @@ impl NoFly {
     }
 
     pub(crate) fn with_ceiling_m(&self, ceiling_m: Option<f64>) -> Self {
-        self.with_flight_limits(FlightLimits {
-            ceiling_m,
-            ..self.flight_limits()
-        })
+        self.with_flight_limits(FlightLimits { ceiling_m, ..self.flight_limits() })
     }
 
     pub(crate) fn ceiling_m(&self) -> Option<f64> {
@@ -231,10 +215,7 @@ impl NoFly {
         let in_force = self.subset(|zone| zone.applies(now, now + lead_sec));
         let applying = self.subset(|zone| zone.applies(now, now));
         let is_mixed = (1..in_force.zones().len()).contains(&applying.zones().len());
-        Self {
-            applying: applying.checked.filter(|_| is_mixed),
-            ..in_force
-        }
+        Self { applying: applying.checked.filter(|_| is_mixed), ..in_force }
     }
 
     /// The zones that stay in force for over a day from `now`.
@@ -284,10 +265,7 @@ impl NoFly {
     /// The index among all zones of the city of the one at `zone` here. The two differ in the result of [`in_force`](Self::in_force).
     #[must_use]
     pub fn city_index(&self, zone: usize) -> usize {
-        let index = self
-            .checked
-            .as_deref()
-            .and_then(|checked| checked.city_indices.get(zone));
+        let index = self.checked.as_deref().and_then(|checked| checked.city_indices.get(zone));
         index.copied().unwrap_or(zone)
     }
 
@@ -367,11 +345,7 @@ impl NoFly {
     pub fn way_with_clearance(&self, from: Point, to: Point) -> Way {
         let way = self.route(Router::way_with_clearance, from, to);
         // From outside a fence or inside an announced zone, the two routes can lead into different parts of the free space.
-        if !way.exists() && (self.has_fence() || self.applying.is_some()) {
-            self.way(from, to)
-        } else {
-            way
-        }
+        if !way.exists() && (self.has_fence() || self.applying.is_some()) { self.way(from, to) } else { way }
     }
 
     fn route(&self, routing: Routing, from: Point, to: Point) -> Way {
@@ -421,14 +395,9 @@ impl FromStr for NoFly {
         let texts = text.split(';').map(str::trim).filter(|text| !text.is_empty());
         let zones = texts.enumerate().map(|(zone, text)| {
             let vertices = text.split_whitespace().enumerate().map(|(vertex, text)| {
-                let place = text
-                    .split_once(',')
-                    .and_then(|(lat, lon)| Some(Point::new(lat.parse().ok()?, lon.parse().ok()?)));
-                place.ok_or_else(|| NoFlyError::Text {
-                    zone,
-                    vertex,
-                    got: text.chars().take(40).collect(),
-                })
+                let place =
+                    text.split_once(',').and_then(|(lat, lon)| Some(Point::new(lat.parse().ok()?, lon.parse().ok()?)));
+                place.ok_or_else(|| NoFlyError::Text { zone, vertex, got: text.chars().take(40).collect() })
             });
             Ok(NoFlyZone::new(vertices.collect::<Result<_, _>>()?))
         });

@@ -28,10 +28,7 @@ impl Shape {
             let corner = |three: &[Xy]| Corner::new(three[0], Position::on_map(plane, three[1]), three[2]);
             found.extend(ring.windows(3).filter_map(corner));
         }
-        Self {
-            links: vec![OnceLock::new(); found.len()],
-            corners: found,
-        }
+        Self { links: vec![OnceLock::new(); found.len()], corners: found }
     }
 
     /// The corners that share a tangent with `corner` which does not cross `core`.
@@ -114,11 +111,7 @@ impl Obstacle {
         for (ring, line) in self.outline.rings().enumerate() {
             let corners = corners(line);
             let nearest = edges(&corners[1..]).map(|(a, b)| nearest_on(a, b, p));
-            points.extend(nearest.map(|at| EdgePoint {
-                at,
-                ring,
-                km: (at - p).length(),
-            }));
+            points.extend(nearest.map(|at| EdgePoint { at, ring, km: (at - p).length() }));
         }
         points.sort_by(|a, b| a.km.total_cmp(&b.km));
         points

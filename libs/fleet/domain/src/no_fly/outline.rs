@@ -108,10 +108,7 @@ fn simplified(ring: &[Coord], tolerance_km: f64) -> LineString {
 fn without_reversals(line: &LineString) -> Vec<LineString> {
     let corners = corners(line);
     let is_reversal = |index: &usize| {
-        let (before, after) = (
-            corners[*index] - corners[index - 1],
-            corners[index + 1] - corners[*index],
-        );
+        let (before, after) = (corners[*index] - corners[index - 1], corners[index + 1] - corners[*index]);
         before.dot(after) < -0.9 * before.length() * after.length()
     };
     let last = corners.len().saturating_sub(1);

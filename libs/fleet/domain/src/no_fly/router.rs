@@ -17,24 +17,12 @@ use crate::geo::Point;
 use crate::way::Way;
 
 /// The margin of shortest routes. It closes the slivers that rounded coordinates leave between touching zones.
-const TIGHT: Margin = Margin {
-    clearance_km: APART_KM / 2.0,
-    tolerance_km: 0.000_5,
-    slack_km: 0.000_1,
-};
+const TIGHT: Margin = Margin { clearance_km: APART_KM / 2.0, tolerance_km: 0.000_5, slack_km: 0.000_1 };
 
 /// The margins of routes for real drones, the preferred one first.
 const CLEAR: [Margin; 2] = [
-    Margin {
-        clearance_km: CLEARANCE_KM,
-        tolerance_km: 0.001,
-        slack_km: 0.004,
-    },
-    Margin {
-        clearance_km: 0.003,
-        tolerance_km: 0.000_5,
-        slack_km: 0.001,
-    },
+    Margin { clearance_km: CLEARANCE_KM, tolerance_km: 0.001, slack_km: 0.004 },
+    Margin { clearance_km: 0.003, tolerance_km: 0.000_5, slack_km: 0.001 },
 ];
 
 #[derive(Debug)]
@@ -56,10 +44,8 @@ impl Router {
     pub(super) fn new(zones: &[NoFlyZone]) -> Self {
         let exact = Arc::new(ExactZones::new(zones));
         Self {
-            method: FewZones::new(zones).map_or_else(
-                || Method::ManyZones(ObstacleField::new(Arc::clone(&exact), TIGHT)),
-                Method::FewZones,
-            ),
+            method: FewZones::new(zones)
+                .map_or_else(|| Method::ManyZones(ObstacleField::new(Arc::clone(&exact), TIGHT)), Method::FewZones),
             exact,
             clear: Default::default(),
             lengths: LengthCache::default(),
@@ -127,11 +113,7 @@ impl Router {
             return shortest;
         }
         let mut ways = self.clear.iter().zip(CLEAR).filter_map(|(field, margin)| {
-            gates::way(
-                field.get_or_init(|| ObstacleField::new(Arc::clone(&self.exact), margin)),
-                from,
-                to,
-            )
+            gates::way(field.get_or_init(|| ObstacleField::new(Arc::clone(&self.exact), margin)), from, to)
         });
         // The detour cannot grow while a drone follows the route. A limit on it therefore never makes the drone turn back.
         let is_affordable = |way: &Way| way.km() <= shortest.km() + CLEARANCE_DETOUR_MAX_KM;
@@ -144,7 +126,6 @@ impl Router {
     fn zones_on_exit(&self, way: &Way) -> BTreeSet<usize> {
         let on_map = |point| Xy::of(&self.exact.plane, point);
         let exit = way.pieces().take(1).filter(|(from, _)| self.exact.is_inside(*from));
-        exit.flat_map(|(from, to)| self.exact.zones_entered(on_map(from), on_map(to)))
-            .collect()
+        exit.flat_map(|(from, to)| self.exact.zones_entered(on_map(from), on_map(to))).collect()
     }
 }

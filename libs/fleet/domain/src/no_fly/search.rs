@@ -155,12 +155,7 @@ impl<'a> Search<'a> {
             last_blocking: None,
             work: 0,
         };
-        search.add_node(Node {
-            place: from,
-            corner: None,
-            km: 0.0,
-            previous: 0,
-        });
+        search.add_node(Node { place: from, corner: None, km: 0.0, previous: 0 });
         search
     }
 
@@ -183,12 +178,7 @@ impl<'a> Search<'a> {
                 return Outcome::Found(step.node);
             };
             self.known[id.known].reached_km[id.corner] = km;
-            self.add_node(Node {
-                place,
-                corner: Some(id),
-                km,
-                previous: step.node,
-            });
+            self.add_node(Node { place, corner: Some(id), km, previous: step.node });
         }
         Outcome::Paused
     }
@@ -237,11 +227,7 @@ impl<'a> Search<'a> {
 
     fn add_obstacle(&mut self, obstacle: &'a Obstacle) {
         let shape = obstacle.shape(&self.field.exact.plane, [self.nodes[0].place.at, self.goal.at]);
-        self.known.push(KnownObstacle {
-            obstacle,
-            shape,
-            reached_km: vec![f64::INFINITY; shape.corners.len()],
-        });
+        self.known.push(KnownObstacle { obstacle, shape, reached_km: vec![f64::INFINITY; shape.corners.len()] });
         for node in 0..self.nodes.len() {
             self.queue_steps(node, self.known.len() - 1);
         }
@@ -251,11 +237,7 @@ impl<'a> Search<'a> {
         let number = self.nodes.len();
         self.nodes.push(node);
         if (node.corner).is_none_or(|id| self.corner(id).is_tangent_from(self.goal.at, self.end_tolerance_km())) {
-            self.steps.push(Step {
-                min_km: node.km + node.place.km_to(&self.goal),
-                node: number,
-                to: None,
-            });
+            self.steps.push(Step { min_km: node.km + node.place.km_to(&self.goal), node: number, to: None });
         }
         for known in 0..self.known.len() {
             self.queue_steps(number, known);
@@ -295,10 +277,6 @@ impl<'a> Search<'a> {
             return;
         }
         self.work += STEP_WORK;
-        self.steps.push(Step {
-            min_km: km + self.weight * there.km_to(&self.goal),
-            node,
-            to: Some(to),
-        });
+        self.steps.push(Step { min_km: km + self.weight * there.km_to(&self.goal), node, to: Some(to) });
     }
 }

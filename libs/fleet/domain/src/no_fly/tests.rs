@@ -68,10 +68,7 @@ fn stars() -> impl Strategy<Value = NoFly> {
             let mut vertices = Vec::new();
             for (turn, radius) in corners {
                 angle += turn / whole * TAU;
-                vertices.push(Point::new(
-                    lat + 0.029 * radius * angle.sin(),
-                    lon + 0.037 * radius * angle.cos(),
-                ));
+                vertices.push(Point::new(lat + 0.029 * radius * angle.sin(), lon + 0.037 * radius * angle.cos()));
             }
             if is_turned {
                 vertices.reverse();
@@ -86,9 +83,7 @@ fn stars() -> impl Strategy<Value = NoFly> {
 
 /// Whether routes follow grown outlines instead of the edges themselves.
 fn is_grown(zones: &NoFly) -> bool {
-    zones
-        .router()
-        .is_some_and(|router| matches!(router.method, Method::ManyZones(_)))
+    zones.router().is_some_and(|router| matches!(router.method, Method::ManyZones(_)))
 }
 
 /// Even-odd rule and the distance to the edge, in degrees and independent of the code under test.
@@ -171,12 +166,7 @@ fn circle_grid(side: u32, corners: u32) -> NoFly {
             let reach = 0.08 / f64::from(side);
             Point::new(lat + reach * angle.sin(), lon + 1.3 * reach * angle.cos())
         };
-        NoFlyZone {
-            name: None,
-            holes: Vec::new(),
-            valid: Vec::new(),
-            vertices: (0..corners).map(corner).collect(),
-        }
+        NoFlyZone { name: None, holes: Vec::new(), valid: Vec::new(), vertices: (0..corners).map(corner).collect() }
     };
     NoFly::new((0..(side * side).min(32)).map(round).collect()).unwrap()
 }
@@ -255,10 +245,7 @@ fn a_drone_inside_a_zone_leaves_by_the_nearest_edge() {
     let (inside, far) = (Point::new(41.89, 12.4889), Point::new(41.89, 12.40));
     let way = zones.way(inside, far);
     let gate = way.bends()[0];
-    assert!(
-        (gate.lon - 12.49).abs() < 1e-9 && (gate.lat - 41.89).abs() < 1e-9,
-        "{gate:?}"
-    );
+    assert!((gate.lon - 12.49).abs() < 1e-9 && (gate.lat - 41.89).abs() < 1e-9, "{gate:?}");
     assert_eq!(zones.zone_of(gate), None);
     assert_eq!((zones.nearest_outside(inside), zones.nearest_outside(far)), (gate, far));
     assert_eq!(way.bends().len(), 3, "out to the east and round: {way:?}");
@@ -273,30 +260,12 @@ fn a_drone_inside_a_zone_leaves_by_the_nearest_edge() {
 fn zones_are_checked() {
     let errors = |text: &str| text.parse::<NoFly>().unwrap_err().to_string();
     let cases = [
-        (
-            "41.9,12.4 41.9,12.5",
-            "no_fly[0].vertices has 2 entries; expected 3 to 200000",
-        ),
-        (
-            "41.9,12.4 41.9,12.5 95,12.5",
-            "no_fly[0].vertices[2] is lat 95, lon 12.5; expected a latitude in [-90, 90]",
-        ),
-        (
-            "41.9,12.4 41.9;12.5 41.8,12.5",
-            "no_fly[0].vertices[1] is \"41.9\"; expected lat,lon in degrees",
-        ),
-        (
-            "41.9,12.4 41.9,NaN 41.8,12.5",
-            "no_fly[0].vertices[1] is lat 41.9, lon NaN",
-        ),
-        (
-            "41.9,12.4 41.9,12.5 41.9,12.4 41.9,12.4",
-            "no_fly[0].vertices has fewer than 3 different places",
-        ),
-        (
-            "80,0 80,120 80,-120; 80,0 81,0 81,1",
-            "no_fly spans 240° of longitude; expected at most 180°",
-        ),
+        ("41.9,12.4 41.9,12.5", "no_fly[0].vertices has 2 entries; expected 3 to 200000"),
+        ("41.9,12.4 41.9,12.5 95,12.5", "no_fly[0].vertices[2] is lat 95, lon 12.5; expected a latitude in [-90, 90]"),
+        ("41.9,12.4 41.9;12.5 41.8,12.5", "no_fly[0].vertices[1] is \"41.9\"; expected lat,lon in degrees"),
+        ("41.9,12.4 41.9,NaN 41.8,12.5", "no_fly[0].vertices[1] is lat 41.9, lon NaN"),
+        ("41.9,12.4 41.9,12.5 41.9,12.4 41.9,12.4", "no_fly[0].vertices has fewer than 3 different places"),
+        ("80,0 80,120 80,-120; 80,0 81,0 81,1", "no_fly spans 240° of longitude; expected at most 180°"),
     ];
     for (text, expected) in cases {
         let error = errors(text);
@@ -311,15 +280,9 @@ fn zones_are_checked() {
 fn new_zones_outside_the_served_area_are_rejected() {
     let drawn = |text: &str| {
         let grid = ZonesConfig::rome(2, 2).unwrap();
-        grid.with_no_fly(text.parse().unwrap())
-            .map(drop)
-            .map_err(|error| error.to_string())
+        grid.with_no_fly(text.parse().unwrap()).map(drop).map_err(|error| error.to_string())
     };
-    for text in [
-        "41.88,12.47 41.88,12.49 41.90,12.48",
-        "41.79,12.36 41.79,12.38 41.81,12.37",
-        "",
-    ] {
+    for text in ["41.88,12.47 41.88,12.49 41.90,12.48", "41.79,12.36 41.79,12.38 41.81,12.37", ""] {
         assert_eq!(drawn(text), Ok(()), "{text}");
     }
     let exchanged = drawn("12.47,41.89 12.49,41.89 12.48,41.91").unwrap_err();
@@ -361,21 +324,14 @@ fn routes_are_the_same_across_longitude_180() {
         let moved = NoFly::new(moved.collect()).unwrap();
         // Points that fill the city evenly: multiples of irrational numbers.
         let at = |number: u32, step: f64| (f64::from(number) * step).fract();
-        let point = |number| {
-            Point::new(
-                41.80 + 0.18 * at(number, 0.754_877_666),
-                12.37 + 0.22 * at(number, 0.569_840_291),
-            )
-        };
+        let point =
+            |number| Point::new(41.80 + 0.18 * at(number, 0.754_877_666), 12.37 + 0.22 * at(number, 0.569_840_291));
         let mut bends = 0;
         for number in 0..300 {
             let (from, to) = (point(number), point(number + 7_919));
             assert_eq!(moved.zone_of(at_180(from)), rome.zone_of(from), "{from:?}");
             let (way, expected) = (moved.way(at_180(from), at_180(to)), rome.way(from, to));
-            assert!(
-                (way.km() - expected.km()).abs() < 1e-6,
-                "{way:?}, expected {expected:?}"
-            );
+            assert!((way.km() - expected.km()).abs() < 1e-6, "{way:?}, expected {expected:?}");
             assert!(way.bends().iter().all(|bend| bend.is_on_globe()), "{way:?}");
             bends += way.bends().len();
         }
@@ -394,36 +350,15 @@ fn zones_are_limited() {
         zone(&[(lat, 12.40), (lat, 12.41), (lat + 0.0005, 12.40)])
     };
     assert!(NoFly::new((0..NO_FLY_MAX).map(triangle).collect()).is_ok());
-    assert_eq!(
-        NoFly::new((0..=NO_FLY_MAX).map(triangle).collect()),
-        Err(NoFlyError::Count(NO_FLY_MAX + 1))
-    );
+    assert_eq!(NoFly::new((0..=NO_FLY_MAX).map(triangle).collect()), Err(NoFlyError::Count(NO_FLY_MAX + 1)));
     let with_hole = |corners: Vec<Point>| {
-        NoFly::new(vec![
-            triangle(1),
-            NoFlyZone {
-                holes: vec![corners],
-                ..triangle(0)
-            },
-        ])
-        .unwrap_err()
+        NoFly::new(vec![triangle(1), NoFlyZone { holes: vec![corners], ..triangle(0) }]).unwrap_err()
     };
     let too_many = with_hole(vec![Point::new(41.0, 12.4); CORNERS_MAX - 5]);
-    assert_eq!(
-        (too_many.zone(), too_many),
-        (None, NoFlyError::Corners(CORNERS_MAX + 1))
-    );
+    assert_eq!((too_many.zone(), too_many), (None, NoFlyError::Corners(CORNERS_MAX + 1)));
     let elsewhere = with_hole(triangle(9).vertices);
-    assert_eq!(
-        (elsewhere.zone(), elsewhere),
-        (Some(1), NoFlyError::Hole { zone: 1, hole: 0 })
-    );
-    let named = |chars: usize| {
-        NoFly::new(vec![NoFlyZone {
-            name: Some("ü".repeat(chars)),
-            ..triangle(0)
-        }])
-    };
+    assert_eq!((elsewhere.zone(), elsewhere), (Some(1), NoFlyError::Hole { zone: 1, hole: 0 }));
+    let named = |chars: usize| NoFly::new(vec![NoFlyZone { name: Some("ü".repeat(chars)), ..triangle(0) }]);
     assert!(named(200).is_ok());
     assert_eq!(named(201), Err(NoFlyError::Name { zone: 0, chars: 201 }));
     // The corners of a circle, in an order in which nearly every edge crosses every other.
@@ -431,10 +366,7 @@ fn zones_are_limited() {
         let (north, east) = (f64::from(corner) * 0.499 * TAU).sin_cos();
         Point::new(41.9 + 0.02 * north, 12.4 + 0.02 * east)
     });
-    assert_eq!(
-        NoFly::new(vec![NoFlyZone::new(shuffled.collect())]),
-        Err(NoFlyError::Tangled { zone: 0 })
-    );
+    assert_eq!(NoFly::new(vec![NoFlyZone::new(shuffled.collect())]), Err(NoFlyError::Tangled { zone: 0 }));
 }
 
 #[test]
@@ -453,10 +385,7 @@ fn json_has_no_fly_only_if_there_are_zones() {
     let mut broken = value;
     broken["no_fly"][0]["vertices"] = json!([first]);
     let error = serde_json::from_value::<ZonesConfig>(broken).unwrap_err().to_string();
-    assert!(
-        error.contains("no_fly[0].vertices has 1 entries; expected 3 to 200000"),
-        "{error}"
-    );
+    assert!(error.contains("no_fly[0].vertices has 1 entries; expected 3 to 200000"), "{error}");
 }
 
 #[test]
@@ -473,12 +402,9 @@ fn a_zone_near_a_charge_point_closes_it() {
             (north, charge.lon + from),
         ]])
     };
-    for (from, to, half) in [
-        (-0.01, 0.01, 0.01),
-        (0.000_49, 0.01, 0.01),
-        (-0.000_1, 0.000_1, 0.000_1),
-        (0.000_3, 0.01, 0.000_02),
-    ] {
+    for (from, to, half) in
+        [(-0.01, 0.01, 0.01), (0.000_49, 0.01, 0.01), (-0.000_1, 0.000_1, 0.000_1), (0.000_3, 0.01, 0.000_02)]
+    {
         let city = grid.clone().with_no_fly(beside(from, to, half)).unwrap();
         city.check().unwrap();
         assert!(city.closed_charge_points().eq([(3, charge)]), "{from} {to} {half}");

@@ -141,13 +141,7 @@ impl WeeklyWindow {
             ("utc_offset_sec", i64::from(self.utc_offset_sec), -day, day),
         ] {
             if !(least..=most).contains(&got) {
-                return Err(PeriodError::Window {
-                    window,
-                    field,
-                    got,
-                    least,
-                    most,
-                });
+                return Err(PeriodError::Window { window, field, got, least, most });
             }
         }
         Ok(())

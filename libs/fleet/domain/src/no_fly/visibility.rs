@@ -199,10 +199,7 @@ impl Graph {
         let corners = self.corners.iter().enumerate();
         corners
             .filter(|(_, corner)| corner.is_tangent_from(place.at, EPS_KM))
-            .map(|(index, corner)| CornerDistance {
-                corner: index,
-                km: corner.place.km_to(place),
-            })
+            .map(|(index, corner)| CornerDistance { corner: index, km: corner.place.km_to(place) })
             .collect()
     }
 }
@@ -214,16 +211,9 @@ impl Graph {
     pub(super) fn naive_km(&self, map: &Map, from: Point, to: Point) -> f64 {
         let visible = |point: Point| {
             let p = Xy::of(&map.plane, point);
-            let is_visible = move |corner: &Corner| {
-                !map.polygons
-                    .iter()
-                    .any(|polygon| polygon.blocks_naive(p, corner.place.at))
-            };
-            let corners = self
-                .corners
-                .iter()
-                .enumerate()
-                .filter(move |(_, corner)| is_visible(corner));
+            let is_visible =
+                move |corner: &Corner| !map.polygons.iter().any(|polygon| polygon.blocks_naive(p, corner.place.at));
+            let corners = self.corners.iter().enumerate().filter(move |(_, corner)| is_visible(corner));
             corners.map(move |(index, corner)| (index, point.distance_km(corner.place.point)))
         };
         let ends: Vec<(usize, f64)> = visible(to).collect();

@@ -29,10 +29,7 @@ impl NoFlyZone {
     /// A zone without a name or holes, which always applies.
     #[must_use]
     pub fn new(vertices: Vec<Point>) -> Self {
-        Self {
-            vertices,
-            ..Self::default()
-        }
+        Self { vertices, ..Self::default() }
     }
 
     /// Whether it applies at some moment from `begin` to `end`, Unix seconds.
@@ -53,10 +50,7 @@ impl NoFlyZone {
         let mut at = now;
         // Any two iterations advance by `LEAD_SEC` at least.
         loop {
-            let ends = self
-                .valid
-                .iter()
-                .filter_map(|period| period.applies_until(at, at + LEAD_SEC));
+            let ends = self.valid.iter().filter_map(|period| period.applies_until(at, at + LEAD_SEC));
             match ends.reduce(f64::max) {
                 None => return self.valid.is_empty(),
                 Some(end) if end > now + TEMPORARY_SEC => return true,

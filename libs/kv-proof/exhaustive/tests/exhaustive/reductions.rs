@@ -20,9 +20,7 @@ fn reductions_preserve_all_histories() {
     let pair = |a, b| Configuration::concurrent(&[a, b], Bounds::rounds(2)).then(Verb::Get, 2);
     let plans = [
         pair(Verb::Put(10), Verb::Get),
-        Configuration::concurrent(&[Verb::Cas(Some(1), 10)], Bounds::rounds(2))
-            .then(Verb::Get, 1)
-            .starting(HINTED),
+        Configuration::concurrent(&[Verb::Cas(Some(1), 10)], Bounds::rounds(2)).then(Verb::Get, 1).starting(HINTED),
     ];
     for plan in plans {
         let all = histories(&plan.clone().as_clients_see());

@@ -11,9 +11,8 @@ const MOST_STATES: u64 = 3_000_000;
 fn finds(mutant: Mutant, plan: &Configuration) -> Counterexample {
     let seen = plan.clone().as_clients_see();
     let report = explore(&seen, Some(mutant), MOST_STATES);
-    let found = report
-        .wrong
-        .unwrap_or_else(|| panic!("{mutant:?} is not found among {} states of {seen}", report.states));
+    let found =
+        report.wrong.unwrap_or_else(|| panic!("{mutant:?} is not found among {} states of {seen}", report.states));
     let right = explore(&seen, None, report.states * 2 + 100_000);
     assert_eq!(right.wrong, None, "{seen}");
     found
@@ -51,10 +50,7 @@ fn a_change_that_is_resent_after_an_unknown_outcome() {
 
 #[test]
 fn a_timeout_that_is_treated_as_not_delivered() {
-    finds(
-        Mutant::SilenceIsNever,
-        &sequential(&[Verb::Put(10), Verb::Get], bounds(2, 2)),
-    );
+    finds(Mutant::SilenceIsNever, &sequential(&[Verb::Put(10), Verb::Get], bounds(2, 2)));
 }
 
 fn beside_a_hand_over(verb: Verb, bounds: Bounds) -> Configuration {
@@ -69,10 +65,7 @@ fn a_spare_that_forgets_without_a_floor() {
 
 #[test]
 fn a_spare_that_forgot_counts_in_a_read() {
-    finds(
-        Mutant::ForgottenWitnessInRead,
-        &beside_a_hand_over(Verb::Get, bounds(2, 1)),
-    );
+    finds(Mutant::ForgottenWitnessInRead, &beside_a_hand_over(Verb::Get, bounds(2, 1)));
 }
 
 #[test]
@@ -142,11 +135,7 @@ fn an_acceptor_that_forgets_is_seen_before_its_clients_see_it() {
     let found = report.wrong.expect("the acceptor broke a rule");
     assert!(found.wrong.contains("takes again what it refused"), "{found}");
     let deleted = sequential(&[Verb::Get], bounds(2, 0)).starting(DELETED);
-    let collected = explore(
-        &deleted.with(Chore::Collect),
-        Some(Mutant::CollectedWithoutFloor),
-        MOST_STATES,
-    );
+    let collected = explore(&deleted.with(Chore::Collect), Some(Mutant::CollectedWithoutFloor), MOST_STATES);
     assert!(collected.wrong.is_some(), "likewise");
     assert_eq!(explore(&plan.starting(Start::Empty), None, MOST_STATES).wrong, None);
 }

@@ -13,14 +13,11 @@ pub(super) fn key_of(history: &[Entry]) -> u32 {
 
 pub(super) fn malformed(history: &[Entry]) -> Violation {
     let early = |entry: &Entry| entry.returned < entry.called;
-    let stuck: Vec<usize> = (0..history.len())
-        .filter(|&position| early(&history[position]))
-        .collect();
+    let stuck: Vec<usize> = (0..history.len()).filter(|&position| early(&history[position])).collect();
     let explanation = match stuck.first() {
-        Some(&position) => format!(
-            "`{}` of client {} was answered before it was asked",
-            history[position], history[position].client
-        ),
+        Some(&position) => {
+            format!("`{}` of client {} was answered before it was asked", history[position], history[position].client)
+        }
         None => "operations of a lock and of a register on one key".to_owned(),
     };
     Violation {
@@ -44,9 +41,7 @@ impl Checker {
         let wrong = self.first_wrong(history, model, &return_times);
         let time = return_times.get(wrong).copied();
         let returned_then = |entry: &Entry| entry.is_certain() && Some(entry.returned) == time;
-        let stuck: Vec<usize> = (0..history.len())
-            .filter(|&position| returned_then(&history[position]))
-            .collect();
+        let stuck: Vec<usize> = (0..history.len()).filter(|&position| returned_then(&history[position])).collect();
         let before = wrong.checked_sub(1).map(|before| return_times[before]);
         let (order, state) = self.order_until(history, model, before);
         let mut explanation = match before {
@@ -76,9 +71,7 @@ impl Checker {
         let (mut right, mut wrong) = (0, return_times.len().saturating_sub(1));
         while right < wrong {
             let middle = right.midpoint(wrong);
-            let known: Vec<Entry> = known_at(history, return_times[middle])
-                .map(|(_, entry)| entry)
-                .collect();
+            let known: Vec<Entry> = known_at(history, return_times[middle]).map(|(_, entry)| entry).collect();
             if self.search(&known, model) == SearchResult::NoOrder {
                 wrong = middle;
             } else {
@@ -96,9 +89,8 @@ impl Checker {
         let (positions, known): (Vec<usize>, Vec<Entry>) = known_at(history, time).unzip();
         let found = self.search(&known, model);
         let order = self.explorer.order(&self.steps, found);
-        let state = order.iter().fold(State::default(), |state, &position| {
-            after(&known[position], state).unwrap_or(state)
-        });
+        let state =
+            order.iter().fold(State::default(), |state, &position| after(&known[position], state).unwrap_or(state));
         (order.into_iter().map(|position| positions[position]).collect(), state)
     }
 }

@@ -118,15 +118,8 @@ impl Explorer {
 
     /// The placed operations as indices in the history: the complete order after [`SearchResult::Order`], otherwise the longest attempt.
     pub(super) fn order(&self, steps: &Steps, found: SearchResult) -> Vec<usize> {
-        let order = if found == SearchResult::Order {
-            &self.trail
-        } else {
-            &self.longest
-        };
-        order
-            .iter()
-            .map(|&step| steps.all[step as usize].position as usize)
-            .collect()
+        let order = if found == SearchResult::Order { &self.trail } else { &self.longest };
+        order.iter().map(|&step| steps.all[step as usize].position as usize).collect()
     }
 
     fn clear(&mut self) {
@@ -171,10 +164,7 @@ impl Explorer {
     fn place(&mut self, steps: &mut Steps, step: usize) {
         self.steps += 1;
         steps.place(step);
-        #[expect(
-            clippy::cast_possible_truncation,
-            reason = "there are fewer steps than that, see `Steps::link`"
-        )]
+        #[expect(clippy::cast_possible_truncation, reason = "there are fewer steps than that, see `Steps::link`")]
         self.trail.push(step as u32);
     }
 

@@ -22,13 +22,7 @@ impl FenceUse {
         }
         let raises = matches!(
             entry.op,
-            Op::Write(_)
-                | Op::Cas {
-                    swapped: Some(true),
-                    ..
-                }
-                | Op::Incr { .. }
-                | Op::Acquire { took: Some(true), .. }
+            Op::Write(_) | Op::Cas { swapped: Some(true), .. } | Op::Incr { .. } | Op::Acquire { took: Some(true), .. }
         );
         entry.fence.filter(|_| raises).map(|fence| (Self::Raised, fence))
     }
@@ -56,9 +50,7 @@ impl Fences {
         for (fence_use, fence) in history.iter().filter_map(FenceUse::of) {
             self.fences_by_use[fence_use as usize].push(fence);
         }
-        self.fences_by_use
-            .iter_mut()
-            .for_each(|fences_by_use| fences_by_use.sort_unstable());
+        self.fences_by_use.iter_mut().for_each(|fences_by_use| fences_by_use.sort_unstable());
     }
 
     pub(super) fn place(&mut self, fence_use: FenceUse) {
@@ -81,8 +73,6 @@ impl Fences {
 
     /// True if an operation was certainly rejected because of exactly this fence.
     pub(super) fn caused_rejection(&self, fence: u64) -> bool {
-        self.fences_by_use[FenceUse::Rejected as usize]
-            .binary_search(&fence)
-            .is_ok()
+        self.fences_by_use[FenceUse::Rejected as usize].binary_search(&fence).is_ok()
     }
 }

@@ -22,11 +22,7 @@ pub(super) fn may_reach_needed_state<'a>(state: State, next: impl Iterator<Item 
         _ if entry.refused_below.is_some() => true,
         Op::Write(_) => false,
         Op::Read(value) | Op::CasMissed { found: value, .. } => is_reachable(value),
-        Op::Cas {
-            expected,
-            swapped: None | Some(true),
-            ..
-        } => is_reachable(expected),
+        Op::Cas { expected, swapped: None | Some(true), .. } => is_reachable(expected),
         Op::Incr { .. } => is_reachable(entry.op.counted_from()),
         Op::End(value) if !entry.is_certain() => is_reachable(Some(value)),
         // These are possible at almost any number.

@@ -63,12 +63,7 @@ impl Checker {
     /// A checker that gives up on a key after trying this many operations.
     #[must_use]
     pub fn with_budget(budget_steps: u64) -> Self {
-        Self {
-            budget_steps,
-            sorted: Vec::new(),
-            steps: Steps::default(),
-            explorer: Explorer::default(),
-        }
+        Self { budget_steps, sorted: Vec::new(), steps: Steps::default(), explorer: Explorer::default() }
     }
 
     /// Checks every key of `history`. The entries may be in any order.
@@ -122,10 +117,7 @@ impl Checker {
             history: history.to_vec(),
             order: self.explorer.order(&self.steps, SearchResult::OverBudget),
             stuck: Vec::new(),
-            explanation: format!(
-                "no order found and none excluded after trying {} operations",
-                self.explorer.steps
-            ),
+            explanation: format!("no order found and none excluded after trying {} operations", self.explorer.steps),
         }
     }
 }

@@ -110,15 +110,8 @@ impl Steps {
         let needs = match entry.op {
             _ if rejected || !entry.is_certain() => NO_VALUE,
             Op::Read(value) | Op::CasMissed { found: value, .. } => self.values.number_of(value),
-            Op::Cas {
-                expected,
-                swapped: Some(true),
-                ..
-            } => self.values.number_of(expected),
-            Op::Renew {
-                token,
-                held: Some(true),
-            }
+            Op::Cas { expected, swapped: Some(true), .. } => self.values.number_of(expected),
+            Op::Renew { token, held: Some(true) }
             | Op::AcquireMissed(Holder { owner: Some(token), .. })
             | Op::Inspect(Some(Holder { owner: Some(token), .. })) => self.values.number_of(Some(token)),
             Op::Inspect(None) => ABSENT,
@@ -204,14 +197,7 @@ impl Steps {
     /// expected one.
     fn has_opaque_failure(&self) -> bool {
         self.all.iter().any(|step| {
-            step.entry.refused_below.is_none()
-                && matches!(
-                    step.entry.op,
-                    Op::Cas {
-                        swapped: Some(false),
-                        ..
-                    }
-                )
+            step.entry.refused_below.is_none() && matches!(step.entry.op, Op::Cas { swapped: Some(false), .. })
         })
     }
 
@@ -314,13 +300,7 @@ impl Steps {
 
     /// Removes a step from its list.
     pub(super) fn place(&mut self, step: usize) {
-        let Step {
-            needs,
-            makes,
-            fence_use,
-            mark,
-            ..
-        } = self.all[step];
+        let Step { needs, makes, fence_use, mark, .. } = self.all[step];
         self.join(self.previous[step], self.next[step]);
         if let Some(fence_use) = fence_use {
             self.fences.place(fence_use);
@@ -336,13 +316,7 @@ impl Steps {
 
     /// Restores the step that was placed last.
     pub(super) fn put_back(&mut self, step: usize) {
-        let Step {
-            needs,
-            makes,
-            fence_use,
-            mark,
-            ..
-        } = self.all[step];
+        let Step { needs, makes, fence_use, mark, .. } = self.all[step];
         if let Some(fence_use) = fence_use {
             self.fences.put_back(fence_use);
         }

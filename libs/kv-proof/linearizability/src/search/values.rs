@@ -39,10 +39,7 @@ impl Values {
     /// The number of a value in the history; [`NO_VALUE`] for any other.
     pub(super) fn number_of(&self, value: Value) -> u32 {
         let Some(value) = value else { return ABSENT };
-        let position = self
-            .sorted
-            .binary_search(&value)
-            .map_or(usize::MAX, |position| position + 1);
+        let position = self.sorted.binary_search(&value).map_or(usize::MAX, |position| position + 1);
         u32::try_from(position).unwrap_or(NO_VALUE)
     }
 }

@@ -30,21 +30,9 @@ pub fn shrink(history: &[Entry]) -> Vec<Entry> {
         _ => return history.to_vec(),
     };
     let model = violation.model.unwrap_or(ModelKind::Register);
-    let mistake = violation
-        .stuck
-        .iter()
-        .map(|&position| violation.history[position].returned)
-        .max();
-    let mut shrinking = Shrinking {
-        checker,
-        model,
-        shortest: violation.history,
-    };
-    shrinking.try_replace(
-        known_at(&shrinking.shortest, mistake.unwrap_or(NEVER))
-            .map(|(_, entry)| entry)
-            .collect(),
-    );
+    let mistake = violation.stuck.iter().map(|&position| violation.history[position].returned).max();
+    let mut shrinking = Shrinking { checker, model, shortest: violation.history };
+    shrinking.try_replace(known_at(&shrinking.shortest, mistake.unwrap_or(NEVER)).map(|(_, entry)| entry).collect());
     loop {
         let before = shrinking.shortest.len();
         shrinking.leave_out();
@@ -97,14 +85,8 @@ impl Shrinking {
     /// of that value can be removed.
     fn relax(&mut self) {
         for position in 0..self.shortest.len() {
-            if let Op::Cas {
-                new,
-                swapped: Some(true),
-                ..
-            }
-            | Op::Incr {
-                result: new @ Some(_), ..
-            } = self.shortest[position].op
+            if let Op::Cas { new, swapped: Some(true), .. } | Op::Incr { result: new @ Some(_), .. } =
+                self.shortest[position].op
             {
                 let mut other = self.shortest.clone();
                 other[position].op = Op::Write(new);
@@ -160,11 +142,9 @@ fn leave_out_unnamed(left: &mut Vec<(usize, Entry)>, range: &Range<usize>) {
     let blind: Vec<Entry> = left.iter().map(|(_, entry)| *entry).filter(overwrites).collect();
     let removable = |entry: &Entry| match entry.op {
         _ if entry.fence.is_some_and(|fence| rejections.contains(&fence)) => false,
-        Op::Write(made)
-        | Op::Cas { new: made, .. }
-        | Op::Incr {
-            result: made @ Some(_), ..
-        } => !names.contains(&made) && !is_observed(entry.called, replaced_by(entry, &blind), &opaque_failures),
+        Op::Write(made) | Op::Cas { new: made, .. } | Op::Incr { result: made @ Some(_), .. } => {
+            !names.contains(&made) && !is_observed(entry.called, replaced_by(entry, &blind), &opaque_failures)
+        }
         // An expiry can be removed if nothing wrote its value, or if no operation would notice that the value is gone.
         Op::End(value) => {
             let may_be_observed = names.contains(&None) || is_observed(entry.called, NEVER, &opaque_failures);
@@ -173,10 +153,7 @@ fn leave_out_unnamed(left: &mut Vec<(usize, Entry)>, range: &Range<usize>) {
         _ => false,
     };
     // Remove one at a time if there are opaque failures: another removable operation may be the one that replaced its value.
-    if let Some(position) = left
-        .iter()
-        .position(|(position, entry)| range.contains(position) && removable(entry))
-    {
+    if let Some(position) = left.iter().position(|(position, entry)| range.contains(position) && removable(entry)) {
         if opaque_failures.is_empty() {
             left.retain(|(position, entry)| !(range.contains(position) && removable(entry)));
         } else {
@@ -207,10 +184,8 @@ fn opaque_failures(left: &[(usize, Entry)]) -> Vec<(Time, Time)> {
         entry.refused_below.is_none()
             && matches!(
                 entry.op,
-                Op::Cas {
-                    swapped: Some(false),
-                    ..
-                } | Op::Acquire { took: Some(false), .. }
+                Op::Cas { swapped: Some(false), .. }
+                    | Op::Acquire { took: Some(false), .. }
                     | Op::Release { freed: Some(false), .. }
                     | Op::AcquireMissed(Holder { owner: None, .. })
                     | Op::Inspect(Some(Holder { owner: None, .. }))
@@ -226,9 +201,7 @@ fn opaque_failures(left: &[(usize, Entry)]) -> Vec<(Time, Time)> {
 }
 
 fn is_observed(from: Time, until: Time, opaque_failures: &[(Time, Time)]) -> bool {
-    opaque_failures
-        .iter()
-        .any(|&(called, returned)| called <= until && from <= returned)
+    opaque_failures.iter().any(|&(called, returned)| called <= until && from <= returned)
 }
 
 fn leave_out_tokens(left: &mut Vec<(usize, Entry)>, range: &Range<usize>) {
@@ -257,11 +230,7 @@ fn token_of(entry: &Entry) -> Option<u32> {
 
 /// The time from which and until which `token` may have held the lock.
 fn held(left: &[(usize, Entry)], token: u32) -> (Time, Time) {
-    let of_token = || {
-        left.iter()
-            .map(|(_, entry)| entry)
-            .filter(|entry| token_of(entry) == Some(token))
-    };
+    let of_token = || left.iter().map(|(_, entry)| entry).filter(|entry| token_of(entry) == Some(token));
     let acquires = || of_token().filter(|entry| matches!(entry.op, Op::Acquire { .. }));
     let from = acquires().map(|entry| entry.called).min().unwrap_or(NEVER);
     let taken = acquires().map(done_by).max().unwrap_or(0);

@@ -23,15 +23,8 @@ fn register(rng: &mut StdRng) -> Op {
         },
         0 => Op::Read(value(rng)),
         1..4 => Op::Write(value(rng)),
-        4..6 => Op::Cas {
-            expected: value(rng),
-            new: value(rng),
-            swapped: outcome,
-        },
-        6 => Op::CasMissed {
-            expected: None,
-            found: value(rng),
-        },
+        4..6 => Op::Cas { expected: value(rng), new: value(rng), swapped: outcome },
+        6 => Op::CasMissed { expected: None, found: value(rng) },
         _ => Op::End(rng.random_range(1..4)),
     }
 }
@@ -39,22 +32,12 @@ fn register(rng: &mut StdRng) -> Op {
 fn lock(rng: &mut StdRng) -> Op {
     let outcome = rng.random_bool(0.8).then(|| rng.random_bool(0.7));
     let token = rng.random_range(1..4);
-    let holder = Holder {
-        owner: rng.random_bool(0.5).then_some(token),
-        fence: rng.random_range(1..4),
-    };
+    let holder = Holder { owner: rng.random_bool(0.5).then_some(token), fence: rng.random_range(1..4) };
     match rng.random_range(0..10) {
         8 => Op::Inspect(rng.random_bool(0.7).then_some(holder)),
         9 => Op::AcquireMissed(holder),
-        0..4 => Op::Acquire {
-            token,
-            owned: rng.random_bool(0.5),
-            took: outcome,
-        },
-        4..6 => Op::Release {
-            token: rng.random_bool(0.8).then_some(token),
-            freed: outcome,
-        },
+        0..4 => Op::Acquire { token, owned: rng.random_bool(0.5), took: outcome },
+        4..6 => Op::Release { token: rng.random_bool(0.8).then_some(token), freed: outcome },
         6 => Op::Renew { token, held: outcome },
         _ => Op::End(token),
     }
@@ -69,11 +52,7 @@ fn history(rng: &mut StdRng, model: ModelKind) -> Vec<Entry> {
             };
             let called = rng.random_range(0..15);
             let has_response = rng.random_bool(0.8);
-            let returned = if has_response {
-                called + rng.random_range(0..10)
-            } else {
-                NEVER
-            };
+            let returned = if has_response { called + rng.random_range(0..10) } else { NEVER };
             let mut entry = Entry::new(0, 0, called, returned, op);
             if rng.random_bool(0.3) {
                 entry.fence = Some(rng.random_range(1..5));
@@ -103,28 +82,15 @@ fn every_step_preserves_linearizability() {
         let shorter = without(&history, start..end.max(start + 1), model);
         left_out += u64::from(shorter.len() < history.len());
         assert!(check(&shorter).is_ok(), "seed {seed}: {history:#?} became {shorter:#?}");
-        let earlier: Vec<Entry> = known_at(&history, rng.random_range(0..25))
-            .map(|(_, entry)| entry)
-            .collect();
+        let earlier: Vec<Entry> = known_at(&history, rng.random_range(0..25)).map(|(_, entry)| entry).collect();
         assert!(check(&earlier).is_ok(), "seed {seed}: {history:#?} was {earlier:#?}");
         let mut relaxed = history.clone();
         for entry in &mut relaxed {
-            if let Op::Cas {
-                new,
-                swapped: Some(true),
-                ..
-            }
-            | Op::Incr {
-                result: new @ Some(_), ..
-            } = entry.op
-            {
+            if let Op::Cas { new, swapped: Some(true), .. } | Op::Incr { result: new @ Some(_), .. } = entry.op {
                 entry.op = Op::Write(new);
             }
         }
         assert!(check(&relaxed).is_ok(), "seed {seed}: {history:#?} became {relaxed:#?}");
     }
-    assert!(
-        right > SEEDS / 50 && left_out > right / 3,
-        "{left_out} of {right}: too few to tell"
-    );
+    assert!(right > SEEDS / 50 && left_out > right / 3, "{left_out} of {right}: too few to tell");
 }

@@ -52,17 +52,12 @@ impl Layout {
         let mut first_of = BTreeMap::new();
         for (&(is_expiry, client), used) in &by_client {
             first_of.insert((is_expiry, client), lanes.len());
-            let lane = Lane {
-                client: (!is_expiry).then_some(client),
-            };
+            let lane = Lane { client: (!is_expiry).then_some(client) };
             lanes.extend(used.iter().map(|_| lane));
         }
         Self {
             lanes,
-            lane_of: positions
-                .into_iter()
-                .map(|(client, lane)| first_of[&client] + lane)
-                .collect(),
+            lane_of: positions.into_iter().map(|(client, lane)| first_of[&client] + lane).collect(),
             events: events(history),
         }
     }
@@ -71,11 +66,7 @@ impl Layout {
 fn events(history: &[Entry]) -> Vec<Event> {
     let mut events = Vec::new();
     for (position, entry) in history.iter().enumerate() {
-        let event = |at, is_call| Event {
-            at,
-            entry: position,
-            is_call,
-        };
+        let event = |at, is_call| Event { at, entry: position, is_call };
         events.push(event(entry.called, true));
         if entry.returned != NEVER {
             events.push(event(entry.returned, false));

@@ -24,10 +24,7 @@ const VIOLATION_ROWS: usize = 150;
 /// The history as text of at most 120 columns. Time flows down, and each key has its own picture.
 #[must_use]
 pub fn text(history: &[Entry]) -> String {
-    pictures(history)
-        .iter()
-        .map(|picture| text::draw(picture, None))
-        .collect()
+    pictures(history).iter().map(|picture| text::draw(picture, None)).collect()
 }
 
 /// The history as a self-contained SVG for light and dark backgrounds. Time flows to the right, and the keys are drawn one below the other.
@@ -77,13 +74,7 @@ impl Picture {
     }
 
     fn plain(key: u32, history: Vec<Entry>) -> Self {
-        Self {
-            key,
-            positions: vec![None; history.len()],
-            wrong: vec![false; history.len()],
-            history,
-            remark: None,
-        }
+        Self { key, positions: vec![None; history.len()], wrong: vec![false; history.len()], history, remark: None }
     }
 
     fn of_key(history: &[Entry]) -> Self {
@@ -103,9 +94,7 @@ impl Picture {
 
     /// The text beside an operation: the operation, its response and its place.
     fn label(&self, entry: usize) -> String {
-        let position = self.positions[entry]
-            .map(|position| format!("  #{position}"))
-            .unwrap_or_default();
+        let position = self.positions[entry].map(|position| format!("  #{position}")).unwrap_or_default();
         let wrong = if self.wrong[entry] { "  ✗" } else { "" };
         format!("{}{position}{wrong}", self.history[entry])
     }

@@ -44,9 +44,7 @@ pub(super) fn draw(pictures: &[Picture]) -> String {
     for picture in pictures {
         let layout = Layout::of(&picture.history);
         let remark = picture.remark.as_deref().unwrap_or_default();
-        width = width
-            .max(end_of(&positions(picture, &layout)) + RIGHT)
-            .max(LEFT + remark.chars().count() * LETTER);
+        width = width.max(end_of(&positions(picture, &layout)) + RIGHT).max(LEFT + remark.chars().count() * LETTER);
         draw_one(&mut body, picture, &layout, top);
         top += height_of(&layout);
     }
@@ -92,9 +90,7 @@ fn draw_one(body: &mut String, picture: &Picture, layout: &Layout, top: usize) {
     let _ = writeln!(body, "<text x=\"8\" y=\"{}\">key {}</text>", top + 16, picture.key);
     for (i, lane) in layout.lanes.iter().enumerate() {
         let middle = top + HEAD + i * LANE + LANE / 2;
-        let name = lane
-            .client
-            .map_or_else(|| "ends".to_owned(), |client| format!("client {client}"));
+        let name = lane.client.map_or_else(|| "ends".to_owned(), |client| format!("client {client}"));
         let _ = writeln!(
             body,
             "<line class=\"lane\" x1=\"{LEFT}\" x2=\"{end}\" y1=\"{middle}\" y2=\"{middle}\"/>\
@@ -110,10 +106,7 @@ fn draw_one(body: &mut String, picture: &Picture, layout: &Layout, top: usize) {
         let half = time.len() * LETTER / 2;
         if x >= free_from + half {
             let y = top + HEAD - 6;
-            let _ = writeln!(
-                body,
-                "<text class=\"time\" x=\"{x}\" y=\"{y}\" text-anchor=\"middle\">{time}</text>"
-            );
+            let _ = writeln!(body, "<text class=\"time\" x=\"{x}\" y=\"{y}\" text-anchor=\"middle\">{time}</text>");
             free_from = x + half;
         }
         if event.is_call {
@@ -141,16 +134,8 @@ fn draw_bar(body: &mut String, picture: &Picture, entry: usize, (from, until, y)
         _ => "bar",
     };
     // An expiry has no duration. It only marks the earliest moment at which it may happen.
-    let width = if is_end {
-        BAR / 2
-    } else {
-        until.saturating_sub(from).max(STEP / 2)
-    };
-    let return_text = if of.returned == NEVER {
-        "never".to_owned()
-    } else {
-        of.returned.to_string()
-    };
+    let width = if is_end { BAR / 2 } else { until.saturating_sub(from).max(STEP / 2) };
+    let return_text = if of.returned == NEVER { "never".to_owned() } else { of.returned.to_string() };
     let label = escaped(&of.to_string());
     let _ = write!(
         body,
@@ -163,18 +148,11 @@ fn draw_bar(body: &mut String, picture: &Picture, entry: usize, (from, until, y)
         y + BAR - 7
     );
     if let Some(position) = picture.positions[entry] {
-        let _ = write!(
-            body,
-            "<text class=\"place\" x=\"{from}\" y=\"{}\">#{position}</text>",
-            y.saturating_sub(2)
-        );
+        let _ = write!(body, "<text class=\"place\" x=\"{from}\" y=\"{}\">#{position}</text>", y.saturating_sub(2));
     }
     body.push_str("</g>\n");
 }
 
 fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;")
-        .replace('"', "&quot;")
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }

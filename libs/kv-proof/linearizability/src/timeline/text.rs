@@ -21,13 +21,7 @@ const LANE_COLUMNS: usize = 4;
 /// Draws at most `rows_max` rows around the violation; `None` draws all.
 pub(super) fn draw(picture: &Picture, rows_max: Option<usize>) -> String {
     let layout = Layout::of(&picture.history);
-    let time_columns = layout
-        .events
-        .iter()
-        .map(|event| event.at.to_string().len())
-        .max()
-        .unwrap_or(0)
-        .max(TIME.len());
+    let time_columns = layout.events.iter().map(|event| event.at.to_string().len()).max().unwrap_or(0).max(TIME.len());
     let room = COLUMNS.saturating_sub(time_columns + 2 + LABEL_COLUMNS);
     let pitch = (room / layout.lanes.len().max(1)).clamp(1, LANE_COLUMNS);
     let mut drawn = format!("key {}\n", picture.key);
@@ -53,10 +47,7 @@ pub(super) fn draw(picture: &Picture, rows_max: Option<usize>) -> String {
     if after > 0 {
         let _ = writeln!(drawn, "… {after} rows after");
     } else if busy.iter().any(Option::is_some) {
-        let open: String = busy
-            .iter()
-            .map(|lane| cell(if lane.is_some() { '?' } else { ' ' }, pitch))
-            .collect();
+        let open: String = busy.iter().map(|lane| cell(if lane.is_some() { '?' } else { ' ' }, pitch)).collect();
         let _ = writeln!(drawn, "{:>time_columns$}  {open} never answered", "");
     }
     for line in picture.remark.iter().flat_map(|remark| wrapped(remark)) {
@@ -73,9 +64,7 @@ fn shown(picture: &Picture, layout: &Layout, rows_max: Option<usize>) -> Range<u
         return 0..rows;
     };
     let last_wrong = layout.events.iter().rposition(|event| picture.wrong[event.entry]);
-    let end = last_wrong
-        .map_or(rows, |row| (row + ROWS_AFTER).min(rows))
-        .max(rows_max);
+    let end = last_wrong.map_or(rows, |row| (row + ROWS_AFTER).min(rows)).max(rows_max);
     end - rows_max..end
 }
 
@@ -86,15 +75,7 @@ fn heads(lanes: &[Lane], pitch: usize) -> String {
         None => "·".to_owned(),
     };
     let heads = lanes.iter().map(head);
-    heads
-        .map(|head| {
-            if head.chars().count() <= pitch {
-                format!("{head:<pitch$}")
-            } else {
-                cell(' ', pitch)
-            }
-        })
-        .collect()
+    heads.map(|head| if head.chars().count() <= pitch { format!("{head:<pitch$}") } else { cell(' ', pitch) }).collect()
 }
 
 fn cell(mark: char, pitch: usize) -> String {

@@ -27,9 +27,7 @@ fn explained_from(history: &[&Entry], placed: &mut [bool], machine: Machine) -> 
         return true;
     }
     left.iter().any(|&i| {
-        let waits = left
-            .iter()
-            .any(|&j| is_certain(history[j]) && history[j].returned < history[i].called);
+        let waits = left.iter().any(|&j| is_certain(history[j]) && history[j].returned < history[i].called);
         if waits {
             return false;
         }
@@ -151,11 +149,7 @@ fn compare(workload: Workload, seeds: u64) {
         assert!(passes_checker(&history), "seed {seed} of {workload:?}: {history:#?}");
         let corrupted = with_changed_response(&history, seed);
         let verdict = passes_checker(&corrupted);
-        assert_eq!(
-            verdict,
-            explained(&corrupted),
-            "seed {seed} of {workload:?}: {corrupted:#?}"
-        );
+        assert_eq!(verdict, explained(&corrupted), "seed {seed} of {workload:?}: {corrupted:#?}");
         wrong += u64::from(!verdict);
     }
     assert!(wrong > seeds / 10, "{wrong} of {seeds} were wrong: too few to compare");
@@ -163,76 +157,36 @@ fn compare(workload: Workload, seeds: u64) {
 
 #[test]
 fn correct_and_corrupted_histories_of_a_register() {
-    let small = Workload {
-        operations: 8,
-        clients: 3,
-        unknown: 0.15,
-        ..REGISTER
-    };
+    let small = Workload { operations: 8, clients: 3, unknown: 0.15, ..REGISTER };
     compare(small, 3_000);
     compare(Workload { fenced: 0.6, ..small }, 3_000);
-    compare(
-        Workload {
-            ending: 0.5,
-            blind: 0.5,
-            operations: 6,
-            ..small
-        },
-        3_000,
-    );
-    let missed = Workload {
-        missed: true,
-        blind: 0.6,
-        ..small
-    };
+    compare(Workload { ending: 0.5, blind: 0.5, operations: 6, ..small }, 3_000);
+    let missed = Workload { missed: true, blind: 0.6, ..small };
     compare(missed, 3_000);
     compare(Workload { fenced: 0.4, ..missed }, 3_000);
 }
 
 #[test]
 fn correct_and_corrupted_histories_of_a_lock() {
-    let small = Workload {
-        operations: 8,
-        clients: 3,
-        unknown: 0.15,
-        ..LOCK
-    };
+    let small = Workload { operations: 8, clients: 3, unknown: 0.15, ..LOCK };
     assert_eq!(ModelKind::of(&small.history(1)), Some(ModelKind::Lock));
     compare(small, 3_000);
-    let ending = Workload {
-        ending: 0.5,
-        operations: 6,
-        ..small
-    };
+    let ending = Workload { ending: 0.5, operations: 6, ..small };
     compare(ending, 3_000);
 }
 
 #[test]
 fn correct_and_corrupted_histories_of_a_counter() {
-    let small = Workload {
-        operations: 7,
-        clients: 3,
-        unknown: 0.3,
-        ..COUNTER
-    };
+    let small = Workload { operations: 7, clients: 3, unknown: 0.3, ..COUNTER };
     compare(small, 2_000);
-    let mixed = Workload {
-        fenced: 0.4,
-        blind: 0.4,
-        ..small
-    };
+    let mixed = Workload { fenced: 0.4, blind: 0.4, ..small };
     compare(mixed, 2_000);
     compare(Workload { missed: false, ..mixed }, 2_000);
 }
 
 #[test]
 fn correct_and_corrupted_histories_of_an_inspected_lock() {
-    let small = Workload {
-        operations: 7,
-        clients: 3,
-        unknown: 0.3,
-        ..INSPECTED_LOCK
-    };
+    let small = Workload { operations: 7, clients: 3, unknown: 0.3, ..INSPECTED_LOCK };
     compare(small, 2_000);
     compare(Workload { ending: 0.5, ..small }, 1_000);
 }

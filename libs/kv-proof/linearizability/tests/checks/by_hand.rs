@@ -35,33 +35,19 @@ fn assert_violation(history: &[Entry]) {
 }
 
 fn cas(expected: Value, new: u32, swapped: Option<bool>) -> Op {
-    Op::Cas {
-        expected,
-        new: Some(new),
-        swapped,
-    }
+    Op::Cas { expected, new: Some(new), swapped }
 }
 
 const fn acquire(token: u32, took: Option<bool>) -> Op {
-    Op::Acquire {
-        token,
-        owned: false,
-        took,
-    }
+    Op::Acquire { token, owned: false, took }
 }
 
 const fn release(token: Option<u32>, freed: bool) -> Op {
-    Op::Release {
-        token,
-        freed: Some(freed),
-    }
+    Op::Release { token, freed: Some(freed) }
 }
 
 const fn renew(token: u32, held: bool) -> Op {
-    Op::Renew {
-        token,
-        held: Some(held),
-    }
+    Op::Renew { token, held: Some(held) }
 }
 
 const W1: Op = Op::Write(Some(1));
@@ -129,10 +115,7 @@ fn compare_and_swap() {
     assert_violation(&after_unknown(sequential(&[cas(Some(2), 1, None), R1])));
     // The write with unknown outcome may be why a CAS failed, although no client read its value.
     assert_linearizable(&after_unknown(sequential(&[W1, cas(None, 2, Some(false))])));
-    assert_violation(&after_unknown(sequential(&[
-        cas(Some(2), 1, None),
-        cas(None, 2, Some(false)),
-    ])));
+    assert_violation(&after_unknown(sequential(&[cas(Some(2), 1, None), cas(None, 2, Some(false))])));
 }
 
 #[test]
@@ -223,41 +206,20 @@ fn locks() {
     assert_linearizable(&with_fences(&[acquire(1, took), release(None, true), acquire(2, took)]));
     assert_violation(&with_fences(&[acquire(1, took), release(None, false)]));
     assert_linearizable(&with_fences(&[acquire(1, took), renew(1, true), renew(2, false)]));
-    assert_violation(&with_fences(&[
-        acquire(1, took),
-        release(Some(1), true),
-        renew(1, true),
-    ]));
+    assert_violation(&with_fences(&[acquire(1, took), release(Some(1), true), renew(1, true)]));
     assert_violation(&with_fences(&[acquire(1, took), renew(1, false)]));
-    assert_linearizable(&after_unknown(with_fences(&[
-        acquire(1, None),
-        acquire(2, rejected),
-        renew(1, true),
-    ])));
-    assert_violation(&after_unknown(with_fences(&[
-        acquire(1, None),
-        renew(1, true),
-        acquire(2, took),
-    ])));
+    assert_linearizable(&after_unknown(with_fences(&[acquire(1, None), acquire(2, rejected), renew(1, true)])));
+    assert_violation(&after_unknown(with_fences(&[acquire(1, None), renew(1, true), acquire(2, took)])));
 }
 
 #[test]
 fn only_its_token_frees_an_owned_lock() {
-    let owned = Op::Acquire {
-        token: 1,
-        owned: true,
-        took: Some(true),
-    };
+    let owned = Op::Acquire { token: 1, owned: true, took: Some(true) };
     let with_fences = |ops: &[Op]| with_lock_fences(sequential(ops));
     assert_linearizable(&with_fences(&[owned, release(None, false), release(Some(1), true)]));
     assert_violation(&with_fences(&[owned, release(None, true)]));
     // The next holder's lock has no owner.
-    assert_linearizable(&with_fences(&[
-        owned,
-        release(Some(1), true),
-        acquire(2, Some(true)),
-        release(None, true),
-    ]));
+    assert_linearizable(&with_fences(&[owned, release(Some(1), true), acquire(2, Some(true)), release(None, true)]));
 }
 
 #[test]
@@ -272,14 +234,7 @@ fn fences_of_a_lock_grow() {
     assert_violation(&fences(Some(4), Some(4)));
     assert_violation(&fences(Some(4), Some(3)));
     // A fence that no client learned is above the previous one and below the next one.
-    let unreported = [
-        ops[0],
-        ops[1],
-        acquire(3, None),
-        renew(3, true),
-        release(Some(3), true),
-        ops[2],
-    ];
+    let unreported = [ops[0], ops[1], acquire(3, None), renew(3, true), release(Some(3), true), ops[2]];
     let mut history = sequential(&unreported);
     history[2].returned = NEVER;
     (history[0].fence, history[5].fence) = (Some(4), Some(6));
@@ -301,12 +256,7 @@ fn locks_that_expire() {
 #[test]
 fn keys_are_checked_separately() {
     let on = |key, called, op| Entry::new(0, key, called, called + 1, op);
-    let history = [
-        on(1, 0, W1),
-        on(2, 2, ABSENT),
-        on(3, 4, acquire(1, Some(true))),
-        on(1, 6, R1),
-    ];
+    let history = [on(1, 0, W1), on(2, 2, ABSENT), on(3, 4, acquire(1, Some(true))), on(1, 6, R1)];
     let stats = check(&history).expect("each is right");
     assert_eq!((stats.keys, stats.operations), (3, 4));
     let violation = check(&[on(1, 0, W1), on(2, 2, R1)]).expect_err("key 2 never had it");
@@ -330,10 +280,7 @@ fn a_malformed_history_is_reported() {
     assert_eq!(kind(&sequential(&[W1, acquire(1, None)])), ViolationKind::Malformed);
     assert_eq!(kind(&[Entry::new(0, 0, 5, 4, W1)]), ViolationKind::Malformed);
     assert_eq!(ModelKind::of(&sequential(&[W1, acquire(1, None)])), None);
-    assert_eq!(
-        ModelKind::of(&sequential(&[Op::End(1), acquire(1, None)])),
-        Some(ModelKind::Lock)
-    );
+    assert_eq!(ModelKind::of(&sequential(&[Op::End(1), acquire(1, None)])), Some(ModelKind::Lock));
     // An operation that was never called does not belong to the history.
     assert_linearizable(&[Entry::new(0, 0, NEVER, NEVER, R1)]);
 }
@@ -358,12 +305,7 @@ fn incr(by: u32, result: Option<u32>) -> Op {
 fn each_increment_counts_once_and_returns_its_own_value() {
     assert_linearizable(&sequential(&[incr(1, Some(1)), incr(2, Some(3)), Op::Read(Some(3))]));
     assert_linearizable(&together(&[incr(1, Some(3)), incr(2, Some(2))]));
-    assert_linearizable(&sequential(&[
-        Op::Write(Some(7)),
-        incr(1, Some(8)),
-        Op::Write(None),
-        incr(1, Some(1)),
-    ]));
+    assert_linearizable(&sequential(&[Op::Write(Some(7)), incr(1, Some(8)), Op::Write(None), incr(1, Some(1))]));
     // The same ticket twice, and one that was counted twice.
     assert_violation(&together(&[incr(1, Some(1)), incr(1, Some(1))]));
     assert_violation(&together(&[incr(1, Some(2)), incr(1, Some(2))]));
@@ -392,22 +334,14 @@ fn inspections_and_rejections_name_the_holder() {
         history
     };
     assert_linearizable(&after_acquiring(true, held(Some(1), 5)));
-    assert_linearizable(&after_acquiring(
-        false,
-        Op::AcquireMissed(Holder { owner: None, fence: 5 }),
-    ));
+    assert_linearizable(&after_acquiring(false, Op::AcquireMissed(Holder { owner: None, fence: 5 })));
     for op in [held(Some(2), 5), held(None, 5), held(Some(1), 6), Op::Inspect(None)] {
         assert_violation(&after_acquiring(true, op));
     }
     // The fence of an acquisition without a response is known once it was seen.
     assert_linearizable(&sequential(&[acquire(1, None), held(None, 9), held(None, 9)]));
     assert_violation(&sequential(&[acquire(1, None), held(None, 9), held(None, 10)]));
-    let mut next = sequential(&[
-        acquire(1, None),
-        held(None, 9),
-        release(None, true),
-        acquire(2, Some(true)),
-    ]);
+    let mut next = sequential(&[acquire(1, None), held(None, 9), release(None, true), acquire(2, Some(true))]);
     next[3].fence = Some(9);
     assert_violation(&next);
     next[3].fence = Some(10);

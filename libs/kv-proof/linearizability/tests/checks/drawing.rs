@@ -10,17 +10,7 @@ use crate::workload::{LOCK, REGISTER, Workload};
 fn stale_read() -> Vec<Entry> {
     vec![
         Entry::new(0, 4, 0, 5, Op::Write(Some(3))),
-        Entry::new(
-            1,
-            4,
-            2,
-            9,
-            Op::Cas {
-                expected: Some(3),
-                new: Some(7),
-                swapped: Some(true),
-            },
-        ),
+        Entry::new(1, 4, 2, 9, Op::Cas { expected: Some(3), new: Some(7), swapped: Some(true) }),
         Entry::new(2, 4, 10, 12, Op::Read(Some(3))),
         Entry::new(1, 4, 11, NEVER, Op::Write(None)),
         Entry::new(9, 4, 6, NEVER, Op::End(7)),
@@ -63,11 +53,7 @@ fn a_violation_as_an_image() {
     ] {
         assert!(svg.contains(part), "{part} in {svg}");
     }
-    assert_eq!(
-        svg.matches("<rect").count(),
-        stale_read().len(),
-        "a bar for each operation"
-    );
+    assert_eq!(svg.matches("<rect").count(), stale_read().len(), "a bar for each operation");
     assert_eq!(svg.matches("class=\"bar wrong\"").count(), 1);
     for tag in ["svg", "g", "text", "title", "style"] {
         let opened = svg.matches(&format!("<{tag}>")).count() + svg.matches(&format!("<{tag} ")).count();
@@ -79,33 +65,19 @@ fn a_violation_as_an_image() {
 fn a_violation_displays_its_timeline() {
     let violation = check(&stale_read()).expect_err("stale");
     let shown = violation.to_string();
-    assert!(
-        shown.starts_with("key 4 is not linearizable: all answers until 9"),
-        "{shown}"
-    );
+    assert!(shown.starts_with("key 4 is not linearizable: all answers until 9"), "{shown}");
     assert!(shown.contains("read → 3  ✗"), "{shown}");
 }
 
 #[test]
 fn everything_can_be_drawn_within_the_columns() {
-    let many_clients = Workload {
-        operations: 300,
-        clients: 40,
-        unknown: 0.1,
-        ..REGISTER
-    };
+    let many_clients = Workload { operations: 300, clients: 40, unknown: 0.1, ..REGISTER };
     let kinds = [
         REGISTER,
         LOCK,
         many_clients,
-        Workload {
-            ending: 0.5,
-            ..many_clients
-        },
-        Workload {
-            fenced: 0.9,
-            ..many_clients
-        },
+        Workload { ending: 0.5, ..many_clients },
+        Workload { fenced: 0.9, ..many_clients },
     ];
     for workload in kinds {
         let mut history = workload.history(3);
@@ -127,11 +99,7 @@ fn everything_can_be_drawn_within_the_columns() {
 
 #[test]
 fn a_long_violation_is_shown_where_it_matters() {
-    let mut history = Workload {
-        operations: 1_000,
-        ..REGISTER
-    }
-    .history(5);
+    let mut history = Workload { operations: 1_000, ..REGISTER }.history(5);
     history.push(Entry::new(0, 7, 1_000_000, 1_000_001, Op::Read(Some(u32::MAX))));
     let shown = check(&history).expect_err("nobody wrote it").to_string();
     assert!(shown.contains("rows before") && shown.contains("✗"), "{shown}");
@@ -149,10 +117,7 @@ fn keys_are_drawn_one_after_the_other() {
 
 #[test]
 fn increments_and_holders_are_drawn_with_their_responses() {
-    let incr = |result| Op::Incr {
-        by: NonZeroU32::MIN,
-        result,
-    };
+    let incr = |result| Op::Incr { by: NonZeroU32::MIN, result };
     let holder = |owner| Holder { owner, fence: 5 };
     for (op, label) in [
         (incr(Some(4)), "incr +1 → 4"),

@@ -5,11 +5,7 @@ use linearizability::{Entry, Op, Time, ViolationKind, one_holder};
 const CERTAIN: Time = 100;
 
 fn acquire(token: u32, called: Time, owned: bool) -> Entry {
-    let op = Op::Acquire {
-        token,
-        owned,
-        took: Some(true),
-    };
+    let op = Op::Acquire { token, owned, took: Some(true) };
     Entry::new(token, 3, called, called + 10, op)
 }
 
@@ -18,10 +14,7 @@ fn release(token: Option<u32>, called: Time, freed: Option<bool>) -> Entry {
 }
 
 fn renew(token: u32, called: Time) -> Entry {
-    let op = Op::Renew {
-        token,
-        held: Some(true),
-    };
+    let op = Op::Renew { token, held: Some(true) };
     Entry::new(token, 3, called, called + 10, op)
 }
 
@@ -36,17 +29,7 @@ fn holders_must_not_overlap() {
     one_holder(&[acquire(1, 0, false), acquire(2, 90, false)], CERTAIN).expect("the first one's time is up");
     assert_two(&[acquire(1, 0, false), acquire(2, 89, false)]);
     assert_two(&[acquire(2, 50, false), acquire(1, 0, false)]);
-    one_holder(
-        &[
-            acquire(1, 0, false),
-            Entry {
-                key: 4,
-                ..acquire(2, 50, false)
-            },
-        ],
-        CERTAIN,
-    )
-    .expect("two locks");
+    one_holder(&[acquire(1, 0, false), Entry { key: 4, ..acquire(2, 50, false) }], CERTAIN).expect("two locks");
 }
 
 #[test]
@@ -58,11 +41,7 @@ fn a_release_ends_the_hold() {
     assert_two(&released(release(Some(1), 40, Some(false))));
     assert_two(&released(release(Some(9), 40, Some(true))));
     assert_two(&released(release(Some(1), 70, Some(true))));
-    assert_two(&[
-        acquire(1, 0, true),
-        release(None, 30, Some(true)),
-        acquire(2, 50, false),
-    ]);
+    assert_two(&[acquire(1, 0, true), release(None, 30, Some(true)), acquire(2, 50, false)]);
 }
 
 #[test]

@@ -6,13 +6,7 @@ use linearizability::{Entry, NEVER, Op, ViolationKind, check};
 
 use crate::workload::{COUNTER, INSPECTED_LOCK, LOCK, REGISTER, Workload, with_changed_response};
 
-const LONG: Workload = Workload {
-    operations: 5_000,
-    clients: 16,
-    unknown: 0.03,
-    missed: true,
-    ..REGISTER
-};
+const LONG: Workload = Workload { operations: 5_000, clients: 16, unknown: 0.03, missed: true, ..REGISTER };
 
 const SILENT_FAILURES: &str = "failed cas that say nothing";
 
@@ -22,48 +16,13 @@ fn workloads() -> Vec<(&'static str, Workload)> {
     vec![
         ("plain", LONG),
         ("crowd", many_clients),
-        (
-            SILENT_FAILURES,
-            Workload {
-                missed: false,
-                ..many_clients
-            },
-        ),
-        (
-            "mostly writes",
-            Workload {
-                blind: 0.8,
-                ..many_clients
-            },
-        ),
+        (SILENT_FAILURES, Workload { missed: false, ..many_clients }),
+        ("mostly writes", Workload { blind: 0.8, ..many_clients }),
         ("fenced", Workload { fenced: 0.5, ..LONG }),
         ("ending", Workload { ending: 0.5, ..LONG }),
-        (
-            "many unknown",
-            Workload {
-                unknown: 0.1,
-                ..many_clients
-            },
-        ),
-        (
-            "lock",
-            Workload {
-                operations: 5_000,
-                clients: 32,
-                unknown: 0.03,
-                ..LOCK
-            },
-        ),
-        (
-            "ending lock",
-            Workload {
-                operations: 5_000,
-                clients: 32,
-                unknown: 0.03,
-                ending: 1.0,
-                ..LOCK
-            },
-        ),
+        ("many unknown", Workload { unknown: 0.1, ..many_clients }),
+        ("lock", Workload { operations: 5_000, clients: 32, unknown: 0.03, ..LOCK }),
+        ("ending lock", Workload { operations: 5_000, clients: 32, unknown: 0.03, ending: 1.0, ..LOCK }),
     ]
 }
 
@@ -111,15 +70,8 @@ fn a_stale_read_is_found() {
             };
             let violation = check(&history).expect_err(name);
             assert_eq!(violation.kind, ViolationKind::NotLinearizable, "{name}, seed {seed}");
-            let stuck: Vec<_> = violation
-                .stuck
-                .iter()
-                .map(|&position| violation.history[position])
-                .collect();
-            assert!(
-                stuck.iter().any(|entry| entry.returned == has_response),
-                "{name}, seed {seed}: {stuck:?}"
-            );
+            let stuck: Vec<_> = violation.stuck.iter().map(|&position| violation.history[position]).collect();
+            assert!(stuck.iter().any(|entry| entry.returned == has_response), "{name}, seed {seed}: {stuck:?}");
             assert!(violation.order.len() > 1_000, "{name}: an order for all that was right");
         }
     }
@@ -143,9 +95,7 @@ fn a_lock_taken_twice_is_found() {
 #[test]
 fn an_undecided_history_does_not_pass() {
     let history = LONG.history(1);
-    let violation = linearizability::Checker::with_budget(100)
-        .check(&history)
-        .expect_err("too small a budget");
+    let violation = linearizability::Checker::with_budget(100).check(&history).expect_err("too small a budget");
     assert_eq!(violation.kind, ViolationKind::Undecided);
     // The budget is checked only before a choice, so forced steps may exceed it.
     let tried: Option<u64> = violation.explanation.split(' ').find_map(|word| word.parse().ok());
@@ -182,12 +132,7 @@ fn budget() {
 fn thousands_of_increments_and_inspections_are_decided() {
     let counter = Workload { blind: 0.0, ..COUNTER };
     for workload in [counter, INSPECTED_LOCK] {
-        let long = Workload {
-            operations: 3_000,
-            clients: 6,
-            unknown: 0.01,
-            ..workload
-        };
+        let long = Workload { operations: 3_000, clients: 6, unknown: 0.01, ..workload };
         for seed in 0..3 {
             let stats = check(&long.history(seed)).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
             assert_eq!(stats.operations, long.operations);

@@ -11,10 +11,7 @@ pub(crate) struct Machine {
 
 impl Machine {
     pub(crate) fn holder(&self) -> Option<Holder> {
-        self.value.map(|token| Holder {
-            owner: self.owned.then_some(token),
-            fence: self.fence,
-        })
+        self.value.map(|token| Holder { owner: self.owned.then_some(token), fence: self.fence })
     }
 
     /// Runs the operation in `request` and ignores its response. Returns the entry with the real response.

@@ -11,30 +11,16 @@ use crate::workload::{COUNTER, INSPECTED_LOCK, LOCK, REGISTER, Workload, with_ch
 fn shrinking_preserves_the_verdict() {
     let kinds = [
         REGISTER,
-        Workload {
-            fenced: 0.5,
-            ..REGISTER
-        },
-        Workload {
-            ending: 0.4,
-            ..REGISTER
-        },
-        Workload {
-            missed: true,
-            ..REGISTER
-        },
+        Workload { fenced: 0.5, ..REGISTER },
+        Workload { ending: 0.4, ..REGISTER },
+        Workload { missed: true, ..REGISTER },
         COUNTER,
         INSPECTED_LOCK,
         LOCK,
         Workload { ending: 0.6, ..LOCK },
     ];
     for workload in kinds {
-        let small = Workload {
-            operations: 8,
-            clients: 3,
-            unknown: 0.15,
-            ..workload
-        };
+        let small = Workload { operations: 8, clients: 3, unknown: 0.15, ..workload };
         let mut wrong = 0;
         for seed in 0..1_500 {
             let corrupted = with_changed_response(&small.history(seed), seed);
@@ -44,14 +30,8 @@ fn shrinking_preserves_the_verdict() {
                 continue;
             }
             wrong += 1;
-            assert!(
-                !passes_checker(&short),
-                "seed {seed} of {small:?}: {corrupted:#?} became {short:#?}"
-            );
-            assert!(
-                short.len() > 6 || !explained(&short),
-                "seed {seed} of {small:?}: {short:#?}"
-            );
+            assert!(!passes_checker(&short), "seed {seed} of {small:?}: {corrupted:#?} became {short:#?}");
+            assert!(short.len() > 6 || !explained(&short), "seed {seed} of {small:?}: {short:#?}");
             assert!(short.len() <= corrupted.len());
         }
         assert!(wrong > 100, "{wrong} wrong ones of {workload:?}");
@@ -61,13 +41,7 @@ fn shrinking_preserves_the_verdict() {
 /// A stale read among thousands of operations.
 #[test]
 fn a_long_history_shrinks() {
-    let workload = Workload {
-        operations: 2_000,
-        clients: 8,
-        unknown: 0.02,
-        missed: true,
-        ..REGISTER
-    };
+    let workload = Workload { operations: 2_000, clients: 8, unknown: 0.02, missed: true, ..REGISTER };
     for seed in 0..3 {
         let mut history = workload.history(seed);
         let stale = history
@@ -78,18 +52,9 @@ fn a_long_history_shrinks() {
         early.returned += 1_000_000;
         early.called = early.returned - 1;
         history.push(early);
-        history.push(Entry::new(
-            1,
-            key,
-            early.called - 10,
-            early.called - 5,
-            Op::Write(Some(999_999)),
-        ));
+        history.push(Entry::new(1, key, early.called - 10, early.called - 5, Op::Write(Some(999_999))));
         let short = shrink(&history);
-        assert_eq!(
-            check(&short).expect_err("still wrong").kind,
-            ViolationKind::NotLinearizable
-        );
+        assert_eq!(check(&short).expect_err("still wrong").kind, ViolationKind::NotLinearizable);
         // A CAS that cannot become a write keeps every write that it may have found. Only deletes share their value.
         let needs_deletes = (short.iter()).any(|entry| matches!(entry.op, Op::Cas { expected: None, .. }));
         let counted = (short.iter()).filter(|entry| !needs_deletes || entry.op != Op::Write(None));
@@ -102,11 +67,7 @@ fn a_long_history_shrinks() {
 #[test]
 fn a_chain_of_swaps_shrinks() {
     let swap = |at: u32| {
-        let op = Op::Cas {
-            expected: (at > 0).then_some(at),
-            new: Some(at + 1),
-            swapped: Some(true),
-        };
+        let op = Op::Cas { expected: (at > 0).then_some(at), new: Some(at + 1), swapped: Some(true) };
         Entry::new(0, 0, u64::from(at) * 2, u64::from(at) * 2 + 1, op)
     };
     let mut history: Vec<Entry> = (0..100).map(swap).collect();
@@ -115,8 +76,5 @@ fn a_chain_of_swaps_shrinks() {
     let short = shrink(&history);
     assert!(check(&short).is_err());
     assert!(short.len() <= 3, "{short:#?}");
-    assert!(
-        short.iter().any(|entry| entry.op == Op::Read(Some(50))),
-        "the mistake is in it"
-    );
+    assert!(short.iter().any(|entry| entry.op == Op::Read(Some(50))), "the mistake is in it");
 }

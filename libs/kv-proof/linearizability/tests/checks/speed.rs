@@ -32,50 +32,12 @@ fn measure(name: &str, workload: Workload, histories: u64, rounds: u32) {
 fn speed() {
     let small = |name, workload| measure(name, workload, HISTORIES, ROUNDS);
     small("15 operations of 4 clients", REGISTER);
-    small(
-        "and failed CAS say more",
-        Workload {
-            missed: true,
-            ..REGISTER
-        },
-    );
-    small(
-        "and fences",
-        Workload {
-            fenced: 0.5,
-            ..REGISTER
-        },
-    );
-    small(
-        "and ends",
-        Workload {
-            ending: 0.3,
-            ..REGISTER
-        },
-    );
+    small("and failed CAS say more", Workload { missed: true, ..REGISTER });
+    small("and fences", Workload { fenced: 0.5, ..REGISTER });
+    small("and ends", Workload { ending: 0.3, ..REGISTER });
     small("lock", LOCK);
-    small(
-        "60 operations of 4 clients",
-        Workload {
-            operations: 60,
-            ..REGISTER
-        },
-    );
-    let long = Workload {
-        operations: 5_000,
-        clients: 32,
-        unknown: 0.03,
-        ..REGISTER
-    };
+    small("60 operations of 4 clients", Workload { operations: 60, ..REGISTER });
+    let long = Workload { operations: 5_000, clients: 32, unknown: 0.03, ..REGISTER };
     measure("5000 of 32 clients", long, 5, 2);
-    measure(
-        "5000, lock, ends",
-        Workload {
-            ending: 1.0,
-            model: LOCK.model,
-            ..long
-        },
-        5,
-        2,
-    );
+    measure("5000, lock, ends", Workload { ending: 1.0, model: LOCK.model, ..long }, 5, 2);
 }

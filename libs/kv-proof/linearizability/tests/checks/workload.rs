@@ -41,23 +41,11 @@ pub(crate) const REGISTER: Workload = Workload {
     counts_or_inspects: 0.0,
 };
 
-pub(crate) const LOCK: Workload = Workload {
-    model: ModelKind::Lock,
-    ..REGISTER
-};
+pub(crate) const LOCK: Workload = Workload { model: ModelKind::Lock, ..REGISTER };
 
-pub(crate) const COUNTER: Workload = Workload {
-    blind: 0.1,
-    missed: true,
-    counts_or_inspects: 0.6,
-    ..REGISTER
-};
+pub(crate) const COUNTER: Workload = Workload { blind: 0.1, missed: true, counts_or_inspects: 0.6, ..REGISTER };
 
-pub(crate) const INSPECTED_LOCK: Workload = Workload {
-    missed: true,
-    counts_or_inspects: 0.3,
-    ..LOCK
-};
+pub(crate) const INSPECTED_LOCK: Workload = Workload { missed: true, counts_or_inspects: 0.3, ..LOCK };
 
 /// An operation that has not happened yet.
 struct Slot {
@@ -123,12 +111,7 @@ impl Run {
                 returned = NEVER;
                 happens = called + self.rng.random_range(0..400);
             }
-            let slot = Slot {
-                client,
-                called,
-                returned,
-                what,
-            };
+            let slot = Slot { client, called, returned, what };
             self.slots.insert((happens, u32::try_from(i).expect("few")), slot);
         }
     }
@@ -143,10 +126,9 @@ impl Run {
         let chance = self.workload.counts_or_inspects;
         let counts_or_inspects = chance > 0.0 && self.rng.random_bool(chance);
         request.op = match self.workload.model {
-            ModelKind::Register if counts_or_inspects => Op::Incr {
-                by: NonZeroU32::MIN.saturating_add(self.rng.random_range(0..3)),
-                result: None,
-            },
+            ModelKind::Register if counts_or_inspects => {
+                Op::Incr { by: NonZeroU32::MIN.saturating_add(self.rng.random_range(0..3)), result: None }
+            }
             ModelKind::Lock if counts_or_inspects => Op::Inspect(None),
             ModelKind::Register => self.choose_change(slot.client, fresh),
             ModelKind::Lock => self.choose_lock(slot.client, fresh),
@@ -173,12 +155,7 @@ impl Run {
             return;
         };
         if self.rng.random_bool(self.workload.ending) {
-            let end = Slot {
-                client: 99,
-                called: now + 20,
-                returned: NEVER,
-                what: Effect::Ends(value),
-            };
+            let end = Slot { client: 99, called: now + 20, returned: NEVER, what: Effect::Ends(value) };
             let order = u32::MAX - fresh;
             self.slots.insert((now + 20 + self.rng.random_range(0..40), order), end);
         }
@@ -191,11 +168,7 @@ impl Run {
             at if at < blind => Op::Write(None),
             at if at < f64::midpoint(blind, 1.0) => Op::Read(None),
             _ => Op::Cas {
-                expected: if self.rng.random_bool(0.5) {
-                    self.seen[client as usize]
-                } else {
-                    self.machine.value
-                },
+                expected: if self.rng.random_bool(0.5) { self.seen[client as usize] } else { self.machine.value },
                 new: Some(fresh),
                 swapped: None,
             },
@@ -206,42 +179,24 @@ impl Run {
         let owned = self.rng.random_bool(0.5);
         let own = self.seen[client as usize];
         match (self.rng.random_range(0..10), own) {
-            (0..4, Some(_)) => Op::Release {
-                token: own,
-                freed: None,
-            },
+            (0..4, Some(_)) => Op::Release { token: own, freed: None },
             (4..6, Some(token)) => Op::Renew { token, held: None },
-            (6, _) => Op::Release {
-                token: None,
-                freed: None,
-            },
-            _ => Op::Acquire {
-                token: fresh,
-                owned,
-                took: None,
-            },
+            (6, _) => Op::Release { token: None, freed: None },
+            _ => Op::Acquire { token: fresh, owned, took: None },
         }
     }
 
     fn remember(&mut self, client: u32, response: &Entry) {
         match response.op {
             Op::Read(value) | Op::Write(value) => self.seen[client as usize] = value,
-            Op::Acquire {
-                token,
-                took: Some(true),
-                ..
-            } => self.seen[client as usize] = Some(token),
+            Op::Acquire { token, took: Some(true), .. } => self.seen[client as usize] = Some(token),
             _ => {}
         }
     }
 
     /// Turns a failed CAS or acquisition into one that reports the current value, if the workload has these.
     fn with_what_was_found(&self, mut response: Entry) -> Entry {
-        if let Op::Cas {
-            expected,
-            swapped: Some(false),
-            ..
-        } = response.op
+        if let Op::Cas { expected, swapped: Some(false), .. } = response.op
             && self.workload.missed
             && response.refused_below.is_none()
         {
@@ -279,9 +234,7 @@ pub(crate) fn with_changed_response(history: &[Entry], seed: u64) -> Vec<Entry> 
         Op::Inspect(Some(holder)) | Op::AcquireMissed(holder) => holder.owner = holder.owner.xor(some),
     }
     if rng.random_bool(0.5) {
-        entry.fence = entry
-            .fence
-            .map(|fence| (fence + 2).saturating_sub(rng.random_range(0..5)));
+        entry.fence = entry.fence.map(|fence| (fence + 2).saturating_sub(rng.random_range(0..5)));
     }
     history
 }

@@ -15,10 +15,7 @@ const SOLUTIONS: &[&str] = &[
 ];
 
 fn assess(challenge: &Challenge, moves: &str) -> Assessment {
-    attempt(challenge, &moves.replace(';', "\n"))
-        .unwrap()
-        .challenge
-        .unwrap()
+    attempt(challenge, &moves.replace(';', "\n")).unwrap().challenge.unwrap()
 }
 
 #[test]
@@ -55,26 +52,18 @@ fn a_request_without_a_limit_removes_no_request_of_a_solution() {
         let name = format!("challenge {}", challenge.name);
         let first = offered(&name, "");
         let needed = solution.split("; ").filter(is_request);
-        let needed: Vec<_> = needed
-            .filter(|line| first.iter().any(|choice| choice == line))
-            .collect();
+        let needed: Vec<_> = needed.filter(|line| first.iter().any(|choice| choice == line)).collect();
         for request in first.iter().map(String::as_str).filter(is_request) {
             let verb = request.split(' ').nth(1).unwrap();
             if challenge.script.contains(&format!("allow {verb}\n")) {
                 let later = offered(&name, &format!("{request}; run"));
                 for line in &needed {
-                    assert!(
-                        later.iter().any(|choice| choice == line),
-                        "{name}: {line} after {request}"
-                    );
+                    assert!(later.iter().any(|choice| choice == line), "{name}: {line} after {request}");
                 }
             }
         }
     }
-    let later = offered(
-        "challenge expired-holder",
-        "ann put x 1; run; wait 10s; bob lock door; run",
-    );
+    let later = offered("challenge expired-holder", "ann put x 1; run; wait 10s; bob lock door; run");
     assert!(later.contains(&"ann put x 1 fenced".to_owned()));
 }
 
@@ -121,11 +110,7 @@ fn a_goal_says_when_its_move_is_used_up() {
 
 #[test]
 fn a_retried_request_overlaps_from_its_first_attempt() {
-    let trace = run(
-        &format!("challenge late-result;{}", SOLUTIONS[5]).replace(';', "\n"),
-        None,
-    )
-    .unwrap();
+    let trace = run(&format!("challenge late-result;{}", SOLUTIONS[5]).replace(';', "\n"), None).unwrap();
     let expected = "“bob incr x” began before “ann incr x”, first sent at step 1, had a result.";
     assert!(trace.verdict.text.en.contains(expected), "{trace}");
 }
@@ -144,26 +129,13 @@ fn each_challenge_has_a_hint_that_a_solution_may_lack() {
 #[test]
 fn no_lesson_solves_a_challenge_even_with_its_beginning_cut_off() {
     let catalog = catalog();
-    for script in catalog
-        .lessons
-        .iter()
-        .flat_map(|lesson| lesson.first_edition.into_iter().chain([lesson.script]))
-    {
+    for script in catalog.lessons.iter().flat_map(|lesson| lesson.first_edition.into_iter().chain([lesson.script])) {
         for challenge in &catalog.challenges {
             assert!(!attempt(challenge, script).unwrap().challenge.unwrap().solved);
             let setup = run(&challenge.script, None).unwrap();
             let lesson = run(script, setup.without.map(|rule| rule.parse().unwrap())).unwrap();
-            let rest: Vec<_> = lesson
-                .steps
-                .iter()
-                .skip(setup.steps.len())
-                .map(|step| &*step.command)
-                .collect();
-            assert!(
-                !assess(challenge, &rest.join(";")).solved,
-                "{}: {script}",
-                challenge.name
-            );
+            let rest: Vec<_> = lesson.steps.iter().skip(setup.steps.len()).map(|step| &*step.command).collect();
+            assert!(!assess(challenge, &rest.join(";")).solved, "{}: {script}", challenge.name);
         }
     }
 }
@@ -179,10 +151,7 @@ fn an_unmet_condition_says_why() {
         ("run; cleo get x; run", "“bob get x” must start"),
         ("run; bob get x; run; crash n3", "“crash”: 1 used, 0 allowed"),
         ("run; bob get x; run; ann put get 1", "“put”: 1 used"),
-        (
-            "run; bob get x; run; bob get x; drop bob n1; drop bob n2",
-            "“drop”: 2 used, 1 allowed",
-        ),
+        ("run; bob get x; run; bob get x; drop bob n1; drop bob n2", "“drop”: 2 used, 1 allowed"),
         ("run; bob get x; run; deliver m99", "line 4: no message m99"),
     ] {
         let result = assess(&challenge, moves);
@@ -193,11 +162,7 @@ fn an_unmet_condition_says_why() {
 
 #[test]
 fn a_solution_cannot_change_its_challenge() {
-    let challenge = catalog()
-        .challenges
-        .into_iter()
-        .find(|challenge| challenge.name == "back-in-time")
-        .unwrap();
+    let challenge = catalog().challenges.into_iter().find(|challenge| challenge.name == "back-in-time").unwrap();
     for (old, new) in [
         ("remove write-back", "remove majority"),
         ("drop 2", "drop 9"),
@@ -209,10 +174,7 @@ fn a_solution_cannot_change_its_challenge() {
         ("start", ""),
     ] {
         let changed = challenge.script.replace(old, new);
-        assert!(
-            run(&changed, None).is_err() && attempt(&challenge, &changed).is_err(),
-            "{changed}"
-        );
+        assert!(run(&changed, None).is_err() && attempt(&challenge, &changed).is_err(), "{changed}");
     }
     assert!(run(&challenge.script, "majority".parse().ok()).is_err());
 }

@@ -131,13 +131,9 @@ fn claims(lesson: &str, has_rule: bool) -> Vec<Claim> {
 fn summary(node: &NodeState) -> String {
     let value = match node.records.iter().find(|record| record.key == "x") {
         Some(record) if record.damaged => "damaged".to_owned(),
-        Some(record) if record.value.is_some() => record
-            .value
-            .iter()
-            .chain(&record.hint_for)
-            .cloned()
-            .collect::<Vec<_>>()
-            .join(">"),
+        Some(record) if record.value.is_some() => {
+            record.value.iter().chain(&record.hint_for).cloned().collect::<Vec<_>>().join(">")
+        }
         _ => node.floor.as_ref().map_or("-", |_| "floor").to_owned(),
     };
     if node.up { value } else { format!("({value})") }
@@ -151,18 +147,11 @@ fn check(trace: &Trace, claims: &[Claim]) {
         numbers = numbers.end..numbers.end + steps.len();
         assert!(steps[0].note.as_ref().unwrap().en.contains(words), "{words}\n{trace}");
         let nodes: Vec<_> = steps.last().unwrap().nodes.iter().map(summary).collect();
-        let ended = trace
-            .operations
-            .iter()
-            .filter(|operation| operation.returned.is_some_and(|step| numbers.contains(&step)));
-        let ended: Vec<_> = ended
-            .map(|operation| format!("{} {}", operation.client, operation.response.as_ref().unwrap()))
-            .collect();
-        assert_eq!(
-            (&*nodes.join(" "), &*ended.join("; ")),
-            (values, responses),
-            "{words}\n{trace}"
-        );
+        let ended =
+            trace.operations.iter().filter(|operation| operation.returned.is_some_and(|step| numbers.contains(&step)));
+        let ended: Vec<_> =
+            ended.map(|operation| format!("{} {}", operation.client, operation.response.as_ref().unwrap())).collect();
+        assert_eq!((&*nodes.join(" "), &*ended.join("; ")), (values, responses), "{words}\n{trace}");
     }
 }
 

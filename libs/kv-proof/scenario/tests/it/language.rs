@@ -5,16 +5,8 @@ use scenario::{MAX_SCRIPT_BYTES, MAX_STEPS, VerdictKind, run};
 /// The responses to a script whose lines are separated by `;`.
 fn responses(script: &str) -> Vec<String> {
     let trace = run(&script.replace(';', "\n"), None).unwrap();
-    assert_eq!(
-        (&trace.stopped, trace.verdict.kind),
-        (&None, VerdictKind::Linearizable),
-        "{trace}"
-    );
-    trace
-        .operations
-        .into_iter()
-        .filter_map(|operation| operation.response)
-        .collect()
+    assert_eq!((&trace.stopped, trace.verdict.kind), (&None, VerdictKind::Linearizable), "{trace}");
+    trace.operations.into_iter().filter_map(|operation| operation.response).collect()
 }
 
 #[test]
@@ -22,15 +14,7 @@ fn line_ends_tabs_comments_and_a_byte_order_mark_change_nothing() {
     let plain = run("note Step #1\nann put x 1\nrun", None).unwrap().to_string();
     assert!(plain.contains("# Step #1"));
     for end in ["\n", "\r\n", "\r"] {
-        let saved = [
-            "\u{feff}# mine",
-            "note\tStep #1 ",
-            "",
-            "\tAnn  put\tx\u{a0}1 # why",
-            "run",
-            "",
-        ]
-        .join(end);
+        let saved = ["\u{feff}# mine", "note\tStep #1 ", "", "\tAnn  put\tx\u{a0}1 # why", "run", ""].join(end);
         assert_eq!(run(&saved, None).unwrap().to_string(), plain);
         assert_eq!(run(&format!("{saved}oops"), None).unwrap_err().line, 6);
     }
@@ -126,10 +110,7 @@ fn timers_get_past_lost_messages() {
 #[test]
 fn a_lock_is_held_until_it_is_released() {
     let script = "ann lock l; run; bob lock l; run; ann unlock l; run; bob lock l; run; ann unlock l; run";
-    assert_eq!(
-        responses(script),
-        ["ok, fence 1", "failed, held by ann", "ok", "ok, fence 4", "failed"]
-    );
+    assert_eq!(responses(script), ["ok, fence 1", "failed, held by ann", "ok", "ok, fence 4", "failed"]);
 }
 
 /// Bob's fenced write reaches only n1.
@@ -141,10 +122,7 @@ fn the_fence_of_a_write_that_never_took_effect_may_reject_a_former_holder() {
     let supersede = "crash n1; cleo cas x none 3; run; restart n1";
     let script =
         format!("ann lock l; run; wait 10s; {HALF_FENCED}; {supersede}; ann put x 4 fenced; run; cleo get x; run");
-    assert_eq!(
-        responses(&script)[2..],
-        ["unknown", "ok", "rejected, seen fence 10002", "3"]
-    );
+    assert_eq!(responses(&script)[2..], ["unknown", "ok", "rejected, seen fence 10002", "3"]);
 }
 
 #[test]
@@ -153,10 +131,7 @@ fn a_request_that_was_rejected_for_a_fence_stays_rejected() {
     let trace = run(&script.replace(';', "\n"), None).unwrap();
     assert_eq!(trace.stopped, None);
     let text = trace.to_string();
-    assert!(
-        text.contains("because it has seen fence") && text.contains("because it has promised"),
-        "{text}"
-    );
+    assert!(text.contains("because it has seen fence") && text.contains("because it has promised"), "{text}");
 }
 
 #[test]

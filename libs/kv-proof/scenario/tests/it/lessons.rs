@@ -13,10 +13,7 @@ pub(crate) fn trace(lesson: &str, without: Option<Switch>) -> Trace {
 }
 
 fn assert_golden(name: &str, trace: &Trace) {
-    let (file, actual) = (
-        Path::new(CRATE).join(format!("tests/golden/{name}.txt")),
-        trace.to_string(),
-    );
+    let (file, actual) = (Path::new(CRATE).join(format!("tests/golden/{name}.txt")), trace.to_string());
     assert!(trace.stopped.is_none(), "{actual}\n{name}: {:?}", trace.stopped);
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         fs::write(&file, &actual).unwrap();
@@ -53,10 +50,7 @@ fn without_its_rule_a_lesson_gives_a_wrong_response() {
         // The next run on this thread has the rule again, and names it at the same step.
         let right = trace(lesson, None);
         assert_eq!(right.verdict.kind, VerdictKind::Linearizable);
-        assert_eq!(
-            (right.steps[missed].rule, right.steps[missed].rule_missed),
-            (Some(rule), false)
-        );
+        assert_eq!((right.steps[missed].rule, right.steps[missed].rule_missed), (Some(rule), false));
     }
 }
 
@@ -77,25 +71,12 @@ fn no_lesson_uses_a_word_before_the_lesson_that_explains_it() {
         ("abstain", "damaged-record"),
     ] {
         let uses = |name: &&str| {
-            let switch = Switch::ALL
-                .iter()
-                .copied()
-                .find(|switch| switch.rule().lesson == Some(name));
-            [None, switch]
-                .iter()
-                .any(|without| trace(name, *without).to_string().contains(word))
+            let switch = Switch::ALL.iter().copied().find(|switch| switch.rule().lesson == Some(name));
+            [None, switch].iter().any(|without| trace(name, *without).to_string().contains(word))
         };
-        assert_eq!(
-            catalog().lessons.iter().map(|lesson| lesson.name).find(uses),
-            Some(first),
-            "{word}"
-        );
+        assert_eq!(catalog().lessons.iter().map(|lesson| lesson.name).find(uses), Some(first), "{word}");
         assert!(
-            trace(first, None)
-                .steps
-                .iter()
-                .flat_map(|step| &step.note)
-                .any(|note| note.en.contains(word)),
+            trace(first, None).steps.iter().flat_map(|step| &step.note).any(|note| note.en.contains(word)),
             "{word}"
         );
     }
@@ -104,10 +85,7 @@ fn no_lesson_uses_a_word_before_the_lesson_that_explains_it() {
 #[test]
 fn the_notes_are_hidden_if_another_rule_changes_the_run() {
     for lesson in catalog().lessons {
-        for switch in Switch::ALL
-            .iter()
-            .filter(|switch| switch.rule().lesson != Some(lesson.name))
-        {
+        for switch in Switch::ALL.iter().filter(|switch| switch.rule().lesson != Some(lesson.name)) {
             let steps = trace(lesson.name, Some(*switch)).steps;
             let has_notes = steps[1..].iter().any(|step| step.note.is_some());
             assert_ne!(has_notes, steps.iter().any(|step| step.rule_missed), "{}", lesson.name);
@@ -120,16 +98,9 @@ fn the_notes_are_hidden_if_another_rule_changes_the_run() {
 fn shared_links_find_the_steps_that_they_count() {
     for line in include_str!("../released-steps.txt").lines() {
         let words: Vec<_> = line.split(' ').collect();
-        let lesson = catalog()
-            .lessons
-            .into_iter()
-            .find(|lesson| lesson.name == words[0])
-            .unwrap();
+        let lesson = catalog().lessons.into_iter().find(|lesson| lesson.name == words[0]).unwrap();
         let trace = run(lesson.first_edition.unwrap_or(lesson.script), words[1].parse().ok()).unwrap();
-        let messages = trace
-            .steps
-            .iter()
-            .map(|step| step.message.map_or("-".to_owned(), |id| id.to_string()));
+        let messages = trace.steps.iter().map(|step| step.message.map_or("-".to_owned(), |id| id.to_string()));
         assert_eq!(messages.collect::<Vec<_>>(), words[2..], "{line}");
     }
 }
@@ -139,12 +110,7 @@ fn each_rule_names_a_function_in_its_file() {
     for rule in catalog().rules {
         let source = fs::read_to_string(Path::new(CRATE).join("../../..").join(rule.file)).unwrap();
         let product = source.split("mod tests {").next().unwrap();
-        assert!(
-            product.contains(&format!("fn {}(", rule.function)),
-            "{} has no {}",
-            rule.file,
-            rule.function
-        );
+        assert!(product.contains(&format!("fn {}(", rule.function)), "{} has no {}", rule.file, rule.function);
         assert_eq!(rule.lesson.is_some(), rule.name.parse::<Switch>().is_ok());
     }
 }

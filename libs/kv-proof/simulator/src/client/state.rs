@@ -26,11 +26,7 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn new(keys: usize, calls: u32) -> Self {
-        Self {
-            left: calls,
-            waiting: 0,
-            seen: vec![LastSeen::default(); keys],
-        }
+        Self { left: calls, waiting: 0, seen: vec![LastSeen::default(); keys] }
     }
 }
 

@@ -123,10 +123,7 @@ pub(crate) struct Machine {
 
 impl Machine {
     pub(crate) fn is_background(&self) -> bool {
-        matches!(
-            self.running,
-            Running::Task(_) | Running::Operation(_, Owner::Background)
-        )
+        matches!(self.running, Running::Task(_) | Running::Operation(_, Owner::Background))
     }
 }
 
@@ -144,10 +141,7 @@ pub(crate) enum Owner {
 }
 
 #[derive(Debug)]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "most are operations, and a box for each would cost more than the room"
-)]
+#[expect(clippy::large_enum_variant, reason = "most are operations, and a box for each would cost more than the room")]
 pub(super) enum Running {
     /// An operation.
     Operation(Operation, Owner),

@@ -22,14 +22,7 @@ pub(crate) struct Survey {
 
 impl Survey {
     pub(crate) fn new(filling: u32, key: usize, lists: Lists, target: usize) -> Self {
-        Self {
-            filling,
-            key,
-            lists,
-            target,
-            accepted: None,
-            found: Vec::new(),
-        }
+        Self { filling, key, lists, target, accepted: None, found: Vec::new() }
     }
 
     /// The node to read next.
@@ -38,9 +31,7 @@ impl Survey {
             Role::Home => 0..self.lists.homes(),
             Role::Spare => self.lists.homes()..self.lists.voters(),
         };
-        let all = read_order()
-            .into_iter()
-            .flat_map(|role| ranks(role).map(move |rank| (rank, role)));
+        let all = read_order().into_iter().flat_map(|role| ranks(role).map(move |rank| (rank, role)));
         all.filter(|(rank, _)| *rank != self.target).nth(self.found.len())
     }
 }
@@ -49,28 +40,18 @@ impl Maintenance for Survey {
     fn handle(&mut self, event: Event) -> Vec<Action> {
         match (event, self.next()) {
             (Event::Start, _) => {}
-            (
-                Event::Reply {
-                    rank,
-                    reply: Reply::Holds(held),
-                    ..
-                },
-                Some((asked, role)),
-            ) if rank == asked => {
-                let holding = held.state.as_ref().map_or(Holding::Nothing, |state| {
-                    Holding::State(digest_of(held.accepted, state))
-                });
+            (Event::Reply { rank, reply: Reply::Holds(held), .. }, Some((asked, role))) if rank == asked => {
+                let holding = held
+                    .state
+                    .as_ref()
+                    .map_or(Holding::Nothing, |state| Holding::State(digest_of(held.accepted, state)));
                 self.found.push((role, holding));
                 self.accepted = held.state.map(|state| (held.accepted, state));
             }
             _ => return vec![Action::End(Ended::Done(false))],
         }
         vec![match self.next() {
-            Some((rank, _)) => Action::Send {
-                round: 1,
-                rank,
-                request: Request::Read,
-            },
+            Some((rank, _)) => Action::Send { round: 1, rank, request: Request::Read },
             None if was_never_chosen(self.found.iter().copied()) => {
                 self.accepted = None;
                 Action::End(Ended::Done(true))

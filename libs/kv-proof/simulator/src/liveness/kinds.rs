@@ -58,20 +58,11 @@ const FAST: Conditions = Conditions {
 const BASE: Kind = Kind {
     keys: (200, 200),
     fronts: (1, 1),
-    work: Work {
-        get: 0,
-        delete: 0,
-        ..Work::PLAIN
-    },
+    work: Work { get: 0, delete: 0, ..Work::PLAIN },
     nemeses: "cpira",
     turns: true,
     tilt: Tilt {
-        limits: Some(Limits {
-            deadline_ms: 2_000,
-            phase_ms: 700,
-            spare_after_ms: 100,
-            backoff_ms: 4,
-        }),
+        limits: Some(Limits { deadline_ms: 2_000, phase_ms: 700, spare_after_ms: 100, backoff_ms: 4 }),
         background_ms: Some(2_000),
         fault_pause_ms: Some(6_000),
         fault_lasts_ms: Some(2_000),
@@ -81,11 +72,7 @@ const BASE: Kind = Kind {
     ..Kind::DEFAULT
 };
 
-const PUTS: Work = Work {
-    cas: 0,
-    cas_version: 0,
-    ..BASE.work
-};
+const PUTS: Work = Work { cas: 0, cas_version: 0, ..BASE.work };
 
 pub(crate) const KINDS: &[Kind] = &[
     Kind {
@@ -102,16 +89,8 @@ pub(crate) const KINDS: &[Kind] = &[
         nemeses: "",
         ..BASE
     },
-    Kind {
-        name: "live-syncs",
-        about: "every sync takes up to 400 ms",
-        ..BASE
-    },
-    Kind {
-        name: "live-distance",
-        about: "every round trip takes up to 400 ms",
-        ..BASE
-    },
+    Kind { name: "live-syncs", about: "every sync takes up to 400 ms", ..BASE },
+    Kind { name: "live-distance", about: "every round trip takes up to 400 ms", ..BASE },
     Kind {
         name: "live-one-disk",
         about: "one disk hangs or is slow, and requests do not wait for it",
@@ -124,11 +103,7 @@ pub(crate) const KINDS: &[Kind] = &[
         about: "two coordinators increment one counter on slow disks",
         keys: (1, 1),
         fronts: (2, 2),
-        work: Work {
-            put: 0,
-            incr: 1,
-            ..PUTS
-        },
+        work: Work { put: 0, incr: 1, ..PUTS },
         nemeses: "",
         ..BASE
     },
@@ -136,16 +111,9 @@ pub(crate) const KINDS: &[Kind] = &[
         name: "live-locks",
         about: "clients take over expired locks on slow disks, while coordinators expire them",
         keys: (1, 1),
-        work: Work {
-            lock_per_mille: 1_000,
-            lock_ttl_ms: 1_000,
-            ..PUTS
-        },
+        work: Work { lock_per_mille: 1_000, lock_ttl_ms: 1_000, ..PUTS },
         nemeses: "",
-        tilt: Tilt {
-            background_ms: Some(400),
-            ..BASE.tilt
-        },
+        tilt: Tilt { background_ms: Some(400), ..BASE.tilt },
         ..BASE
     },
 ];
@@ -172,16 +140,8 @@ pub(crate) fn conditions_of(kind: &Kind, rng: &mut Rng) -> Option<Conditions> {
             recovery_ms: 0,
             ..FAST
         },
-        "live-syncs" => Conditions {
-            sync_ms: rng.range(100, 401),
-            request_every_ms: 1_000,
-            ..FAST
-        },
-        "live-distance" => Conditions {
-            round_trip_ms: rng.range(100, 401),
-            request_every_ms: 1_000,
-            ..FAST
-        },
+        "live-syncs" => Conditions { sync_ms: rng.range(100, 401), request_every_ms: 1_000, ..FAST },
+        "live-distance" => Conditions { round_trip_ms: rng.range(100, 401), request_every_ms: 1_000, ..FAST },
         "live-one-disk" => Conditions {
             incident: Some(Incident::SlowDisk([rng.range(150, 1_500), 40_000][rng.index(2)])),
             recovery_ms: 0,
@@ -191,13 +151,7 @@ pub(crate) fn conditions_of(kind: &Kind, rng: &mut Rng) -> Option<Conditions> {
         "live-counter" => {
             let sync_ms = rng.range(40, 70);
             // Five ninths of what one coordinator could do. Two manage about three fifths.
-            Conditions {
-                sync_ms,
-                request_every_ms: sync_ms * 9 / 5,
-                recovery_ms: 0,
-                failures_per_mille: 100,
-                ..FAST
-            }
+            Conditions { sync_ms, request_every_ms: sync_ms * 9 / 5, recovery_ms: 0, failures_per_mille: 100, ..FAST }
         }
         "live-locks" => Conditions {
             sync_ms: rng.range(100, 250),

@@ -19,19 +19,13 @@ fn lane_of(message: &Message) -> LaneId {
     LaneId {
         front: message.to.front.into(),
         node: message.node.into(),
-        access: if message.request.is_read() {
-            Access::Read
-        } else {
-            Access::Write
-        },
+        access: if message.request.is_read() { Access::Read } else { Access::Write },
     }
 }
 
 impl World<'_> {
     pub(super) fn live(&mut self) -> &mut Liveness {
-        self.liveness
-            .as_mut()
-            .expect("only worlds that demand progress get here")
+        self.liveness.as_mut().expect("only worlds that demand progress get here")
     }
 
     /// The speed of a key's nodes, and by rank whether they are bypassed. `None` in a world without measurements.
@@ -40,10 +34,7 @@ impl World<'_> {
         let speed = |node: &u8| peers[usize::from(*node)].timing.speed(self.now_us / US_PER_MS);
         let speeds: Vec<_> = self.view_of(front).keys[key].nodes.iter().map(speed).collect();
         let comparison = Comparison::of(&speeds);
-        Some((
-            comparison,
-            speeds.iter().map(|speed| comparison.is_bypassed(speed)).collect(),
-        ))
+        Some((comparison, speeds.iter().map(|speed| comparison.is_bypassed(speed)).collect()))
     }
 
     /// Takes room for a call's value on its nodes, if a quorum has some.
@@ -53,19 +44,11 @@ impl World<'_> {
         };
         let ranked = &self.view_of(front).keys[key];
         let (homes, quorum) = (ranked.lists.homes(), ranked.lists.fewest_for_quorum());
-        let used = if bypassed[..homes].contains(&true) {
-            bypassed.len()
-        } else {
-            homes
-        };
+        let used = if bypassed[..homes].contains(&true) { bypassed.len() } else { homes };
         let nodes: Vec<usize> = ranked.nodes[..used].iter().map(|node| usize::from(*node)).collect();
         let bytes = self.live().conditions.value_bytes;
         let front = &mut self.live().fronts[front];
-        let has_room = nodes
-            .iter()
-            .filter(|node| front.peers[**node].timing.has_room())
-            .count()
-            >= quorum;
+        let has_room = nodes.iter().filter(|node| front.peers[**node].timing.has_room()).count() >= quorum;
         if has_room {
             nodes.iter().for_each(|node| front.peers[*node].timing.admit(bytes));
             front.admitted.push((call, nodes));
@@ -76,11 +59,7 @@ impl World<'_> {
     pub(super) fn release(&mut self, call: Id) {
         let live = self.live();
         for front in &mut live.fronts {
-            for node in front
-                .admitted
-                .extract_if(.., |(id, _)| *id == call)
-                .flat_map(|(_, nodes)| nodes)
-            {
+            for node in front.admitted.extract_if(.., |(id, _)| *id == call).flat_map(|(_, nodes)| nodes) {
                 front.peers[node].timing.release(live.conditions.value_bytes);
             }
         }
@@ -105,11 +84,7 @@ impl World<'_> {
 
     pub(crate) fn queue_message(&mut self, message: Message) {
         let lane = lane_of(&message);
-        let wait_ms = if lane.access == Access::Read {
-            QUEUE_WAIT_MS
-        } else {
-            WRITE_QUEUE_WAIT_MS
-        };
+        let wait_ms = if lane.access == Access::Read { QUEUE_WAIT_MS } else { WRITE_QUEUE_WAIT_MS };
         let give_up_us = self.now_us + wait_ms * US_PER_MS;
         self.live().lane(lane).queue.push((give_up_us, message));
         self.after(0, SimEvent::Lane(lane, LaneStep::Send));
@@ -141,10 +116,7 @@ impl World<'_> {
         for (after_us, step) in [
             (self.transfer_us(TO_NODES, bytes), LaneStep::Arrive(number, messages)),
             ((upload_ms + overdue_ms) * US_PER_MS, LaneStep::Overdue(number)),
-            (
-                (upload_ms + self.plan.limits.deadline_ms) * US_PER_MS,
-                LaneStep::TimeOut(number),
-            ),
+            ((upload_ms + self.plan.limits.deadline_ms) * US_PER_MS, LaneStep::TimeOut(number)),
         ] {
             self.after(after_us, SimEvent::Lane(lane, step));
         }
@@ -194,12 +166,7 @@ impl World<'_> {
             Reply::Holds(held) | Reply::Promised(held) if held.state.is_some() => MESSAGE_BYTES + value_bytes,
             _ => 0,
         };
-        if let Some(bytes) = envelope
-            .messages
-            .iter()
-            .map(|(_, reply)| reply.as_ref().map(size))
-            .sum::<Option<u64>>()
-        {
+        if let Some(bytes) = envelope.messages.iter().map(|(_, reply)| reply.as_ref().map(size)).sum::<Option<u64>>() {
             envelope.bytes += bytes;
             let step = LaneStep::Return(envelope.number);
             let after_us = self.transfer_us(FROM_NODES, bytes);
@@ -215,26 +182,13 @@ impl World<'_> {
         let timing = self.live().timing(lane);
         timing.responded(lane.access);
         timing.measure_transfer(lane.access, envelope.bytes, took_ms);
-        let replies = envelope
-            .messages
-            .iter()
-            .filter_map(|(_, reply)| Some(&reply.as_ref()?.1));
+        let replies = envelope.messages.iter().filter_map(|(_, reply)| Some(&reply.as_ref()?.1));
         if lane.access.is_measured_by(replies) {
             timing.measure(lane.access, envelope.bytes, took_ms, now_ms);
         }
         for (Message { to, round, rank, .. }, reply) in envelope.messages {
             if let Some((clock, reply)) = reply {
-                self.after(
-                    0,
-                    SimEvent::Response {
-                        to,
-                        round,
-                        rank,
-                        clock,
-                        reply: Box::new(reply),
-                        progress: None,
-                    },
-                );
+                self.after(0, SimEvent::Response { to, round, rank, clock, reply: Box::new(reply), progress: None });
             }
         }
         // A moment later, so that the next rounds of these operations get into the next envelope.

@@ -78,10 +78,7 @@ impl World<'_> {
     }
 
     fn begin_incident(&mut self) {
-        let (node, lasts_us) = (
-            self.rng.index(self.nodes.len()),
-            (FAULTS_END_AT_MS - INCIDENT_AT_MS) * US_PER_MS,
-        );
+        let (node, lasts_us) = (self.rng.index(self.nodes.len()), (FAULTS_END_AT_MS - INCIDENT_AT_MS) * US_PER_MS);
         match self.live().conditions.incident {
             None => return,
             Some(Incident::Burst) => {}
@@ -144,8 +141,6 @@ impl World<'_> {
                 .filter_map(|node| self.nodes[usize::from(*node)].disk.record(*key))
                 .any(|record| record.state.is_some())
         };
-        (0..self.placements.len())
-            .find(has_hint)
-            .map(|key| format!("a spare still holds key {key}"))
+        (0..self.placements.len()).find(has_hint).map(|key| format!("a spare still holds key {key}"))
     }
 }

@@ -17,11 +17,7 @@ impl World<'_> {
     pub(super) fn poll_peer(&mut self, front: usize, node: usize) {
         let now_us = self.now_us;
         let peer = &mut self.live().fronts[front].peers[node];
-        let access = if peer.timing.is_disk_hung() {
-            Access::Write
-        } else {
-            Access::Read
-        };
+        let access = if peer.timing.is_disk_hung() { Access::Write } else { Access::Read };
         if peer.timing.is_suspected() {
             self.send_envelope(LaneId { front, node, access });
         } else if now_us >= peer.progress_at_us + peer.timing.progress_every_ms() * US_PER_MS {
@@ -40,17 +36,10 @@ impl World<'_> {
         if self.live().fronts[index].group.is_some() && !self.machines().ids(is_running).is_empty() {
             return;
         }
-        let (now_us, size) = (
-            self.now_us,
-            usize::try_from(self.live().conditions.value_bytes).unwrap_or(0),
-        );
+        let (now_us, size) = (self.now_us, usize::try_from(self.live().conditions.value_bytes).unwrap_or(0));
         let front = &mut self.live().fronts[index];
         if let Some(group) = front.group.take() {
-            let pace = if group.has_settles {
-                &mut front.settle_pace
-            } else {
-                &mut front.pace
-            };
+            let pace = if group.has_settles { &mut front.settle_pace } else { &mut front.pace };
             pace.record(group.bytes, (now_us - group.began_us) / US_PER_MS);
         }
         let has_settles = !front.settles.is_empty();
@@ -67,11 +56,7 @@ impl World<'_> {
         } else {
             front.pace.next_group(front.tasks.iter().map(|_| size))
         };
-        front.group = Some(Group {
-            bytes,
-            began_us: now_us,
-            has_settles,
-        });
+        front.group = Some(Group { bytes, began_us: now_us, has_settles });
         if has_settles {
             for key in front.settles.drain(..keys).collect::<Vec<_>>() {
                 self.settle(index, key);
@@ -94,10 +79,7 @@ impl World<'_> {
         } else {
             Owner::Background
         };
-        let (retry, members) = (
-            Retry::Never(RequestId(self.new_number().into())),
-            self.members(front, key),
-        );
+        let (retry, members) = (Retry::Never(RequestId(self.new_number().into())), self.members(front, key));
         let read = Operation::new(name, Command::Get, retry, Consistency::Quorum, members, true);
         self.start_operation(front, small_key(key), read, owner);
     }

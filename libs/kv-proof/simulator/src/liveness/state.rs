@@ -136,9 +136,6 @@ impl Liveness {
 
 impl Front {
     fn new(nodes: usize) -> Self {
-        Self {
-            peers: (0..nodes).map(|_| Peer::default()).collect(),
-            ..Self::default()
-        }
+        Self { peers: (0..nodes).map(|_| Peer::default()).collect(), ..Self::default() }
     }
 }

@@ -26,13 +26,8 @@ pub struct RingCounts {
 impl RingCounts {
     /// All numbers.
     pub fn numbers(&mut self) -> impl Iterator<Item = &mut u64> {
-        let single = [
-            &mut self.completed,
-            &mut self.rf_changed,
-            &mut self.copied_again,
-            &mut self.moved,
-            &mut self.overslept,
-        ];
+        let single =
+            [&mut self.completed, &mut self.rf_changed, &mut self.copied_again, &mut self.moved, &mut self.overslept];
         let numbers = single.into_iter().chain(&mut self.lists_sharing);
         let numbers = numbers.chain(&mut self.abandoned).chain(&mut self.disks_lost);
         numbers.chain(&mut self.disks_rolled_back)

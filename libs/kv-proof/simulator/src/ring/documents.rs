@@ -49,11 +49,7 @@ impl World<'_> {
     }
 
     pub(crate) fn member(&mut self, node: usize, seat: usize) -> Member {
-        Member {
-            name: self.node_name(node),
-            url: self.node_name(node),
-            seat: self.node_name(seat),
-        }
+        Member { name: self.node_name(node), url: self.node_name(node), seat: self.node_name(seat) }
     }
 
     pub(crate) fn add_first_view(&mut self) {
@@ -67,11 +63,7 @@ impl World<'_> {
 
     fn add_view(&mut self, document: Document) {
         let settled = NodeSet::of(&document.ring.nodes);
-        let mut ranks: Vec<_> = self
-            .placements
-            .iter()
-            .map(|placement| rank(&document, placement))
-            .collect();
+        let mut ranks: Vec<_> = self.placements.iter().map(|placement| rank(&document, placement)).collect();
         ranks.push((document.own_lists(), settled.iter().map(small).collect()));
         let ranked = |(lists, nodes): (Lists, Vec<u8>)| Ranked {
             names: nodes.iter().map(|node| self.node_name(usize::from(*node))).collect(),
@@ -114,11 +106,7 @@ impl World<'_> {
                 keeps.insert(partition_of(&placement.key));
             }
         }
-        Adoption {
-            document: view.document.clone(),
-            name,
-            keeps,
-        }
+        Adoption { document: view.document.clone(), name, keeps }
     }
 
     pub(super) fn count_newest_document(&mut self) {

@@ -129,14 +129,7 @@ impl World<'_> {
             DriverStep::Settle => Operation::settle(name, request, members),
             _ => {
                 let retry = Retry::Never(request);
-                Operation::new(
-                    name,
-                    command,
-                    retry,
-                    Consistency::Quorum,
-                    members,
-                    self.plan.read_repair,
-                )
+                Operation::new(name, command, retry, Consistency::Quorum, members, self.plan.read_repair)
             }
         };
         self.start_operation(front, small_key(key), operation, Owner::Driver(step));
@@ -155,20 +148,15 @@ impl World<'_> {
             (Answer::Swapped { .. }, DriverStep::Propose(own)) => Ok(*own),
             (Answer::Absent, DriverStep::ReadSuccessor) => return,
             (Answer::Value { value, .. }, _) => Document::from_json(value).map_err(|error| error.to_string()),
-            (
-                Answer::NotSwapped {
-                    current: Some(value), ..
-                },
-                _,
-            ) => Document::from_json(value).map_err(|error| error.to_string()),
+            (Answer::NotSwapped { current: Some(value), .. }, _) => {
+                Document::from_json(value).map_err(|error| error.to_string())
+            }
             (other, _) => Err(format!("{other:?}")),
         };
         let id = match chosen {
             Ok(document) => self.record_chosen(document),
             Err(what) => {
-                return self.fail(WorldError::Inconsistent(format!(
-                    "the next document is no document: {what}"
-                )));
+                return self.fail(WorldError::Inconsistent(format!("the next document is no document: {what}")));
             }
         };
         if self.plan.nemeses.has('r')

@@ -24,13 +24,7 @@ const ANY: Changes = Changes {
 };
 
 /// Changes that take a few hundredths of a second, so that a message or an operation can outlast them.
-const QUICK: Changes = Changes {
-    pass_ms: 10,
-    join_per_mille: 1_000,
-    abandon_per_mille: 10,
-    sweep_ms: 5,
-    ..ANY
-};
+const QUICK: Changes = Changes { pass_ms: 10, join_per_mille: 1_000, abandon_per_mille: 10, sweep_ms: 5, ..ANY };
 
 /// Clients, faults and background work at the pace of [`ANY`].
 const PACE: Tilt = Tilt {
@@ -43,12 +37,7 @@ const PACE: Tilt = Tilt {
 
 /// Short round timeouts and fast disks.
 const FAST_ROUNDS: Tilt = Tilt {
-    limits: Some(Limits {
-        deadline_ms: 2_000,
-        phase_ms: 60,
-        spare_after_ms: 10,
-        backoff_ms: 4,
-    }),
+    limits: Some(Limits { deadline_ms: 2_000, phase_ms: 60, spare_after_ms: 10, backoff_ms: 4 }),
     commit_ms: Some(1),
     ..PACE
 };
@@ -66,20 +55,10 @@ const RING: Kind = Kind {
 };
 
 /// Keys are created and deleted, and mostly read.
-const KEY_CHURN: Work = Work {
-    get: 55,
-    put: 15,
-    delete: 20,
-    cas: 10,
-    cas_version: 0,
-    ..Work::PLAIN
-};
+const KEY_CHURN: Work = Work { get: 55, put: 15, delete: 20, cas: 10, cas_version: 0, ..Work::PLAIN };
 
 const fn lost(of: Sort, lost_per_mille: u32) -> Burden {
-    Burden {
-        lost_per_mille,
-        ..Burden::on(of)
-    }
+    Burden { lost_per_mille, ..Burden::on(of) }
 }
 
 /// All scenarios with ring changes.
@@ -89,12 +68,7 @@ pub(crate) const KINDS: &[Kind] = &[
         name: "ring-rf",
         about: "the number of copies changes between 1 and 3, and the ring between 1 and 6 nodes",
         nodes: 7,
-        changes: Some(Changes {
-            nodes: (1, 6),
-            rf: (1, 3),
-            leaving: (0, 1),
-            ..ANY
-        }),
+        changes: Some(Changes { nodes: (1, 6), rf: (1, 3), leaving: (0, 1), ..ANY }),
         ..RING
     },
     Kind {
@@ -118,16 +92,9 @@ pub(crate) const KINDS: &[Kind] = &[
         about: "locks that expire while the ring changes",
         keys: (1, 2),
         calls: (10, 25),
-        work: Work {
-            lock_per_mille: 1_000,
-            lock_ttl_ms: 3_000,
-            ..Work::PLAIN
-        },
+        work: Work { lock_per_mille: 1_000, lock_ttl_ms: 3_000, ..Work::PLAIN },
         nemeses: "ludcpirsk",
-        tilt: Tilt {
-            think_ms: Some(400),
-            ..PACE
-        },
+        tilt: Tilt { think_ms: Some(400), ..PACE },
         changes: Some(Changes { pass_ms: 300, ..ANY }),
         ..RING
     },
@@ -137,17 +104,8 @@ pub(crate) const KINDS: &[Kind] = &[
         keys: (1, 4),
         always: "wb",
         nemeses: "ulrsck",
-        tilt: Tilt {
-            think_ms: Some(60),
-            fault_pause_ms: Some(1_500),
-            fault_lasts_ms: Some(100),
-            ..PACE
-        },
-        changes: Some(Changes {
-            rf: (2, 3),
-            pass_ms: 200,
-            ..ANY
-        }),
+        tilt: Tilt { think_ms: Some(60), fault_pause_ms: Some(1_500), fault_lasts_ms: Some(100), ..PACE },
+        changes: Some(Changes { rf: (2, 3), pass_ms: 200, ..ANY }),
         ..RING
     },
     Kind {
@@ -157,17 +115,8 @@ pub(crate) const KINDS: &[Kind] = &[
         calls: (4, 10),
         always: "wb",
         nemeses: "ulrsck",
-        tilt: Tilt {
-            think_ms: Some(1_000),
-            fault_pause_ms: Some(1_500),
-            fault_lasts_ms: Some(100),
-            ..PACE
-        },
-        changes: Some(Changes {
-            rf: (2, 3),
-            pass_ms: 200,
-            ..ANY
-        }),
+        tilt: Tilt { think_ms: Some(1_000), fault_pause_ms: Some(1_500), fault_lasts_ms: Some(100), ..PACE },
+        changes: Some(Changes { rf: (2, 3), pass_ms: 200, ..ANY }),
         ..RING
     },
     Kind {
@@ -178,17 +127,8 @@ pub(crate) const KINDS: &[Kind] = &[
         calls: (15, 30),
         always: "r",
         nemeses: "lusic",
-        changes: Some(Changes {
-            abandon_per_mille: 80,
-            pass_ms: 30,
-            ..QUICK
-        }),
-        tilt: Tilt {
-            fault_pause_ms: Some(400),
-            background_ms: Some(50),
-            fault_lasts_ms: Some(100),
-            ..FAST_ROUNDS
-        },
+        changes: Some(Changes { abandon_per_mille: 80, pass_ms: 30, ..QUICK }),
+        tilt: Tilt { fault_pause_ms: Some(400), background_ms: Some(50), fault_lasts_ms: Some(100), ..FAST_ROUNDS },
         ..RING
     },
     Kind {
@@ -201,19 +141,9 @@ pub(crate) const KINDS: &[Kind] = &[
         work: KEY_CHURN,
         always: "s",
         nemeses: "ul",
-        changes: Some(Changes {
-            nodes: (3, 3),
-            leaving: (2, 3),
-            begin_per_mille: 200,
-            ..QUICK
-        }),
+        changes: Some(Changes { nodes: (3, 3), leaving: (2, 3), begin_per_mille: 200, ..QUICK }),
         tilt: Tilt {
-            limits: Some(Limits {
-                deadline_ms: 8_000,
-                phase_ms: 60,
-                spare_after_ms: 10,
-                backoff_ms: 4,
-            }),
+            limits: Some(Limits { deadline_ms: 8_000, phase_ms: 60, spare_after_ms: 10, backoff_ms: 4 }),
             background_ms: Some(30),
             commit_ms: Some(5),
             fault_pause_ms: Some(200),
@@ -258,13 +188,7 @@ pub(crate) const KINDS: &[Kind] = &[
         work: KEY_CHURN,
         always: "",
         nemeses: "uic",
-        changes: Some(Changes {
-            nodes: (3, 4),
-            leaving: (1, 2),
-            pass_ms: 30,
-            join_per_mille: 300,
-            ..QUICK
-        }),
+        changes: Some(Changes { nodes: (3, 4), leaving: (1, 2), pass_ms: 30, join_per_mille: 300, ..QUICK }),
         tilt: Tilt {
             requests: &[
                 lost(Sort::Copy, 500),
@@ -285,14 +209,7 @@ pub(crate) const KINDS: &[Kind] = &[
         fronts: (2, 2),
         clients: (2, 2),
         calls: (60, 120),
-        work: Work {
-            get: 30,
-            put: 0,
-            delete: 0,
-            cas: 70,
-            cas_version: 0,
-            ..Work::PLAIN
-        },
+        work: Work { get: 30, put: 0, delete: 0, cas: 70, cas_version: 0, ..Work::PLAIN },
         always: "",
         nemeses: "u",
         changes: Some(Changes {
@@ -306,29 +223,12 @@ pub(crate) const KINDS: &[Kind] = &[
         }),
         tilt: Tilt {
             requests: &[
-                Burden {
-                    rank: Some(0),
-                    ..lost(Sort::Accept, 450)
-                },
-                Burden {
-                    rank: Some(1),
-                    ..lost(Sort::Accept, 450)
-                },
-                Burden {
-                    rank: Some(0),
-                    ..lost(Sort::Read, 500)
-                },
-                Burden {
-                    rank: Some(0),
-                    ..lost(Sort::Prepare, 200)
-                },
+                Burden { rank: Some(0), ..lost(Sort::Accept, 450) },
+                Burden { rank: Some(1), ..lost(Sort::Accept, 450) },
+                Burden { rank: Some(0), ..lost(Sort::Read, 500) },
+                Burden { rank: Some(0), ..lost(Sort::Prepare, 200) },
             ],
-            limits: Some(Limits {
-                deadline_ms: 25,
-                phase_ms: 25,
-                spare_after_ms: 8,
-                backoff_ms: 4,
-            }),
+            limits: Some(Limits { deadline_ms: 25, phase_ms: 25, spare_after_ms: 8, backoff_ms: 4 }),
             background_ms: Some(4_000),
             think_ms: Some(10),
             loyal_per_mille: Some(1_000),
@@ -343,14 +243,7 @@ pub(crate) const KINDS: &[Kind] = &[
         keys: (1, 2),
         clients: (2, 4),
         calls: (10, 25),
-        work: Work {
-            get: 60,
-            put: 40,
-            delete: 0,
-            cas: 0,
-            cas_version: 0,
-            ..Work::PLAIN
-        },
+        work: Work { get: 60, put: 40, delete: 0, cas: 0, cas_version: 0, ..Work::PLAIN },
         always: "",
         nemeses: "u",
         changes: Some(Changes {
@@ -365,32 +258,12 @@ pub(crate) const KINDS: &[Kind] = &[
         }),
         tilt: Tilt {
             requests: &[
-                Burden {
-                    late_per_mille: 1_000,
-                    late_ms: (20, 300),
-                    ..Burden::on(Sort::Copy)
-                },
-                Burden {
-                    rank: Some(0),
-                    ..lost(Sort::Accept, 400)
-                },
-                Burden {
-                    rank: Some(1),
-                    ..lost(Sort::Read, 400)
-                },
-                Burden {
-                    rank: Some(2),
-                    late_per_mille: 800,
-                    late_ms: (20, 200),
-                    ..Burden::on(Sort::Read)
-                },
+                Burden { late_per_mille: 1_000, late_ms: (20, 300), ..Burden::on(Sort::Copy) },
+                Burden { rank: Some(0), ..lost(Sort::Accept, 400) },
+                Burden { rank: Some(1), ..lost(Sort::Read, 400) },
+                Burden { rank: Some(2), late_per_mille: 800, late_ms: (20, 200), ..Burden::on(Sort::Read) },
             ],
-            limits: Some(Limits {
-                deadline_ms: 2_000,
-                phase_ms: 300,
-                spare_after_ms: 10,
-                backoff_ms: 4,
-            }),
+            limits: Some(Limits { deadline_ms: 2_000, phase_ms: 300, spare_after_ms: 10, backoff_ms: 4 }),
             background_ms: Some(60),
             ..FAST_ROUNDS
         },
@@ -421,10 +294,7 @@ pub(crate) const KINDS: &[Kind] = &[
         always: "x",
         nemeses: "wwbbulrsckai",
         changes: Some(Changes { rf: (2, 3), ..ANY }),
-        tilt: Tilt {
-            think_ms: Some(30),
-            ..PACE
-        },
+        tilt: Tilt { think_ms: Some(30), ..PACE },
         ..RING
     },
     Kind {
@@ -436,13 +306,7 @@ pub(crate) const KINDS: &[Kind] = &[
         work: KEY_CHURN,
         always: "x",
         nemeses: "uc",
-        changes: Some(Changes {
-            nodes: (2, 4),
-            rf: (1, 2),
-            leaving: (1, 2),
-            pass_ms: 30,
-            ..QUICK
-        }),
+        changes: Some(Changes { nodes: (2, 4), rf: (1, 2), leaving: (1, 2), pass_ms: 30, ..QUICK }),
         tilt: Tilt {
             requests: &[lost(Sort::Copy, 500)],
             think_ms: Some(60),

@@ -72,11 +72,8 @@ impl World<'_> {
             report: self.report(node),
             ballots,
         };
-        let what = SimEvent::RingAtFront {
-            front: asked.front,
-            start: asked.start,
-            what: AtFront::Told(Box::new(response)),
-        };
+        let what =
+            SimEvent::RingAtFront { front: asked.front, start: asked.start, what: AtFront::Told(Box::new(response)) };
         let after = self.delay_us();
         self.after(after, what);
     }

@@ -27,20 +27,14 @@ impl World<'_> {
         for node in 0..self.nodes.len() {
             let name = self.node_name(node);
             let report = self.fronts[front].following.reports[node].take().filter(|report| {
-                if view.settled.contains(node) {
-                    report.document == view.id()
-                } else {
-                    !report.has_records
-                }
+                if view.settled.contains(node) { report.document == view.id() } else { !report.has_records }
             });
             let status = report.map(|report| report.status);
             seen.push(ObservedNode { name, status });
         }
         let now_ms = self.wall_ms(self.fronts[front].offset_ms);
         let begun = view.document.begin_change(next, &seen, now_ms);
-        begun
-            .inspect_err(|error| self.trace_line(format_args!("f{front} rejects a change: {error}")))
-            .ok()
+        begun.inspect_err(|error| self.trace_line(format_args!("f{front} rejects a change: {error}"))).ok()
     }
 
     fn wipe_a_removed_node(&mut self) {
@@ -84,9 +78,6 @@ impl World<'_> {
             let seat = seats[self.rng.index(seats.len())];
             nodes.push(self.member(node, seat));
         }
-        Layout {
-            nodes,
-            rf: usize::from(rf),
-        }
+        Layout { nodes, rf: usize::from(rf) }
     }
 }

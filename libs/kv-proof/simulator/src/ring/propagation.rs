@@ -139,10 +139,7 @@ impl World<'_> {
             }
             RingQuery::Probe | RingQuery::Adopt => {
                 if response.report.document == own {
-                    following
-                        .driving
-                        .verifying
-                        .observe(node, response.clock, &response.report.status);
+                    following.driving.verifying.observe(node, response.clock, &response.report.status);
                 }
                 if let Some(report) = following.reports.get_mut(node).filter(|_| is_current) {
                     *report = Some(response.report);

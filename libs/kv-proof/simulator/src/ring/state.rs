@@ -94,11 +94,7 @@ impl Verifying {
         let has_passed = |(key, ranked, nodes): (usize, &Ranked, Vec<usize>)| {
             self.passed >> key & 1 == 1 && self.verification.covers(&ranked.lists, &nodes)
         };
-        if changing(view).all(has_passed) {
-            view.document.complete(&self.verification)
-        } else {
-            None
-        }
+        if changing(view).all(has_passed) { view.document.complete(&self.verification) } else { None }
     }
 }
 

@@ -96,11 +96,7 @@ pub(crate) struct KeyPlacement {
 /// The key's preference list: the first nodes clockwise from it.
 fn list_of(layout: &Layout, placement: &KeyPlacement) -> Vec<u8> {
     let on_seat = |seat: &u8| layout.nodes.iter().find(|node| number(&node.seat) == *seat);
-    let nodes = placement
-        .seats
-        .iter()
-        .filter_map(on_seat)
-        .map(|node| number(&node.name));
+    let nodes = placement.seats.iter().filter_map(on_seat).map(|node| number(&node.name));
     nodes.take(layout.list_len()).collect()
 }
 
@@ -111,10 +107,7 @@ pub(super) fn rank(document: &Document, placement: &KeyPlacement) -> (Lists, Vec
         return (Lists::one(homes, nodes.len()), nodes);
     };
     let old = List { nodes: &nodes, homes };
-    let new = List {
-        nodes: &list_of(next, placement),
-        homes: next.rf,
-    };
+    let new = List { nodes: &list_of(next, placement), homes: next.rf };
     match document.phase {
         Phase::Joint(_) => Lists::joint(old, new),
         _ => Lists::copying(old, new),

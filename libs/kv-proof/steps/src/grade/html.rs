@@ -34,9 +34,7 @@ fn unescape(text: &str) -> String {
     let mut plain = pieces.next().unwrap_or_default().to_owned();
     for piece in pieces {
         let entity = piece.split_once(';');
-        let (character, rest) = entity
-            .and_then(|(name, rest)| Some((character(name)?, rest)))
-            .unwrap_or(('&', piece));
+        let (character, rest) = entity.and_then(|(name, rest)| Some((character(name)?, rest))).unwrap_or(('&', piece));
         plain.push(character);
         plain.push_str(rest);
     }

@@ -46,10 +46,7 @@ impl<'a> Grades<'a> {
     pub(crate) fn of(source: &Path, challenges: &'a [Challenge]) -> anyhow::Result<Self> {
         let (folder, paths) = match source.parent().filter(|_| source.is_file()) {
             Some(folder) => {
-                ensure!(
-                    !solutions::is_zip(source),
-                    "expected a folder, found a ZIP archive; unpack it"
-                );
+                ensure!(!solutions::is_zip(source), "expected a folder, found a ZIP archive; unpack it");
                 (folder, vec![source.to_owned()])
             }
             None => (source, submissions(source)?),
@@ -79,24 +76,14 @@ impl<'a> Grades<'a> {
                 grade,
             }));
         }
-        Ok(Self {
-            challenges,
-            rows,
-            warnings,
-        })
+        Ok(Self { challenges, rows, warnings })
     }
 
     /// One row for each solution. Only a student's first solution of a challenge is `solved`, so those rows can be counted.
     pub(crate) fn write_solutions(&self, out: &mut dyn Write) -> io::Result<()> {
         write!(out, "{BYTE_ORDER_MARK}student,file,challenge,result,reason\r\n")?;
         let mut counted = BTreeMap::new();
-        for Row {
-            student,
-            file,
-            challenge,
-            grade,
-        } in &self.rows
-        {
+        for Row { student, file, challenge, grade } in &self.rows {
             let (result, reason) = match (grade, counted.get(&(student, challenge))) {
                 (Grade::Solved, Some(first)) => ("duplicate", format!("already solved in {first}")),
                 (Grade::Solved, None) => {
@@ -182,11 +169,7 @@ fn grade_script<'a>(path: &Path, script: &str, challenges: &'a [Challenge]) -> a
     } else {
         let file = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
         let named = challenges.iter().filter(|challenge| file.contains(&challenge.name));
-        let solved = || {
-            challenges
-                .iter()
-                .find(|challenge| matches!(grade(challenge, script), Grade::Solved))
-        };
+        let solved = || challenges.iter().find(|challenge| matches!(grade(challenge, script), Grade::Solved));
         named
             .max_by_key(|challenge| challenge.name.len())
             .or_else(solved)
@@ -199,13 +182,9 @@ fn grade(challenge: &Challenge, script: &str) -> Grade {
     match scenario::attempt(challenge, script).map(|trace| trace.challenge) {
         Ok(Some(assessment)) if assessment.solved => Grade::Solved,
         Ok(assessment) => {
-            let unmet = assessment
-                .into_iter()
-                .flat_map(|assessment| assessment.conditions)
-                .filter(|condition| !condition.met);
-            Grade::Unsolved {
-                reason: unmet.map(|condition| condition.text.en).collect::<Vec<_>>().join(" "),
-            }
+            let unmet =
+                assessment.into_iter().flat_map(|assessment| assessment.conditions).filter(|condition| !condition.met);
+            Grade::Unsolved { reason: unmet.map(|condition| condition.text.en).collect::<Vec<_>>().join(" ") }
         }
         Err(error) => Grade::Invalid(error.into()),
     }
@@ -215,11 +194,7 @@ fn grade(challenge: &Challenge, script: &str) -> Grade {
 fn cell(text: &str) -> String {
     let may_convert = |c: char| !c.is_alphabetic() && c != '“';
     let protect = |part: &str| {
-        if part.trim_start().starts_with(may_convert) {
-            format!("'{part}")
-        } else {
-            part.to_owned()
-        }
+        if part.trim_start().starts_with(may_convert) { format!("'{part}") } else { part.to_owned() }
     };
     // In many locales a semicolon begins a new cell, even between our quotes.
     let parts: Vec<_> = text.replace(char::is_control, " ").split(';').map(protect).collect();

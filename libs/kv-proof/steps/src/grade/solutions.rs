@@ -17,10 +17,7 @@ const MAX_SOLUTIONS: usize = 200;
 /// At least one script, or the reason why a link has none.
 pub(super) fn read(path: &Path, built_in: &[Challenge]) -> anyhow::Result<Vec<anyhow::Result<String>>> {
     // A link could lead to another student's file, and a pipe would block.
-    ensure!(
-        path.symlink_metadata()?.is_file(),
-        "expected a regular file or a readable folder"
-    );
+    ensure!(path.symlink_metadata()?.is_file(), "expected a regular file or a readable folder");
     ensure!(!is_zip(path), "expected a script, found a ZIP archive; unpack it");
     // Files that were joined have a byte-order mark each.
     let mut text = text::with_line_feeds(&files::read(File::open(path)?, MAX_FILE_BYTES)?).replace('\u{feff}', "");
@@ -40,10 +37,7 @@ pub(super) fn read(path: &Path, built_in: &[Challenge]) -> anyhow::Result<Vec<an
     }
     let starts: Vec<_> = (0..lines.len()).filter(|at| is_header(lines[*at])).collect();
     let count = starts.len() + queries.len();
-    ensure!(
-        count <= MAX_SOLUTIONS,
-        "expected at most {MAX_SOLUTIONS} scripts and links, found {count}"
-    );
+    ensure!(count <= MAX_SOLUTIONS, "expected at most {MAX_SOLUTIONS} scripts and links, found {count}");
     let mut solutions = Vec::new();
     for (index, &start) in starts.iter().enumerate() {
         let section = &lines[start..starts.get(index + 1).copied().unwrap_or(lines.len())];
@@ -62,16 +56,11 @@ pub(super) fn read(path: &Path, built_in: &[Challenge]) -> anyhow::Result<Vec<an
             solutions.push(link::script(query, built_in));
         }
     }
-    Ok(if solutions.is_empty() {
-        vec![Ok(text)]
-    } else {
-        solutions
-    })
+    Ok(if solutions.is_empty() { vec![Ok(text)] } else { solutions })
 }
 
 pub(super) fn is_zip(path: &Path) -> bool {
-    path.extension()
-        .is_some_and(|ending| ending.eq_ignore_ascii_case("zip"))
+    path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("zip"))
 }
 
 fn is_script(text: &str) -> bool {

@@ -63,11 +63,7 @@ pub(super) fn identify(entries: &[Entry], challenges: &[Challenge]) -> (Vec<Stud
                 by_folder.entry(&parts[..=depth]).or_default().push(entry);
                 parts[depth].clone()
             } else {
-                Path::new(&parts[depth])
-                    .file_stem()
-                    .unwrap_or_default()
-                    .to_string_lossy()
-                    .into_owned()
+                Path::new(&parts[depth]).file_stem().unwrap_or_default().to_string_lossy().into_owned()
             };
             Student { name, id: None }
         }));
@@ -76,9 +72,7 @@ pub(super) fn identify(entries: &[Entry], challenges: &[Challenge]) -> (Vec<Stud
     let mut warnings = Vec::new();
     if !class.is_empty() && !by_folder.is_empty() {
         let class = class.join("/");
-        warnings.push(format!(
-            "all submissions are inside {class:?}, so each folder in it counts as a student"
-        ));
+        warnings.push(format!("all submissions are inside {class:?}, so each folder in it counts as a student"));
     }
     warnings.extend(doubtful_merges(entries, &students));
     for (folder, own) in &by_folder {
@@ -115,10 +109,7 @@ fn doubtful_merges(entries: &[Entry], students: &[Student]) -> Vec<String> {
     let merged = files.into_iter().filter(|&(_, count)| count > 1);
     merged
         .map(|(student, count)| {
-            format!(
-                "{count} files count for one student, {:?}, because of their names",
-                student.name
-            )
+            format!("{count} files count for one student, {:?}, because of their names", student.name)
         })
         .collect()
 }
@@ -126,9 +117,7 @@ fn doubtful_merges(entries: &[Entry], students: &[Student]) -> Vec<String> {
 /// The names directly in `folder` that lead to a wanted entry.
 fn children<'a>(entries: &[&'a Entry], folder: &[String], is_wanted: impl Fn(&Entry) -> bool) -> BTreeSet<&'a str> {
     let wanted = entries.iter().filter(|entry| is_wanted(entry));
-    wanted
-        .filter_map(|entry| Some(entry.parts.strip_prefix(folder)?.first()?.as_str()))
-        .collect()
+    wanted.filter_map(|entry| Some(entry.parts.strip_prefix(folder)?.first()?.as_str())).collect()
 }
 
 /// The deepest folder that holds everything except stray files beside it.
@@ -136,13 +125,8 @@ fn common_folder<'a>(entries: &[&'a Entry]) -> &'a [String] {
     let mut folder: &[String] = &[];
     loop {
         let depth = folder.len() + 1;
-        let names = children(entries, folder, |entry| {
-            entry.is_submission || entry.parts.len() > depth
-        });
-        match entries
-            .iter()
-            .find(|entry| entry.parts.len() > depth && entry.parts.starts_with(folder))
-        {
+        let names = children(entries, folder, |entry| entry.is_submission || entry.parts.len() > depth);
+        match entries.iter().find(|entry| entry.parts.len() > depth && entry.parts.starts_with(folder)) {
             Some(entry) if names.len() == 1 => folder = &entry.parts[..depth],
             _ => return folder,
         }
@@ -155,19 +139,13 @@ fn is_id(word: &str) -> bool {
 
 fn moodle(part: &str) -> Option<Student> {
     let (name, _) = part.split_once(MOODLE_MARKER)?;
-    Some(Student {
-        name: name.to_owned(),
-        id: name.rsplit('_').next().filter(|id| is_id(id)).map(str::to_owned),
-    })
+    Some(Student { name: name.to_owned(), id: name.rsplit('_').next().filter(|id| is_id(id)).map(str::to_owned) })
 }
 
 /// `NAME_USER_FILE_…`, `NAME_USER_text.html` or `NAME_USER_link.html`. `LATE` may follow the name. Anonymous grading has `anon_CODE`
 /// for name and user, after any `LATE`.
 fn canvas(part: &str) -> Option<Student> {
-    let words: Vec<_> = part
-        .split('_')
-        .filter(|word| !["LATE", "late"].contains(word))
-        .collect();
+    let words: Vec<_> = part.split('_').filter(|word| !["LATE", "late"].contains(word)).collect();
     let user = (1..words.len()).find(|&at| {
         (is_id(words[at]) || words[..at] == ["anon"])
             && match &words[at + 1..] {
@@ -176,8 +154,5 @@ fn canvas(part: &str) -> Option<Student> {
                 [] => false,
             }
     })?;
-    Some(Student {
-        name: words[..=user].join("_"),
-        id: Some(words[user].to_owned()),
-    })
+    Some(Student { name: words[..=user].join("_"), id: Some(words[user].to_owned()) })
 }

@@ -41,9 +41,7 @@ static RUNS: Semaphore = Semaphore::const_new(MAX_RUNNING);
 pub(crate) async fn serve(port: Option<u16>) -> anyhow::Result<()> {
     // Like every server, it ignores the signal of log rotation.
     #[cfg(unix)]
-    drop(tokio::signal::unix::signal(
-        tokio::signal::unix::SignalKind::user_defined1(),
-    )?);
+    drop(tokio::signal::unix::signal(tokio::signal::unix::SignalKind::user_defined1())?);
     let listener = match port {
         Some(port) => bind(port).with_context(|| format!("cannot listen on port {port}; --port 0 picks a free one"))?,
         None => bind_or_any(USUAL_PORT, &mut io::stdout())?,
@@ -82,9 +80,7 @@ fn bind_or_any(port: u16, out: &mut dyn Write) -> io::Result<TcpListener> {
 
 async fn serve_connection(stream: impl AsyncRead + AsyncWrite + Unpin) {
     let service = service_fn(|request| async { Ok::<_, Infallible>(route(request).await) });
-    let connection = http1::Builder::new()
-        .keep_alive(false)
-        .serve_connection(TokioIo::new(stream), service);
+    let connection = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service);
     // An error means that the client has gone or is too slow.
     drop(timeout(CONNECTION_TIMEOUT, connection).await);
 }
@@ -95,19 +91,13 @@ async fn route(request: Request<Incoming>) -> Response<String> {
         ("GET" | "HEAD", _, Some((media_type, content))) => response(200, media_type, content.to_owned()),
         ("GET" | "HEAD", "/scenarios", _) => json(200, &scenario::catalog()),
         ("POST", "/scenarios/run", _) => run(body).await,
-        _ => error(
-            404,
-            "this server has only GET /dashboard, GET /scenarios and POST /scenarios/run",
-        ),
+        _ => error(404, "this server has only GET /dashboard, GET /scenarios and POST /scenarios/run"),
     }
 }
 
 async fn run(body: Incoming) -> Response<String> {
     let Ok(body) = Limited::new(body, MAX_BODY_BYTES).collect().await else {
-        return error(
-            413,
-            &format!("expected a complete body of at most {MAX_BODY_BYTES} bytes"),
-        );
+        return error(413, &format!("expected a complete body of at most {MAX_BODY_BYTES} bytes"));
     };
     let request: ScenarioRequest = match serde_json::from_slice(&body.to_bytes()) {
         Ok(request) => request,
@@ -134,11 +124,7 @@ fn error(status: u16, detail: &str) -> Response<String> {
 }
 
 fn json(status: u16, value: &impl Serialize) -> Response<String> {
-    response(
-        status,
-        "application/json",
-        serde_json::to_string(value).expect("all keys are strings"),
-    )
+    response(status, "application/json", serde_json::to_string(value).expect("all keys are strings"))
 }
 
 fn response(status: u16, media_type: &str, body: String) -> Response<String> {
@@ -170,10 +156,8 @@ mod tests {
     async fn a_body_is_read_within_its_limit() {
         for (bytes, status) in [(MAX_BODY_BYTES, 422), (MAX_BODY_BYTES + 1, 413)] {
             let body = "x".repeat(bytes);
-            let response = exchange(&format!(
-                "POST /scenarios/run HTTP/1.1\r\nContent-Length: {bytes}\r\n\r\n{body}"
-            ))
-            .await;
+            let response =
+                exchange(&format!("POST /scenarios/run HTTP/1.1\r\nContent-Length: {bytes}\r\n\r\n{body}")).await;
             assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{response}");
         }
     }

@@ -17,9 +17,7 @@ pub(super) fn find(path: &str) -> Option<(&'static str, &'static str)> {
     if ["/", "/dashboard", "/dashboard/"].contains(&path) {
         return Some(("text/html", PAGE));
     }
-    let (name, content) = FILES
-        .iter()
-        .find(|(name, _)| path.strip_prefix("/dashboard/") == Some(name))?;
+    let (name, content) = FILES.iter().find(|(name, _)| path.strip_prefix("/dashboard/") == Some(name))?;
     let media_type = match name.rsplit('.').next() {
         Some("css") => "text/css",
         Some("svg") => "image/svg+xml",

@@ -58,20 +58,13 @@ impl FakeKv {
         let inner = Arc::new(Mutex::new(Inner::default()));
         // Slightly above the limit for values, to leave room for the JSON around them. Batches in tests are far smaller.
         let limit = axum::extract::DefaultBodyLimit::max(8 * MAX_VALUE_BYTES);
-        let app = Router::new()
-            .fallback(handle)
-            .layer(limit)
-            .with_state(Arc::clone(&inner));
+        let app = Router::new().fallback(handle).layer(limit).with_state(Arc::clone(&inner));
         let server = tokio::spawn(async move {
             if let Err(error) = axum::serve(listener, app).await {
                 tracing::error!(%error, "the fake KV stopped");
             }
         });
-        Self {
-            url: format!("http://{addr}"),
-            inner,
-            server,
-        }
+        Self { url: format!("http://{addr}"), inner, server }
     }
 
     /// A client of this server with default options.
@@ -105,15 +98,12 @@ impl FakeKv {
     /// If it is not a `T`. The test has failed then.
     #[must_use]
     pub fn record<T: DeserializeOwned>(&self, key: &str) -> Option<T> {
-        self.value(key)
-            .map(|value| serde_json::from_value(value).expect("the record has the expected shape"))
+        self.value(key).map(|value| serde_json::from_value(value).expect("the record has the expected shape"))
     }
 
     /// The next `times` calls of this kind fail in this way.
     pub fn fail_next(&self, call: Call, times: usize, fault: Fault) {
-        lock(&self.inner)
-            .faults
-            .extend(std::iter::repeat_n((call, fault), times));
+        lock(&self.inner).faults.extend(std::iter::repeat_n((call, fault), times));
     }
 
     /// Every call fails in this way, until this is called with `None`.
@@ -209,9 +199,7 @@ async fn handle(
             }
             Some(Fault::Unavailable | Fault::UnknownNotDone) => (503, json!({"detail": "made to fail by the test"})),
             _ => {
-                let (now, later) = std::mem::take(&mut inner.hooks)
-                    .into_iter()
-                    .partition(|(on, _)| *on == call);
+                let (now, later) = std::mem::take(&mut inner.hooks).into_iter().partition(|(on, _)| *on == call);
                 inner.hooks = later;
                 let now: Vec<(Call, Hook)> = now;
                 for (_, hook) in now {

@@ -10,11 +10,7 @@ use super::state::Call;
 use super::store::{Reply, invalid};
 
 pub(super) fn route(method: &Method, path: &str) -> Result<(Call, String), Reply> {
-    let key = |raw: &str| {
-        decode_key(raw)
-            .map(std::borrow::Cow::into_owned)
-            .map_err(|error| invalid(&error))
-    };
+    let key = |raw: &str| decode_key(raw).map(std::borrow::Cow::into_owned).map_err(|error| invalid(&error));
     let plain = |call| Ok((call, String::new()));
     match (method.as_str(), path) {
         ("GET", "/health") => plain(Call::Health),
@@ -50,7 +46,5 @@ pub(super) fn route(method: &Method, path: &str) -> Result<(Call, String), Reply
 }
 
 pub(super) fn query<Q: DeserializeOwned>(uri: &Uri) -> Result<Q, Reply> {
-    Query::try_from_uri(uri)
-        .map(|Query(query)| query)
-        .map_err(|error| invalid(&error))
+    Query::try_from_uri(uri).map(|Query(query)| query).map_err(|error| invalid(&error))
 }

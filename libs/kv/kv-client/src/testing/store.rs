@@ -171,9 +171,7 @@ impl Store {
     }
 
     fn live(&self, key: &str) -> Option<&Entry> {
-        self.entries
-            .get(key)
-            .filter(|entry| entry.expires.is_none_or(|end| end > Instant::now()))
+        self.entries.get(key).filter(|entry| entry.expires.is_none_or(|end| end > Instant::now()))
     }
 
     fn next(&mut self) -> u64 {
@@ -184,21 +182,14 @@ impl Store {
     fn write(&mut self, key: &str, value: Box<RawValue>, ttl_sec: Option<f64>) -> Version {
         let version = self.next_version();
         let expires = ttl_sec.map(|sec| Instant::now() + Duration::from_secs_f64(sec));
-        let entry = Entry {
-            value,
-            version: version.clone(),
-            expires,
-        };
+        let entry = Entry { value, version: version.clone(), expires };
         self.log(key, Some(entry.value.clone()), version.clone());
         self.entries.insert(key.to_owned(), entry);
         version
     }
 
     fn next_version(&mut self) -> Version {
-        Version::from(Ballot {
-            time: HlcTime::from_bits(self.next()),
-            incarnation: 1,
-        })
+        Version::from(Ballot { time: HlcTime::from_bits(self.next()), incarnation: 1 })
     }
 
     /// Returns the key's fence if `fence` is lower; otherwise remembers `fence`.
@@ -241,22 +232,10 @@ impl Store {
             return invalid(&error);
         }
         if let Some(seen) = self.fenced(key, body.fence) {
-            return ok(&PutAnswer {
-                ok: false,
-                written: 0,
-                rf: RF,
-                version: None,
-                fence_seen: Some(seen),
-            });
+            return ok(&PutAnswer { ok: false, written: 0, rf: RF, version: None, fence_seen: Some(seen) });
         }
         let version = self.write(key, body.value, body.ttl_sec);
-        ok(&PutAnswer {
-            ok: true,
-            written: RF,
-            rf: RF,
-            version: Some(version),
-            fence_seen: None,
-        })
+        ok(&PutAnswer { ok: true, written: RF, rf: RF, version: Some(version), fence_seen: None })
     }
 
     pub(super) fn cas(&mut self, body: CasRequest) -> Reply {
@@ -271,12 +250,7 @@ impl Store {
             Some(expected) => *expected == version,
             None => ExactJson::new(body.old.as_deref().map_or("null", RawValue::get)).equals(current.get()),
         };
-        let rejected = |fence_seen| CasAnswer {
-            ok: false,
-            current: Some(current),
-            version,
-            fence_seen,
-        };
+        let rejected = |fence_seen| CasAnswer { ok: false, current: Some(current), version, fence_seen };
         if !expected {
             return ok(&rejected(None));
         }
@@ -284,12 +258,7 @@ impl Store {
             return ok(&rejected(Some(seen)));
         }
         let version = self.write(&body.key, body.new, body.ttl_sec);
-        ok(&CasAnswer {
-            ok: true,
-            current: None,
-            version: Some(version),
-            fence_seen: None,
-        })
+        ok(&CasAnswer { ok: true, current: None, version: Some(version), fence_seen: None })
     }
 
     pub(super) fn delete(&mut self, key: &str, expected: Option<&Version>) -> Reply {
@@ -298,12 +267,7 @@ impl Store {
         {
             let current = Some(entry.value.clone());
             let version = Some(entry.version.clone());
-            return ok(&CasAnswer {
-                ok: false,
-                current,
-                version,
-                fence_seen: None,
-            });
+            return ok(&CasAnswer { ok: false, current, version, fence_seen: None });
         }
         self.gone(key);
         (200, json!({"ok": true}))
@@ -324,15 +288,8 @@ impl Store {
         all.retain(|(key, _)| beyond(key));
         let more = all.len() > limit;
         all.truncate(limit);
-        let next = if more {
-            all.last().map(|(key, _)| (*key).clone())
-        } else {
-            None
-        };
-        ok(&ScanAnswer {
-            items: all.into_iter().map(|(key, entry)| item(key, entry)).collect(),
-            next,
-        })
+        let next = if more { all.last().map(|(key, _)| (*key).clone()) } else { None };
+        ok(&ScanAnswer { items: all.into_iter().map(|(key, entry)| item(key, entry)).collect(), next })
     }
 
     pub(super) fn batch(&mut self, body: NamedBatchBody) -> Reply {
@@ -355,38 +312,13 @@ impl Store {
     fn run(&mut self, op: BatchOp) -> Reply {
         match op {
             BatchOp::Get { key } => self.get(&key),
-            BatchOp::Put {
-                key,
-                value,
-                ttl_sec,
-                fence,
-            } => self.put(&key, PutBody { value, ttl_sec, fence }),
-            BatchOp::Cas {
-                key,
-                old,
-                version,
-                new,
-                fence,
-            } => self.cas(CasRequest::from(CasBody {
-                key,
-                old,
-                version,
-                new,
-                fence,
-            })),
-            BatchOp::Incr {
-                key,
-                by,
-                ttl_sec,
-                fence,
-            } => self
-                .incr(&IncrRequest {
-                    key,
-                    by,
-                    ttl_sec,
-                    fence,
-                })
-                .unwrap_or_else(|reply| reply),
+            BatchOp::Put { key, value, ttl_sec, fence } => self.put(&key, PutBody { value, ttl_sec, fence }),
+            BatchOp::Cas { key, old, version, new, fence } => {
+                self.cas(CasRequest::from(CasBody { key, old, version, new, fence }))
+            }
+            BatchOp::Incr { key, by, ttl_sec, fence } => {
+                self.incr(&IncrRequest { key, by, ttl_sec, fence }).unwrap_or_else(|reply| reply)
+            }
             BatchOp::Delete { key, version } => self.delete(&key, version.as_ref()),
             BatchOp::Lock { key, ttl_sec, owner } => self.acquire(&key, &AcquireQuery { ttl_sec, owner }),
             BatchOp::Unlock { key, token } => self.release(&key, &ReleaseQuery { token }),
@@ -395,11 +327,7 @@ impl Store {
 }
 
 fn item(key: &str, entry: &Entry) -> Item {
-    Item {
-        key: key.to_owned(),
-        value: entry.value.clone(),
-        version: Some(entry.version.clone()),
-    }
+    Item { key: key.to_owned(), value: entry.value.clone(), version: Some(entry.version.clone()) }
 }
 
 pub(super) fn ok(response: &impl Serialize) -> Reply {

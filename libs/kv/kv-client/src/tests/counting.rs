@@ -20,10 +20,7 @@ async fn an_increment_is_rejected_for_a_low_fence_or_another_type() {
     let fake = FakeKv::start().await;
     let (kv, fenced) = (fake.client(), |fence| PutOptions { ttl: None, fence });
     kv.incr("n", 1, fenced(Some(9))).await.unwrap();
-    assert_eq!(
-        kv.incr("n", 1, fenced(Some(8))).await,
-        Ok(Incr::FenceTooLow { seen: 9 })
-    );
+    assert_eq!(kv.incr("n", 1, fenced(Some(8))).await, Ok(Incr::FenceTooLow { seen: 9 }));
     fake.set("n", "one");
     let rejected = kv.incr("n", 1, fenced(None)).await;
     assert!(matches!(rejected, Err(KvError::Rejected { status: 409, .. })));

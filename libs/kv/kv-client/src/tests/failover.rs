@@ -12,18 +12,7 @@ use crate::{Kv, Options, PutOptions, WatchEvent, op};
 async fn two() -> (TcpListener, FakeKv, Kv) {
     let (first, second) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), FakeKv::start().await);
     let urls = format!("http://{},{}", first.local_addr().unwrap(), second.url);
-    (
-        first,
-        second,
-        Kv::new(
-            &urls,
-            Options {
-                request_timeout: Duration::from_secs(1),
-                ..Options::default()
-            },
-        )
-        .unwrap(),
-    )
+    (first, second, Kv::new(&urls, Options { request_timeout: Duration::from_secs(1), ..Options::default() }).unwrap())
 }
 
 #[tokio::test]
@@ -51,17 +40,13 @@ async fn a_watch_skips_a_paused_kvfront() {
 #[tokio::test]
 async fn a_503_causes_a_failover_also_within_a_batch() {
     test_support::idle_clock::start();
-    for response in [
-        (StatusCode::SERVICE_UNAVAILABLE, "no quorum"),
-        (StatusCode::OK, r#"{"results":[{"status":503}]}"#),
-    ] {
+    for response in
+        [(StatusCode::SERVICE_UNAVAILABLE, "no quorum"), (StatusCode::OK, r#"{"results":[{"status":503}]}"#)]
+    {
         let (first, _second, kv) = two().await;
         tokio::spawn(axum::serve(first, axum::Router::new().fallback(async move || response)).into_future());
-        let is_written = async || {
-            kv.batch(vec![op::put("k", &1).unwrap()], true)
-                .await
-                .is_ok_and(|results| results[0].is_done())
-        };
+        let is_written =
+            async || kv.batch(vec![op::put("k", &1).unwrap()], true).await.is_ok_and(|results| results[0].is_done());
         assert_eq!((is_written().await, is_written().await), (false, true));
     }
 }

@@ -10,12 +10,7 @@ use crate::testing::{Call, FakeKv, Fault};
 use crate::{Acquisition, Kv, Leader, LeaderEvent, LeaderWatch, LockGuard, LockRequest, Options};
 
 const TTL: Duration = Duration::from_secs(600);
-const WAITING: LockRequest<'_> = LockRequest {
-    name: "job",
-    owner: "bob",
-    ttl: TTL,
-    wait: Duration::from_secs(60),
-};
+const WAITING: LockRequest<'_> = LockRequest { name: "job", owner: "bob", ttl: TTL, wait: Duration::from_secs(60) };
 
 async fn hold(fake: &FakeKv, name: &str, owner: &str) -> LockGuard {
     fake.client().lock(name, owner, TTL).await.unwrap().guard().unwrap()
@@ -24,11 +19,7 @@ async fn hold(fake: &FakeKv, name: &str, owner: &str) -> LockGuard {
 #[tokio::test]
 async fn a_rejected_acquire_and_the_list_name_the_holder() {
     let fake = FakeKv::start().await;
-    let (kv, ann, _other) = (
-        fake.client(),
-        hold(&fake, "job", "ann").await,
-        hold(&fake, "job/2", "cy").await,
-    );
+    let (kv, ann, _other) = (fake.client(), hold(&fake, "job", "ann").await, hold(&fake, "job/2", "cy").await);
     let wait = Duration::from_millis(1);
     let Ok(Acquisition::Held(holder)) = kv.acquire(LockRequest { wait, ..WAITING }).await else {
         panic!("ann holds it")
@@ -51,9 +42,7 @@ async fn the_time_to_live_counts_from_the_grant() {
         until("bob has waited", async || since.elapsed() > long).await;
         ann.release().await.unwrap();
     };
-    let (Ok(Acquisition::Granted(bob)), ()) = tokio::join!(kv.acquire(WAITING), release) else {
-        panic!("bob gets it")
-    };
+    let (Ok(Acquisition::Granted(bob)), ()) = tokio::join!(kv.acquire(WAITING), release) else { panic!("bob gets it") };
     let actual = fake.with(|store| store.locked_until("job")).unwrap();
     assert!(requested_at + long + TTL <= bob.expires && bob.expires <= actual);
     assert_eq!(fake.count(Call::Acquire), 2, "one of ann, one of bob");
@@ -72,11 +61,7 @@ async fn a_wait_at_a_paused_kvfront_ends_at_the_next() {
     test_support::idle_clock::start();
     let (paused, fake) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), FakeKv::start().await);
     let urls = format!("http://{},{}", paused.local_addr().unwrap(), fake.url);
-    let options = Options {
-        request_timeout: Duration::from_secs(1),
-        write_retries: 1,
-        ..Options::default()
-    };
+    let options = Options { request_timeout: Duration::from_secs(1), write_retries: 1, ..Options::default() };
     let wait = Duration::from_millis(10);
     let kv = Kv::new(&urls, options).unwrap();
     let _acquired = kv.acquire(LockRequest { wait, ..WAITING }).await.unwrap();
@@ -119,22 +104,13 @@ async fn changes_before_the_first_read_are_not_reported_after_it() {
         for owner in ["ann", "bob"] {
             store.expire_lock("job");
             let owner = Some(owner.to_owned());
-            store.acquire(
-                "job",
-                &kv_api::AcquireQuery {
-                    ttl_sec: Some(600.0),
-                    owner,
-                },
-            );
+            store.acquire("job", &kv_api::AcquireQuery { ttl_sec: Some(600.0), owner });
         }
     });
     let mut watch = fake.client().watch_leader("job");
     assert_eq!(next(&mut watch).await.as_deref(), Some("bob"));
     let handover = async {
-        until("both old changes are checked", async || {
-            fake.count(Call::LockStatus) == 3
-        })
-        .await;
+        until("both old changes are checked", async || fake.count(Call::LockStatus) == 3).await;
         fake.with(|store| store.expire_lock("job"));
         hold(&fake, "job", "cy").await
     };

@@ -6,9 +6,7 @@ use crate::testing::{Call, FakeKv, Fault};
 use crate::{Refreshed, Registration};
 
 fn registration(fake: &FakeKv) -> Registration {
-    fake.client()
-        .registration("web/1", "host:80", Duration::from_secs(600))
-        .unwrap()
+    fake.client().registration("web/1", "host:80", Duration::from_secs(600)).unwrap()
 }
 
 #[tokio::test]

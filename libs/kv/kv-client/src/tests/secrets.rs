@@ -21,10 +21,7 @@ async fn url_quoting_server() -> String {
     let url = format!("http://{}", listener.local_addr().unwrap());
     let router = Router::new().fallback(|uri: Uri| async move {
         if uri.path().starts_with("/lock/acquire/") {
-            (
-                StatusCode::OK,
-                json!({"ok": true, "token": TOKEN, "fence": 1}).to_string(),
-            )
+            (StatusCode::OK, json!({"ok": true, "token": TOKEN, "fence": 1}).to_string())
         } else {
             (StatusCode::BAD_GATEWAY, format!("no answer from the server to {uri}"))
         }
@@ -37,10 +34,8 @@ async fn url_quoting_server() -> String {
 async fn a_locks_token_is_in_no_error_log_or_span() {
     let log = Log::default();
     let writer = log.clone();
-    let subscriber = tracing_subscriber::fmt()
-        .with_max_level(tracing::Level::TRACE)
-        .with_writer(move || writer.clone())
-        .finish();
+    let subscriber =
+        tracing_subscriber::fmt().with_max_level(tracing::Level::TRACE).with_writer(move || writer.clone()).finish();
     let _logged = listen(subscriber);
     let spans = Kept::default();
     let tracer = Tracer::new(Box::new(spans.clone()), 1.0, Arc::new(|| 7));
@@ -58,10 +53,7 @@ async fn a_locks_token_is_in_no_error_log_or_span() {
         format!("{shown} {released} {released:?}")
     })
     .await;
-    until("the dropped lock's release fails", async || {
-        log.text().contains("was not released")
-    })
-    .await;
+    until("the dropped lock's release fails", async || log.text().contains("was not released")).await;
     shown.push_str(&log.text());
     shown.push_str(&format!("{:?}", spans.lock()));
     for call in ["POST /lock/renew/l", "POST /lock/release/l", "sending again"] {

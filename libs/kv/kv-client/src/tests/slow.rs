@@ -20,10 +20,7 @@ async fn client_of(router: Router) -> Kv {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(axum::serve(listener, router).into_future());
-    let options = Options {
-        request_timeout: TIMEOUT,
-        ..Options::default()
-    };
+    let options = Options { request_timeout: TIMEOUT, ..Options::default() };
     Kv::new(&url, options).unwrap()
 }
 
@@ -50,20 +47,11 @@ async fn batches_and_pages_are_awaited_while_their_kvfront_is_ready() {
         let router = Router::new()
             .route("/ready", after(ready_takes, ready, ""))
             .route("/kv", after(takes, StatusCode::OK, r#"{"items":[],"next":null}"#))
-            .route(
-                "/kv/{key}",
-                after(takes, StatusCode::OK, r#"{"results":[{"status":200,"ok":true}]}"#),
-            );
+            .route("/kv/{key}", after(takes, StatusCode::OK, r#"{"results":[{"status":200,"ok":true}]}"#));
         let (kv, start) = (client_of(router).await, Instant::now());
-        let (batch, page, single) = tokio::join!(
-            kv.batch(vec![op::delete("k")], true),
-            kv.scan::<u8>("", None, 1, false),
-            kv.delete("k"),
-        );
-        assert_eq!(
-            (batch.is_ok(), page.is_ok(), timeouts_since(start)),
-            (is_served, is_served, timeouts)
-        );
+        let (batch, page, single) =
+            tokio::join!(kv.batch(vec![op::delete("k")], true), kv.scan::<u8>("", None, 1, false), kv.delete("k"),);
+        assert_eq!((batch.is_ok(), page.is_ok(), timeouts_since(start)), (is_served, is_served, timeouts));
         assert!(batch.err().is_none_or(|error| error.is_outcome_unknown()));
         assert!(single.unwrap_err().is_outcome_unknown(), "it has only one step");
     }
@@ -72,20 +60,13 @@ async fn batches_and_pages_are_awaited_while_their_kvfront_is_ready() {
 #[tokio::test]
 async fn a_response_is_read_while_it_keeps_arriving() {
     test_support::idle_clock::start();
-    for (chunks, gap, expected) in [
-        (4, TIMEOUT / 2, (true, 2)),
-        (99, TIMEOUT / 2, (false, 5)),
-        (1, EVER, (false, 1)),
-    ] {
+    for (chunks, gap, expected) in [(4, TIMEOUT / 2, (true, 2)), (99, TIMEOUT / 2, (false, 5)), (1, EVER, (false, 1))] {
         let chunk = move |_| async move {
             sleep(gap).await;
             Ok::<_, Infallible>("1")
         };
         let trickle = async move || Body::from_stream(stream::iter(0..chunks).then(chunk));
-        let (kv, start) = (
-            client_of(Router::new().route("/cluster", get(trickle))).await,
-            Instant::now(),
-        );
+        let (kv, start) = (client_of(Router::new().route("/cluster", get(trickle))).await, Instant::now());
         assert_eq!((kv.cluster().await.is_ok(), timeouts_since(start)), expected);
     }
 }

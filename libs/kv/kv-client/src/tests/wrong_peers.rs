@@ -41,10 +41,7 @@ async fn each_new_connection_is_probed_before_its_first_request() {
             kv.get::<u8>("k").await.unwrap_err(),
             kv.incr("k", 1, PutOptions::default()).await.unwrap_err(),
         ] {
-            assert!(
-                matches!(&error, KvError::Unreachable { detail } if detail.contains("is a kvstore")),
-                "{error}"
-            );
+            assert!(matches!(&error, KvError::Unreachable { detail } if detail.contains("is a kvstore")), "{error}");
         }
         is_kvstore.store(false, SeqCst);
         kv.cluster().await.unwrap();

@@ -45,10 +45,7 @@ impl Transport {
         Box::pin(async move {
             self.check_restore().await?;
             let (mut span, what) = (call_span(method, path), call_name(method, path));
-            let mut attempt = Attempt {
-                extra_time,
-                ..Attempt::first(None, span.context().clone())
-            };
+            let mut attempt = Attempt { extra_time, ..Attempt::first(None, span.context().clone()) };
             loop {
                 match self.send_once(effect, &attempt, method, path, None, &what).await {
                     Err(failure) if failure.error.is_retryable() && attempt.number <= self.options.read_retries => {}

@@ -64,22 +64,10 @@ pub(super) async fn describe(headers: HeaderMap, call: Call) -> Response {
     let (addr, port) = host_and_port(&headers);
     let leader_addr = leader_address(&headers, call.keys()).await;
     json(&Agent {
-        config: Config {
-            datacenter: &options.datacenter,
-            node_name: NODE,
-        },
-        debug_config: DebugConfig {
-            session_ttl_min: format!("{}s", options.min_session_ttl.as_secs()),
-        },
-        member: Member {
-            name: NODE,
-            addr,
-            port,
-            status: ALIVE,
-        },
-        stats: Stats {
-            consul: ClusterStats { leader_addr },
-        },
+        config: Config { datacenter: &options.datacenter, node_name: NODE },
+        debug_config: DebugConfig { session_ttl_min: format!("{}s", options.min_session_ttl.as_secs()) },
+        member: Member { name: NODE, addr, port, status: ALIVE },
+        stats: Stats { consul: ClusterStats { leader_addr } },
     })
 }
 

@@ -33,9 +33,7 @@ pub(super) fn present_token<B>(request: &mut Request<B>) {
 
 /// Checks the right to a key, or to all keys with this prefix. Roles name the store's keys, so they mean the same in both APIs.
 pub(super) fn check_key(principal: &Principal, key: &Key, access: KvAccess) -> Result<()> {
-    check(principal, access, key.stored(), |prefix| {
-        key.stored().starts_with(prefix)
-    })
+    check(principal, access, key.stored(), |prefix| key.stored().starts_with(prefix))
 }
 
 /// Sessions are for those who may write at least one Consul key.
@@ -67,28 +65,17 @@ fn check(principal: &Principal, access: KvAccess, example: &str, covers: impl Fn
     }
     let role = if access == KvAccess::Read { "kv-read" } else { "kv" };
     Err(Error::Forbidden(
-        principal
-            .forbidden(&format!(
-                "this needs the role {role}:{example}, or one with a shorter prefix"
-            ))
-            .detail,
+        principal.forbidden(&format!("this needs the role {role}:{example}, or one with a shorter prefix")).detail,
     ))
 }
 
 pub(super) fn owner(principal: &Principal) -> Owner {
-    Owner {
-        tenant: principal.tenant.clone(),
-        id: principal.id.clone(),
-    }
+    Owner { tenant: principal.tenant.clone(), id: principal.id.clone() }
 }
 
 /// Administrators may use all sessions, or nobody could destroy those of a revoked key.
 pub(super) fn scope(principal: &Principal) -> Scope {
-    if principal.may(Right::Admin) {
-        Scope::All
-    } else {
-        Scope::OwnedBy(Box::new(owner(principal)))
-    }
+    if principal.may(Right::Admin) { Scope::All } else { Scope::OwnedBy(Box::new(owner(principal))) }
 }
 
 /// The credentials of a blocking query, which may be revoked while it waits.
@@ -100,26 +87,16 @@ pub(super) struct Credentials {
 impl Credentials {
     pub(super) fn new(guard: Arc<dyn Guard>, headers: &HeaderMap) -> Self {
         // A clone would keep the connection's whole read buffer in use.
-        let copy = |name| {
-            HeaderValue::from_bytes(headers.get(&name)?.as_bytes())
-                .ok()
-                .map(|value| (name, value))
-        };
-        Self {
-            guard,
-            headers: [API_KEY, AUTHORIZATION, COOKIE].into_iter().filter_map(copy).collect(),
-        }
+        let copy = |name| HeaderValue::from_bytes(headers.get(&name)?.as_bytes()).ok().map(|value| (name, value));
+        Self { guard, headers: [API_KEY, AUTHORIZATION, COOKIE].into_iter().filter_map(copy).collect() }
     }
 
     /// The guard's rejection, unless they are still valid.
     pub(super) fn rejection(&self) -> impl Future<Output = Option<Response>> {
         let mut request = Request::default();
         request.headers_mut().extend(self.headers.clone());
-        let checked = Arc::clone(&self.guard).protect(
-            Right::Kv,
-            request,
-            Box::new(|_| Box::pin(async { Response::default() })),
-        );
+        let checked =
+            Arc::clone(&self.guard).protect(Right::Kv, request, Box::new(|_| Box::pin(async { Response::default() })));
         async { Some(checked.await).filter(|response| !response.status().is_success()) }
     }
 

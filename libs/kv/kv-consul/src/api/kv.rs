@@ -22,22 +22,10 @@ pub(super) async fn get(mut call: Call) -> Result<Response> {
     while call.path.contains("//") {
         call.path = call.path.replace("//", "/");
     }
-    let consistency = if call.has("stale") {
-        Consistency::SingleScan
-    } else {
-        Consistency::Snapshot
-    };
+    let consistency = if call.has("stale") { Consistency::SingleScan } else { Consistency::Snapshot };
     let query = if call.has("keys") {
-        let separator = call
-            .text("separator")
-            .or(call.text("seperator"))
-            .unwrap_or_default()
-            .into();
-        Query::Names {
-            selection: auth::select(&call.principal, &parse_path(&call)?)?,
-            separator,
-            consistency,
-        }
+        let separator = call.text("separator").or(call.text("seperator")).unwrap_or_default().into();
+        Query::Names { selection: auth::select(&call.principal, &parse_path(&call)?)?, separator, consistency }
     } else if call.has("recurse") {
         Query::Pairs(auth::select(&call.principal, &parse_path(&call)?)?, consistency)
     } else if call.has("raw") {
@@ -71,14 +59,9 @@ pub(super) async fn put(mut call: Call) -> Response {
 
 pub(super) async fn delete(mut call: Call) -> Response {
     uncancelled(async move {
-        let effect = if call.has("recurse") {
-            Effect::Bulk
-        } else {
-            Effect::Change
-        };
+        let effect = if call.has("recurse") { Effect::Bulk } else { Effect::Change };
         // Clients may add the last two to any write, and they select nothing.
-        call.accept_without_body(effect, &["recurse", "cas", "pretty", "relay-factor"])
-            .await?;
+        call.accept_without_body(effect, &["recurse", "cas", "pretty", "relay-factor"]).await?;
         call.at_most_one_of(&["recurse", "cas"])?;
         if call.has("recurse") {
             return call.keys().delete_tree(&prefix(&call)?).await.map(|()| json(&true));

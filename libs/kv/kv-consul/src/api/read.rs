@@ -25,10 +25,7 @@ const MIXED_VALUES: &str = "values kept changing: the keys, their sessions and e
 
 pub(super) async fn respond(mut call: Call, query: Query) -> Result<Response> {
     call.at_most_one_of(&["stale", "consistent"])?;
-    let known_index = call
-        .non_empty("index")
-        .map_or(Ok(None), |_| call.number("index"))?
-        .unwrap_or(0);
+    let known_index = call.non_empty("index").map_or(Ok(None), |_| call.number("index"))?.unwrap_or(0);
     let wait = match duration::parse("wait", call.non_empty("wait").unwrap_or("0"))? {
         Duration::ZERO => DEFAULT_WAIT,
         wait => wait.min(MAX_WAIT),
@@ -63,10 +60,7 @@ fn render(query: &Query, view: View, known_index: u64) -> Response {
         (None, _) => (StatusCode::NOT_FOUND, index, READ_HEADERS).into_response(),
         (Some(value), Query::Raw(_)) => {
             // A browser must not run a stored value as a page.
-            let without_effect = [
-                (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-                (CONTENT_SECURITY_POLICY, "sandbox"),
-            ];
+            let without_effect = [(X_CONTENT_TYPE_OPTIONS, "nosniff"), (CONTENT_SECURITY_POLICY, "sandbox")];
             (index, READ_HEADERS, [(CONTENT_TYPE, TEXT)], without_effect, value).into_response()
         }
         (Some(json), _) => (index, READ_HEADERS, [(CONTENT_TYPE, JSON)], Extension(FixedBody), json).into_response(),

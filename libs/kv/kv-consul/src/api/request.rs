@@ -51,11 +51,7 @@ impl FromRequest<Api> for Call {
         let mut call = Self {
             api: api.clone(),
             principal: head.extensions.remove().unwrap_or(Principal::OPEN),
-            access: if head.method.is_safe() {
-                KvAccess::Read
-            } else {
-                KvAccess::Write
-            },
+            access: if head.method.is_safe() { KvAccess::Read } else { KvAccess::Write },
             credentials: None,
             path: head.uri.path().to_owned(),
             parameters: form_urlencoded::parse(query.as_bytes()).into_owned().collect(),
@@ -70,10 +66,7 @@ impl FromRequest<Api> for Call {
             check_default(parameter, call.text(parameter))?;
             check_default(
                 header,
-                head.headers
-                    .get(header)
-                    .map(|value| String::from_utf8_lossy(value.as_bytes()))
-                    .as_deref(),
+                head.headers.get(header).map(|value| String::from_utf8_lossy(value.as_bytes())).as_deref(),
             )?;
         }
         Ok(call)
@@ -111,8 +104,7 @@ impl Call {
             return Err(Error::invalid(field, text, "a session's ID"));
         }
         Ok(text.parse().map(SessionId).unwrap_or_else(|_| {
-            self.warnings
-                .add(format!("{field}: no session has this ID, because it is not a UUID"));
+            self.warnings.add(format!("{field}: no session has this ID, because it is not a UUID"));
             SessionId::UNKNOWN
         }))
     }
@@ -136,16 +128,11 @@ impl Call {
 
     /// Rejects an unknown parameter or field that resembles one of these.
     pub(super) fn reject_misspelt(&self, names: &[&str]) -> Result<()> {
-        self.warnings
-            .reject_misspelt(names)
-            .map_err(|error| Error::Invalid(error.detail))
+        self.warnings.reject_misspelt(names).map_err(|error| Error::Invalid(error.detail))
     }
 
     pub(super) fn text(&self, name: &str) -> Option<&str> {
-        self.parameters
-            .iter()
-            .find(|(own, _)| own == name)
-            .map(|(_, value)| value.as_str())
+        self.parameters.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str())
     }
 
     pub(super) fn non_empty(&self, name: &str) -> Option<&str> {
@@ -158,20 +145,14 @@ impl Call {
     }
 
     pub(super) fn number(&self, name: &str) -> Result<Option<u64>> {
-        let parse = |text: &str| {
-            text.parse()
-                .map_err(|_| Error::invalid(name, text, "an unsigned 64-bit integer"))
-        };
+        let parse = |text: &str| text.parse().map_err(|_| Error::invalid(name, text, "an unsigned 64-bit integer"));
         self.text(name).map(parse).transpose()
     }
 
     pub(super) fn at_most_one_of(&self, names: &[&str]) -> Result<()> {
         match names.iter().filter(|name| self.has(name)).count() {
             0 | 1 => Ok(()),
-            _ => Err(Error::Invalid(format!(
-                "Conflicting flags: at most one of {} is expected",
-                names.join(", ")
-            ))),
+            _ => Err(Error::Invalid(format!("Conflicting flags: at most one of {} is expected", names.join(", ")))),
         }
     }
 
@@ -188,9 +169,7 @@ impl Call {
         }
         if bytes > max_bytes {
             // Consul's text, in which Terraform looks for "too large".
-            return Err(Error::TooLarge(format!(
-                "Request body({bytes} bytes) too large, max size: {max_bytes} bytes"
-            )));
+            return Err(Error::TooLarge(format!("Request body({bytes} bytes) too large, max size: {max_bytes} bytes")));
         }
         Ok(body)
     }
@@ -207,18 +186,11 @@ impl Call {
         };
         let value = normalized(serde_json::from_slice(text).map_err(|error| invalid(error.to_string()))?);
         if value.is_array() != is_list {
-            return Err(invalid(format!(
-                "a JSON {} is expected",
-                if is_list { "array" } else { "object" }
-            )));
+            return Err(invalid(format!("a JSON {} is expected", if is_list { "array" } else { "object" })));
         }
         let mut track = serde_path_to_error::Track::new();
-        let parsed = self
-            .warnings
-            .deserialize("", serde_path_to_error::Deserializer::new(&value, &mut track));
-        self.warnings
-            .check_json(text)
-            .map_err(|error| Error::Invalid(error.detail))?;
+        let parsed = self.warnings.deserialize("", serde_path_to_error::Deserializer::new(&value, &mut track));
+        self.warnings.check_json(text).map_err(|error| Error::Invalid(error.detail))?;
         parsed.map_err(|error| invalid(format!("{}: {error}", track.path())))
     }
 }
@@ -228,9 +200,7 @@ fn normalized(value: Value) -> Value {
         Value::Array(items) => items.into_iter().map(normalized).collect(),
         Value::Object(fields) => {
             let present = fields.into_iter().filter(|(_, value)| !value.is_null());
-            present
-                .map(|(name, value)| (name.to_ascii_lowercase(), normalized(value)))
-                .collect()
+            present.map(|(name, value)| (name.to_ascii_lowercase(), normalized(value))).collect()
         }
         other => other,
     }

@@ -15,23 +15,12 @@ pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json"
 pub(super) const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 /// Consul's Go client fails on a read without them. These values say that the result is not stale.
 pub(super) const READ_HEADERS: [(HeaderName, HeaderValue); 2] = [
-    (
-        HeaderName::from_static("x-consul-knownleader"),
-        HeaderValue::from_static("true"),
-    ),
-    (
-        HeaderName::from_static("x-consul-lastcontact"),
-        HeaderValue::from_static("0"),
-    ),
+    (HeaderName::from_static("x-consul-knownleader"), HeaderValue::from_static("true")),
+    (HeaderName::from_static("x-consul-lastcontact"), HeaderValue::from_static("0")),
 ];
 
 pub(super) fn json(value: &impl Serialize) -> Response {
-    (
-        [(CONTENT_TYPE, JSON)],
-        axum::Extension(FixedBody),
-        Body::from(encode(value)),
-    )
-        .into_response()
+    ([(CONTENT_TYPE, JSON)], axum::Extension(FixedBody), Body::from(encode(value))).into_response()
 }
 
 /// Runs a write to its end, even if the client disconnects.
@@ -50,11 +39,7 @@ impl IntoResponse for Error {
             Self::Unsupported(_) => StatusCode::NOT_IMPLEMENTED,
             // Rejected clients that kept their connections would use up those that are left for other requests.
             Self::TooManyQueries(_) => {
-                return (
-                    StatusCode::SERVICE_UNAVAILABLE,
-                    [(CONNECTION, "close"), (RETRY_AFTER, "5")],
-                    text,
-                )
+                return (StatusCode::SERVICE_UNAVAILABLE, [(CONNECTION, "close"), (RETRY_AFTER, "5")], text)
                     .into_response();
             }
             // Consul reports an outage as 500, so that is the status that its clients retry.
@@ -74,10 +59,7 @@ pub(super) fn with_text_error(mut response: Response) -> Response {
     let mut text = error.detail;
     if matches!(error.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
         *response.status_mut() = StatusCode::FORBIDDEN;
-        text = format!(
-            "{}; Consul's clients take the key as their token (CONSUL_HTTP_TOKEN)",
-            Error::Forbidden(text)
-        );
+        text = format!("{}; Consul's clients take the key as their token (CONSUL_HTTP_TOKEN)", Error::Forbidden(text));
     }
     response.headers_mut().remove(CONTENT_LENGTH);
     response.headers_mut().insert(CONTENT_TYPE, TEXT);

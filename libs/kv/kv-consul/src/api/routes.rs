@@ -49,10 +49,7 @@ pub fn serve(
 
 fn table() -> Routes<Api> {
     let keys = |path| {
-        Routes::new()
-            .get(path, Right::Kv, kv::get)
-            .put(path, Right::Kv, kv::put)
-            .delete(path, Right::Kv, kv::delete)
+        Routes::new().get(path, Right::Kv, kv::get).put(path, Right::Kv, kv::put).delete(path, Right::Kv, kv::delete)
     };
     keys(KEY_ROUTE)
         .merge(keys(kv::PATH))
@@ -93,7 +90,5 @@ async fn unsupported(Path(path): Path<String>) -> Error {
         Some("snapshot") => "use `dronedispatch backup`",
         _ => "it is not a Consul cluster",
     };
-    Error::Unsupported(format!(
-        "/v1/{path:.100}: DroneDispatch serves only Consul's KV and session API; {reason}"
-    ))
+    Error::Unsupported(format!("/v1/{path:.100}: DroneDispatch serves only Consul's KV and session API; {reason}"))
 }

@@ -40,10 +40,7 @@ struct CreateBody {
 }
 
 #[derive(Deserialize)]
-#[serde(
-    untagged,
-    expecting = "a duration such as \"15s\" or a number of nanoseconds is expected"
-)]
+#[serde(untagged, expecting = "a duration such as \"15s\" or a number of nanoseconds is expected")]
 enum LockDelay {
     Text(String),
     Number(f64),
@@ -76,10 +73,7 @@ impl CreateBody {
             // Consul promises only the TTL, but waits twice as long, and Patroni halves its TTL because of that.
             ttl if (min_ttl..=MAX_TTL).contains(&ttl) => Some(2 * ttl),
             ttl => {
-                return Err(Error::SessionTtl {
-                    nanos: ttl.as_nanos(),
-                    min_sec: min_ttl.as_secs(),
-                });
+                return Err(Error::SessionTtl { nanos: ttl.as_nanos(), min_sec: min_ttl.as_secs() });
             }
         };
         for check in self.checks.iter().chain(&self.nodechecks).chain(&self.servicechecks) {
@@ -90,14 +84,7 @@ impl CreateBody {
             }
             warnings.add(format!("{NODE_CHECK} is not checked; the session's TTL replaces it"));
         }
-        Ok(SessionSpec {
-            name: self.name,
-            owner,
-            behavior,
-            lock_delay,
-            ttl: self.ttl,
-            lifetime,
-        })
+        Ok(SessionSpec { name: self.name, owner, behavior, lock_delay, ttl: self.ttl, lifetime })
     }
 }
 
@@ -110,14 +97,9 @@ pub(super) async fn create(mut call: Call) -> Response {
         if let Some(ttl) = call.text("ttl").or(call.text("TTL")) {
             return Err(Error::invalid("the parameter ttl", ttl, "the field TTL in the body"));
         }
-        let spec = body.into_spec(
-            auth::owner(&call.principal),
-            call.api.adapter.options.min_session_ttl,
-            &call.warnings,
-        )?;
-        Ok(json(&Created {
-            id: call.keys().sessions.create(spec).await?,
-        }))
+        let spec =
+            body.into_spec(auth::owner(&call.principal), call.api.adapter.options.min_session_ttl, &call.warnings)?;
+        Ok(json(&Created { id: call.keys().sessions.create(spec).await? }))
     })
     .await
 }
@@ -170,8 +152,6 @@ fn authorize(call: &Call) -> Result<Scope> {
 fn check_node(node: &str) -> Result<()> {
     match node {
         "" | NODE => Ok(()),
-        _ => Err(Error::Unsupported(format!(
-            "Node: got {node:?}; the only node is {NODE:?}"
-        ))),
+        _ => Err(Error::Unsupported(format!("Node: got {node:?}; the only node is {NODE:?}"))),
     }
 }

@@ -142,21 +142,14 @@ pub(super) async fn run(mut call: Call) -> Response {
         let write = operation.as_write(&call)?;
         if operation.verb == Verb::GetTree && !operation.key.is_empty() {
             let selection = auth::select(&call.principal, &key)?;
-            let listing = call
-                .keys()
-                .list(&selection, Format::TxnResults, Consistency::Atomic)
-                .await?;
+            let listing = call.keys().list(&selection, Format::TxnResults, Consistency::Atomic).await?;
             return Ok(render(&Verdict::Committed(listing.into_json()), false));
         }
         let access = write.as_ref().map_or(KvAccess::Read, |_| KvAccess::Write);
         auth::check_key(&call.principal, &key, access)?;
         let verdict = match &write {
             _ if operation.key.is_empty() => Verdict::RolledBack("Must provide key".to_owned()),
-            Some(write) => {
-                operation
-                    .write(call.keys(), key, write, &auth::scope(&call.principal))
-                    .await?
-            }
+            Some(write) => operation.write(call.keys(), key, write, &auth::scope(&call.principal)).await?,
             None => operation.read(call.keys(), key).await?,
         };
         Ok(render(&verdict, write.is_some()))
@@ -176,9 +169,9 @@ impl KvOperation {
             None => Vec::new(),
             Some(EncodedValue::Bytes(bytes)) => bytes.clone(),
             // The `base64` command and Ruby's encoder wrap their lines.
-            Some(EncodedValue::Base64(text)) => BASE64
-                .decode(text.replace(['\r', '\n'], ""))
-                .map_err(|_| Error::invalid("Value", text, "Base64"))?,
+            Some(EncodedValue::Base64(text)) => {
+                BASE64.decode(text.replace(['\r', '\n'], "")).map_err(|_| Error::invalid("Value", text, "Base64"))?
+            }
         };
         let content = Content::new(&value, self.flags)?;
         Ok(Some(match self.verb {
@@ -222,10 +215,7 @@ impl KvOperation {
     async fn read(&self, keys: &Keys, key: Key) -> Result<Verdict> {
         let (name, record) = (&self.key, keys.get(&key).await?);
         let (exists, index) = (record.entry.is_some(), record.modify_index);
-        let holder = record
-            .holder()
-            .map(|holder| holder.session.0.to_string())
-            .unwrap_or_default();
+        let holder = record.holder().map(|holder| holder.session.0.to_string()).unwrap_or_default();
         Ok(match self.verb {
             Verb::Get if exists => Verdict::of(record.pair(&key)),
             Verb::GetOrEmpty => Verdict::of(record.pair(&key).or(Some(Pair::empty(&key)))),
@@ -251,12 +241,7 @@ impl KvOperation {
 }
 
 fn render(verdict: &Verdict, is_write: bool) -> Response {
-    let read = (!is_write).then_some(ReadMeta {
-        index: 0,
-        last_contact: 0,
-        known_leader: true,
-        consistency_level: "",
-    });
+    let read = (!is_write).then_some(ReadMeta { index: 0, last_contact: 0, known_leader: true, consistency_level: "" });
     let (status, results, errors) = match verdict {
         Verdict::Committed(results) => {
             let results = serde_json::from_str(results).expect("the adapter has encoded them");

@@ -67,11 +67,7 @@ impl Keys {
         let counter = |name, help| metrics.register(name, help, Counter::default());
         let failures = Arc::default();
         Self {
-            sessions: Sessions {
-                store: Arc::clone(&store),
-                indexes: Arc::default(),
-                failures: Arc::clone(&failures),
-            },
+            sessions: Sessions { store: Arc::clone(&store), indexes: Arc::default(), failures: Arc::clone(&failures) },
             failures,
             store,
             held: Mutex::default(),
@@ -84,10 +80,7 @@ impl Keys {
             ),
             cache: Mutex::new(Cache::new()),
             max_clock_difference,
-            freed: counter(
-                "consul_freed_keys",
-                "Keys released or deleted because their session ended",
-            ),
+            freed: counter("consul_freed_keys", "Keys released or deleted because their session ended"),
         }
     }
 
@@ -118,10 +111,7 @@ impl Keys {
             return Ok(());
         }
         let waiting = ticket.issued();
-        if let Outcome::Written(_) = self
-            .write_in_turn(key, &Write::Set(content), &Scope::All, deadline)
-            .await?
-        {
+        if let Outcome::Written(_) = self.write_in_turn(key, &Write::Set(content), &Scope::All, deadline).await? {
             turn.overwritten_below = waiting;
         }
         Ok(())
@@ -165,10 +155,7 @@ impl Keys {
         };
         let (deadline, mut after) = (Instant::now() + DELETE_TREE_TIMEOUT, None);
         while Instant::now() < deadline {
-            after = self
-                .delete_page(prefix, after)
-                .await
-                .map_err(|error| partial(error.reason()))?;
+            after = self.delete_page(prefix, after).await.map_err(|error| partial(error.reason()))?;
             if after.is_none() {
                 return Ok(());
             }
@@ -181,17 +168,10 @@ impl Keys {
         let largest = page.items.iter().map(|(_, found)| found.json.len()).fold(1, usize::max);
         let parallel = (PARALLEL_DELETE_BYTES / largest).clamp(1, PARALLEL_KEYS);
         for (key, found) in page.items {
-            keys.extend(
-                decode::<Record>(&key, &found.json)?
-                    .entry
-                    .map(|_| Key::from_stored(&key)),
-            );
+            keys.extend(decode::<Record>(&key, &found.json)?.entry.map(|_| Key::from_stored(&key)));
         }
         let delete = |key| async move { self.write(&key, &Write::Delete, &Scope::All).await.map(drop) };
-        stream::iter(keys)
-            .map(Ok)
-            .try_for_each_concurrent(parallel, delete)
-            .await?;
+        stream::iter(keys).map(Ok).try_for_each_concurrent(parallel, delete).await?;
         Ok(page.next)
     }
 
@@ -228,10 +208,7 @@ impl Keys {
         match self.swap(key, state, &record).await {
             Ok(Swap::Done(version)) => {
                 self.freed.inc();
-                Ok(State {
-                    version: Some(version),
-                    record,
-                })
+                Ok(State { version: Some(version), record })
             }
             Ok(Swap::Conflict(found)) => self.parse(key, found),
             // It does not matter whose attempt frees the key, or when.
@@ -248,10 +225,7 @@ impl Keys {
         let Some(found) = found else {
             return Ok(State::default());
         };
-        Ok(State {
-            version: Some(found.version),
-            record: self.observe(key, &found)?,
-        })
+        Ok(State { version: Some(found.version), record: self.observe(key, &found)? })
     }
 
     /// Decodes a record, and tracks its holder. That precedes the check of the session, so the reaper handles any later end.
@@ -261,19 +235,10 @@ impl Keys {
 
     async fn swap(&self, key: &Key, from: &State, to: &Record) -> Result<Swap> {
         let ttl = to.entry.is_none().then(|| self.marker_ttl(to));
-        let swap = self
-            .store
-            .swap(key.stored(), from.version, Some(encode(to).into()), ttl)
-            .await?;
+        let swap = self.store.swap(key.stored(), from.version, Some(encode(to).into()), ttl).await?;
         if let Swap::Done(version) = swap {
             locked(&self.held).observe(key, to);
-            locked(&self.cache).insert(
-                key,
-                State {
-                    version: Some(version),
-                    record: to.clone(),
-                },
-            );
+            locked(&self.cache).insert(key, State { version: Some(version), record: to.clone() });
         }
         Ok(swap)
     }
@@ -288,9 +253,6 @@ impl Keys {
 
     fn time_after(&self, record: &Record) -> WriteTime {
         let now_ms = self.store.now_ms();
-        WriteTime {
-            now_ms,
-            index: self.sessions.indexes.next(now_ms, record.modify_index),
-        }
+        WriteTime { now_ms, index: self.sessions.indexes.next(now_ms, record.modify_index) }
     }
 }

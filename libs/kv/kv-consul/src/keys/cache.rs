@@ -24,16 +24,11 @@ pub(super) struct Cache {
 
 impl Cache {
     pub(super) fn new() -> Self {
-        Self {
-            states: LruCache::unbounded(),
-            bytes: 0,
-        }
+        Self { states: LruCache::unbounded(), bytes: 0 }
     }
 
     pub(super) fn take(&mut self, key: &Key) -> Option<State> {
-        self.states
-            .pop(key)
-            .inspect(|state| self.bytes -= state.record.size_bytes(key))
+        self.states.pop(key).inspect(|state| self.bytes -= state.record.size_bytes(key))
     }
 
     pub(super) fn insert(&mut self, key: &Key, state: State) {

@@ -43,15 +43,8 @@ impl HeldKeys {
         }
         if let Some(session) = holder.filter(|_| self.holders.len() < MAX_KEYS) {
             self.holders.insert(key.clone(), (session, record.modify_index));
-            let new = || SessionKeys {
-                keys: HashSet::new(),
-                check_at: Instant::now() + CHECK_EVERY,
-            };
-            self.sessions
-                .entry(session)
-                .or_insert_with(new)
-                .keys
-                .insert(key.clone());
+            let new = || SessionKeys { keys: HashSet::new(), check_at: Instant::now() + CHECK_EVERY };
+            self.sessions.entry(session).or_insert_with(new).keys.insert(key.clone());
         }
     }
 
@@ -67,12 +60,7 @@ impl HeldKeys {
     }
 
     pub(super) fn keys_of(&self, session: SessionId) -> Vec<Key> {
-        self.sessions
-            .get(&session)
-            .into_iter()
-            .flat_map(|session_keys| &session_keys.keys)
-            .cloned()
-            .collect()
+        self.sessions.get(&session).into_iter().flat_map(|session_keys| &session_keys.keys).cloned().collect()
     }
 
     /// Returns the sessions to check now, and schedules their next check.

@@ -69,11 +69,7 @@ impl Listing {
     }
 
     pub(crate) fn into_json(self) -> String {
-        if self.is_empty() {
-            "[]".to_owned()
-        } else {
-            self.json + "]"
-        }
+        if self.is_empty() { "[]".to_owned() } else { self.json + "]" }
     }
 }
 

@@ -99,9 +99,7 @@ impl Keys {
                 )));
             }
             if Instant::now() > deadline {
-                return Err(Error::unavailable(format!(
-                    "the list timed out after {MARKER_LIFETIME:?}"
-                )));
+                return Err(Error::unavailable(format!("the list timed out after {MARKER_LIFETIME:?}")));
             }
             after = page.next;
             if after.is_none() {
@@ -121,17 +119,10 @@ impl Keys {
             locked(&self.held).check_within(session, Duration::ZERO);
             Ok(keys)
         };
-        let ended: Vec<Key> = stream::iter(held)
-            .map(if_ended)
-            .buffer_unordered(PARALLEL_KEYS)
-            .try_concat()
-            .await?;
+        let ended: Vec<Key> = stream::iter(held).map(if_ended).buffer_unordered(PARALLEL_KEYS).try_concat().await?;
         let has_ended = !ended.is_empty();
         let free = |key| async move { self.get(&key).await.map(drop) };
-        stream::iter(ended)
-            .map(Ok)
-            .try_for_each_concurrent(PARALLEL_KEYS, free)
-            .await?;
+        stream::iter(ended).map(Ok).try_for_each_concurrent(PARALLEL_KEYS, free).await?;
         Ok(has_ended)
     }
 }

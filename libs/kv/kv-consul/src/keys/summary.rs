@@ -32,10 +32,7 @@ pub(super) struct Summary {
 
 impl Summary {
     pub(super) fn new(max_bytes: usize) -> Self {
-        Self {
-            max_markers: max_bytes / size_of::<u64>(),
-            ..Self::default()
-        }
+        Self { max_markers: max_bytes / size_of::<u64>(), ..Self::default() }
     }
 
     pub(super) fn add(&mut self, format: Format<'_>, key: &Key, record: &Record) {

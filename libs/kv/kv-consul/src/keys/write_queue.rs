@@ -55,12 +55,7 @@ impl WriteQueues {
         let mut queues = locked(&self.queues);
         let (queue, tickets) = queues.entry(key.clone()).or_default();
         *tickets += 1;
-        Ticket {
-            number: queue.issued.fetch_add(1, SeqCst),
-            all: self,
-            key,
-            queue: Arc::clone(queue),
-        }
+        Ticket { number: queue.issued.fetch_add(1, SeqCst), all: self, key, queue: Arc::clone(queue) }
     }
 
     /// Delays new writes under a prefix until the guard is dropped, or for [`MAX_PAUSE`].
@@ -68,11 +63,7 @@ impl WriteQueues {
         let ended = CancellationToken::new();
         let mut pauses = locked(&self.pauses);
         pauses.retain(|pause| !pause.ended.is_cancelled());
-        pauses.push(Pause {
-            prefix: prefix.clone(),
-            until: Instant::now() + MAX_PAUSE,
-            ended: ended.clone(),
-        });
+        pauses.push(Pause { prefix: prefix.clone(), until: Instant::now() + MAX_PAUSE, ended: ended.clone() });
         ended.drop_guard()
     }
 }
@@ -85,9 +76,7 @@ impl Ticket<'_> {
         if let Some(pause) = pause {
             let _ = timeout_at(pause.until, pause.ended.cancelled()).await;
         }
-        timeout_at(deadline, self.queue.turn.lock())
-            .await
-            .map_err(|_| Error::contended())
+        timeout_at(deadline, self.queue.turn.lock()).await.map_err(|_| Error::contended())
     }
 
     /// The number of tickets that its queue has issued.

@@ -60,10 +60,7 @@ impl ListDigest {
     }
 
     pub(crate) fn finish(&self) -> Fingerprint {
-        Fingerprint::List {
-            newest: self.newest,
-            digest: self.hasher.finish() % DIGESTS,
-        }
+        Fingerprint::List { newest: self.newest, digest: self.hasher.finish() % DIGESTS }
     }
 }
 

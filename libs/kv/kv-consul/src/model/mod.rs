@@ -21,10 +21,8 @@ pub const SESSION_PREFIX: &str = kv_api::internal::consul::SESSION_PREFIX;
 
 /// Parses the stored value of `key`.
 pub(crate) fn decode<T: DeserializeOwned>(key: &str, json: &str) -> Result<T> {
-    serde_json::from_str(json).map_err(|error| Error::Foreign {
-        key: key.to_owned(),
-        problem: format!("{:.200}", error.to_string()),
-    })
+    serde_json::from_str(json)
+        .map_err(|error| Error::Foreign { key: key.to_owned(), problem: format!("{:.200}", error.to_string()) })
 }
 
 pub(crate) fn encode(value: &impl Serialize) -> String {

@@ -20,10 +20,7 @@ impl Key {
     pub(crate) fn new(name: &str) -> Result<Self> {
         let expected = if name.contains(char::is_control) {
             "text without control characters"
-        } else if name
-            .split_terminator('/')
-            .any(|segment| matches!(segment, "" | "." | ".."))
-        {
+        } else if name.split_terminator('/').any(|segment| matches!(segment, "" | "." | "..")) {
             "a path without a leading or double slash, and without . or .. as a segment"
         } else {
             return Self::existing(name);
@@ -35,9 +32,7 @@ impl Key {
     pub(crate) fn existing(name: &str) -> Result<Self> {
         match name.len() {
             ..=MAX_NAME_BYTES => Ok(Self([KEY_PREFIX, name].concat().into())),
-            bytes => Err(Error::Invalid(format!(
-                "key: it has {bytes} bytes; at most {MAX_NAME_BYTES} are allowed"
-            ))),
+            bytes => Err(Error::Invalid(format!("key: it has {bytes} bytes; at most {MAX_NAME_BYTES} are allowed"))),
         }
     }
 
@@ -176,10 +171,7 @@ pub(crate) struct Pair<'a> {
 impl<'a> Pair<'a> {
     /// A key that does not exist.
     pub(crate) fn empty(key: &'a Key) -> Self {
-        Self {
-            key: key.name(),
-            ..Self::default()
-        }
+        Self { key: key.name(), ..Self::default() }
     }
 }
 

@@ -26,10 +26,7 @@ impl Selection {
         }
         let mut parts: Vec<_> = sorted.into_iter().map(Key::from_stored).collect();
         parts.dedup_by(|later, earlier| later.stored().starts_with(earlier.stored()));
-        Self {
-            prefix: prefix.clone(),
-            parts: parts.into(),
-        }
+        Self { prefix: prefix.clone(), parts: parts.into() }
     }
 
     pub(crate) fn contains(&self, stored_key: &str) -> bool {

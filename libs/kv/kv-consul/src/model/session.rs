@@ -71,10 +71,7 @@ impl Scope {
         if self.includes(session) {
             return Ok(());
         }
-        Err(Error::Forbidden(format!(
-            "the session {} belongs to another API key",
-            session.id.0
-        )))
+        Err(Error::Forbidden(format!("the session {} belongs to another API key", session.id.0)))
     }
 }
 

@@ -21,10 +21,7 @@ pub(crate) struct Content {
 impl Content {
     pub(crate) fn new(value: &[u8], flags: u64) -> Result<Self> {
         match value.len() {
-            ..=MAX_VALUE_BYTES => Ok(Self {
-                base64: BASE64_STANDARD.encode(value).into(),
-                flags,
-            }),
+            ..=MAX_VALUE_BYTES => Ok(Self { base64: BASE64_STANDARD.encode(value).into(), flags }),
             // Terraform splits a state over several keys if it finds "too large" in the error.
             bytes => Err(Error::TooLarge(format!(
                 "the value is too large: it has {bytes} bytes; at most {MAX_VALUE_BYTES} are allowed"

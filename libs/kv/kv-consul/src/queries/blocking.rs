@@ -108,11 +108,7 @@ impl Queries {
             reads: Semaphore::new(PARALLEL_READS),
             lists: Semaphore::new(PARALLEL_LISTS),
             checks: Semaphore::new(PARALLEL_CHECKS),
-            blocked: metrics.register(
-                "consul_blocking_queries",
-                "Blocking queries that are waiting",
-                Gauge::default(),
-            ),
+            blocked: metrics.register("consul_blocking_queries", "Blocking queries that are waiting", Gauge::default()),
             max_blocked,
             arrived: Notify::new(),
             stop,
@@ -185,33 +181,18 @@ impl Queries {
         let (result, received) = oneshot::channel();
         let membership = self.join(query, Waiter { known_index, result });
         self.schedule_read(&membership.topic);
-        received
-            .await
-            .unwrap_or_else(|_| Err(Error::unavailable("the server is stopping")))
+        received.await.unwrap_or_else(|_| Err(Error::unavailable("the server is stopping")))
     }
 
     fn join(&self, query: &Query, waiter: Waiter) -> Membership<'_> {
         let mut topics = locked(&self.topics);
-        let new = || {
-            Arc::new(Topic {
-                query: query.clone(),
-                state: Mutex::default(),
-            })
-        };
-        let topic = topics
-            .entry(query.target())
-            .or_default()
-            .entry(query.clone())
-            .or_insert_with(new);
+        let new = || Arc::new(Topic { query: query.clone(), state: Mutex::default() });
+        let topic = topics.entry(query.target()).or_default().entry(query.clone()).or_insert_with(new);
         let mut state = locked(&topic.state);
         let number = state.next_number;
         state.next_number += 1;
         state.waiters.insert(number, waiter);
-        Membership {
-            queries: self,
-            topic: Arc::clone(topic),
-            number,
-        }
+        Membership { queries: self, topic: Arc::clone(topic), number }
     }
 
     fn schedule_read(self: &Arc<Self>, topic: &Arc<Topic>) {
@@ -254,11 +235,7 @@ impl Queries {
         topic: &Topic,
         retry_until: Instant,
     ) -> Option<(Result<View>, u64, SemaphorePermit<'_>)> {
-        let slots = if topic.query.is_list() {
-            &self.lists
-        } else {
-            &self.reads
-        };
+        let slots = if topic.query.is_list() { &self.lists } else { &self.reads };
         let slot = slots.acquire().await.expect("it is never closed");
         let first_late = locked(&topic.state).begin_read()?;
         let has_blocking = || locked(&topic.state).waiters.values().any(Waiter::is_blocking);
@@ -286,13 +263,9 @@ impl Queries {
                 return;
             };
             let check = |holder| timeout(CHECK_TIMEOUT, self.confirm(&topic, holder));
-            let checks = stream::iter(holders)
-                .map(Ok)
-                .try_for_each_concurrent(PARALLEL_KEYS, check);
+            let checks = stream::iter(holders).map(Ok).try_for_each_concurrent(PARALLEL_KEYS, check);
             if checks.await.is_err() {
-                topic
-                    .fail("cannot check whether the session that holds this key is still live")
-                    .await;
+                topic.fail("cannot check whether the session that holds this key is still live").await;
             }
         }
     }
@@ -356,18 +329,12 @@ impl TopicState {
     fn take_outdated(&mut self, result: &Result<View>, first_late: u64) -> Vec<Waiter> {
         let found = result.as_ref().ok().map(|view| view.fingerprint);
         // An unchanged result concerns only new waiters. Otherwise each arrival would cost as much as there are waiters.
-        let first = self
-            .compared
-            .filter(|(last, _)| Some(*last) == found)
-            .map_or(0, |(_, first)| first);
+        let first = self.compared.filter(|(last, _)| Some(*last) == found).map_or(0, |(_, first)| first);
         self.compared = found.map(|found| (found, first_late));
         let is_outdated = |_: &u64, waiter: &mut Waiter| {
             found.is_none_or(|found| found.index_for(waiter.known_index) != waiter.known_index)
         };
-        self.waiters
-            .extract_if(first..first_late, is_outdated)
-            .map(|(_, waiter)| waiter)
-            .collect()
+        self.waiters.extract_if(first..first_late, is_outdated).map(|(_, waiter)| waiter).collect()
     }
 }
 
@@ -378,9 +345,7 @@ impl Drop for Membership<'_> {
         let target = query.target();
         // The query may have a newer topic by now, so this checks the one in the map.
         if let Some(of_target) = topics.get_mut(&target)
-            && of_target
-                .get(query)
-                .is_some_and(|topic| locked(&topic.state).waiters.is_empty())
+            && of_target.get(query).is_some_and(|topic| locked(&topic.state).waiters.is_empty())
         {
             of_target.remove(query);
             if of_target.is_empty() {

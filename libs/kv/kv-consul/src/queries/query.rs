@@ -75,25 +75,17 @@ impl Query {
             }
             Self::Raw(key) => {
                 let record = keys.get(key).await?;
-                let value = record
-                    .entry
-                    .as_ref()
-                    .map(|entry| BASE64_STANDARD.decode(&*entry.base64));
-                let value = value.transpose().map_err(|error| Error::Foreign {
-                    key: self.target(),
-                    problem: error.to_string(),
-                })?;
+                let value = record.entry.as_ref().map(|entry| BASE64_STANDARD.decode(&*entry.base64));
+                let value = value
+                    .transpose()
+                    .map_err(|error| Error::Foreign { key: self.target(), problem: error.to_string() })?;
                 View::of_key(&record, value.map(Bytes::from))
             }
             Self::Pairs(selection, consistency) => {
                 let listing = keys.list(selection, Format::Pairs, *consistency).await?;
                 View::of_list(!listing.is_empty(), listing)
             }
-            Self::Names {
-                selection,
-                separator,
-                consistency,
-            } => {
+            Self::Names { selection, separator, consistency } => {
                 let listing = keys.list(selection, Format::Names { separator }, *consistency).await?;
                 // In Consul, the root exists even without keys.
                 View::of_list(!listing.is_empty() || selection.prefix.name().is_empty(), listing)

@@ -44,18 +44,9 @@ async fn other_queries_do_not_delay_the_failure_of_a_read() {
     locked(&memory).unreadable = Some("");
     fast.keys.get(&key("k")).await.unwrap_err();
     timeout(2 * SEC + SEC / 10, &mut healthy).await.unwrap_err();
-    assert!(
-        healthy.await.iter().all(Result::is_ok),
-        "a long queue and one failure are no outage"
-    );
+    assert!(healthy.await.iter().all(Result::is_ok), "a long queue and one failure are no outage");
     locked(&memory).unreachable = Some(String::new());
-    assert!(
-        timeout(4 * SEC + SEC / 10, read_all())
-            .await
-            .unwrap()
-            .iter()
-            .all(Result::is_err)
-    );
+    assert!(timeout(4 * SEC + SEC / 10, read_all()).await.unwrap().iter().all(Result::is_err));
 }
 
 #[tokio::test(start_paused = true)]

@@ -39,15 +39,9 @@ impl World {
     fn body(&self, prefix: &str) -> Option<String> {
         let records = self.records.iter().filter(|(name, _)| name.starts_with(prefix));
         let records: Vec<_> = records.map(|(name, record)| (key(name), record)).collect();
-        let are_live = records
-            .iter()
-            .filter_map(|(_, record)| record.holder())
-            .all(|holder| self.live.contains(&holder.session));
-        are_live.then(|| {
-            encode(&Vec::from_iter(
-                records.iter().filter_map(|(key, record)| record.pair(key)),
-            ))
-        })
+        let are_live =
+            records.iter().filter_map(|(_, record)| record.holder()).all(|holder| self.live.contains(&holder.session));
+        are_live.then(|| encode(&Vec::from_iter(records.iter().filter_map(|(key, record)| record.pair(key)))))
     }
 }
 
@@ -74,14 +68,8 @@ impl Run {
     async fn read(&self, instance: &TestAdapter, prefix: &'static str, known: u64) -> Result<u64> {
         let (query, started) = (query(prefix), self.now());
         let view = instance.queries.block(&query, known, 9_999 * SEC).await?;
-        let body = view
-            .body
-            .map_or("[]".to_owned(), |body| String::from_utf8(body.to_vec()).unwrap());
-        self.reads.borrow_mut().push(Read {
-            prefix,
-            body,
-            during: started..=self.now(),
-        });
+        let body = view.body.map_or("[]".to_owned(), |body| String::from_utf8(body.to_vec()).unwrap());
+        self.reads.borrow_mut().push(Read { prefix, body, during: started..=self.now() });
         Ok(view.fingerprint.index_for(known))
     }
 
@@ -92,11 +80,7 @@ impl Run {
             let instance = if rng.random() { &self.rig.fast } else { &self.rig.slow };
             let name = NAMES[rng.random_range(0..NAMES.len())];
             let Some(id) = session else {
-                let behavior = if rng.random() {
-                    Behavior::Release
-                } else {
-                    Behavior::Delete
-                };
+                let behavior = if rng.random() { Behavior::Release } else { Behavior::Delete };
                 session = instance.session(behavior, SEC / 2, Duration::ZERO).await.ok();
                 continue;
             };
@@ -142,10 +126,8 @@ impl Run {
                 (None, None) => {}
                 (None, Some(json)) => {
                     let new: Record = decode(stored, json).unwrap();
-                    let old = world
-                        .records
-                        .insert(stored[KEY_PREFIX.len()..].to_owned(), new.clone())
-                        .unwrap_or_default();
+                    let old =
+                        world.records.insert(stored[KEY_PREFIX.len()..].to_owned(), new.clone()).unwrap_or_default();
                     let [before, after] = [&old, &new].map(|record| record.holder().map(|holder| holder.session));
                     let is_allowed = new.entry.as_ref().is_none_or(|entry| match &writes[&entry.flags].0 {
                         // A value is stored a second time only when its key is freed.
@@ -159,10 +141,7 @@ impl Run {
                         }
                         _ => before == after,
                     });
-                    assert!(
-                        is_allowed && new.modify_index > old.modify_index,
-                        "seed {seed}: {old:?} became {new:?}"
-                    );
+                    assert!(is_allowed && new.modify_index > old.modify_index, "seed {seed}: {old:?} became {new:?}");
                 }
             }
             worlds.push(world);
@@ -195,21 +174,12 @@ fn is_unknown(result: &Result<Outcome>) -> bool {
 async fn writes_apply_once_reads_are_snapshots_and_watchers_end_up_to_date() {
     let mut unknown = 0;
     for seed in 0..SEEDS {
-        let run = Run {
-            seed,
-            rig: Rig::new(seed),
-            reads: RefCell::default(),
-            writes: RefCell::default(),
-        };
+        let run = Run { seed, rig: Rig::new(seed), reads: RefCell::default(), writes: RefCell::default() };
         locked(&run.rig.memory).fault_rate = 0.02;
         let watchers = ["", "a", "b"].map(|prefix| (prefix, Cell::new(0)));
         let watching = join_all(watchers.iter().map(async |(prefix, index)| {
             loop {
-                index.set(
-                    run.read(&run.rig.slow, prefix, index.get())
-                        .await
-                        .unwrap_or(index.get()),
-                );
+                index.set(run.read(&run.rig.slow, prefix, index.get()).await.unwrap_or(index.get()));
             }
         }));
         let working = async {
@@ -224,26 +194,14 @@ async fn writes_apply_once_reads_are_snapshots_and_watchers_end_up_to_date() {
         }
         for (prefix, index) in watchers {
             let current = run.rig.fast.queries.read(&query(prefix)).await.unwrap().fingerprint;
-            assert_eq!(
-                current.index_for(index.get()),
-                index.get(),
-                "seed {seed}: {prefix:?} missed a change"
-            );
+            assert_eq!(current.index_for(index.get()), index.get(), "seed {seed}: {prefix:?} missed a change");
         }
         let worlds = run.replay();
         for Read { prefix, body, during } in run.reads.take() {
-            let has_existed = worlds[during]
-                .iter()
-                .rev()
-                .any(|world| world.body(prefix).as_ref() == Some(&body));
+            let has_existed = worlds[during].iter().rev().any(|world| world.body(prefix).as_ref() == Some(&body));
             assert!(has_existed, "seed {seed}: {prefix:?} was never {body} during its read");
         }
-        unknown += run
-            .writes
-            .borrow()
-            .values()
-            .filter(|(_, result)| is_unknown(result))
-            .count();
+        unknown += run.writes.borrow().values().filter(|(_, result)| is_unknown(result)).count();
     }
     assert!(unknown > 30, "only {unknown} outcomes were unknown");
 }
@@ -268,10 +226,7 @@ struct Contender<'a> {
 
 impl<'a> Contender<'a> {
     async fn join(instance: &'a TestAdapter, own_key: &str) -> Self {
-        let id = instance
-            .session(Behavior::Release, 999 * SEC, Duration::ZERO)
-            .await
-            .unwrap();
+        let id = instance.session(Behavior::Release, 999 * SEC, Duration::ZERO).await.unwrap();
         instance.change(own_key, acquire(id)).await;
         Self { instance, id }
     }
@@ -295,10 +250,7 @@ impl<'a> Contender<'a> {
     async fn enter(&self, mut holders: Vec<SessionId>, index: u64) -> bool {
         holders.push(self.id);
         let value = Content::new(encode(&holders).as_bytes(), 0).unwrap();
-        matches!(
-            self.instance.write(".lock", Write::Cas(value, index)).await,
-            Outcome::Written(_)
-        )
+        matches!(self.instance.write(".lock", Write::Cas(value, index)).await, Outcome::Written(_))
     }
 }
 
@@ -354,16 +306,10 @@ async fn a_semaphore_keeps_its_limit_while_a_plain_value_keeps_changing() {
             if rng.random() {
                 slow.change(&own_key, Write::Delete).await;
             } else {
-                slow.keys
-                    .sessions
-                    .update(contender.id, Update::Destroy, &Scope::All)
-                    .await
-                    .unwrap();
+                slow.keys.sessions.update(contender.id, Update::Destroy, &Scope::All).await.unwrap();
             }
         }));
-        fast.while_writing("busy", &[set(1), set(2)], timeout(300 * SEC, contenders))
-            .await
-            .unwrap();
+        fast.while_writing("busy", &[set(1), set(2)], timeout(300 * SEC, contenders)).await.unwrap();
         assert_eq!(most_inside.get(), SEMAPHORE_LIMIT, "seed {seed}");
     }
 }

@@ -80,9 +80,7 @@ async fn a_folder_is_listed_while_it_has_a_live_key() {
     for name in ["a/0", "b/0", "b/1"] {
         fast.change(name, acquire(id)).await;
     }
-    let folders = fast
-        .while_writing("a/z", &[set(1), Write::Delete], json(&slow, FOLDERS))
-        .await;
+    let folders = fast.while_writing("a/z", &[set(1), Write::Delete], json(&slow, FOLDERS)).await;
     assert_eq!(folders.unwrap(), r#"["a/","b/"]"#);
     // Without reapers, the list has to free the keys itself.
     fast.stop.stop();

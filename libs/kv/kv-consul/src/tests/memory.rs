@@ -88,19 +88,11 @@ impl Connection {
     }
 
     async fn travel(&self) -> Result<(), StoreError> {
-        if self.is_lost().await {
-            Err(StoreError::Unavailable("lost".to_owned()))
-        } else {
-            Ok(())
-        }
+        if self.is_lost().await { Err(StoreError::Unavailable("lost".to_owned())) } else { Ok(()) }
     }
 
     async fn reach(&self, key: &str) -> Result<(), StoreError> {
-        if locked(&self.memory)
-            .unreachable
-            .as_ref()
-            .is_some_and(|prefix| key.starts_with(prefix))
-        {
+        if locked(&self.memory).unreachable.as_ref().is_some_and(|prefix| key.starts_with(prefix)) {
             sleep(Duration::from_secs(2)).await;
             return Err(StoreError::Unavailable("timed out".to_owned()));
         }
@@ -150,11 +142,7 @@ impl Store for Connection {
     ) -> Result<Swap, StoreError> {
         // The write is on its own, so it can take effect before the error, after it, or never.
         let write = tokio::spawn(self.clone().apply(key.to_owned(), expected, new, ttl));
-        let swap = if self.is_lost().await {
-            None
-        } else {
-            write.await.unwrap()
-        };
+        let swap = if self.is_lost().await { None } else { write.await.unwrap() };
         swap.ok_or_else(|| StoreError::Unknown("no response".to_owned()))
     }
 

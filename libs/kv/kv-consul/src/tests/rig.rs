@@ -30,10 +30,7 @@ impl Rig {
     pub(super) fn new(seed: u64) -> Self {
         let memory = Memory::new(seed);
         let [fast, slow] = [1_000, 0].map(|clock_ahead_ms| {
-            let store = Arc::new(Connection {
-                memory: Arc::clone(&memory),
-                clock_ahead_ms,
-            });
+            let store = Arc::new(Connection { memory: Arc::clone(&memory), clock_ahead_ms });
             let options = Options {
                 datacenter: "dc1".to_owned(),
                 min_session_ttl: SEC,
@@ -43,13 +40,7 @@ impl Rig {
             };
             let stop = Shutdown::new();
             TestAdapter {
-                adapter: Adapter::start(
-                    store,
-                    options,
-                    &Metrics::new("test"),
-                    &Tasks::new(stop.clone()),
-                    stop.clone(),
-                ),
+                adapter: Adapter::start(store, options, &Metrics::new("test"), &Tasks::new(stop.clone()), stop.clone()),
                 stop,
             }
         });
@@ -133,20 +124,12 @@ impl TestAdapter {
 
     /// The index that a blocking query of 100 s returns.
     pub(super) async fn block(&self, query: &Query, known: u64) -> Result<u64> {
-        Ok(self
-            .queries
-            .block(query, known, 100 * SEC)
-            .await?
-            .fingerprint
-            .index_for(known))
+        Ok(self.queries.block(query, known, 100 * SEC).await?.fingerprint.index_for(known))
     }
 }
 
 pub(super) fn owner(id: &str) -> Owner {
-    Owner {
-        tenant: "default".to_owned(),
-        id: id.to_owned(),
-    }
+    Owner { tenant: "default".to_owned(), id: id.to_owned() }
 }
 
 pub(super) fn under(prefix: &str) -> Selection {

@@ -20,13 +20,7 @@ fn key_and_list() -> [Query; 2] {
 
 #[test]
 fn durations_are_those_of_go() {
-    for (text, millis) in [
-        ("0", 0),
-        ("15.0s", 15_000),
-        ("1h2m3ms", 3_720_003),
-        (".001s", 1),
-        ("2000µs", 2),
-    ] {
+    for (text, millis) in [("0", 0), ("15.0s", 15_000), ("1h2m3ms", 3_720_003), (".001s", 1), ("2000µs", 2)] {
         assert_eq!(duration::parse("wait", text).map(duration::millis), Ok(millis));
     }
     for text in ["", "5", "s", "-1s", "1d", "1s5", "1..s", "1e3s", "9999999h"] {
@@ -44,10 +38,7 @@ async fn an_index_grows_across_deletes_and_clocks() {
         assert_eq!(locked(&memory).contains("consul:kv/k"), has_marker);
         let new = slow.change("k", Write::Cas(content(2), 0)).await;
         assert!(old < deleted && deleted < new);
-        assert_eq!(
-            fast.write("k", Write::Cas(content(3), old)).await,
-            Rejected(Rejection::StaleIndex)
-        );
+        assert_eq!(fast.write("k", Write::Cas(content(3), old)).await, Rejected(Rejection::StaleIndex));
     }
 }
 
@@ -99,26 +90,12 @@ async fn only_its_owner_renews_a_session_and_only_while_it_lives() {
     let id = fast.session(Behavior::Release, 10 * SEC, SEC).await.unwrap();
     let [ann, bob] = ["ann", "bob"].map(|id| Scope::OwnedBy(Box::new(owner(id))));
     for update in [Update::Renew, Update::Destroy] {
-        assert!(matches!(
-            slow.keys.sessions.update(id, update, &bob).await,
-            Err(Error::Forbidden(_))
-        ));
+        assert!(matches!(slow.keys.sessions.update(id, update, &bob).await, Err(Error::Forbidden(_))));
     }
-    assert!(matches!(
-        slow.keys.write(&key("k"), &acquire(id), &bob).await,
-        Err(Error::Forbidden(_))
-    ));
+    assert!(matches!(slow.keys.write(&key("k"), &acquire(id), &bob).await, Err(Error::Forbidden(_))));
     for (pause, is_live) in [(9, true), (9, true), (11, false), (0, false)] {
         sleep(pause * SEC).await;
-        assert_eq!(
-            slow.keys
-                .sessions
-                .update(id, Update::Renew, &ann)
-                .await
-                .unwrap()
-                .is_some(),
-            is_live
-        );
+        assert_eq!(slow.keys.sessions.update(id, Update::Renew, &ann).await.unwrap().is_some(), is_live);
     }
 }
 
@@ -149,21 +126,14 @@ async fn a_live_session_does_not_get_a_restored_key_back() {
     let (store, key) = (&fast.keys.store, "consul:kv/k");
     let saved = store.get(key).await.unwrap().unwrap();
     let restored = crate::with_ended_holder(key, &saved.json).unwrap();
-    store
-        .swap(key, Some(saved.version), Some(restored.into()), None)
-        .await
-        .unwrap();
+    store.swap(key, Some(saved.version), Some(restored.into()), None).await.unwrap();
     assert_eq!(fast.write("k", acquire(id)).await, Rejected(Rejection::LockDelay));
     assert_eq!(fast.get("k").await.entry.unwrap().holder, None);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_sweep_frees_keys_that_only_a_stopped_adapter_knew() {
-    let Rig {
-        memory,
-        fast,
-        slow: _sweeper,
-    } = Rig::new(0);
+    let Rig { memory, fast, slow: _sweeper } = Rig::new(0);
     sleep(SEC).await;
     let id = fast.session(Behavior::Delete, SEC, SEC).await.unwrap();
     fast.change("k", acquire(id)).await;
@@ -199,11 +169,7 @@ async fn a_query_wakes_for_each_change_and_for_nothing_else() {
         // A client that missed the delete learns of it even without the marker.
         assert!(timeout(SEC, fast.block(&query, index)).await.unwrap().unwrap() > index);
         sleep(30 * SEC).await;
-        assert_eq!(
-            locked(&memory).changes.receiver_count(),
-            0,
-            "an idle adapter closes its watch"
-        );
+        assert_eq!(locked(&memory).changes.receiver_count(), 0, "an idle adapter closes its watch");
     }
 }
 
@@ -228,17 +194,9 @@ async fn queries_share_one_read_and_have_a_limit() {
 #[tokio::test(start_paused = true)]
 async fn oversized_lists_and_foreign_values_are_errors() {
     let Rig { fast, .. } = Rig::new(0);
-    fast.change("large", Write::Set(Content::new(&[0; 10_000], 0).unwrap()))
-        .await;
-    assert!(matches!(
-        fast.queries.read(&key_and_list()[1]).await,
-        Err(Error::TooLarge(_))
-    ));
-    fast.keys
-        .store
-        .swap("consul:kv/k", None, Some("{}".into()), None)
-        .await
-        .unwrap();
+    fast.change("large", Write::Set(Content::new(&[0; 10_000], 0).unwrap())).await;
+    assert!(matches!(fast.queries.read(&key_and_list()[1]).await, Err(Error::TooLarge(_))));
+    fast.keys.store.swap("consul:kv/k", None, Some("{}".into()), None).await.unwrap();
     for query in key_and_list() {
         assert!(matches!(fast.queries.read(&query).await, Err(Error::Foreign { .. })));
     }
@@ -251,14 +209,10 @@ async fn a_full_node_recognises_sessions_and_held_keys() {
     fast.change("held", acquire(id)).await;
     let lookalike = Content::new(br#""holder":{"session":"#, 0).unwrap();
     fast.change("plain", Write::Set(lookalike)).await;
-    fast.change("large", Write::Acquire(Content::new(&[0; 8_192], 0).unwrap(), id))
-        .await;
-    for (key, is_lock) in [
-        (&*id.stored(), true),
-        ("consul:kv/held", true),
-        ("consul:kv/plain", false),
-        ("consul:kv/large", false),
-    ] {
+    fast.change("large", Write::Acquire(Content::new(&[0; 8_192], 0).unwrap(), id)).await;
+    for (key, is_lock) in
+        [(&*id.stored(), true), ("consul:kv/held", true), ("consul:kv/plain", false), ("consul:kv/large", false)]
+    {
         let json = fast.keys.store.get(key).await.unwrap().unwrap().json;
         assert_eq!(kv_api::internal::consul::is_lock_record(key, &json), is_lock, "{key}");
         assert!(!kv_api::internal::consul::is_lock_record("other", &json));

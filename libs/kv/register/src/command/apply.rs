@@ -15,21 +15,11 @@ pub fn apply(command: &Command, current: Option<&State>, ballot: Ballot, request
     let expired = current.filter(|state| state.is_expired(now_ms));
     // An expired value counts as absent. Reporting that requires a committed tombstone, even if the command itself changes nothing.
     let live = current.filter(|state| state.value.is_some() && expired.is_none());
-    let context = Context {
-        current,
-        live,
-        ballot,
-        now_ms,
-        request,
-    };
+    let context = Context { current, live, ballot, now_ms, request };
     let mut applied = context.apply(command);
     if applied.next.is_none() && expired.is_some() {
         // The lineage must not record the id of a command that changed nothing itself.
-        let request = if applied.answer.reports_change() {
-            request
-        } else {
-            RequestId::NOBODY
-        };
+        let request = if applied.answer.reports_change() { request } else { RequestId::NOBODY };
         applied.next = Some(Context { request, ..context }.next(None, None));
     }
     applied
@@ -45,12 +35,9 @@ impl Context<'_> {
                 None => self.delete(),
             }),
             Command::Cas { expect, new, fence } => self.fenced(*fence, || self.write_if(expect, Some(new), None)),
-            Command::WriteIf {
-                expect,
-                new,
-                ttl_ms,
-                fence,
-            } => self.fenced(*fence, || self.write_if(expect, new.as_ref(), *ttl_ms)),
+            Command::WriteIf { expect, new, ttl_ms, fence } => {
+                self.fenced(*fence, || self.write_if(expect, new.as_ref(), *ttl_ms))
+            }
             Command::Acquire { token, owner, ttl_ms } => self.acquire(token, owner.as_ref(), *ttl_ms),
             Command::Release { token } => self.release(token.as_deref()),
             Command::Renew { token, ttl_ms } => self.renew(token, *ttl_ms),
@@ -96,13 +83,7 @@ pub fn repeated(command: &Command, current: &State, made: Ballot, ballot: Ballot
     let now_ms = ballot.time.unix_ms();
     let expired = current.is_expired(now_ms);
     let live = (current.value.is_some() && !expired).then_some(current);
-    let context = Context {
-        current: Some(current),
-        live,
-        ballot,
-        now_ms,
-        request: RequestId::NOBODY,
-    };
+    let context = Context { current: Some(current), live, ballot, now_ms, request: RequestId::NOBODY };
     let expires_at_ms = live.map_or(now_ms, |held| held.expires_at_ms.unwrap_or(u64::MAX));
     let expires_in_ms = expires_at_ms.saturating_sub(now_ms);
     let answer = match command {
@@ -118,10 +99,7 @@ pub fn repeated(command: &Command, current: &State, made: Ballot, ballot: Ballot
         },
         Command::Acquire { .. } => lock::rejected(live, now_ms, true),
         Command::Release { .. } => Answer::Released(true),
-        Command::Renew { token, .. } if context.is_held_by(token) => Answer::Renewed {
-            expires_at_ms,
-            expires_in_ms,
-        },
+        Command::Renew { token, .. } if context.is_held_by(token) => Answer::Renewed { expires_at_ms, expires_in_ms },
         Command::Renew { .. } => Answer::NotRenewed,
         Command::Increment { .. } => counter::repeated(current, made),
     };

@@ -20,10 +20,7 @@ impl Context<'_> {
             return self.unchanged(not_swapped(found));
         }
         let expires_at_ms = new.and(ttl_ms).map(|ttl| self.now_ms.saturating_add(ttl));
-        Applied {
-            next: Some(self.next(new.cloned(), expires_at_ms)),
-            answer: Answer::Swapped { version: self.ballot },
-        }
+        Applied { next: Some(self.next(new.cloned(), expires_at_ms)), answer: Answer::Swapped { version: self.ballot } }
     }
 
     pub(super) fn delete_if(&self, expected: Ballot) -> Applied {

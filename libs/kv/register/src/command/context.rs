@@ -18,8 +18,7 @@ pub(super) struct Context<'a> {
 
 impl Context<'_> {
     pub(super) fn value(&self) -> Option<(Arc<str>, Ballot)> {
-        self.live
-            .and_then(|state| state.value.clone().map(|value| (value, state.version)))
+        self.live.and_then(|state| state.value.clone().map(|value| (value, state.version)))
     }
 
     /// A state with a new value (or a tombstone) that keeps the register's fence and extends its lineage.
@@ -29,9 +28,7 @@ impl Context<'_> {
             version: self.ballot,
             fence: self.current.map_or(0, |state| state.fence),
             expires_at_ms,
-            lineage: self
-                .current
-                .map_or_else(Lineage::default, |state| state.lineage.clone()),
+            lineage: self.current.map_or_else(Lineage::default, |state| state.lineage.clone()),
         };
         next.lineage.push(self.ballot, self.request);
         next

@@ -29,22 +29,13 @@ impl Context<'_> {
         };
         let mut next = self.next(Some(Arc::from(value.to_string())), expires_at_ms);
         next.lineage.set_last_result(value);
-        Applied {
-            next: Some(next),
-            answer: Answer::Incremented {
-                value,
-                version: self.ballot,
-            },
-        }
+        Applied { next: Some(next), answer: Answer::Incremented { value, version: self.ballot } }
     }
 }
 
 /// The response that the increment at `made`, which is part of `current`, was given.
 pub(super) fn repeated(current: &State, made: Ballot) -> Answer {
-    original_result(current, made).map_or(Answer::ResultForgotten, |value| Answer::Incremented {
-        value,
-        version: made,
-    })
+    original_result(current, made).map_or(Answer::ResultForgotten, |value| Answer::Incremented { value, version: made })
 }
 
 /// Rule: a retried increment returns the count that its first attempt produced, not the current one. Otherwise it could return the result

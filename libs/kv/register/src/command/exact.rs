@@ -16,10 +16,7 @@ impl ExactJson {
     /// `text` must be JSON.
     #[must_use]
     pub fn new(text: &str) -> Self {
-        Self {
-            text: text.into(),
-            comparable: comparable(text).map(Arc::new),
-        }
+        Self { text: text.into(), comparable: comparable(text).map(Arc::new) }
     }
 
     /// Whether the JSON text `other` has the same value.
@@ -84,10 +81,7 @@ mod tests {
             ("0", "-0.0e7"),
             ("12345678901234567890123", "1.2345678901234567890123e22"),
             ("1e999", "10e998"),
-            (
-                r#"{"a":[1,true],"é":"\"1\\"}"#,
-                r#"{ "\u00e9": "\"1\\", "a": [1.0, true] }"#,
-            ),
+            (r#"{"a":[1,true],"é":"\"1\\"}"#, r#"{ "\u00e9": "\"1\\", "a": [1.0, true] }"#),
         ] {
             assert!(ExactJson::new(a).equals(b) && ExactJson::new(b).equals(a), "{a} {b}");
         }

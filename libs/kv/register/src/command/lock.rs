@@ -21,23 +21,11 @@ impl Context<'_> {
         }
         let expires_at_ms = self.now_ms.saturating_add(ttl_ms);
         let fence = next_fence(self.current.map_or(0, |state| state.fence), self.now_ms);
-        let holder = StoredHolder {
-            token: Arc::clone(token),
-            owner: owner.cloned(),
-            fence: Some(fence),
-        };
+        let holder = StoredHolder { token: Arc::clone(token), owner: owner.cloned(), fence: Some(fence) };
         let mut next = self.next(Some(holder.to_json()), Some(expires_at_ms));
         next.fence = fence;
-        let answer = Answer::Locked {
-            token: Arc::clone(token),
-            fence,
-            expires_at_ms,
-            expires_in_ms: ttl_ms,
-        };
-        Applied {
-            next: Some(next),
-            answer,
-        }
+        let answer = Answer::Locked { token: Arc::clone(token), fence, expires_at_ms, expires_in_ms: ttl_ms };
+        Applied { next: Some(next), answer }
     }
 
     pub(super) fn release(&self, token: Option<&str>) -> Applied {
@@ -46,10 +34,7 @@ impl Context<'_> {
         };
         let may = token.map_or(holder.owner.is_none(), |token| *holder.token == *token);
         if may {
-            Applied {
-                next: Some(self.next(None, None)),
-                answer: Answer::Released(true),
-            }
+            Applied { next: Some(self.next(None, None)), answer: Answer::Released(true) }
         } else {
             self.unchanged(Answer::Released(false))
         }
@@ -63,13 +48,7 @@ impl Context<'_> {
         let mut next = held.clone();
         next.expires_at_ms = Some(expires_at_ms);
         next.lineage.push(self.ballot, self.request);
-        Applied {
-            next: Some(next),
-            answer: Answer::Renewed {
-                expires_at_ms,
-                expires_in_ms: ttl_ms,
-            },
-        }
+        Applied { next: Some(next), answer: Answer::Renewed { expires_at_ms, expires_in_ms: ttl_ms } }
     }
 
     pub(super) fn is_held_by(&self, token: &str) -> bool {
@@ -85,10 +64,7 @@ impl Context<'_> {
 pub(super) fn inspected(live: Option<&State>, now_ms: u64) -> Answer {
     let holder = live.and_then(LockHolder::of);
     let expires_at_ms = holder.as_ref().map_or(now_ms, |holder| holder.expires_at_ms);
-    Answer::Inspected {
-        holder,
-        expires_in_ms: expires_at_ms.saturating_sub(now_ms),
-    }
+    Answer::Inspected { holder, expires_in_ms: expires_at_ms.saturating_sub(now_ms) }
 }
 
 /// The response to an acquisition that does not hold the lock. `live` is the lock's state while it is held.

@@ -35,10 +35,7 @@ impl Context<'_> {
     }
 
     pub(super) fn delete(&self) -> Applied {
-        Applied {
-            next: Some(self.next(None, None)),
-            answer: Answer::Written { version: self.ballot },
-        }
+        Applied { next: Some(self.next(None, None)), answer: Answer::Written { version: self.ballot } }
     }
 }
 
@@ -46,27 +43,14 @@ impl Command {
     /// True for a write that does not depend on the state: it can be accepted without a prepare.
     #[must_use]
     pub fn is_blind(&self) -> bool {
-        matches!(
-            self,
-            Self::Put { fence: None, .. }
-                | Self::Delete {
-                    version: None,
-                    fence: None
-                }
-        )
+        matches!(self, Self::Put { fence: None, .. } | Self::Delete { version: None, fence: None })
     }
 }
 
 /// The state that a blind put or delete writes without reading the register. `None` for other commands.
 #[must_use]
 pub fn blind_state(command: &Command, ballot: Ballot, request: RequestId) -> Option<State> {
-    let context = Context {
-        current: None,
-        live: None,
-        ballot,
-        now_ms: ballot.time.unix_ms(),
-        request,
-    };
+    let context = Context { current: None, live: None, ballot, now_ms: ballot.time.unix_ms(), request };
     let mut state = command.is_blind().then(|| context.apply(command).next).flatten()?;
     state.lineage = Lineage::blind(ballot, request);
     Some(state)

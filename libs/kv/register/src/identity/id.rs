@@ -71,9 +71,6 @@ impl FromStr for Identity {
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let (cluster, name) = text.split_once('/').unwrap_or((text, ""));
-        Ok(Self {
-            cluster: cluster.parse()?,
-            name: (!name.is_empty()).then(|| name.into()),
-        })
+        Ok(Self { cluster: cluster.parse()?, name: (!name.is_empty()).then(|| name.into()) })
     }
 }

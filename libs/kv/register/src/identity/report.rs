@@ -74,10 +74,7 @@ impl IdentityReport {
         let ring = |report: &Self| report.document.as_ref()?.cluster;
         let share_id = self.cluster().is_some() && self.cluster() == other.cluster();
         let share_ring = ring(self).is_some() && ring(self) == ring(other);
-        let have_met = || {
-            self.incarnations()
-                .any(|own| other.incarnations().any(|its| its == own))
-        };
+        let have_met = || self.incarnations().any(|own| other.incarnations().any(|its| its == own));
         !self.is_separated_from(other)
             && (share_id || share_ring || have_met() || IdentityMutant::StrangerIsMember.is_active())
     }

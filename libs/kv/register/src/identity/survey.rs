@@ -125,11 +125,7 @@ pub fn identify(ring: &Document, reached: &[Reached<'_>], known: &[IdentityRepor
     };
     Survey {
         verdicts: names.zip(reached).map(verdict).collect(),
-        known: cluster
-            .iter()
-            .flat_map(|own| own.members.iter().copied())
-            .cloned()
-            .collect(),
+        known: cluster.iter().flat_map(|own| own.members.iter().copied()).cloned().collect(),
     }
 }
 
@@ -201,10 +197,7 @@ impl<'a> Addresses<'a> {
 
     /// As random as the incarnations, and the same for coordinators that see the same nodes.
     fn new_id(&self) -> ClusterId {
-        let sum = self
-            .nodes()
-            .map(|report| report.status.incarnation)
-            .fold(0, u64::wrapping_add);
+        let sum = self.nodes().map(|report| report.status.incarnation).fold(0, u64::wrapping_add);
         ClusterId::Founded(stable_hash(&sum.to_le_bytes()))
     }
 }
@@ -229,29 +222,19 @@ impl<'a> Cluster<'a> {
         let has_majority = |id: &ClusterId| 2 * ids.clone().filter(|other| other == id).count() > nodes;
         let id = ids.clone().find(has_majority).or_else(|| ids.clone().min());
         let id = id.or_else(|| known.iter().find_map(IdentityReport::cluster));
-        Self {
-            id: id.unwrap_or_else(|| addresses.new_id()),
-            addresses,
-            members,
-        }
+        Self { id: id.unwrap_or_else(|| addresses.new_id()), addresses, members }
     }
 
     fn verdict(&self, name: &Arc<str>, report: &IdentityReport) -> Verdict {
         if self.would_lose_keys() {
             return Verdict::Reject(Mismatch::AdoptionLosesKeys);
         }
-        let identity = Identity {
-            cluster: self.id,
-            name: Some(Arc::clone(name)),
-        };
+        let identity = Identity { cluster: self.id, name: Some(Arc::clone(name)) };
         if report.identity.as_ref() == Some(&identity) {
             return Verdict::Use(Some(identity));
         }
-        let mismatch = if report.status.is_unused() {
-            self.check_unused(name, report)
-        } else {
-            self.check_used(name, report)
-        };
+        let mismatch =
+            if report.status.is_unused() { self.check_unused(name, report) } else { self.check_used(name, report) };
         match mismatch {
             Err(mismatch) => Verdict::Reject(mismatch),
             Ok(()) if report.process.is_none() => Verdict::Use(None),
@@ -272,18 +255,8 @@ impl<'a> Cluster<'a> {
         let knows = |report: &IdentityReport, name: &Arc<str>| {
             report.name() == Some(name) || report.status.peers.iter().any(|peer| peer.name == *name)
         };
-        let has_new_names = || {
-            layout
-                .nodes
-                .iter()
-                .any(|node| !members().any(|report| knows(report, &node.name)))
-        };
-        let empty = || {
-            self.addresses
-                .nodes()
-                .filter(|report| report.status.is_unused())
-                .count()
-        };
+        let has_new_names = || layout.nodes.iter().any(|node| !members().any(|report| knows(report, &node.name)));
+        let empty = || self.addresses.nodes().filter(|report| report.status.is_unused()).count();
         is_adopting && has_new_names() && (layout.list_len() < layout.nodes.len() || empty() > 1)
     }
 
@@ -361,9 +334,7 @@ impl<'a> Cluster<'a> {
         let incarnation = report.status.incarnation;
         let peers = self.members.iter().flat_map(|member| &member.status.peers);
         let peers = peers.chain(&self.addresses.ring.peers);
-        peers
-            .filter(move |peer| peer.incarnation == incarnation)
-            .map(|peer| &peer.name)
+        peers.filter(move |peer| peer.incarnation == incarnation).map(|peer| &peer.name)
     }
 }
 

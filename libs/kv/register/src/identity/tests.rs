@@ -17,36 +17,19 @@ fn empty(incarnation: u64) -> IdentityReport {
 
 /// Nodes that remember each other, with incarnations from `first` on.
 fn cluster(first: u64, id: Option<ClusterId>) -> [IdentityReport; 3] {
-    let peers: Vec<_> = NAMES
-        .iter()
-        .zip(first..)
-        .map(|(name, n)| Peer::of((*name).into(), &empty(n).status))
-        .collect();
+    let peers: Vec<_> = NAMES.iter().zip(first..).map(|(name, n)| Peer::of((*name).into(), &empty(n).status)).collect();
     [0, 1, 2].map(|node| {
         let (own, mut report) = (&peers[node], empty(peers[node].incarnation));
         (report.status.generation, report.status.standing, report.status.epoch) = (1, Standing::Voting, Some(EPOCH));
         report.status.peers = peers.iter().filter(|peer| *peer != own).cloned().collect();
-        report.identity = id.map(|cluster| Identity {
-            cluster,
-            name: Some(Arc::clone(&own.name)),
-        });
+        report.identity = id.map(|cluster| Identity { cluster, name: Some(Arc::clone(&own.name)) });
         report
     })
 }
 
 fn ring_of<const N: usize>(names: [&str; N]) -> Document {
-    let nodes = names.map(|name| Member {
-        name: name.into(),
-        url: name.into(),
-        seat: name.into(),
-    });
-    Document::first(
-        Layout {
-            nodes: nodes.into(),
-            rf: 2,
-        },
-        EPOCH,
-    )
+    let nodes = names.map(|name| Member { name: name.into(), url: name.into(), seat: name.into() });
+    Document::first(Layout { nodes: nodes.into(), rf: 2 }, EPOCH)
 }
 
 fn judge_as<const N: usize>(
@@ -58,11 +41,7 @@ fn judge_as<const N: usize>(
         Verdict::Reject(mismatch) => Err(mismatch),
         _ => Ok(()),
     };
-    identify(&ring_of(names), &reports.map(Reached::Node), known)
-        .verdicts
-        .into_iter()
-        .map(result)
-        .collect()
+    identify(&ring_of(names), &reports.map(Reached::Node), known).verdicts.into_iter().map(result).collect()
 }
 
 fn evaluate(reports: [&IdentityReport; 3]) -> Vec<Result<(), Mismatch>> {
@@ -80,30 +59,18 @@ fn wrong_addresses_are_named_with_and_without_stored_identities() {
         assert_eq!(evaluate([&b, &a, &c]), [is("b"), is("a"), Ok(())]);
         assert_eq!(evaluate([&b, &c, &a]), [is("b"), is("c"), is("a")]);
         assert_eq!(evaluate([&a, &a, &c]), [Ok(()), is("a"), Ok(())]);
-        assert_eq!(
-            evaluate([&a, &stranger, &c]),
-            [Ok(()), Err(Mismatch::OtherCluster(None)), Ok(())]
-        );
+        assert_eq!(evaluate([&a, &stranger, &c]), [Ok(()), Err(Mismatch::OtherCluster(None)), Ok(())]);
         assert_eq!(evaluate([&empty(1), &b, &c]), [Ok(()), Ok(()), Ok(())]);
-        assert_eq!(
-            evaluate([&b, &empty(1), &c]),
-            [is("b"), Err(Mismatch::NameTaken), Ok(())]
-        );
+        assert_eq!(evaluate([&b, &empty(1), &c]), [is("b"), Err(Mismatch::NameTaken), Ok(())]);
     }
 }
 
 #[test]
 fn a_new_cluster_with_one_wrong_url_changes_nothing() {
     let [.., c] = cluster(10, None);
-    assert_eq!(
-        evaluate([&empty(1), &empty(2), &c]),
-        vec![Err(Mismatch::MostAreEmpty("c".into())); 3]
-    );
+    assert_eq!(evaluate([&empty(1), &empty(2), &c]), vec![Err(Mismatch::MostAreEmpty("c".into())); 3]);
     let doubled = |name: &str| Err(Mismatch::Doubled(name.into()));
-    assert_eq!(
-        evaluate([&empty(1), &empty(1), &empty(2)]),
-        [doubled("b"), doubled("a"), Err(Mismatch::Undecided)]
-    );
+    assert_eq!(evaluate([&empty(1), &empty(1), &empty(2)]), [doubled("b"), doubled("a"), Err(Mismatch::Undecided)]);
 }
 
 #[test]
@@ -112,15 +79,8 @@ fn a_removed_node_takes_a_name_only_through_a_ring_change() {
     let ([a, b, _], mut ring, mut removed) = (cluster(10, Some(id)), ring_of(NAMES), empty(1));
     ring.number = 5;
     removed.document = Some(ring.clone());
-    removed.identity = Some(Identity {
-        cluster: id,
-        name: Some("d".into()),
-    });
-    let verdict_as_c = |ring: &Document| {
-        identify(ring, &[&a, &b, &removed].map(Reached::Node), &[])
-            .verdicts
-            .remove(2)
-    };
+    removed.identity = Some(Identity { cluster: id, name: Some("d".into()) });
+    let verdict_as_c = |ring: &Document| identify(ring, &[&a, &b, &removed].map(Reached::Node), &[]).verdicts.remove(2);
     assert_eq!(verdict_as_c(&ring), Verdict::Reject(Mismatch::Removed));
     ring.peers.push(Peer::of("c".into(), &removed.status));
     assert!(matches!(verdict_as_c(&ring), Verdict::Assign(_)));
@@ -137,10 +97,7 @@ fn a_coordinator_stays_with_its_cluster() {
 fn only_adopting_nodes_are_renamed() {
     let mut nodes = cluster(10, Some(ClusterId::Founded(1)));
     let rename = |nodes: &[IdentityReport; 3]| judge_as(["x", "y", "z"], nodes.each_ref(), &[]);
-    assert_eq!(
-        rename(&nodes),
-        NAMES.map(|name| Err(Mismatch::UnlistedName(name.into())))
-    );
+    assert_eq!(rename(&nodes), NAMES.map(|name| Err(Mismatch::UnlistedName(name.into()))));
     for node in &mut nodes {
         node.status.epoch = None;
     }
@@ -161,11 +118,7 @@ fn adopting_nodes_with_data_take_no_larger_ring() {
 
 #[test]
 fn identities_survive_their_text_form() {
-    for text in [
-        "00000000000000ff/a",
-        "copy-00000000000000ff",
-        "ffffffffffffffff/http://a:1",
-    ] {
+    for text in ["00000000000000ff/a", "copy-00000000000000ff", "ffffffffffffffff/http://a:1"] {
         assert_eq!(text.parse::<Identity>().unwrap().to_string(), text);
     }
     for text in ["", "ff/a", "copy-/a", "staging/a"] {

@@ -4,10 +4,7 @@ use crate::paxos::ballot::HlcTime;
 const EPOCH: Epoch = Epoch(7);
 
 fn above() -> Ballot {
-    Ballot {
-        time: HlcTime::from_unix_ms(9_000),
-        incarnation: 0,
-    }
+    Ballot { time: HlcTime::from_unix_ms(9_000), incarnation: 0 }
 }
 
 /// Some nodes; those that are `up` take part.
@@ -19,11 +16,7 @@ struct Cluster {
 
 impl Cluster {
     fn new(count: usize) -> Self {
-        let mut cluster = Self {
-            nodes: Vec::new(),
-            up: vec![true; count],
-            drawn: 0,
-        };
+        let mut cluster = Self { nodes: Vec::new(), up: vec![true; count], drawn: 0 };
         for _ in 0..count {
             let node = cluster.blank();
             cluster.nodes.push(node);
@@ -33,10 +26,7 @@ impl Cluster {
 
     fn blank(&mut self) -> NodeStatus {
         self.drawn += 1;
-        NodeStatus {
-            incarnation: self.drawn,
-            ..NodeStatus::default()
-        }
+        NodeStatus { incarnation: self.drawn, ..NodeStatus::default() }
     }
 
     fn seen(&self) -> Vec<ObservedNode> {
@@ -85,12 +75,7 @@ fn a_first_start_admits_everybody_and_they_remember_each_other() {
         let mut cluster = Cluster::new(3);
         cluster.settle(|i| lossy && i % 2 == 0);
         assert_eq!(cluster.standing(), [Standing::Voting; 3]);
-        assert!(
-            cluster
-                .nodes
-                .iter()
-                .all(|node| node.peers.len() == 2 && node.generation == 1)
-        );
+        assert!(cluster.nodes.iter().all(|node| node.peers.len() == 2 && node.generation == 1));
         assert!(cluster.nodes.iter().all(|node| node.epoch == Some(EPOCH)));
     }
 }
@@ -103,10 +88,7 @@ fn a_first_start_does_not_wait_for_one_node_of_three_but_for_two() {
     assert_eq!(cluster.standing(), [Standing::Blank; 3]);
     cluster.up[1] = true;
     cluster.settle(|_| false);
-    assert_eq!(
-        cluster.standing(),
-        [Standing::Voting, Standing::Voting, Standing::Blank]
-    );
+    assert_eq!(cluster.standing(), [Standing::Voting, Standing::Voting, Standing::Blank]);
     cluster.up[2] = true;
     cluster.settle(|_| false);
     assert_eq!(cluster.standing(), [Standing::Voting; 3]);
@@ -116,11 +98,7 @@ fn a_first_start_does_not_wait_for_one_node_of_three_but_for_two() {
 fn a_node_is_remembered_before_it_votes() {
     let mut cluster = Cluster::new(3);
     let first = plan(&cluster.seen(), 1, above());
-    assert!(
-        first
-            .iter()
-            .all(|(_, request)| matches!(request, NodeRequest::Remember { .. }))
-    );
+    assert!(first.iter().all(|(_, request)| matches!(request, NodeRequest::Remember { .. })));
     // Only one node learns of node 0; that is enough for it, and for nobody else.
     let (to, of_zero) = first.into_iter().find(|(to, _)| *to != 0).unwrap();
     cluster.say(to, &of_zero);
@@ -128,16 +106,7 @@ fn a_node_is_remembered_before_it_votes() {
         .into_iter()
         .filter(|(_, request)| matches!(request, NodeRequest::Admit { .. }))
         .collect();
-    assert_eq!(
-        admitted,
-        [(
-            0,
-            NodeRequest::Admit {
-                incarnation: 1,
-                commit: 0
-            }
-        )]
-    );
+    assert_eq!(admitted, [(0, NodeRequest::Admit { incarnation: 1, commit: 0 })]);
 }
 
 /// Two of five could otherwise lose their disks together, and be taken for new ones although both had voted.
@@ -153,11 +122,7 @@ fn a_new_node_is_admitted_once_as_many_remember_it_as_may_be_lost() {
     };
     for witness in 1..=2 {
         let requests: Vec<_> = plan(&cluster).into_iter().filter(of_first).collect();
-        assert_eq!(
-            requests.len(),
-            3 - witness,
-            "whoever does not know of it is told: {requests:?}"
-        );
+        assert_eq!(requests.len(), 3 - witness, "whoever does not know of it is told: {requests:?}");
         assert!(requests.iter().all(|(place, _)| *place >= witness));
         assert!(cluster.say(requests[0].0, &requests[0].1));
     }
@@ -179,42 +144,14 @@ fn a_lost_disk_is_seen_while_one_other_remembers_and_the_node_is_filled() {
         assert_eq!(cluster.standing(), [FILLING(), Standing::Voting, Standing::Voting]);
         assert_eq!((cluster.nodes[0].generation, cluster.nodes[0].floor), (2, above()));
         // What was said to the one before is not taken for the one after.
-        assert!(!cluster.say(
-            0,
-            &NodeRequest::Admit {
-                incarnation: before.incarnation,
-                commit: 0,
-            }
-        ));
-        assert!(!cluster.say(
-            0,
-            &NodeRequest::Vote {
-                incarnation: before.incarnation,
-                above: above()
-            }
-        ));
+        assert!(!cluster.say(0, &NodeRequest::Admit { incarnation: before.incarnation, commit: 0 }));
+        assert!(!cluster.say(0, &NodeRequest::Vote { incarnation: before.incarnation, above: above() }));
         let incarnation = cluster.nodes[0].incarnation;
-        assert!(!cluster.say(
-            0,
-            &NodeRequest::Vote {
-                incarnation,
-                above: Ballot::ZERO
-            }
-        ));
-        assert!(cluster.say(
-            0,
-            &NodeRequest::Vote {
-                incarnation,
-                above: above()
-            }
-        ));
+        assert!(!cluster.say(0, &NodeRequest::Vote { incarnation, above: Ballot::ZERO }));
+        assert!(cluster.say(0, &NodeRequest::Vote { incarnation, above: above() }));
         cluster.up = vec![true; 3];
         cluster.settle(|_| false);
-        assert_eq!(
-            cluster.standing(),
-            [Standing::Voting; 3],
-            "the others learn of the new incarnation"
-        );
+        assert_eq!(cluster.standing(), [Standing::Voting; 3], "the others learn of the new incarnation");
         assert!(cluster.nodes[1].peers.iter().any(|peer| peer.generation == 2));
     }
 }
@@ -243,10 +180,7 @@ fn a_disk_that_went_back_in_time_is_filled_unless_it_has_got_on_meanwhile() {
     let (place, refill) = plan.first().cloned().unwrap();
     assert_eq!(place, 0);
     cluster.nodes[0].commit = 100;
-    assert!(
-        !cluster.say(0, &refill),
-        "the answer that looked like going back was only older"
-    );
+    assert!(!cluster.say(0, &refill), "the answer that looked like going back was only older");
     cluster.nodes[0].commit = 60;
     assert!(cluster.say(0, &refill));
     assert_eq!(cluster.nodes[0].standing, FILLING());
@@ -259,10 +193,7 @@ fn a_late_admission_is_not_for_the_older_disk_that_was_put_there_since() {
     cluster.settle(|_| false);
     cluster.nodes[0].commit = 100;
     cluster.nodes[0] = cluster.nodes[0].clone().after_restart();
-    let admit = NodeRequest::Admit {
-        incarnation: cluster.nodes[0].incarnation,
-        commit: 100,
-    };
+    let admit = NodeRequest::Admit { incarnation: cluster.nodes[0].incarnation, commit: 100 };
     cluster.nodes[0].commit = 99;
     assert!(!cluster.say(0, &admit));
     cluster.nodes[0].commit = 100;
@@ -302,13 +233,7 @@ fn an_old_copy_of_an_earlier_generation_is_seen() {
     cluster.nodes[0] = cluster.blank();
     cluster.settle(|_| false);
     let incarnation = cluster.nodes[0].incarnation;
-    cluster.say(
-        0,
-        &NodeRequest::Vote {
-            incarnation,
-            above: above(),
-        },
-    );
+    cluster.say(0, &NodeRequest::Vote { incarnation, above: above() });
     cluster.settle(|_| false);
     cluster.nodes[0] = old;
     cluster.settle(|_| false);
@@ -335,10 +260,7 @@ fn a_node_that_ends_while_it_is_filled_is_filled_from_the_start() {
     cluster.nodes[0] = cluster.blank();
     cluster.settle(|_| false);
     let filling = cluster.nodes[0].clone();
-    let vote = NodeRequest::Vote {
-        incarnation: filling.incarnation,
-        above: above(),
-    };
+    let vote = NodeRequest::Vote { incarnation: filling.incarnation, above: above() };
     // A disk from the middle of the refill, put back in the middle of it, or after it, when all know the new incarnation.
     for voted in [false, true] {
         cluster.nodes[0] = filling.clone();
@@ -381,13 +303,7 @@ fn a_lone_node_admits_itself() {
 
 #[test]
 fn what_is_dropped() {
-    let (low, high) = (
-        Ballot {
-            incarnation: 1,
-            ..Ballot::ZERO
-        },
-        above(),
-    );
+    let (low, high) = (Ballot { incarnation: 1, ..Ballot::ZERO }, above());
     let promises = DropRecords::Promises { up_to: low };
     assert!(promises.drops(Ballot::ZERO, low));
     assert!(!promises.drops(Ballot::ZERO, high) && !promises.drops(low, low));

@@ -14,9 +14,7 @@ fn items_with_mutants(path: &Path) -> Vec<String> {
         return Vec::new();
     }
     if let Ok(entries) = fs::read_dir(path) {
-        return entries
-            .flat_map(|entry| items_with_mutants(&entry.unwrap().path()))
-            .collect();
+        return entries.flat_map(|entry| items_with_mutants(&entry.unwrap().path())).collect();
     }
     let source = String::from_utf8_lossy(&fs::read(path).unwrap()).into_owned();
     let items = source.split("\n\n").filter(|item| item.contains(".is_active()"));

@@ -72,9 +72,9 @@ pub fn decide_as(standing: Standing, record: Option<&Record>, floor: Ballot, req
         }
         // The lost disk would have accepted this too, because its promises were all lower, and would then hold the same record. So the
         // node can take a value that its spare has no space for. A blind write depends on the fence that was lost.
-        Request::Accept {
-            ballot, blind: false, ..
-        } if *ballot > floor.max(above) => decide(record, floor.max(above), request),
+        Request::Accept { ballot, blind: false, .. } if *ballot > floor.max(above) => {
+            decide(record, floor.max(above), request)
+        }
         _ => Decision::failed(Failure::NotRefilled.reason()),
     }
 }
@@ -89,19 +89,8 @@ pub fn decide(record: Option<&Record>, floor: Ballot, request: &Request) -> Deci
             None => Reply::Holds(held(record, floor)),
         }),
         Request::Prepare { ballot } => prepare(record, floor, *ballot),
-        Request::Accept {
-            ballot,
-            state,
-            blind,
-            reserve,
-            hint_for,
-        } => {
-            let proposal = Proposal {
-                ballot: *ballot,
-                state,
-                blind: *blind,
-                reserve: *reserve,
-            };
+        Request::Accept { ballot, state, blind, reserve, hint_for } => {
+            let proposal = Proposal { ballot: *ballot, state, blind: *blind, reserve: *reserve };
             let mut decision = accept(record, floor, &proposal);
             if let Change::Put(record) = &mut decision.change
                 && record.accepted == *ballot
@@ -126,24 +115,10 @@ pub fn decide(record: Option<&Record>, floor: Ballot, request: &Request) -> Deci
 #[must_use]
 pub fn held(record: Option<&Record>, floor: Ballot) -> Held {
     let Some(record) = record else {
-        return Held {
-            accepted: Ballot::ZERO,
-            state: None,
-            promised: Ballot::ZERO,
-            floor,
-        };
+        return Held { accepted: Ballot::ZERO, state: None, promised: Ballot::ZERO, floor };
     };
-    let floor = if rules::reports_floor(record) {
-        record.floor
-    } else {
-        Ballot::ZERO
-    };
-    Held {
-        accepted: record.accepted,
-        state: record.state.clone(),
-        promised: record.promised,
-        floor,
-    }
+    let floor = if rules::reports_floor(record) { record.floor } else { Ballot::ZERO };
+    Held { accepted: record.accepted, state: record.state.clone(), promised: record.promised, floor }
 }
 
 /// The payload of an accept request.
@@ -162,10 +137,7 @@ fn prepare(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
     }
     let mut promised = record.cloned().unwrap_or_else(|| Record::empty(floor));
     promised.promised = ballot;
-    Decision {
-        reply: Reply::Promised(held(Some(&promised), floor)),
-        change: Change::Put(promised),
-    }
+    Decision { reply: Reply::Promised(held(Some(&promised), floor)), change: Change::Put(promised) }
 }
 
 /// Phase 2: stores the proposal, unless a higher ballot was promised or accepted.
@@ -202,20 +174,13 @@ fn store(mut record: Record, proposal: &Proposal<'_>) -> Decision {
     // A reservation is the next change's prepare, sent along with this accept.
     let reserve = proposal.reserve.filter(|_| setup::grants_reservations());
     record.promised = record.promised.max(proposal.ballot).max(reserve.unwrap_or_default());
-    Decision {
-        reply: Reply::Accepted {
-            reserved: reserve.is_some(),
-        },
-        change: Change::Put(record),
-    }
+    Decision { reply: Reply::Accepted { reserved: reserve.is_some() }, change: Change::Put(record) }
 }
 
 /// Handles a repeated accept, which is idempotent. It may still grant the reservation, unless a higher ballot was promised meanwhile.
 fn accept_duplicate(record: &Record, proposal: &Proposal<'_>) -> Decision {
     if record.state.as_ref() != Some(proposal.state) {
-        return Decision::only(Reply::Corrupt {
-            ballot: proposal.ballot,
-        });
+        return Decision::only(Reply::Corrupt { ballot: proposal.ballot });
     }
     let Some(reserve) = proposal.reserve else {
         return Decision::only(Reply::Accepted { reserved: false });
@@ -223,10 +188,7 @@ fn accept_duplicate(record: &Record, proposal: &Proposal<'_>) -> Decision {
     let (reserved, promised) = rules::reserve_again(reserve, record.promised);
     let mut decision = Decision::only(Reply::Accepted { reserved });
     if promised != record.promised {
-        decision.change = Change::Put(Record {
-            promised,
-            ..record.clone()
-        });
+        decision.change = Change::Put(Record { promised, ..record.clone() });
     }
     decision
 }
@@ -234,11 +196,7 @@ fn accept_duplicate(record: &Record, proposal: &Proposal<'_>) -> Decision {
 /// Repair: stores a state that is already chosen, so no promise applies to it.
 fn install(record: Option<&Record>, floor: Ballot, ballot: Ballot, state: &State) -> Decision {
     let (accepted, own_floor) = record.map_or((Ballot::ZERO, floor), |record| (record.accepted, record.floor));
-    if accepted == ballot
-        && record
-            .and_then(|record| record.state.as_ref())
-            .is_some_and(|held| held != state)
-    {
+    if accepted == ballot && record.and_then(|record| record.state.as_ref()).is_some_and(|held| held != state) {
         return Decision::only(Reply::Corrupt { ballot });
     }
     if !rules::repair_is_newer(ballot, accepted) || !rules::repair_is_above_floor(ballot, own_floor) {
@@ -247,10 +205,7 @@ fn install(record: Option<&Record>, floor: Ballot, ballot: Ballot, state: &State
     let mut installed = record.cloned().unwrap_or_else(|| Record::empty(floor));
     installed.accepted = ballot;
     installed.state = Some(state.clone());
-    Decision {
-        reply: Reply::Installed,
-        change: Change::Put(installed),
-    }
+    Decision { reply: Reply::Installed, change: Change::Put(installed) }
 }
 
 /// Like [`install`] during a ring change, where the floor does not apply either.
@@ -258,11 +213,7 @@ fn copy(record: Option<&Record>, floor: Ballot, ballot: Ballot, state: &State) -
     let record = record.cloned().unwrap_or_else(|| Record::empty(floor));
     if !lww::wins(ballot, record.accepted) {
         let differs = ballot == record.accepted && record.state.as_ref() != Some(state);
-        return Decision::only(if differs {
-            Reply::Corrupt { ballot }
-        } else {
-            Reply::Installed
-        });
+        return Decision::only(if differs { Reply::Corrupt { ballot } } else { Reply::Installed });
     }
     Decision {
         reply: Reply::Installed,
@@ -289,15 +240,8 @@ fn forget(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
 /// everything up to `ballot` from now on.
 fn retire(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
     let Some(record) = record else {
-        let change = if floor < ballot {
-            Change::Remove { floor: ballot }
-        } else {
-            Change::Nothing
-        };
-        return Decision {
-            reply: Reply::Retired(Retired::Refuses),
-            change,
-        };
+        let change = if floor < ballot { Change::Remove { floor: ballot } } else { Change::Nothing };
+        return Decision { reply: Reply::Retired(Retired::Refuses), change };
     };
     let comparison = match record.accepted {
         accepted if accepted.is_zero() => Retired::Refuses,
@@ -308,11 +252,7 @@ fn retire(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
     let mut decision = Decision::only(Reply::Retired(comparison));
     let (promised, floor) = (record.promised.max(ballot), rules::floor_after_retire(record, ballot));
     if comparison == Retired::Refuses && (promised, floor) != (record.promised, record.floor) {
-        decision.change = Change::Put(Record {
-            promised,
-            floor,
-            ..record.clone()
-        });
+        decision.change = Change::Put(Record { promised, floor, ..record.clone() });
     }
     decision
 }
@@ -331,10 +271,7 @@ fn collect(record: Option<&Record>, floor: Ballot, ballot: Ballot) -> Decision {
 }
 
 fn remove(floor: Ballot) -> Decision {
-    Decision {
-        reply: Reply::Forgotten,
-        change: Change::Remove { floor },
-    }
+    Decision { reply: Reply::Forgotten, change: Change::Remove { floor } }
 }
 
 impl Decision {
@@ -343,16 +280,11 @@ impl Decision {
     }
 
     pub(crate) fn failed(reason: &str) -> Self {
-        Self::only(Reply::Failed {
-            reason: reason.to_owned(),
-        })
+        Self::only(Reply::Failed { reason: reason.to_owned() })
     }
 
     pub(crate) fn only(reply: Reply) -> Self {
-        Self {
-            reply,
-            change: Change::Nothing,
-        }
+        Self { reply, change: Change::Nothing }
     }
 }
 

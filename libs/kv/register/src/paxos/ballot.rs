@@ -89,10 +89,7 @@ pub struct Ballot {
 
 impl Ballot {
     /// Below every ballot that is ever generated: "nothing accepted", "nothing promised".
-    pub const ZERO: Self = Self {
-        time: HlcTime::ZERO,
-        incarnation: 0,
-    };
+    pub const ZERO: Self = Self { time: HlcTime::ZERO, incarnation: 0 };
 
     /// As 16 bytes that order like ballots.
     #[must_use]
@@ -105,10 +102,7 @@ impl Ballot {
     #[expect(clippy::cast_possible_truncation, reason = "the lower half of 128 bits is meant")]
     pub fn from_bytes(bytes: [u8; 16]) -> Self {
         let bits = u128::from_be_bytes(bytes);
-        Self {
-            time: HlcTime::from_bits((bits >> 64) as u64),
-            incarnation: bits as u64,
-        }
+        Self { time: HlcTime::from_bits((bits >> 64) as u64), incarnation: bits as u64 }
     }
 
     /// The text that [`fmt::Display`] gives, in ASCII.
@@ -155,15 +149,9 @@ impl FromStr for Ballot {
         let (time, incarnation) = text.split_once('-').ok_or_else(error)?;
         let hex = |part: &str| {
             let digits = part.len() == 16 && part.bytes().all(|b| b.is_ascii_hexdigit());
-            digits
-                .then(|| u64::from_str_radix(part, 16).ok())
-                .flatten()
-                .ok_or_else(error)
+            digits.then(|| u64::from_str_radix(part, 16).ok()).flatten().ok_or_else(error)
         };
-        Ok(Self {
-            time: HlcTime::from_bits(hex(time)?),
-            incarnation: hex(incarnation)?,
-        })
+        Ok(Self { time: HlcTime::from_bits(hex(time)?), incarnation: hex(incarnation)? })
     }
 }
 
@@ -191,11 +179,7 @@ impl Clock {
     /// A clock for a coordinator (or node) of this incarnation. `resume_above` is the highest reading known from before.
     #[must_use]
     pub fn new(incarnation: u64, max_skew_ms: u64, resume_above: HlcTime) -> Self {
-        Self {
-            last: resume_above,
-            incarnation,
-            max_skew_ms,
-        }
+        Self { last: resume_above, incarnation, max_skew_ms }
     }
 
     /// The incarnation that this clock stamps into ballots.
@@ -218,10 +202,7 @@ impl Clock {
 
     /// A new ballot above everything this clock has seen.
     pub fn ballot(&mut self, now_unix_ms: u64) -> Ballot {
-        Ballot {
-            time: self.tick(now_unix_ms),
-            incarnation: self.incarnation,
-        }
+        Ballot { time: self.tick(now_unix_ms), incarnation: self.incarnation }
     }
 
     /// A new ballot that is also above `other` (learnt from a rejection). Fails if `other` is beyond the skew bound.
@@ -234,10 +215,7 @@ impl Clock {
     pub fn observe(&mut self, other: HlcTime, now_unix_ms: u64) -> Result<(), SkewError> {
         let ahead_ms = other.unix_ms().saturating_sub(now_unix_ms);
         if ahead_ms > self.max_skew_ms {
-            return Err(SkewError {
-                ahead_ms,
-                max_ms: self.max_skew_ms,
-            });
+            return Err(SkewError { ahead_ms, max_ms: self.max_skew_ms });
         }
         self.last = self.last.max(other);
         Ok(())

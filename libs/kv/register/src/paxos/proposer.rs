@@ -79,12 +79,7 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self {
-            deadline_ms: 2_000,
-            phase_ms: 700,
-            spare_after_ms: 100,
-            backoff_ms: 4,
-        }
+        Self { deadline_ms: 2_000, phase_ms: 700, spare_after_ms: 100, backoff_ms: 4 }
     }
 }
 
@@ -133,11 +128,7 @@ impl Coordinator {
     /// A random backoff in milliseconds (`tries` is 0 for the first retry), longer when yielding to a preferred coordinator.
     fn pause_ms(&mut self, tries: u32, yields: bool) -> u64 {
         let longest = self.limits.backoff_ms << tries.min(MAX_DOUBLINGS);
-        let longest = if yields {
-            longest.saturating_mul(YIELD_BACKOFF_FACTOR)
-        } else {
-            longest
-        };
+        let longest = if yields { longest.saturating_mul(YIELD_BACKOFF_FACTOR) } else { longest };
         if longest == 0 { 0 } else { self.random.up_to(longest) }
     }
 }

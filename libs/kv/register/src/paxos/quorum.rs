@@ -52,11 +52,7 @@ impl Lists {
     /// One list of `nodes`, the first `homes` of which are homes.
     #[must_use]
     pub const fn one(homes: usize, nodes: usize) -> Self {
-        Self {
-            homes,
-            voters: nodes,
-            change: None,
-        }
+        Self { homes, voters: nodes, change: None }
     }
 
     /// The old list votes, and the new one is being filled. Also returns the nodes by rank: the old list, then the rest of the new one.
@@ -204,10 +200,7 @@ mod tests {
     use super::*;
 
     fn list(nodes: &[u8]) -> List<'_, u8> {
-        List {
-            nodes,
-            homes: nodes.len().div_ceil(2),
-        }
+        List { nodes, homes: nodes.len().div_ceil(2) }
     }
 
     fn is_quorum((lists, nodes): &(Lists, Vec<u8>), of: &[u8]) -> bool {

@@ -104,11 +104,7 @@ pub fn adopt(
         return Ok(None);
     }
 
-    let mut status = NodeStatus {
-        epoch: Some(document.epoch),
-        floor: node.floor.max(document.floor),
-        ..node.clone()
-    };
+    let mut status = NodeStatus { epoch: Some(document.epoch), floor: node.floor.max(document.floor), ..node.clone() };
     let mut stale = place.map(|own| own.stale.clone()).unwrap_or_default();
     if own_number < document.settled_at {
         mark_moved_partitions_stale(&mut stale, keeps);
@@ -133,11 +129,7 @@ pub fn adopt(
         status.incarnation = fresh_incarnation;
         status.peers = Vec::new();
     }
-    let place = NodeRingState {
-        document: document.clone(),
-        name: Arc::clone(name),
-        stale,
-    };
+    let place = NodeRingState { document: document.clone(), name: Arc::clone(name), stale };
     Ok(Some(Adopted { status, place }))
 }
 
@@ -159,10 +151,7 @@ fn check_identity(node: &NodeStatus, place: Option<&NodeRingState>, adoption: &A
         None => listed_as.map(|peer| &peer.name),
     };
     match own_name {
-        Some(own) if own != name => Err(AdoptionError::OtherName {
-            own: Arc::clone(own),
-            addressed: Arc::clone(name),
-        }),
+        Some(own) if own != name => Err(AdoptionError::OtherName { own: Arc::clone(own), addressed: Arc::clone(name) }),
         None if place.is_none() && !document.has_member(name) => Err(AdoptionError::Stranger),
         _ => Ok(()),
     }

@@ -32,12 +32,7 @@ impl CopyKey {
     /// A key with these lists.
     #[must_use]
     pub fn new(lists: Lists) -> Self {
-        Self {
-            step: Step::New,
-            lacking: lists.future_homes().to_vec(),
-            exchange: Exchange::new(lists.nodes()),
-            lists,
-        }
+        Self { step: Step::New, lacking: lists.future_homes().to_vec(), exchange: Exchange::new(lists.nodes()), lists }
     }
 
     fn held(&self) -> impl Iterator<Item = (usize, &Held)> + Clone {

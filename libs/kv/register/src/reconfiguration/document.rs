@@ -188,11 +188,7 @@ impl Document {
     /// The acceptor rules that this document adds for every key.
     #[must_use]
     pub const fn rules(&self) -> RingRules {
-        RingRules {
-            stage: self.stage(),
-            bar: self.bar,
-            floor: self.floor,
-        }
+        RingRules { stage: self.stage(), bar: self.bar, floor: self.floor }
     }
 
     /// Whether `other` is a later document of the same cluster. Document 1 names no cluster, so any later one may follow it.
@@ -223,11 +219,7 @@ impl Document {
     /// the register then holds the successor.
     #[must_use]
     pub fn proposal(&self) -> Command {
-        Command::Cas {
-            expect: Expect::Version(None),
-            new: self.to_json().into(),
-            fence: None,
-        }
+        Command::Cas { expect: Expect::Version(None), new: self.to_json().into(), fence: None }
     }
 
     /// The stored form.

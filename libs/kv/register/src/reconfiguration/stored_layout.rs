@@ -22,11 +22,7 @@ struct StoredLayout {
 ///
 /// It would hash the zones as part of the seats. Earlier kvstores only pass the number on.
 fn mark_of(ring: &Layout) -> usize {
-    if has_zones(ring) && !ScriptedMutant::ZonesUnmarked.is_active() {
-        ZONES_MARK
-    } else {
-        0
-    }
+    if has_zones(ring) && !ScriptedMutant::ZonesUnmarked.is_active() { ZONES_MARK } else { 0 }
 }
 
 impl Serialize for Layout {

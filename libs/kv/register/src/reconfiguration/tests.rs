@@ -19,10 +19,7 @@ use crate::state::{Lineage, Record, State};
 const ORIGIN: Epoch = Epoch(7);
 
 fn ballot(time: u64) -> Ballot {
-    Ballot {
-        time: HlcTime::from_bits(time),
-        incarnation: 1,
-    }
+    Ballot { time: HlcTime::from_bits(time), incarnation: 1 }
 }
 
 /// The state that belongs to the ballot of this time.
@@ -41,20 +38,11 @@ fn prepare(time: u64) -> Request {
 }
 
 fn accept(time: u64) -> Request {
-    Request::Accept {
-        ballot: ballot(time),
-        state: state(time),
-        blind: false,
-        reserve: None,
-        hint_for: None,
-    }
+    Request::Accept { ballot: ballot(time), state: state(time), blind: false, reserve: None, hint_for: None }
 }
 
 fn copy(time: u64) -> Request {
-    Request::Copy {
-        ballot: ballot(time),
-        state: state(time),
-    }
+    Request::Copy { ballot: ballot(time), state: state(time) }
 }
 
 /// A list with two homes.
@@ -69,36 +57,21 @@ fn layout(names: &str) -> Layout {
         url: format!("http://{name}").into(),
         seat: name.to_string().into(),
     };
-    Layout {
-        nodes: names.chars().map(member).collect(),
-        rf: 2,
-    }
+    Layout { nodes: names.chars().map(member).collect(), rf: 2 }
 }
 
 /// A node that has never voted. Its incarnation is the code of its letter.
 fn blank(name: char) -> NodeStatus {
-    NodeStatus {
-        incarnation: name.into(),
-        ..NodeStatus::default()
-    }
+    NodeStatus { incarnation: name.into(), ..NodeStatus::default() }
 }
 
 /// A node that was admitted under document 1.
 fn voting(name: char) -> NodeStatus {
-    NodeStatus {
-        generation: 1,
-        standing: Standing::Voting,
-        epoch: Some(ORIGIN),
-        commit: 5,
-        ..blank(name)
-    }
+    NodeStatus { generation: 1, standing: Standing::Voting, epoch: Some(ORIGIN), commit: 5, ..blank(name) }
 }
 
 fn seen(name: char, status: NodeStatus) -> ObservedNode {
-    ObservedNode {
-        name: name.to_string().into(),
-        status: Some(status),
-    }
+    ObservedNode { name: name.to_string().into(), status: Some(status) }
 }
 
 /// The nodes `a` to `f`: those of the document's ring vote, and the others are new.
@@ -121,10 +94,7 @@ fn begun(from: &Document, names: &str) -> Document {
 
 /// A verification that has observed this clock and this floor.
 fn verification_at(clock: u64, floor: u64) -> Verification {
-    let status = NodeStatus {
-        floor: ballot(floor),
-        ..voting('a')
-    };
+    let status = NodeStatus { floor: ballot(floor), ..voting('a') };
     let mut verification = Verification::default();
     verification.observe(0, HlcTime::from_bits(clock), &status);
     verification
@@ -150,10 +120,7 @@ struct Node {
 impl Node {
     fn new(stage: Stage) -> Self {
         Self {
-            rules: RingRules {
-                stage,
-                ..RingRules::default()
-            },
+            rules: RingRules { stage, ..RingRules::default() },
             standing: Standing::Voting,
             record: None,
             floor: Ballot::ZERO,
@@ -161,9 +128,7 @@ impl Node {
     }
 
     fn serve(&mut self, request: &Request) -> Reply {
-        let decision = self
-            .rules
-            .decide(self.standing, self.record.as_ref(), self.floor, request);
+        let decision = self.rules.decide(self.standing, self.record.as_ref(), self.floor, request);
         assert_eq!(crate::mutants::take_violation(), None);
         match decision.change {
             Change::Nothing => {}

@@ -62,13 +62,7 @@ impl Verification {
     /// it may depend on floors that the verification has not seen.
     #[must_use]
     pub const fn is_carried_by(get: &Outcome) -> bool {
-        matches!(
-            get,
-            Outcome::Answered {
-                answer: Answer::Value { .. },
-                ..
-            }
-        )
+        matches!(get, Outcome::Answered { answer: Answer::Value { .. }, .. })
     }
 
     /// Rule: the new ring's nodes raise their bar to the highest clock that verification saw, and so reject all ballots up to it.
@@ -77,10 +71,7 @@ impl Verification {
         if Mutant::PromisesLeftBehind.is_active() {
             return Ballot::ZERO;
         }
-        Ballot {
-            time: self.clock,
-            incarnation: u64::MAX,
-        }
+        Ballot { time: self.clock, incarnation: u64::MAX }
     }
 
     /// Rule: the new ring inherits the highest floor of the old one. Otherwise a change that was deleted and collected would look as if it

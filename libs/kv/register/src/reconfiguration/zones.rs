@@ -75,10 +75,7 @@ impl Zones {
 
     /// So many nodes without zones, of which any `may_be_missing` may fail.
     pub(crate) fn counted(nodes: usize, may_be_missing: usize) -> Self {
-        Self {
-            may_be_missing,
-            ..Self::group(&vec![(None, false); nodes], 0)
-        }
+        Self { may_be_missing, ..Self::group(&vec![(None, false); nodes], 0) }
     }
 
     /// `nodes` has each node's zone, and whether it is in the ring.

@@ -97,10 +97,7 @@ impl Handoff {
                     fence: held.state.as_ref().map_or(0, |state| state.fence),
                 }),
                 Some(Reply::Digest(digest)) if self.phase == Phase::Comparing => {
-                    self.is_hint(*digest).then_some(HomeCopy {
-                        accepted: ballot,
-                        fence,
-                    })
+                    self.is_hint(*digest).then_some(HomeCopy { accepted: ballot, fence })
                 }
                 _ => return end(Ended::Done(false)),
             };
@@ -135,9 +132,7 @@ impl Handoff {
     fn decide(&mut self, is_chosen: bool) -> Vec<Action> {
         let (ballot, fence, mut copies) = (self.ballot, self.state.fence, self.homes.iter().flatten());
         // A newer state can lack our fence if it stems from a blind write, which does not read the key first.
-        let fence_known = copies
-            .clone()
-            .any(|copy| copy.accepted >= ballot && copy.fence >= fence);
+        let fence_known = copies.clone().any(|copy| copy.accepted >= ballot && copy.fence >= fence);
         let fence_missing = copies.any(|copy| copy.accepted > ballot && copy.fence < fence);
         // If only some homes know the fence, dropping the spare's copy could leave a quorum without it. If no home knows it, the copy may
         // go: the record was never chosen, because every quorum includes a home, and that home would have kept the fence.
@@ -162,21 +157,14 @@ impl Handoff {
         let request = if is_chosen || setup::installs_every_hint() {
             Request::Install { ballot, state }
         } else {
-            Request::Accept {
-                ballot,
-                state,
-                blind: true,
-                reserve: None,
-                hint_for: None,
-            }
+            Request::Accept { ballot, state, blind: true, reserve: None, hint_for: None }
         };
         self.exchange.send(homes, &request)
     }
 
     fn forget(&mut self) -> Vec<Action> {
         self.phase = Phase::Forgetting;
-        self.exchange
-            .send([self.spare], &Request::Forget { ballot: self.ballot })
+        self.exchange.send([self.spare], &Request::Forget { ballot: self.ballot })
     }
 
     fn evaluate_writes(&mut self) -> Vec<Action> {
@@ -184,11 +172,7 @@ impl Handoff {
         if self.exchange.replies.iter().any(is_rejection) {
             return end(Ended::Settle);
         }
-        if must_check_write() {
-            self.compare_homes()
-        } else {
-            self.forget()
-        }
+        if must_check_write() { self.compare_homes() } else { self.forget() }
     }
 }
 
@@ -229,10 +213,7 @@ mod tests {
     use crate::state::Record;
 
     fn ballot(time: u64) -> Ballot {
-        Ballot {
-            time: HlcTime::from_bits(time),
-            incarnation: 1,
-        }
+        Ballot { time: HlcTime::from_bits(time), incarnation: 1 }
     }
 
     fn state(time: u64) -> State {
@@ -259,22 +240,14 @@ mod tests {
     }
 
     fn accept(time: u64) -> Request {
-        Request::Accept {
-            ballot: ballot(time),
-            state: state(time),
-            blind: false,
-            reserve: None,
-            hint_for: None,
-        }
+        Request::Accept { ballot: ballot(time), state: state(time), blind: false, reserve: None, hint_for: None }
     }
 
     /// Runs a handoff from node 2 to nodes 0 and 1, of which `dead` does not respond.
     fn run(nodes: &mut [Node; 3], dead: Option<usize>) -> Ended {
         let held = nodes[2].0.clone().unwrap();
         let machine = Handoff::new(held.accepted, held.state.unwrap(), 2, 2, 3);
-        maintenance::run(machine, |rank, request| {
-            (Some(rank) != dead).then(|| serve(&mut nodes[rank], request))
-        })
+        maintenance::run(machine, |rank, request| (Some(rank) != dead).then(|| serve(&mut nodes[rank], request)))
     }
 
     #[test]
@@ -322,13 +295,8 @@ mod tests {
         let mut nodes: [Node; 3] = Default::default();
         let mut fenced = state(5);
         fenced.fence = 3;
-        let accept_fenced = Request::Accept {
-            ballot: ballot(5),
-            state: fenced,
-            blind: false,
-            reserve: None,
-            hint_for: None,
-        };
+        let accept_fenced =
+            Request::Accept { ballot: ballot(5), state: fenced, blind: false, reserve: None, hint_for: None };
         serve(&mut nodes[0], &accept_fenced);
         serve(&mut nodes[2], &accept_fenced);
         // Node 1 missed the fenced change, and accepted a blind write that the others reject.
@@ -336,11 +304,7 @@ mod tests {
         assert_eq!(run(&mut nodes, None), Ended::Settle);
         assert!(nodes[2].0.is_some());
         nodes[0] = nodes[1].clone();
-        assert_eq!(
-            run(&mut nodes, None),
-            Ended::Done(true),
-            "no home knows it: never chosen"
-        );
+        assert_eq!(run(&mut nodes, None), Ended::Done(true), "no home knows it: never chosen");
     }
 
     #[test]

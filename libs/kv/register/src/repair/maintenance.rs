@@ -63,12 +63,7 @@ pub(crate) struct Exchange {
 impl Exchange {
     /// An exchange with `nodes` nodes, before its first round.
     pub(crate) fn new(nodes: usize) -> Self {
-        Self {
-            replies: vec![None; nodes],
-            failures: vec![None; nodes],
-            round: 0,
-            outstanding: 0,
-        }
+        Self { replies: vec![None; nodes], failures: vec![None; nodes], round: 0, outstanding: 0 }
     }
 
     /// Begins a round: sends the request to these ranks.
@@ -76,11 +71,7 @@ impl Exchange {
         self.round += 1;
         self.replies.fill(None);
         self.failures.fill(None);
-        let send = |rank| Action::Send {
-            round: self.round,
-            rank,
-            request: request.clone(),
-        };
+        let send = |rank| Action::Send { round: self.round, rank, request: request.clone() };
         let sends: Vec<_> = ranks.into_iter().map(send).collect();
         self.outstanding = sends.len();
         sends
@@ -123,12 +114,7 @@ pub(crate) fn run(mut job: impl Maintenance, mut serve: impl FnMut(usize, &Reque
                 };
                 next.push(match serve(rank, &request) {
                     Some(reply) => Event::Reply { round, rank, reply },
-                    None => Event::Failed {
-                        round,
-                        rank,
-                        delivered: true,
-                        reason: String::new(),
-                    },
+                    None => Event::Failed { round, rank, delivered: true, reason: String::new() },
                 });
             }
         }

@@ -104,10 +104,7 @@ mod tests {
     use crate::paxos::ballot::HlcTime;
 
     fn ballot(n: u64) -> Ballot {
-        Ballot {
-            time: HlcTime::from_bits(n),
-            incarnation: n % 3,
-        }
+        Ballot { time: HlcTime::from_bits(n), incarnation: n % 3 }
     }
 
     #[test]

@@ -13,10 +13,7 @@ use crate::{Ballot, HlcTime, Key, Lineage, Lists, Record, Reply, Request, Reques
 const NOW_MS: u64 = 1_000;
 
 fn ballot(time: u64) -> Ballot {
-    Ballot {
-        time: HlcTime::from_unix_ms(time),
-        incarnation: 1,
-    }
+    Ballot { time: HlcTime::from_unix_ms(time), incarnation: 1 }
 }
 
 fn state(time: u64) -> State {
@@ -57,13 +54,8 @@ impl Nodes {
 
     /// Returns whether all these nodes have accepted.
     fn write(&mut self, ranks: impl IntoIterator<Item = usize>, time: u64) -> bool {
-        let accept = Request::Accept {
-            ballot: ballot(time),
-            state: state(time),
-            blind: false,
-            reserve: None,
-            hint_for: None,
-        };
+        let accept =
+            Request::Accept { ballot: ballot(time), state: state(time), blind: false, reserve: None, hint_for: None };
         let mut replies = ranks.into_iter().map(|rank| self.serve(rank, &accept));
         replies.all(|reply| matches!(reply, Reply::Accepted { .. }))
     }
@@ -97,10 +89,7 @@ impl Nodes {
             names: (0..self.held.len()).map(|rank| rank.to_string().into()).collect(),
             suspected: (0..self.held.len()).map(|rank| rank == 0).collect(),
         };
-        let (retry, mut coordinator) = (
-            Retry::Never(RequestId(1)),
-            Coordinator::new(7, 500, Limits::default(), 7),
-        );
+        let (retry, mut coordinator) = (Retry::Never(RequestId(1)), Coordinator::new(7, 500, Limits::default(), 7));
         let mut operation = Operation::new(Key::data("k"), command, retry, Consistency::Quorum, members, true);
         let mut actions = VecDeque::from(operation.handle(&mut coordinator, NOW_MS, Event::Start));
         self.log.clear();
@@ -109,12 +98,7 @@ impl Nodes {
                 Action::Done(Outcome::Answered { answer, .. }) => return answer,
                 Action::Done(outcome) => panic!("{outcome:?}"),
                 Action::Send { round, rank: 0, .. } => {
-                    let failed = Event::Failed {
-                        round,
-                        rank: 0,
-                        delivered: false,
-                        reason: String::new(),
-                    };
+                    let failed = Event::Failed { round, rank: 0, delivered: false, reason: String::new() };
                     actions.extend(operation.handle(&mut coordinator, NOW_MS, failed));
                 }
                 Action::Send { round, rank, request } if before(self, round, rank) => {
@@ -131,20 +115,12 @@ impl Nodes {
 fn assert_exposes(mutant: ScriptedMutant, rfs: &[usize], history: fn(&mut Nodes) -> bool) {
     for (rf, injected) in rfs.iter().flat_map(|rf| [(*rf, Some(mutant)), (*rf, None)]) {
         inject_scripted(injected);
-        assert_eq!(
-            history(&mut Nodes::new(rf)),
-            injected.is_none(),
-            "RF={rf}, {injected:?}"
-        );
+        assert_eq!(history(&mut Nodes::new(rf)), injected.is_none(), "RF={rf}, {injected:?}");
     }
 }
 
 fn cas_from(old: u64) -> Command {
-    Command::Cas {
-        expect: Expect::Value(old.into()),
-        new: "0".into(),
-        fence: None,
-    }
+    Command::Cas { expect: Expect::Value(old.into()), new: "0".into(), fence: None }
 }
 
 #[test]
@@ -177,10 +153,9 @@ fn floors_that_keep_rising_do_not_keep_a_read_going() {
 #[test]
 fn a_handoff_between_two_replies_hides_no_key() {
     for rf in [2, 3] {
-        for (mutant, command) in [
-            (Mutant::ForgottenWitnessInRead, Command::Get),
-            (Mutant::ForgottenWitnessInPrepare, cas_from(5)),
-        ] {
+        for (mutant, command) in
+            [(Mutant::ForgottenWitnessInRead, Command::Get), (Mutant::ForgottenWitnessInPrepare, cas_from(5))]
+        {
             for injected in [Some(mutant), None] {
                 inject(injected);
                 let mut nodes = Nodes::new(rf);
@@ -233,15 +208,8 @@ fn a_handoff_reads_no_value_and_sends_one_to_each_home_that_lacks_it() {
         nodes.write(0..rf, 1);
         nodes.write(1..=rf, 5);
         assert_eq!(nodes.hand_off(rf), Ended::Done(true));
-        let installs = nodes
-            .log
-            .iter()
-            .filter(|request| matches!(request, Request::Install { .. }));
-        assert!(
-            installs.count() == 1 && !nodes.log.contains(&Request::Read),
-            "{:?}",
-            nodes.log
-        );
+        let installs = nodes.log.iter().filter(|request| matches!(request, Request::Install { .. }));
+        assert!(installs.count() == 1 && !nodes.log.contains(&Request::Read), "{:?}", nodes.log);
         assert_eq!(nodes.holders_of(5), rf);
     }
 }

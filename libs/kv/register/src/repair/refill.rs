@@ -80,10 +80,7 @@ impl Refill {
     #[must_use]
     pub fn of_damaged(above: Ballot, lists: Lists, target: usize) -> Self {
         let above = damage::restore_above(above);
-        Self {
-            loss: Loss::Record,
-            ..Self::in_lists(above, lists, target)
-        }
+        Self { loss: Loss::Record, ..Self::in_lists(above, lists, target) }
     }
 
     /// Whether the job has failed because damaged records leave the other nodes without a quorum, even if all silent ones return.
@@ -111,10 +108,7 @@ impl Refill {
         let is_damage = self.loss == Loss::Record;
         // A record above the floor was stored after the loss, so the node votes on this key already. A node with a damaged record fails
         // every read, so any reply from it shows that the record is restored.
-        if self
-            .accepted(self.target)
-            .is_some_and(|accepted| is_damage || accepted > self.above)
-        {
+        if self.accepted(self.target).is_some_and(|accepted| is_damage || accepted > self.above) {
             return end(Ended::Done(true));
         }
         let others = || (0..self.lists.voters()).filter(|rank| *rank != self.target);
@@ -125,10 +119,7 @@ impl Refill {
         if !self.lists.is_quorum(responded.clone()) && (is_damage || responded.count() < others().count()) {
             return end(Ended::Done(false));
         }
-        let newest = others()
-            .filter_map(|rank| self.accepted(rank))
-            .max()
-            .unwrap_or_default();
+        let newest = others().filter_map(|rank| self.accepted(rank)).max().unwrap_or_default();
         let exact = others().filter(|rank| self.accepted(*rank) == Some(newest));
         if newest.is_zero() && !is_damage {
             // The others have dropped the key since it was listed. Anything that this node may have held of it is below every node's floor.
@@ -160,9 +151,7 @@ impl Refill {
 
     fn evaluate_install(&mut self) -> Vec<Action> {
         // A higher ballot will do too, because a client may have written the key since the install.
-        let filled = self
-            .accepted(self.target)
-            .is_some_and(|accepted| accepted >= self.installed);
+        let filled = self.accepted(self.target).is_some_and(|accepted| accepted >= self.installed);
         let ended = match &self.exchange.replies[self.target] {
             Some(_) if filled => Ended::Done(true),
             None => Ended::Done(false),
@@ -225,10 +214,7 @@ mod tests {
     use crate::state::{Lineage, Record};
 
     fn ballot(time: u64) -> Ballot {
-        Ballot {
-            time: HlcTime::from_bits(time),
-            incarnation: 1,
-        }
+        Ballot { time: HlcTime::from_bits(time), incarnation: 1 }
     }
 
     fn accept(time: u64) -> Request {
@@ -239,13 +225,7 @@ mod tests {
             expires_at_ms: None,
             lineage: Lineage::default(),
         };
-        Request::Accept {
-            ballot: ballot(time),
-            state,
-            blind: false,
-            reserve: None,
-            hint_for: None,
-        }
+        Request::Accept { ballot: ballot(time), state, blind: false, reserve: None, hint_for: None }
     }
 
     struct Node {
@@ -274,11 +254,7 @@ mod tests {
     /// Two voting nodes, and node `target` being filled above ballot 10.
     fn nodes(target: usize) -> Vec<Node> {
         let node = |rank| Node {
-            standing: if rank == target {
-                Standing::Filling { above: ballot(10) }
-            } else {
-                Standing::Voting
-            },
+            standing: if rank == target { Standing::Filling { above: ballot(10) } } else { Standing::Voting },
             record: None,
             damaged_above: None,
             floor: ballot(10),
@@ -288,9 +264,7 @@ mod tests {
 
     fn run(nodes: &mut [Node], target: usize, dead: Option<usize>) -> Ended {
         let machine = Refill::new(ballot(10), 2, 3, target);
-        maintenance::run(machine, |rank, request| {
-            (dead != Some(rank)).then(|| nodes[rank].serve(request))
-        })
+        maintenance::run(machine, |rank, request| (dead != Some(rank)).then(|| nodes[rank].serve(request)))
     }
 
     #[test]
@@ -304,11 +278,7 @@ mod tests {
         assert_eq!(run(&mut nodes, 0, None), Ended::Done(true));
         let record = nodes[0].record.as_ref().unwrap();
         assert_eq!((record.accepted, record.floor), (ballot(11), ballot(10)));
-        assert_eq!(
-            nodes[0].serve(&accept(12)),
-            Reply::Accepted { reserved: false },
-            "it counts for this key now"
-        );
+        assert_eq!(nodes[0].serve(&accept(12)), Reply::Accepted { reserved: false }, "it counts for this key now");
         assert_eq!(run(&mut nodes, 0, None), Ended::Done(true), "already there");
     }
 
@@ -334,11 +304,7 @@ mod tests {
         let mut nodes = nodes(0);
         nodes[1].floor = Ballot::ZERO;
         nodes[1].serve(&accept(9));
-        assert_eq!(
-            run(&mut nodes, 0, None),
-            Ended::Settle,
-            "chosen with the lost disk, perhaps"
-        );
+        assert_eq!(run(&mut nodes, 0, None), Ended::Settle, "chosen with the lost disk, perhaps");
         nodes[1].serve(&accept(11));
         assert_eq!(run(&mut nodes, 0, None), Ended::Settle, "only one holds it");
         assert_eq!(nodes[0].record, None);
@@ -366,11 +332,7 @@ mod tests {
             nodes[other].serve(&accept(11));
         }
         assert_eq!(run(&mut nodes, 0, Some(2)), Ended::Done(false));
-        assert_eq!(
-            run(&mut nodes, 0, Some(0)),
-            Ended::Done(false),
-            "it was given, but did it arrive?"
-        );
+        assert_eq!(run(&mut nodes, 0, Some(0)), Ended::Done(false), "it was given, but did it arrive?");
     }
 
     /// Four voting nodes, of which `target` has lost a record up to ballot 20.
@@ -393,25 +355,13 @@ mod tests {
     fn a_damaged_home_spare_or_stranger_takes_only_what_is_chosen_above_its_promises_and_its_floor() {
         for target in [0, 2, 3] {
             let mut nodes = damaged(target);
-            assert_eq!(
-                restore(&mut nodes, Lists::one(2, 3), target),
-                Ended::Settle,
-                "nobody holds it"
-            );
-            for (time, floor, ended) in [
-                (20, 0, Ended::Settle),
-                (21, 21, Ended::Settle),
-                (22, 21, Ended::Done(true)),
-            ] {
+            assert_eq!(restore(&mut nodes, Lists::one(2, 3), target), Ended::Settle, "nobody holds it");
+            for (time, floor, ended) in [(20, 0, Ended::Settle), (21, 21, Ended::Settle), (22, 21, Ended::Done(true))] {
                 nodes[target].floor = ballot(floor);
                 for (rank, node) in nodes.iter_mut().enumerate() {
                     assert_eq!(node.serve(&accept(time)).is_abstention(), rank == target);
                 }
-                assert_eq!(
-                    restore(&mut nodes, Lists::one(2, 3), target),
-                    ended,
-                    "{target} at {time}"
-                );
+                assert_eq!(restore(&mut nodes, Lists::one(2, 3), target), ended, "{target} at {time}");
             }
             assert_eq!(nodes[target].record.as_ref().unwrap().accepted, ballot(22));
         }

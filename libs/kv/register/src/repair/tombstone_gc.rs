@@ -54,21 +54,13 @@ impl CollectTombstone {
     /// A tombstone that some node of a list of `nodes` holds. See [`may_be_collected`].
     #[must_use]
     pub fn new(ballot: Ballot, state: State, nodes: usize) -> Self {
-        Self {
-            ballot,
-            state,
-            nodes,
-            phase: Phase::New,
-            checks: 0,
-            exchange: Exchange::new(nodes),
-        }
+        Self { ballot, state, nodes, phase: Phase::New, checks: 0, exchange: Exchange::new(nodes) }
     }
 
     fn retire(&mut self) -> Vec<Action> {
         self.checks += 1;
         self.phase = Phase::Retiring;
-        self.exchange
-            .send(0..self.nodes, &Request::Retire { ballot: self.ballot })
+        self.exchange.send(0..self.nodes, &Request::Retire { ballot: self.ballot })
     }
 
     fn evaluate(&mut self) -> Vec<Action> {
@@ -77,11 +69,8 @@ impl CollectTombstone {
             let ranks = replies.filter(move |(_, reply)| **reply == Some(Reply::Retired(wanted)));
             ranks.map(|(rank, _)| rank).collect::<Vec<_>>()
         };
-        let (holds, rejects, older) = (
-            ranks_with(Retired::Holds).len(),
-            ranks_with(Retired::Refuses).len(),
-            ranks_with(Retired::Older),
-        );
+        let (holds, rejects, older) =
+            (ranks_with(Retired::Holds).len(), ranks_with(Retired::Refuses).len(), ranks_with(Retired::Older));
         if !all_nodes_agree(holds + rejects + older.len(), self.nodes) || !ranks_with(Retired::Newer).is_empty() {
             // A node is down, or holds something newer.
             return end(Ended::Done(false));
@@ -99,10 +88,7 @@ impl CollectTombstone {
             return end(Ended::Settle);
         }
         self.phase = Phase::Writing;
-        let request = Request::Install {
-            ballot: self.ballot,
-            state: self.state.clone(),
-        };
+        let request = Request::Install { ballot: self.ballot, state: self.state.clone() };
         self.exchange.send(older, &request)
     }
 }
@@ -144,10 +130,7 @@ mod tests {
     use crate::state::{Lineage, Record};
 
     fn ballot(time: u64) -> Ballot {
-        Ballot {
-            time: HlcTime::from_bits(time),
-            incarnation: 1,
-        }
+        Ballot { time: HlcTime::from_bits(time), incarnation: 1 }
     }
 
     fn state(time: u64, value: Option<&str>) -> State {
@@ -161,13 +144,7 @@ mod tests {
     }
 
     fn accept(time: u64, value: Option<&str>) -> Request {
-        Request::Accept {
-            ballot: ballot(time),
-            state: state(time, value),
-            blind: false,
-            reserve: None,
-            hint_for: None,
-        }
+        Request::Accept { ballot: ballot(time), state: state(time, value), blind: false, reserve: None, hint_for: None }
     }
 
     type Node = (Option<Record>, Ballot);
@@ -186,9 +163,7 @@ mod tests {
     /// Collects the tombstone of ballot 5; the requests that `lost` says are lost.
     fn run(nodes: &mut [Node; 3], lost: impl Fn(usize, &Request) -> bool) -> Ended {
         let machine = CollectTombstone::new(ballot(5), state(5, None), 3);
-        maintenance::run(machine, |rank, request| {
-            (!lost(rank, request)).then(|| serve(&mut nodes[rank], request))
-        })
+        maintenance::run(machine, |rank, request| (!lost(rank, request)).then(|| serve(&mut nodes[rank], request)))
     }
 
     fn deleted() -> [Node; 3] {
@@ -207,13 +182,7 @@ mod tests {
         for node in &mut nodes {
             assert_eq!(*node, (None, ballot(5)));
             assert_eq!(serve(node, &accept(4, Some("2"))), Reply::Refused { higher: ballot(5) });
-            serve(
-                node,
-                &Request::Install {
-                    ballot: ballot(5),
-                    state: state(5, Some("2")),
-                },
-            );
+            serve(node, &Request::Install { ballot: ballot(5), state: state(5, Some("2")) });
             assert_eq!(node.0, None);
         }
     }
@@ -243,16 +212,10 @@ mod tests {
         let mut nodes = deleted();
         serve(&mut nodes[2], &Request::Prepare { ballot: ballot(9) });
         assert_eq!(run(&mut nodes, |_, _| false), Ended::Done(true));
-        let late = Request::Install {
-            ballot: ballot(3),
-            state: state(3, Some("1")),
-        };
+        let late = Request::Install { ballot: ballot(3), state: state(3, Some("1")) };
         serve(&mut nodes[2], &late);
         let record = nodes[2].0.clone().unwrap();
-        assert_eq!(
-            (record.accepted, record.promised, record.floor),
-            (Ballot::ZERO, ballot(9), ballot(5))
-        );
+        assert_eq!((record.accepted, record.promised, record.floor), (Ballot::ZERO, ballot(9), ballot(5)));
     }
 
     #[test]
@@ -277,15 +240,9 @@ mod tests {
 
     #[test]
     fn fences_that_must_be_remembered_keep_their_tombstone() {
-        let at = |ms| Ballot {
-            time: HlcTime::from_unix_ms(ms),
-            incarnation: 1,
-        };
+        let at = |ms| Ballot { time: HlcTime::from_unix_ms(ms), incarnation: 1 };
         let (data, lock) = (Key::data("a"), Key::lock("a"));
-        let fenced = |fence| State {
-            fence,
-            ..state(5, None)
-        };
+        let fenced = |fence| State { fence, ..state(5, None) };
         assert!(may_be_collected(&data, at(100), &fenced(0)));
         assert!(!may_be_collected(&data, at(100), &fenced(1)));
         assert!(may_be_collected(&lock, at(100), &fenced(99)));

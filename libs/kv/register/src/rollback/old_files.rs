@@ -30,10 +30,7 @@ impl Amendment {
     pub fn to_query(self) -> String {
         match self {
             Self::Suspend => "suspend".to_owned(),
-            Self::Renew {
-                generation,
-                if_commit_below,
-            } => {
+            Self::Renew { generation, if_commit_below } => {
                 let condition = if_commit_below.map(|commit| format!("&below={commit}"));
                 format!("renew={generation}{}", condition.unwrap_or_default())
             }
@@ -47,10 +44,7 @@ impl Amendment {
             return Some(Self::Suspend);
         }
         let mut numbers = query.strip_prefix("renew=")?.splitn(2, "&below=").map(str::parse);
-        Some(Self::Renew {
-            generation: numbers.next()?.ok()?,
-            if_commit_below: numbers.next().transpose().ok()?,
-        })
+        Some(Self::Renew { generation: numbers.next()?.ok()?, if_commit_below: numbers.next().transpose().ok()? })
     }
 }
 
@@ -67,17 +61,8 @@ pub fn decide(
     let status = match (request, amendment) {
         // A blank node that once voted is never admitted, whatever its commit number has become.
         (NodeRequest::Refill { .. }, Some(Amendment::Suspend)) => (plain.done && counts_in_quorums(node.standing))
-            .then(|| NodeStatus {
-                standing: Standing::Blank,
-                ..node.clone()
-            }),
-        (
-            NodeRequest::Admit { .. },
-            Some(Amendment::Renew {
-                generation,
-                if_commit_below,
-            }),
-        ) => {
+            .then(|| NodeStatus { standing: Standing::Blank, ..node.clone() }),
+        (NodeRequest::Admit { .. }, Some(Amendment::Renew { generation, if_commit_below })) => {
             let is_old = node.generation < generation && if_commit_below.is_none_or(|commit| node.commit < commit);
             (plain.done && is_old).then(|| NodeStatus {
                 generation,
@@ -87,11 +72,7 @@ pub fn decide(
         }
         _ => return plain,
     };
-    NodeDecision {
-        done: status.is_some(),
-        status,
-        drop: DropRecords::None,
-    }
+    NodeDecision { done: status.is_some(), status, drop: DropRecords::None }
 }
 
 /// Whether coordinators count the responses of a node with this standing.
@@ -117,12 +98,7 @@ impl Files {
     /// The files of a node with this status.
     #[must_use]
     pub fn of(status: &NodeStatus, start_commit: Option<u64>) -> Self {
-        Self {
-            incarnation: status.incarnation,
-            commit: status.commit,
-            standing: status.standing,
-            start_commit,
-        }
+        Self { incarnation: status.incarnation, commit: status.commit, standing: status.standing, start_commit }
     }
 
     /// Like [`KnownCommits::compare`], but can also withdraw the finding.

@@ -35,14 +35,7 @@ pub fn copy_digest(
 #[must_use]
 pub fn digest_of(accepted: Ballot, state: &State) -> u64 {
     let value = state.value.as_deref();
-    copy_digest(
-        accepted,
-        state.version,
-        state.fence,
-        state.expires_at_ms,
-        &state.lineage,
-        value,
-    )
+    copy_digest(accepted, state.version, state.fence, state.expires_at_ms, &state.lineage, value)
 }
 
 impl Record {

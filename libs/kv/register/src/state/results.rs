@@ -12,12 +12,8 @@ impl Lineage {
     /// Remembers the value that the newest change has returned, for as long as that change.
     pub(crate) fn set_last_result(&mut self, value: i64) {
         if let Some(change @ (made, _)) = self.changes.pop() {
-            let marker = Ballot {
-                time: made.time,
-                incarnation: RESULT_INCARNATION,
-            };
-            self.changes
-                .extend([(marker, RequestId(value.cast_unsigned())), change]);
+            let marker = Ballot { time: made.time, incarnation: RESULT_INCARNATION };
+            self.changes.extend([(marker, RequestId(value.cast_unsigned())), change]);
         }
     }
 
@@ -37,10 +33,7 @@ mod tests {
     use crate::state::{Descent, LINEAGE_KEEP_MS, LINEAGE_MAX};
 
     fn at(ms: u64) -> Ballot {
-        Ballot {
-            time: HlcTime::from_unix_ms(ms),
-            incarnation: 7,
-        }
+        Ballot { time: HlcTime::from_unix_ms(ms), incarnation: 7 }
     }
 
     /// One increment per millisecond from 1 on. Each has its time as request id, and the negative time as result.
@@ -103,10 +96,7 @@ mod tests {
             assert_eq!(lineage.blind_root(), None);
             if ms == 33 {
                 assert_eq!(lineage.made_by(RequestId(17)), Some(at(17)));
-                assert_eq!(
-                    (lineage.result_of(at(17)), lineage.result_of(at(18))),
-                    (None, Some(-18))
-                );
+                assert_eq!((lineage.result_of(at(17)), lineage.result_of(at(18))), (None, Some(-18)));
             }
         }
     }

@@ -129,8 +129,7 @@ impl NodeTiming {
         // A write may have waited for the previous commit too.
         let transfer_ms = took_ms.saturating_sub(2 * sync_ms.unwrap_or(0));
         if bytes >= LARGE_BYTES {
-            self.ms_per_mb
-                .record(transfer_ms.saturating_sub(SLOW_MS) * 1_000_000 / bytes);
+            self.ms_per_mb.record(transfer_ms.saturating_sub(SLOW_MS) * 1_000_000 / bytes);
         }
         if access == Access::Write && bytes >= SMALL_BYTES {
             self.batch_bytes.record(bytes, transfer_ms, BATCH_MS);

@@ -22,11 +22,7 @@ fn a_slow_node_is_bypassed_only_while_a_majority_is_faster() {
     assert_eq!(bypassed([slow(), fast(), fast()], 0), [true, false, false]);
     assert_eq!(bypassed([slow(), slow(), fast()], 0), [false; 3]);
     assert_eq!(bypassed([slow(), down(), fast()], 0), [false, true, false]);
-    assert_eq!(
-        bypassed([slow(), fast(), fast()], 60_000),
-        [false; 3],
-        "it may have recovered"
-    );
+    assert_eq!(bypassed([slow(), fast(), fast()], 60_000), [false; 3], "it may have recovered");
 }
 
 #[test]
@@ -57,10 +53,7 @@ fn a_slow_disk_is_distinguished_from_a_slow_link() {
     let mut narrow = node(1, 2);
     (0..3).for_each(|_| narrow.measure_transfer(Access::Write, 1_000_000, 800));
     assert_eq!(narrow.bottleneck(), Some(Bottleneck::Link));
-    assert_eq!(
-        [2, 250, 900].map(|ms| node(1, ms).progress_every_ms()),
-        [2_000, 5_000, 10_000]
-    );
+    assert_eq!([2, 250, 900].map(|ms| node(1, ms).progress_every_ms()), [2_000, 5_000, 10_000]);
 }
 
 #[test]

@@ -51,10 +51,7 @@ pub struct RepairPace {
 
 impl Default for RepairPace {
     fn default() -> Self {
-        Self {
-            bytes: Window::new(Self::MIN_BYTES, Self::MIN_BYTES),
-            fastest_ms: None,
-        }
+        Self { bytes: Window::new(Self::MIN_BYTES, Self::MIN_BYTES), fastest_ms: None }
     }
 }
 

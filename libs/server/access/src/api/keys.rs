@@ -74,11 +74,7 @@ impl NewKey {
     fn check(&self) -> Result<(), ApiError> {
         let name = &self.name;
         if name.trim().is_empty() || name.chars().count() > NAME_MAX_CHARS || name.contains(char::is_control) {
-            return Err(invalid(
-                "name",
-                name,
-                &format!("one line of 1 to {NAME_MAX_CHARS} characters"),
-            ));
+            return Err(invalid("name", name, &format!("one line of 1 to {NAME_MAX_CHARS} characters")));
         }
         if !(1..=ROLES_MAX).contains(&self.roles.len()) {
             return Err(invalid("roles", self.roles.len(), &format!("1 to {ROLES_MAX} roles")));
@@ -100,38 +96,17 @@ pub(super) async fn create(context: Context, Json(new): Json<NewKey>) -> Result<
         )));
     }
     let tenant = new.tenant.unwrap_or_else(|| DEFAULT_TENANT.to_owned());
-    let (identity, now) = (
-        Identity {
-            id: id.clone(),
-            name: new.name,
-            tenant,
-            roles: new.roles,
-        },
-        store.now(),
-    );
+    let (identity, now) = (Identity { id: id.clone(), name: new.name, tenant, roles: new.roles }, store.now());
     let (record, key) = Record::new(&id, identity, now, new.expires_in_sec.map(|sec| now + sec));
     store.put(&key_of(&id), &record, None).await?;
-    context
-        .changed(
-            Event::KeyCreated,
-            audit_text(&record),
-            Created(ApiKey::new(&record, Some(key))),
-        )
-        .await
+    context.changed(Event::KeyCreated, audit_text(&record), Created(ApiKey::new(&record, Some(key)))).await
 }
 
 pub(super) async fn list(context: Context) -> Result<Json<ApiKeys>, ApiError> {
     let mirror = &context.stored.mirror;
     mirror.catch_up().await?;
-    let items: Vec<_> = mirror
-        .list(KEYS)
-        .iter()
-        .map(|(_, entry)| ApiKey::new(&entry.record, None))
-        .collect();
-    Ok(Json(ApiKeys {
-        count: items.len(),
-        items,
-    }))
+    let items: Vec<_> = mirror.list(KEYS).iter().map(|(_, entry)| ApiKey::new(&entry.record, None)).collect();
+    Ok(Json(ApiKeys { count: items.len(), items }))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -157,28 +132,17 @@ pub(super) async fn rotate(
     let expires_at = old.expires_at.map(|end| now + end.saturating_sub(old.created_at));
     let (mut record, key) = Record::new(&id, old.identity, now, expires_at);
     let expires_at = (now + overlap_sec).min(old.expires_at.unwrap_or(u64::MAX));
-    record.previous = (expires_at > now).then_some(Previous {
-        sha256: old.sha256,
-        expires_at,
-    });
+    record.previous = (expires_at > now).then_some(Previous { sha256: old.sha256, expires_at });
     if !context.stored.store.replace(&key_of(&id), &version, &record).await? {
         return Err(ApiError::conflict("somebody else has just rotated or revoked this key"));
     }
-    context
-        .changed(
-            Event::KeyRotated,
-            audit_text(&record),
-            Json(ApiKey::new(&record, Some(key))),
-        )
-        .await
+    context.changed(Event::KeyRotated, audit_text(&record), Json(ApiKey::new(&record, Some(key)))).await
 }
 
 pub(super) async fn revoke(context: Context, Path(id): Path<String>) -> Result<Changed<Json<ApiKey>>, ApiError> {
     let (record, _) = find(&context, &id).await?;
     context.stored.store.delete(&key_of(&id)).await?;
-    context
-        .changed(Event::KeyRevoked, audit_text(&record), Json(ApiKey::new(&record, None)))
-        .await
+    context.changed(Event::KeyRevoked, audit_text(&record), Json(ApiKey::new(&record, None))).await
 }
 
 async fn find(context: &Context, id: &str) -> Result<(Record, Version), ApiError> {
@@ -193,8 +157,5 @@ async fn find(context: &Context, id: &str) -> Result<(Record, Version), ApiError
 
 fn audit_text(Record { identity: key, .. }: &Record) -> Option<String> {
     let roles = Role::list(&key.roles);
-    Some(format!(
-        "key {} {:?} of tenant {}: {roles}",
-        key.id, key.name, key.tenant
-    ))
+    Some(format!("key {} {:?} of tenant {}: {roles}", key.id, key.name, key.tenant))
 }

@@ -41,9 +41,7 @@ pub(crate) fn routes(state: State) -> Routes {
             .doc("logIn", "Exchange the request's key for a cookie")
             .response_header(200, "Set-Cookie", "The session, for at most 12 hours"),
         delete("/session", Right::AnyKey, sessions::log_out).doc("logOut", "End the session"),
-        get("/audit", Right::Admin, audit)
-            .doc("getAudit", "List the audit log, newest first")
-            .errors(&[422]),
+        get("/audit", Right::Admin, audit).doc("getAudit", "List the audit log, newest first").errors(&[422]),
     ];
     Routes::new().group(TAG.0, routes).with_state(state)
 }

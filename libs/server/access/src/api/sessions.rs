@@ -56,29 +56,13 @@ async fn open_session(mut context: Context, headers: HeaderMap, key: Option<Stri
     }
     let owner = format!("{} {}", context.principal.tenant, context.principal.id);
     let of_this_key = format!("{SESSION}{}.", &token::sha256(&owner)[..16]);
-    for (oldest, _) in stored
-        .mirror
-        .list(&key_of(&of_this_key))
-        .iter()
-        .rev()
-        .skip(SESSIONS_MAX - 1)
-    {
+    for (oldest, _) in stored.mirror.list(&key_of(&of_this_key)).iter().rev().skip(SESSIONS_MAX - 1) {
         stored.store.delete(oldest).await?;
     }
-    let left_sec = key_expires_at.map_or(SESSION_SEC, |end| {
-        end.saturating_sub(stored.store.now()).clamp(1, SESSION_SEC)
-    });
-    let session = issue(
-        stored,
-        &of_this_key,
-        Identity::clone(&context.principal),
-        left_sec,
-        key_sha256,
-    )
-    .await?;
-    let answer = context
-        .changed(Event::Login, None, Json(Identity::clone(&context.principal)))
-        .await?;
+    let left_sec =
+        key_expires_at.map_or(SESSION_SEC, |end| end.saturating_sub(stored.store.now()).clamp(1, SESSION_SEC));
+    let session = issue(stored, &of_this_key, Identity::clone(&context.principal), left_sec, key_sha256).await?;
+    let answer = context.changed(Event::Login, None, Json(Identity::clone(&context.principal))).await?;
     Ok((cookie(&headers, &session, left_sec), answer))
 }
 
@@ -88,9 +72,7 @@ pub(super) async fn log_out(context: Context, headers: HeaderMap) -> Result<With
     let key = key_of(id.ok_or_else(|| ApiError::not_found("the request has a key, not a session"))?);
     let answer = detached(async move {
         context.stored.store.delete(&key).await?;
-        context
-            .changed(Event::Logout, None, Json(Identity::clone(&context.principal)))
-            .await
+        context.changed(Event::Logout, None, Json(Identity::clone(&context.principal))).await
     });
     Ok((cookie(&headers, "", 0), answer.await?))
 }
@@ -119,10 +101,7 @@ async fn issue(
     let (id, now) = (format!("{id_prefix}{}", token::new_id()), stored.store.now());
     let (record, token) = Record::new(&id, identity, now, Some(now + for_sec));
     let record = Record { key_sha256, ..record };
-    stored
-        .store
-        .put(&key_of(&id), &record, Some(Duration::from_secs(for_sec)))
-        .await?;
+    stored.store.put(&key_of(&id), &record, Some(Duration::from_secs(for_sec))).await?;
     Ok(token)
 }
 
@@ -137,16 +116,7 @@ async fn use_up(stored: &KvParts, key: &str) -> Result<(), ApiError> {
 /// The `Set-Cookie` header. It has `Secure` unless the request is plain HTTP to the local machine.
 fn cookie(request: &HeaderMap, value: &str, max_age_sec: u64) -> [(HeaderName, String); 1] {
     let header = |name: &str| request.get(name).map_or(b"".as_slice(), HeaderValue::as_bytes);
-    let is_https = ["x-forwarded-proto", ORIGIN.as_str()]
-        .iter()
-        .any(|name| header(name).starts_with(b"https"));
-    let secure = if is_https || !leads_here(header(HOST.as_str())) {
-        "; Secure"
-    } else {
-        ""
-    };
-    [(
-        SET_COOKIE,
-        format!("{COOKIE_NAME}={value}; Max-Age={max_age_sec}; Path=/; HttpOnly; SameSite=Lax{secure}"),
-    )]
+    let is_https = ["x-forwarded-proto", ORIGIN.as_str()].iter().any(|name| header(name).starts_with(b"https"));
+    let secure = if is_https || !leads_here(header(HOST.as_str())) { "; Secure" } else { "" };
+    [(SET_COOKIE, format!("{COOKIE_NAME}={value}; Max-Age={max_age_sec}; Path=/; HttpOnly; SameSite=Lax{secure}"))]
 }

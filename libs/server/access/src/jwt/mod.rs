@@ -85,11 +85,8 @@ impl Issuer {
         store: Option<Store>,
         clock: WallClock,
     ) -> Self {
-        let options = Options {
-            is_foreign: true,
-            max_idle_connections: 0,
-            ..Options::new(FETCH_TIMEOUT, FETCH_TIMEOUT)
-        };
+        let options =
+            Options { is_foreign: true, max_idle_connections: 0, ..Options::new(FETCH_TIMEOUT, FETCH_TIMEOUT) };
         Self {
             url: url.to_owned(),
             audience: audience.to_owned(),
@@ -107,9 +104,7 @@ impl Issuer {
     }
 
     fn keys(&self) -> Option<Arc<KeySet>> {
-        lock(&self.keys)
-            .clone()
-            .filter(|set| self.now() < set.fetched_at + KEEP_SEC)
+        lock(&self.keys).clone().filter(|set| self.now() < set.fetched_at + KEEP_SEC)
     }
 
     pub(crate) async fn verify(self: &Arc<Self>, text: &str) -> Result<Claims, JwtError> {
@@ -188,44 +183,22 @@ impl Issuer {
     }
 
     async fn fetch(&self) -> anyhow::Result<Document> {
-        let discovery = self
-            .get(&format!(
-                "{}/.well-known/openid-configuration",
-                self.url.trim_end_matches('/')
-            ))
-            .await?;
+        let discovery =
+            self.get(&format!("{}/.well-known/openid-configuration", self.url.trim_end_matches('/'))).await?;
         ensure!(
             discovery["issuer"] == self.url,
             "the discovery document has the issuer {}; expected the value of JWT_ISSUER",
             discovery["issuer"]
         );
-        let url = discovery["jwks_uri"]
-            .as_str()
-            .context("the discovery document has no `jwks_uri`")?;
-        ensure!(
-            url.starts_with("https:") || self.url.starts_with("http:"),
-            "`jwks_uri` is not https"
-        );
-        let keys = self.get(url).await?["keys"]
-            .as_array()
-            .cloned()
-            .with_context(|| format!("{url} has no `keys`"))?;
-        Ok(Document {
-            issuer: self.url.clone(),
-            fetched_at: self.now(),
-            keys,
-        })
+        let url = discovery["jwks_uri"].as_str().context("the discovery document has no `jwks_uri`")?;
+        ensure!(url.starts_with("https:") || self.url.starts_with("http:"), "`jwks_uri` is not https");
+        let keys = self.get(url).await?["keys"].as_array().cloned().with_context(|| format!("{url} has no `keys`"))?;
+        Ok(Document { issuer: self.url.clone(), fetched_at: self.now(), keys })
     }
 
     async fn get(&self, url: &str) -> anyhow::Result<Value> {
         let read = async {
-            let answer = self
-                .client
-                .get(url)
-                .header("user-agent", "dronedispatch")
-                .send()
-                .await?
-                .success()?;
+            let answer = self.client.get(url).header("user-agent", "dronedispatch").send().await?.success()?;
             anyhow::Ok(serde_json::from_slice(&answer.beginning(DOCUMENT_MAX_BYTES).await?)?)
         };
         read.await.with_context(|| url.to_owned())

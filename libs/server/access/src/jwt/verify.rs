@@ -40,19 +40,13 @@ impl PublicKey {
         // Some issuers write a zero first, which ring refuses.
         let number = |name| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect());
         let material = match (jwk["kty"].as_str()?, jwk["crv"].as_str()) {
-            ("RSA", _) => Material::Rsa(RsaPublicKeyComponents {
-                n: number("n")?,
-                e: number("e")?,
-            }),
+            ("RSA", _) => Material::Rsa(RsaPublicKeyComponents { n: number("n")?, e: number("e")? }),
             // 4 marks an uncompressed point.
             ("EC", Some("P-256")) => Material::P256([vec![4], bytes("x")?, bytes("y")?].concat()),
             ("OKP", Some("Ed25519")) => Material::Ed25519(bytes("x")?),
             _ => return None,
         };
-        let key = Self {
-            id: jwk["kid"].as_str().map(str::to_owned),
-            material,
-        };
+        let key = Self { id: jwk["kid"].as_str().map(str::to_owned), material };
         let allows = |name: &str, value: &str| jwk[name].is_null() || jwk[name] == value;
         (allows("use", "sig") && allows("alg", key.algorithm())).then_some(key)
     }
@@ -97,19 +91,12 @@ impl<'a> Jwt<'a> {
         let (signed, signature) = text.rsplit_once('.').filter(|_| text.len() <= TOKEN_MAX_BYTES)?;
         let (header, payload) = signed.split_once('.')?;
         let json = |part| serde_json::from_slice(&decode(part)?).ok();
-        Some(Self {
-            signed,
-            header: json(header)?,
-            payload: json(payload)?,
-            signature: decode(signature)?,
-        })
+        Some(Self { signed, header: json(header)?, payload: json(payload)?, signature: decode(signature)? })
     }
 
     /// Whether the token names this key, or none.
     pub(super) fn names(&self, key: &PublicKey) -> bool {
-        self.header["kid"]
-            .as_str()
-            .is_none_or(|id| key.id.as_deref() == Some(id))
+        self.header["kid"].as_str().is_none_or(|id| key.id.as_deref() == Some(id))
     }
 
     /// Checks the signature and the claims at `now`, in Unix seconds. The error says what is wrong.
@@ -123,39 +110,22 @@ impl<'a> Jwt<'a> {
     ) -> Result<Claims, String> {
         let need = |holds: bool, otherwise: &str| holds.then_some(()).ok_or_else(|| otherwise.to_owned());
         let is_signed = keys.iter().any(|key| self.names(key) && key.has_signed(self));
-        need(
-            is_signed,
-            "no key of JWT_ISSUER has signed it with RS256, ES256 or EdDSA",
-        )?;
+        need(is_signed, "no key of JWT_ISSUER has signed it with RS256, ES256 or EdDSA")?;
         need(self.header["crit"].is_null(), "it needs extensions (`crit`)")?;
         let claims = &self.payload;
         need(claims["iss"] == issuer, "`iss` is not JWT_ISSUER")?;
-        need(
-            texts(&claims["aud"]).any(|one| one == audience),
-            "`aud` lacks JWT_AUDIENCE",
-        )?;
+        need(texts(&claims["aud"]).any(|one| one == audience), "`aud` lacks JWT_AUDIENCE")?;
         let expires_at = seconds(&claims["exp"]).ok_or("`exp` is missing or not a number")?;
         need(now < expires_at, "it has expired")?;
         let has_begun = claims["nbf"].is_null() || seconds(&claims["nbf"]).is_some_and(|at| at <= now + CLOCK_SKEW_SEC);
         need(has_begun, "`nbf` is in the future")?;
         let subject = claims["sub"].as_str().unwrap_or_default();
-        need(
-            (1..=SUBJECT_MAX_BYTES).contains(&subject.len()),
-            "`sub` is missing or too long",
-        )?;
+        need((1..=SUBJECT_MAX_BYTES).contains(&subject.len()), "`sub` is missing or too long")?;
         let roles = names.roles(claims);
         let tenant = names.tenant(claims, &roles).map_err(|error| error.to_string())?;
         check_tenant(&tenant)?;
-        let identity = Identity {
-            id: format!("jwt:{subject}"),
-            name: subject.to_owned(),
-            tenant,
-            roles,
-        };
-        Ok(Claims {
-            principal: identity.into(),
-            expires_at,
-        })
+        let identity = Identity { id: format!("jwt:{subject}"), name: subject.to_owned(), tenant, roles };
+        Ok(Claims { principal: identity.into(), expires_at })
     }
 }
 
@@ -165,11 +135,7 @@ fn decode(text: &str) -> Option<Vec<u8>> {
 
 /// The values of a claim that is a string or a list of strings.
 fn texts(claim: &Value) -> impl Iterator<Item = &str> {
-    claim
-        .as_array()
-        .map_or(std::slice::from_ref(claim), Vec::as_slice)
-        .iter()
-        .filter_map(Value::as_str)
+    claim.as_array().map_or(std::slice::from_ref(claim), Vec::as_slice).iter().filter_map(Value::as_str)
 }
 
 fn seconds(claim: &Value) -> Option<u64> {

@@ -88,13 +88,7 @@ impl Running {
             let access = Access::default();
             served.serve_restore(listener, &access, Shutdown::new()).await;
         });
-        Self {
-            db,
-            snapshots,
-            client: Client::new(Service::Workflow, &url, &Credentials::default()),
-            url,
-            _dir: dir,
-        }
+        Self { db, snapshots, client: Client::new(Service::Workflow, &url, &Credentials::default()), url, _dir: dir }
     }
 
     async fn with_notes(engine: Engine, tables: Migrations) -> Self {
@@ -125,18 +119,10 @@ impl Running {
         while let Some(page) = snapshot.next().await.unwrap() {
             let offset = rows;
             rows += page.rows.len() as u64;
-            pages.push(Rows {
-                backup: id(),
-                offset,
-                page,
-            });
+            pages.push(Rows { backup: id(), offset, page });
         }
         let Head { version, .. } = snapshot.head;
-        Saved {
-            begin: Begin { backup: id(), version },
-            pages,
-            finish: Finish { backup: id(), rows },
-        }
+        Saved { begin: Begin { backup: id(), version }, pages, finish: Finish { backup: id(), rows } }
     }
 
     async fn restore(&self, saved: &Saved) -> Result<(), Error> {
@@ -267,11 +253,7 @@ async fn unknown_versions_tables_and_columns_are_rejected(engine: Engine) {
             columns: vec![column.to_owned()],
             rows: vec![vec![Cell::Integer(1); cells]],
         };
-        let rows = Rows {
-            backup: id(),
-            offset: 0,
-            page,
-        };
+        let rows = Rows { backup: id(), offset: 0, page };
         assert_rejected(running.client.add(&rows).await, StatusCode::BAD_REQUEST, field);
     }
 }
@@ -281,13 +263,8 @@ async fn unknown_versions_tables_and_columns_are_rejected(engine: Engine) {
 async fn a_shared_database_is_not_restored_under_a_running_worker() {
     let server = Server::shared().expect("PostgreSQL must be installed");
     let running = Running::start(Engine::Postgres(server), NEW).await;
-    running
-        .execute("INSERT INTO workers (name, beat) VALUES ('a', 1)")
-        .await;
-    let begin = Begin {
-        backup: id(),
-        version: NEW.0.len(),
-    };
+    running.execute("INSERT INTO workers (name, beat) VALUES ('a', 1)").await;
+    let begin = Begin { backup: id(), version: NEW.0.len() };
     // The loop is not cancelled: its last update could commit during the second request.
     let is_alive = std::cell::Cell::new(true);
     let beating = async {
@@ -296,11 +273,7 @@ async fn a_shared_database_is_not_restored_under_a_running_worker() {
         }
     };
     let rejected = async {
-        assert_rejected(
-            running.client.begin(&begin).await,
-            StatusCode::CONFLICT,
-            "another workflow",
-        );
+        assert_rejected(running.client.begin(&begin).await, StatusCode::CONFLICT, "another workflow");
         is_alive.set(false);
     };
     tokio::join!(beating, rejected);

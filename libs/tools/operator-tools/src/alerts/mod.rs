@@ -95,10 +95,7 @@ async fn act(args: &Args) -> anyhow::Result<u8> {
         None => Effect::Harmless,
         Some(Action::Acknowledge { .. }) => Effect::Destructive,
     };
-    let api = args
-        .connection
-        .open(&Lookup::LB_OR_FILE, &args.client, Some(&args.source), effect)
-        .await?;
+    let api = args.connection.open(&Lookup::LB_OR_FILE, &args.client, Some(&args.source), effect).await?;
     match &args.action {
         None => list(&api, args).await?,
         Some(Action::Acknowledge { all: true, .. }) => acknowledge_all(&api, args.json).await?,
@@ -155,11 +152,7 @@ async fn acknowledge_all(api: &Gateway, is_json: bool) -> anyhow::Result<()> {
         for alert in parcels {
             acknowledge(api, &alert.id.0, is_json).await?;
         }
-        if list
-            .counts
-            .get(&AlertKind::ParcelLost)
-            .is_none_or(|count| *count <= usize::from(LIMIT_MAX))
-        {
+        if list.counts.get(&AlertKind::ParcelLost).is_none_or(|count| *count <= usize::from(LIMIT_MAX)) {
             return Ok(());
         }
     }
@@ -178,15 +171,7 @@ fn table(alerts: &[Alert], has_ended: bool) -> serde_json::Result<String> {
         })
     };
     let columns: &[&str] = if has_ended {
-        &[
-            "id",
-            "kind",
-            "began_at",
-            "ended_at",
-            "acknowledged_by",
-            "severity",
-            "message",
-        ]
+        &["id", "kind", "began_at", "ended_at", "acknowledged_by", "severity", "message"]
     } else {
         &["id", "kind", "began_at", "severity", "message"]
     };

@@ -13,9 +13,7 @@ pub(crate) fn lines(list: &AlertList) -> Vec<String> {
         _ => alerts[0].message.clone(),
     };
     let of_kinds = list.items.chunk_by(|a, b| a.kind == b.kind);
-    of_kinds
-        .map(|alerts| visible_in_line(&line(alerts)).into_owned())
-        .collect()
+    of_kinds.map(|alerts| visible_in_line(&line(alerts)).into_owned()).collect()
 }
 
 fn group(alerts: &[Alert], count: usize) -> String {
@@ -39,10 +37,7 @@ fn name(alert: &Alert) -> String {
     let (subject, remark) = if alert.kind == AlertKind::MissionInterrupted {
         (alert.drone_id.as_ref(), &alert.detail)
     } else {
-        (
-            alert.delivery_id.as_ref().or(alert.drone_id.as_ref()),
-            &alert.no_fly_zone,
-        )
+        (alert.delivery_id.as_ref().or(alert.drone_id.as_ref()), &alert.no_fly_zone)
     };
     let subject = subject.unwrap_or(&alert.id.0);
     match remark {

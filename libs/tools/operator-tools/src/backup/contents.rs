@@ -60,10 +60,7 @@ impl Contents {
 
     /// A warning for each unfinished restore that concerns keys of `scope`.
     pub(super) fn warnings(&self, scope: &Scope) -> impl Iterator<Item = String> {
-        let halves = self
-            .half_restored
-            .iter()
-            .filter(|half| half.covers(scope) || scope.covers(half));
+        let halves = self.half_restored.iter().filter(|half| half.covers(scope) || scope.covers(half));
         halves
             .map(|half| format!("warning: {half} was half restored when this backup was taken, so keys may be missing"))
     }
@@ -72,8 +69,7 @@ impl Contents {
         if is_access_key(key) {
             self.is_closed = true;
             if self.api_keys.len() < API_KEYS_MAX {
-                self.api_keys
-                    .extend(key.strip_prefix(API_KEY_PREFIX).map(str::to_owned));
+                self.api_keys.extend(key.strip_prefix(API_KEY_PREFIX).map(str::to_owned));
             }
         } else if key.starts_with(keys::ALERT_PREFIX) {
             // Gateways raise alerts on empty disks too, and ended ones expire. Having none is no sign of a loss.
@@ -111,14 +107,8 @@ impl Contents {
     /// What a restored installation needs and the backup does not hold, for the operator.
     pub(super) fn not_included(&self) -> String {
         let needs = [
-            (
-                !self.rows.contains_key(&Service::Distributor),
-                "webhooks and reports, if you have any",
-            ),
-            (
-                !self.rows.contains_key(&Service::Workflow),
-                "workflows, if you have any",
-            ),
+            (!self.rows.contains_key(&Service::Distributor), "webhooks and reports, if you have any"),
+            (!self.rows.contains_key(&Service::Workflow), "workflows, if you have any"),
             (
                 self.is_closed,
                 "the installation's secret (SECRET, or `secret` in the data folder): API keys and the audit log need it",
@@ -136,15 +126,10 @@ impl Contents {
                 "the workflow service's key (SECRETS_KEY_FILE), if ENCRYPT_PAYLOADS has ever been on",
             ),
             (true, "settings and certificates"),
-            (
-                true,
-                "the history's archive table in PostgreSQL, if you have one: save it with pg_dump",
-            ),
+            (true, "the history's archive table in PostgreSQL, if you have one: save it with pg_dump"),
         ];
         let lines = needs.iter().filter(|(applies, _)| *applies);
-        lines.fold("not in the backup:".to_owned(), |text, (_, line)| {
-            format!("{text}\n  - {line}")
-        })
+        lines.fold("not in the backup:".to_owned(), |text, (_, line)| format!("{text}\n  - {line}"))
     }
 }
 
@@ -170,14 +155,7 @@ mod tests {
     fn what_a_start_on_empty_disks_writes_replaces_nothing() {
         let mut good = of(&["auth:key:1", "delivery:1", "drone:drone-1", "note"]);
         good.add_rows(Service::Workflow, 3);
-        let fresh = of(&[
-            "audit:1",
-            "auth:revision",
-            "drone:drone-1",
-            "zones_config",
-            "zones_fallback",
-            "zones_files",
-        ]);
+        let fresh = of(&["audit:1", "auth:revision", "drone:drone-1", "zones_config", "zones_fallback", "zones_files"]);
         assert_eq!(fresh.lacks(&good), ["orders", "other keys", "API keys", "workflows"]);
         assert_eq!(of(&[]).lacks(&fresh), ["zones or drones"]);
         assert!(good.lacks(&fresh).is_empty() && good.lacks(&good).is_empty());

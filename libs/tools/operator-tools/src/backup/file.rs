@@ -57,10 +57,7 @@ pub(super) struct Encoder {
 impl Encoder {
     /// For keys that were read without a quorum.
     pub(super) fn of_rescue() -> Self {
-        Self {
-            is_rescue: true,
-            ..Self::default()
-        }
+        Self { is_rescue: true, ..Self::default() }
     }
 
     pub(super) fn header(&mut self, scope: &Scope, services: BTreeMap<Service, usize>) -> anyhow::Result<String> {
@@ -128,12 +125,7 @@ impl Backup {
             }
         }
         let trailer = reader.counted;
-        Ok(Self {
-            file,
-            header,
-            trailer,
-            contents,
-        })
+        Ok(Self { file, header, trailer, contents })
     }
 
     pub(super) fn id(&self) -> BackupId {
@@ -189,12 +181,7 @@ impl<'a> Reader<'a> {
             dronedispatch_backup: u32,
         }
         file.rewind()?;
-        let mut reader = Self {
-            file: BufReader::new(file),
-            counted: Trailer::default(),
-            lines: 0,
-            has_ended: false,
-        };
+        let mut reader = Self { file: BufReader::new(file), counted: Trailer::default(), lines: 0, has_ended: false };
         let line = reader.line()?;
         let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line);
         match serde_json::from_slice(line).map(|format: Format| format.dronedispatch_backup) {
@@ -227,17 +214,13 @@ impl<'a> Reader<'a> {
             self.counted.keys += u64::from(matches!(entry, Entry::Key(_)));
             return Ok(Some(entry));
         }
-        let trailer: Trailer = serde_json::from_slice(&line)
-            .ok()
-            .with_context(|| format!("it is cut off or damaged in line {number}"))?;
+        let trailer: Trailer =
+            serde_json::from_slice(&line).ok().with_context(|| format!("it is cut off or damaged in line {number}"))?;
         ensure!(
             trailer == self.counted,
             "it was changed or damaged: its lines do not match the count and checksum in line {number}"
         );
-        ensure!(
-            self.file.fill_buf()?.trim_ascii().is_empty(),
-            "it has trailing data after its end in line {number}"
-        );
+        ensure!(self.file.fill_buf()?.trim_ascii().is_empty(), "it has trailing data after its end in line {number}");
         self.has_ended = true;
         Ok(None)
     }
@@ -304,12 +287,7 @@ pub(super) mod tests {
         let text = encoded_in(&prefix("app:"), &[], &[]);
         assert!(text.starts_with(r#"{"dronedispatch_backup":3,"#));
         assert_eq!(verified(&text).unwrap().scope(), &prefix("app:"));
-        for (old, new) in [
-            ("app:", "a"),
-            (r#","prefix":"app:""#, ""),
-            (":3,", ":1,"),
-            (":3,", ":2,"),
-        ] {
+        for (old, new) in [("app:", "a"), (r#","prefix":"app:""#, ""), (":3,", ":1,"), (":3,", ":2,")] {
             assert!(verified(&text.replace(old, new)).is_err(), "{new}");
         }
     }

@@ -66,10 +66,7 @@ mod tests {
         let restore = Args::augment_args(Command::new("tool"));
         let backup = restore.clone().arg(from_nodes_flag());
         let words = ["tool", "-", "--from-nodes", "http://a:1,http://b:1"];
-        assert_eq!(
-            [nodes(&backup, &words), nodes(&backup, &words[..2])],
-            [Some(2), Some(0)]
-        );
+        assert_eq!([nodes(&backup, &words), nodes(&backup, &words[..2])], [Some(2), Some(0)]);
         assert_eq!([nodes(&restore, &words), nodes(&restore, &words[..2])], [None, Some(0)]);
     }
 }

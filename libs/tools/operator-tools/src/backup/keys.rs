@@ -158,9 +158,7 @@ impl KvRestore {
             (self.counts.kept, "have a newer value, which was kept"),
         ];
         let reasons = reasons.iter().filter(|(count, _)| *count > 0);
-        reasons.fold(String::new(), |text, (count, why)| {
-            format!("{text}; {count} more {why}")
-        })
+        reasons.fold(String::new(), |text, (count, why)| format!("{text}; {count} more {why}"))
     }
 }
 
@@ -216,10 +214,7 @@ async fn attempt(
     counts: &mut Counts,
 ) -> Result<Vec<ExportItem>, KvError> {
     let may_exist = |item: &ExportItem| is_shared || is_access_key(&item.key);
-    let gets = batch
-        .iter()
-        .filter(|item| may_exist(item))
-        .map(|item| op::get(&item.key));
+    let gets = batch.iter().filter(|item| may_exist(item)).map(|item| op::get(&item.key));
     let mut found = kv.batch(gets.collect(), false).await?.into_iter();
     let (mark_key, now_ms) = (scope.mark_key(), service::clock::system_clock()());
     let (mut created, mut ops, mut entries) = (Vec::new(), Vec::new(), Vec::new());
@@ -255,10 +250,7 @@ async fn attempt(
         match result {
             // A deleted key keeps its fence, which may have risen since the backup. The value gets the higher one.
             OpResult::Put(Put::FenceTooLow { seen }) | OpResult::Cas(Swap::FenceTooLow { seen }) => {
-                rejected.push(ExportItem {
-                    fence: Some(seen),
-                    ..item.clone()
-                })
+                rejected.push(ExportItem { fence: Some(seen), ..item.clone() })
             }
             OpResult::Cas(Swap::Refused { .. }) => rejected.push(item.clone()),
             result => {
@@ -284,12 +276,7 @@ fn creation(item: &ExportItem, now_ms: u64, is_shared: bool) -> (BatchOp, Option
             fence: item.fence,
         }
     } else {
-        BatchOp::Put {
-            key: item.key.clone(),
-            value: item.value.clone(),
-            ttl_sec: None,
-            fence: item.fence,
-        }
+        BatchOp::Put { key: item.key.clone(), value: item.value.clone(), ttl_sec: None, fence: item.fence }
     };
     (op, ttl)
 }
@@ -303,17 +290,8 @@ fn open_entry(item: &ExportItem) -> Option<BatchOp> {
         timestamp: f64,
     }
     let id = keys::delivery_id(&item.key)?;
-    let order = serde_json::from_str::<Order>(item.value.get())
-        .ok()
-        .filter(|order| order.status.is_open())?;
-    op::put(
-        keys::open(id),
-        &OpenEntry {
-            id: id.to_owned(),
-            timestamp: order.timestamp,
-        },
-    )
-    .ok()
+    let order = serde_json::from_str::<Order>(item.value.get()).ok().filter(|order| order.status.is_open())?;
+    op::put(keys::open(id), &OpenEntry { id: id.to_owned(), timestamp: order.timestamp }).ok()
 }
 
 #[cfg(test)]
@@ -332,41 +310,22 @@ mod tests {
         let item = |key| serde_json::from_str(&format!(r#"{{"key":"{key}","value":"old"}}"#)).unwrap();
         let backup = verified(&encoded(&["deleted", "missing", "newer", "same"].map(item), &[])).unwrap();
         let fake = FakeKv::start().await;
-        let mark = Mark {
-            backup: backup.trailer,
-            done: 1,
-        };
+        let mark = Mark { backup: backup.trailer, done: 1 };
         fake.set(RESTORE_UNFINISHED, &mark);
         fake.set("newer", "new");
         fake.set("same", "old");
-        assert!(
-            KvRestore::check(fake.client(), Trailer::default(), Scope::Whole)
-                .await
-                .is_err()
-        );
+        assert!(KvRestore::check(fake.client(), Trailer::default(), Scope::Whole).await.is_err());
 
-        let mut restore = KvRestore::check(fake.client(), backup.trailer, Scope::Whole)
-            .await
-            .unwrap();
+        let mut restore = KvRestore::check(fake.client(), backup.trailer, Scope::Whole).await.unwrap();
         restore.begin().await.unwrap();
-        restore
-            .write(backup.read().unwrap(), &mut Progress::start())
-            .await
-            .unwrap();
+        restore.write(backup.read().unwrap(), &mut Progress::start()).await.unwrap();
         restore.finish().await.unwrap();
         assert_eq!(
             ["deleted", "missing", "newer", RESTORE_UNFINISHED].map(|key| fake.value(key)),
             [None, Some(json!("old")), Some(json!("new")), None]
         );
-        assert_eq!(
-            restore.skipped(),
-            "; 2 more were restored before; 1 more have a newer value, which was kept"
-        );
-        assert!(
-            KvRestore::check(fake.client(), backup.trailer, Scope::Whole)
-                .await
-                .is_err()
-        );
+        assert_eq!(restore.skipped(), "; 2 more were restored before; 1 more have a newer value, which was kept");
+        assert!(KvRestore::check(fake.client(), backup.trailer, Scope::Whole).await.is_err());
     }
 
     fn backup_of(items: &Value) -> Backup {
@@ -399,10 +358,7 @@ mod tests {
         for text in ["a", "delivery:"] {
             assert_eq!(restore_prefix(&fake, &backup, text).await.unwrap(), (1, String::new()));
         }
-        assert_eq!(
-            fake.with(|store| store.keys("")),
-            ["app", REVISION, "delivery:1", "web"]
-        );
+        assert_eq!(fake.with(|store| store.keys("")), ["app", REVISION, "delivery:1", "web"]);
         assert_eq!(fake.with(|store| store.version(REVISION)), Some(revision));
         let error = restore_prefix(&fake, &backup, "w").await.unwrap_err().to_string();
         assert!(error.starts_with(r#"the prefix "w" has the key "web""#), "{error}");
@@ -428,18 +384,12 @@ mod tests {
     async fn an_interrupted_restore_of_a_prefix_continues_and_keeps_what_is_written_meanwhile() {
         let items = ["a", "k1", "k2", "k3"].map(|key| json!({"key": key, "value": "old"}));
         let (backup, fake) = (backup_of(&json!(items)), FakeKv::start().await);
-        let mark = Mark {
-            backup: backup.trailer,
-            done: 1,
-        };
+        let mark = Mark { backup: backup.trailer, done: 1 };
         fake.set(&prefix("k").mark_key(), &mark);
         assert!(restore_prefix(&fake, &backup_of(&json!([])), "k").await.is_err());
         fake.before_next(Call::Batch, |store| drop(store.set("k2", "new")));
         let skipped = "; 1 more were restored before; 1 more have a newer value, which was kept";
-        assert_eq!(
-            restore_prefix(&fake, &backup, "k").await.unwrap(),
-            (1, skipped.to_owned())
-        );
+        assert_eq!(restore_prefix(&fake, &backup, "k").await.unwrap(), (1, skipped.to_owned()));
         assert_eq!(fake.with(|store| store.keys("")), ["k2", "k3"]);
         assert_eq!(fake.value("k2"), Some(json!("new")));
     }

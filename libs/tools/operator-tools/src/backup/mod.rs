@@ -138,11 +138,7 @@ impl Args {
 
     /// A prefix goes to the KV of the `kv` commands. A whole installation does not, because its services may be those of another one.
     fn target(&self, scope: &Scope) -> anyhow::Result<Target> {
-        let lookup = if scope.is_whole() {
-            Lookup::WHOLE_BACKUP
-        } else {
-            Lookup::PREFIX_BACKUP
-        };
+        let lookup = if scope.is_whole() { Lookup::WHOLE_BACKUP } else { Lookup::PREFIX_BACKUP };
         Target::choose(&lookup, self.url.as_deref(), self.port_base)
     }
 
@@ -159,10 +155,7 @@ impl Args {
 
     async fn connect_quietly(&self, scope: &Scope) -> anyhow::Result<Kv> {
         let url = self.kv_url(scope)?;
-        let options = Options {
-            request_timeout: REQUEST_TIMEOUT,
-            ..Options::default()
-        };
+        let options = Options { request_timeout: REQUEST_TIMEOUT, ..Options::default() };
         let kv = Kv::with_credentials(&url, options, &self.credentials(&url)?)?;
         // A wrong address or a missing certificate is reported at once, and not waited for like an outage.
         match kv.healthy().await {
@@ -183,10 +176,7 @@ pub fn backup(args: &Args) -> ExitCode {
 
 /// The command `restore`.
 pub fn restore(args: &Args) -> ExitCode {
-    interruptible(
-        restore::run(args),
-        "interrupted; run the same command again before you start other services",
-    )
+    interruptible(restore::run(args), "interrupted; run the same command again before you start other services")
 }
 
 fn interruptible(work: impl Future<Output = anyhow::Result<()>>, interrupted: &'static str) -> ExitCode {
@@ -201,11 +191,7 @@ fn interruptible(work: impl Future<Output = anyhow::Result<()>>, interrupted: &'
 
 /// Says which credentials are needed, if they are the cause.
 fn with_advice(error: anyhow::Error) -> anyhow::Error {
-    if error.chain().any(is_denied) {
-        anyhow!("{error:#}. {CREDENTIALS_ADVICE}")
-    } else {
-        error
-    }
+    if error.chain().any(is_denied) { anyhow!("{error:#}. {CREDENTIALS_ADVICE}") } else { error }
 }
 
 /// Whether the KV or a service has responded with 401 or 403.
@@ -262,12 +248,7 @@ struct Progress {
 
 impl Progress {
     fn start() -> Self {
-        Self {
-            keys: 0,
-            rows: 0,
-            begun: Instant::now(),
-            shown: Instant::now(),
-        }
+        Self { keys: 0, rows: 0, begun: Instant::now(), shown: Instant::now() }
     }
 
     fn add(&mut self, keys: usize, rows: usize) {

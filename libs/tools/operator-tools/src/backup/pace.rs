@@ -23,10 +23,7 @@ pub(super) struct Pace {
 
 impl Pace {
     pub(super) const fn new() -> Self {
-        Self {
-            part_bytes: AtomicUsize::new(BATCH_BYTES),
-            turn: Semaphore::const_new(1),
-        }
+        Self { part_bytes: AtomicUsize::new(BATCH_BYTES), turn: Semaphore::const_new(1) }
     }
 
     /// Passes the first part of `items` to `write`. Returns its result, and the remaining items.
@@ -47,11 +44,9 @@ impl Pace {
         let (part, rest) = items.split_at(last.map_or(items.len(), |last| last + 1));
         let result = write(part).await;
         if result.is_err() {
-            self.part_bytes
-                .fetch_min((limit / 4).max(PART_MIN_BYTES), Ordering::Relaxed);
+            self.part_bytes.fetch_min((limit / 4).max(PART_MIN_BYTES), Ordering::Relaxed);
         } else if limit < BATCH_BYTES && started.elapsed() < QUICK {
-            self.part_bytes
-                .store((limit + limit / 4).min(BATCH_BYTES), Ordering::Relaxed);
+            self.part_bytes.store((limit + limit / 4).min(BATCH_BYTES), Ordering::Relaxed);
         }
         Ok((result?, rest))
     }
@@ -68,10 +63,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn parts_shrink_to_a_slow_link_and_grow_on_a_fast_one() {
         let item = format!(r#"{{"key":"k","value":"{}"}}"#, "x".repeat(10_000));
-        let (batch, pace) = (
-            vec![serde_json::from_str::<ExportItem>(&item).unwrap(); 100],
-            Pace::new(),
-        );
+        let (batch, pace) = (vec![serde_json::from_str::<ExportItem>(&item).unwrap(); 100], Pace::new());
         for (ms_per_item, is_whole) in [(30, false), (1, true)] {
             let (on_link, failures) = (&Cell::new(0), Cell::new(0));
             let write = |items: usize| async move {
@@ -79,9 +71,7 @@ mod tests {
                 let ms = on_link.get() as u64 * ms_per_item;
                 tokio::time::sleep(Duration::from_millis(ms)).await;
                 on_link.set(on_link.get() - items);
-                (ms < 2_000)
-                    .then_some(items)
-                    .ok_or(KvError::Unknown { detail: String::new() })
+                (ms < 2_000).then_some(items).ok_or(KvError::Unknown { detail: String::new() })
             };
             let write_all = async |_| {
                 let (mut left, mut written) = (&batch[..], 0);

@@ -45,15 +45,8 @@ pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
     written.context("the restore is incomplete; fix the cause and run it again")?;
 
     let skipped = plan.kv.as_ref().map(KvRestore::skipped).unwrap_or_default();
-    let without: String = plan
-        .omitted(args)
-        .iter()
-        .map(|part| format!("; without {part}"))
-        .collect();
-    screen::answer(&format!(
-        "restored {progress}{}{skipped}{without}\n",
-        plan.scope.suffix()
-    ))?;
+    let without: String = plan.omitted(args).iter().map(|part| format!("; without {part}")).collect();
+    screen::answer(&format!("restored {progress}{}{skipped}{without}\n", plan.scope.suffix()))?;
     if !plan.scope.is_whole() {
         return Ok(());
     }
@@ -76,10 +69,7 @@ impl Plan {
         args.check_parts(&scope)?;
         check_covered(&backup, &scope)?;
         if args.includes(Part::Kv) {
-            backup
-                .contents
-                .warnings(&scope)
-                .for_each(|warning| screen::complain(&warning));
+            backup.contents.warnings(&scope).for_each(|warning| screen::complain(&warning));
             if backup.is_rescued() {
                 screen::complain(&format!("warning: {RISKS}"));
             }
@@ -110,22 +100,13 @@ impl Plan {
                 None => {}
             }
         }
-        Ok(Self {
-            backup,
-            scope,
-            kv,
-            services,
-        })
+        Ok(Self { backup, scope, kv, services })
     }
 
     /// The parts of the file that `--parts` leaves out.
     fn omitted(&self, args: &Args) -> Vec<String> {
         let kv = self.kv.is_none().then(|| "kv".to_owned());
-        let services = self
-            .backup
-            .services()
-            .keys()
-            .filter(|service| !args.includes(**service));
+        let services = self.backup.services().keys().filter(|service| !args.includes(**service));
         kv.into_iter().chain(services.map(ToString::to_string)).collect()
     }
 
@@ -135,10 +116,7 @@ impl Plan {
             kv.begin().await?;
         }
         for (service, client) in &self.services {
-            let begin = Begin {
-                backup: backup.clone(),
-                version: self.backup.services()[service],
-            };
+            let begin = Begin { backup: backup.clone(), version: self.backup.services()[service] };
             with_retries(|| client.begin(&begin)).await.context(*service)?;
         }
         if let Some(kv) = &mut self.kv {
@@ -146,10 +124,8 @@ impl Plan {
         }
         self.write_rows(progress).await?;
         for (service, client) in &self.services {
-            let finish = Finish {
-                backup: backup.clone(),
-                rows: self.backup.contents.rows.get(service).copied().unwrap_or(0),
-            };
+            let finish =
+                Finish { backup: backup.clone(), rows: self.backup.contents.rows.get(service).copied().unwrap_or(0) };
             with_retries(|| client.finish(&finish)).await.context(*service)?;
         }
         match &self.kv {
@@ -166,11 +142,7 @@ impl Plan {
                 continue;
             };
             let (offset, count) = (sent.entry(service).or_default(), page.rows.len());
-            let rows = Rows {
-                backup: self.backup.id(),
-                offset: *offset,
-                page,
-            };
+            let rows = Rows { backup: self.backup.id(), offset: *offset, page };
             with_retries(|| client.add(&rows)).await.context(service)?;
             *offset += count as u64;
             progress.add(0, count);
@@ -184,11 +156,7 @@ fn check_covered(backup: &Backup, scope: &Scope) -> anyhow::Result<()> {
     if scope.is_whole() {
         return Ok(());
     }
-    ensure!(
-        backup.scope().covers(scope),
-        "it is a backup of {} only, which does not cover {scope}",
-        backup.scope()
-    );
+    ensure!(backup.scope().covers(scope), "it is a backup of {} only, which does not cover {scope}", backup.scope());
     let (mut reader, mark_key) = (backup.read()?, scope.mark_key());
     let (mut has_keys, mut has_orders) = (false, false);
     while let Some(item) = reader.next_key(scope)? {
@@ -213,10 +181,7 @@ fn with_other_parts(error: anyhow::Error, backup: &Backup) -> anyhow::Error {
     if parts.is_empty() || !error.is::<NotEmpty>() {
         return error;
     }
-    anyhow!(
-        "{error}. If the KV is restored already, restore the rest with `--parts {}`",
-        parts.join(",")
-    )
+    anyhow!("{error}. If the KV is restored already, restore the rest with `--parts {}`", parts.join(","))
 }
 
 /// Rejects the backup of a closed installation if this one is open, unless `SECURE=0` asks for that.
@@ -226,9 +191,7 @@ async fn check_stays_closed(args: &Args, backup: &Backup, scope: &Scope) -> anyh
     if !backup.contents.is_closed || backup.is_keys_only() || is_open_wanted {
         return Ok(());
     }
-    let response = request_keys(args, scope)
-        .await
-        .context("cannot tell whether this installation is closed")?;
+    let response = request_keys(args, scope).await.context("cannot tell whether this installation is closed")?;
     ensure!(
         response.status() != StatusCode::NOT_FOUND,
         "{IS_OPEN}. To serve its data without keys, set SECURE=0 for `restore`"
@@ -263,10 +226,7 @@ async fn check_service(
         "its tables of the {service} service have version {version}, and that program knows {}; use a newer program",
         status.version
     );
-    ensure!(
-        status.accepts_restore,
-        "the {service} service does not accept a restore; {HOW_TO_START}"
-    );
+    ensure!(status.accepts_restore, "the {service} service does not accept a restore; {HOW_TO_START}");
     Ok(Some(client))
 }
 

@@ -46,10 +46,7 @@ pub(super) async fn run(args: &Args) -> anyhow::Result<()> {
     // A restore may have begun meanwhile.
     scope.check_enclosing(&kv).await?;
     // It is probably misspelt, and a scheduled backup must not hide that.
-    ensure!(
-        scope.is_whole() || saving.progress.keys > 0,
-        "no backup was written: no key has {scope}"
-    );
+    ensure!(scope.is_whole() || saving.progress.keys > 0, "no backup was written: no key has {scope}");
 
     let (trailer, contents) = saving.encoder.finish()?;
     saving.output.write(&trailer).await?;
@@ -125,10 +122,7 @@ async fn begin_snapshots(clients: &[Client]) -> Result<Vec<(Service, Snapshot)>,
     }
     let snapshots = try_join_all(clients.iter().map(|client| async {
         let service = client.service();
-        Ok((
-            service,
-            client.snapshot().await.map_err(|error| Failed(service, error))?,
-        ))
+        Ok((service, client.snapshot().await.map_err(|error| Failed(service, error))?))
     }))
     .await?;
     for (service, hold) in holds {
@@ -149,12 +143,8 @@ impl Saving<'_> {
     async fn add_services(&mut self, clients: &[Client]) -> anyhow::Result<()> {
         let mut snapshots = with_retries(|| begin_snapshots(clients)).await?;
         snapshots.retain(|(_, snapshot)| !snapshot.head.is_empty);
-        let versions = snapshots
-            .iter()
-            .map(|(service, snapshot)| (*service, snapshot.head.version));
-        self.output
-            .write(&self.encoder.header(self.scope, versions.collect())?)
-            .await?;
+        let versions = snapshots.iter().map(|(service, snapshot)| (*service, snapshot.head.version));
+        self.output.write(&self.encoder.header(self.scope, versions.collect())?).await?;
         // They are read in turns, because a server closes a response that nobody reads.
         let mut pages = stream::select_all(snapshots.into_iter().map(|(service, snapshot)| {
             let pages = stream::try_unfold(snapshot, move |mut snapshot| async move {
@@ -173,27 +163,20 @@ impl Saving<'_> {
     async fn add_keys(&mut self, kv: &Kv) -> anyhow::Result<()> {
         let scope = self.scope;
         // No prefix has both the orders and the count of the removed ones.
-        let removes_orders = scope.is_whole()
-            && with_retries(|| kv.get::<IgnoredAny>(REMOVED_DELIVERIES))
-                .await?
-                .is_some();
+        let removes_orders =
+            scope.is_whole() && with_retries(|| kv.get::<IgnoredAny>(REMOVED_DELIVERIES)).await?.is_some();
         let mut city = CityKeys::default();
         let mut next = Some(String::new());
         while let Some(after) = next {
             if removes_orders || city.has_chunks() {
-                let options = PutOptions {
-                    ttl: Some(REQUEST_TIMEOUT),
-                    fence: None,
-                };
+                let options = PutOptions { ttl: Some(REQUEST_TIMEOUT), fence: None };
                 // A failure is ignored: a KV that accepts no writes cannot remove orders or chunks either, and the backup must still run.
                 let _ = kv.put_with(BACKUP_RUNNING, &true, options).await;
             }
-            let mut page = with_retries(|| kv.export_prefix(scope.prefix(), &after))
-                .await
-                .context("no backup was written")?;
+            let mut page =
+                with_retries(|| kv.export_prefix(scope.prefix(), &after)).await.context("no backup was written")?;
             check_prefix(&page.items, scope)?;
-            page.items
-                .retain(|item| scope.contains(&item.key) && !(removes_orders && item.key == BACKUP_RUNNING));
+            page.items.retain(|item| scope.contains(&item.key) && !(removes_orders && item.key == BACKUP_RUNNING));
             page.items.iter().for_each(|item| city.add(item));
             self.output.write(&self.encoder.keys(&page.items)?).await?;
             // A prefix that has only markers is empty, and must not replace the last good backup.
@@ -221,10 +204,7 @@ mod tests {
 
     #[test]
     fn an_outage_names_both_rescues() {
-        let error = anyhow!(KvError::Unavailable {
-            detail: "no quorum".to_owned()
-        })
-        .context("no backup was written");
+        let error = anyhow!(KvError::Unavailable { detail: "no quorum".to_owned() }).context("no backup was written");
         let text = with_rescue_advice(error).to_string();
         assert!(text.contains("--from-nodes") && text.contains("ring rescue"), "{text}");
     }

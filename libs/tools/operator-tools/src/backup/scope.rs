@@ -110,10 +110,7 @@ impl Scope {
     pub(super) async fn check_finished(&self, kv: &Kv) -> anyhow::Result<()> {
         let key = self.mark_key();
         let mark = with_retries(|| kv.get::<IgnoredAny>(&key)).await?;
-        ensure!(
-            mark.is_none(),
-            "{self} holds only a part of a backup; finish that restore first"
-        );
+        ensure!(mark.is_none(), "{self} holds only a part of a backup; finish that restore first");
         Ok(())
     }
 
@@ -166,10 +163,7 @@ pub(super) mod tests {
         }
         kv_api::check_key(&prefix(&"x".repeat(PREFIX_MAX_BYTES)).mark_key()).unwrap();
         let keys = ["a", "app", "audit:1", "auth:key:1", "b"];
-        assert_eq!(
-            keys.map(|key| prefix("a").contains(key)),
-            [true, true, false, false, false]
-        );
+        assert_eq!(keys.map(|key| prefix("a").contains(key)), [true, true, false, false, false]);
         assert!(keys.iter().all(|key| Scope::Whole.contains(key)));
     }
 }

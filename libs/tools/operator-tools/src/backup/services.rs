@@ -38,10 +38,7 @@ impl Args {
         Err(if failures.is_empty() {
             anyhow!("the address of the {service} service is not known; set LB_URL (--lb-url) or --{service}-url")
         } else if was_denied {
-            anyhow!(
-                "the {service} service denies access ({}). {CREDENTIALS_ADVICE}",
-                failures.join("; ")
-            )
+            anyhow!("the {service} service denies access ({}). {CREDENTIALS_ADVICE}", failures.join("; "))
         } else {
             anyhow!("the {service} service was not found ({})", failures.join("; "))
         })
@@ -86,9 +83,7 @@ impl Args {
             Some(url.as_str().trim_end_matches('/').to_owned())
         };
         let urls = kv_urls.split(',').filter_map(|url| Url::parse(url.trim()).ok());
-        urls.filter(|url| url.port() == Some(kv_port))
-            .filter_map(moved)
-            .collect()
+        urls.filter(|url| url.port() == Some(kv_port)).filter_map(moved).collect()
     }
 }
 
@@ -116,10 +111,7 @@ mod tests {
     #[test]
     fn services_are_looked_for_only_beside_a_kvfront_on_its_usual_port() {
         assert_eq!(urls(""), ["http://127.0.0.1:8400", "http://127.0.0.1:8080"]);
-        assert_eq!(
-            urls("--port-base 9500"),
-            ["http://127.0.0.1:9900", "http://127.0.0.1:9580"]
-        );
+        assert_eq!(urls("--port-base 9500"), ["http://127.0.0.1:9900", "http://127.0.0.1:9580"]);
         assert_eq!(
             urls("--url http://a:9000,http://b:9000"),
             ["http://a:8400", "http://b:8400", "http://a:8080", "http://b:8080"]

@@ -59,12 +59,7 @@ impl Output {
                 (new.file.try_clone()?.into(), Some(new))
             }
         };
-        Ok(Self {
-            path: path.to_owned(),
-            file,
-            new,
-            is_stdout,
-        })
+        Ok(Self { path: path.to_owned(), file, new, is_stdout })
     }
 
     pub(super) async fn write(&mut self, text: &str) -> anyhow::Result<()> {
@@ -115,11 +110,8 @@ fn cannot_write(path: &Path, error: &io::Error) -> anyhow::Error {
 
 /// Opens a backup. A pipe is copied to a temporary file, because nothing is restored before the whole backup is verified.
 pub(super) async fn open_input(path: &Path) -> anyhow::Result<File> {
-    let mut input = if path == Path::new(STANDARD) {
-        duplicate(&io::stdin())?.into()
-    } else {
-        tokio::fs::File::open(path).await?
-    };
+    let mut input =
+        if path == Path::new(STANDARD) { duplicate(&io::stdin())?.into() } else { tokio::fs::File::open(path).await? };
     let metadata = input.metadata().await?;
     ensure!(!metadata.is_dir(), "it is a folder; expected a file or a pipe");
     if metadata.is_file() {
@@ -131,8 +123,7 @@ pub(super) async fn open_input(path: &Path) -> anyhow::Result<File> {
         tokio::io::copy(&mut input, &mut copy).await?;
         io::Result::Ok(copy.into_std().await)
     };
-    copy.await
-        .with_context(|| format!("cannot copy it to {folder:?} (TMPDIR)"))
+    copy.await.with_context(|| format!("cannot copy it to {folder:?} (TMPDIR)"))
 }
 
 /// A file without a name, which disappears however the program ends.
@@ -174,10 +165,7 @@ mod tests {
         save(&path, &text).await.unwrap();
         drop(Output::open(&path, &Scope::Whole).await.unwrap());
         let error = save(&path, &encoded(&[], &[])).await.unwrap_err().to_string();
-        assert!(
-            error.contains("it has other keys, and the new backup has none"),
-            "{error}"
-        );
+        assert!(error.contains("it has other keys, and the new backup has none"), "{error}");
         assert_eq!(std::fs::read_to_string(&path).unwrap(), text);
         assert_eq!(folder.path().read_dir().unwrap().count(), 1);
         std::fs::write(&path, "notes").unwrap();
@@ -206,13 +194,7 @@ mod tests {
     async fn a_named_pipe_carries_a_backup_and_a_closed_one_is_a_failure() {
         let folder = tempfile::tempdir().unwrap();
         let (path, text) = (folder.path().join("pipe"), with_key("a"));
-        assert!(
-            std::process::Command::new("mkfifo")
-                .arg(&path)
-                .status()
-                .unwrap()
-                .success()
-        );
+        assert!(std::process::Command::new("mkfifo").arg(&path).status().unwrap().success());
         let (saved, input) = tokio::join!(save(&path, &text), open_input(&path));
         saved.unwrap();
         assert_eq!(Backup::verify(input.unwrap()).unwrap().trailer.keys, 1);

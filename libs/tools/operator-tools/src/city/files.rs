@@ -18,38 +18,21 @@ pub(super) const DEFAULT_BATTERY_PER_KM: f64 = 2.0;
 pub(super) fn read(paths: &[PathBuf]) -> anyhow::Result<Vec<Source>> {
     let source = |path: &PathBuf| {
         let is_input = path == Path::new("-");
-        let name = if is_input {
-            "standard input".into()
-        } else {
-            path.to_string_lossy()
-        };
-        let bytes = if is_input {
-            beginning(io::stdin())
-        } else {
-            File::open(path).and_then(beginning)
-        };
-        Ok(Source::decode(
-            &name,
-            &bytes.with_context(|| format!("cannot read {name}"))?,
-        )?)
+        let name = if is_input { "standard input".into() } else { path.to_string_lossy() };
+        let bytes = if is_input { beginning(io::stdin()) } else { File::open(path).and_then(beginning) };
+        Ok(Source::decode(&name, &bytes.with_context(|| format!("cannot read {name}"))?)?)
     };
     paths.iter().map(source).collect()
 }
 
 /// Files that hold only what `role` says.
 pub(super) fn read_as(paths: &[PathBuf], role: Role) -> anyhow::Result<Vec<Source>> {
-    read(paths)?
-        .into_iter()
-        .map(|source| Ok(source.with_role(role)?))
-        .collect()
+    read(paths)?.into_iter().map(|source| Ok(source.with_role(role)?)).collect()
 }
 
 /// Flags as a document of their own. A gateway that knows none of its fields rejects it, and so cannot mistake `add` for `set`.
 pub(super) fn of_flags(document: &serde_json::Value) -> Source {
-    Source {
-        name: "the flags".to_owned(),
-        text: document.to_string(),
-    }
+    Source { name: "the flags".to_owned(), text: document.to_string() }
 }
 
 fn beginning(input: impl Read) -> io::Result<Vec<u8>> {
@@ -65,9 +48,6 @@ pub(super) fn whole_city(
     options: &Options,
     battery_per_km: f64,
 ) -> Result<Import, city_file::Error> {
-    sources.push(Source::from(&Choices {
-        replace: true,
-        except: Vec::new(),
-    }));
+    sources.push(Source::from(&Choices { replace: true, except: Vec::new() }));
     city_file::read_for_fleet(&sources, default, options, battery_per_km).map(|(import, _)| import)
 }

@@ -47,21 +47,13 @@ impl Layers {
     /// The files of `paths` and of the flags. The other flags come last, so that they override the files.
     pub(super) fn sources(&self, paths: &[PathBuf]) -> anyhow::Result<Vec<Source>> {
         let mut sources = files::read(paths)?;
-        for (paths, role) in [
-            (&self.area, Role::Area),
-            (&self.zones, Role::Zone),
-            (&self.chargers, Role::Charger),
-        ] {
+        for (paths, role) in [(&self.area, Role::Area), (&self.zones, Role::Zone), (&self.chargers, Role::Charger)] {
             sources.extend(files::read_as(paths, role)?);
         }
-        let rules = [
-            ("ceiling_m", self.ceiling_m.map(Ceiling::to_json)),
-            ("stay_in_area", self.stay_in_area.map(Value::from)),
-        ];
-        let rules: Map<_, _> = rules
-            .into_iter()
-            .filter_map(|(name, value)| Some((name.to_owned(), value?)))
-            .cold_collect();
+        let rules =
+            [("ceiling_m", self.ceiling_m.map(Ceiling::to_json)), ("stay_in_area", self.stay_in_area.map(Value::from))];
+        let rules: Map<_, _> =
+            rules.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).cold_collect();
         if !rules.is_empty() {
             sources.push(files::of_flags(&rules.into()));
         }

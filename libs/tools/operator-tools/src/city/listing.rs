@@ -21,25 +21,15 @@ pub(super) fn of(city: &ZonesConfig) -> String {
 
 /// A report with further `lines` between its figures and its notes.
 pub(super) fn summary(report: &Report, lines: &str) -> String {
-    let figures = Report {
-        notes: Vec::new(),
-        ..report.clone()
-    };
+    let figures = Report { notes: Vec::new(), ..report.clone() };
     let notes: String = report.notes.iter().map(|note| format!("\n{note}")).collect();
     format!("{figures}{lines}{notes}")
 }
 
 /// The options that are set, as further lines of a report's figures.
 pub(super) fn rules(city: &ZonesConfig) -> String {
-    let ceiling = city
-        .ceiling_m()
-        .map(|metres| format!("ceiling       {metres} m above the ground\n"));
-    ceiling.unwrap_or_default()
-        + if city.stays_in_area() {
-            "routes        stay in the area\n"
-        } else {
-            ""
-        }
+    let ceiling = city.ceiling_m().map(|metres| format!("ceiling       {metres} m above the ground\n"));
+    ceiling.unwrap_or_default() + if city.stays_in_area() { "routes        stay in the area\n" } else { "" }
 }
 
 fn list(title: &str, lines: impl ExactSizeIterator<Item = String>) -> String {

@@ -168,20 +168,14 @@ struct SystemArgs {
 
 /// The short help describes only flags without a heading.
 fn prominent(arg: Arg) -> Arg {
-    if arg.get_help_heading() == Some(layers::HEADING) {
-        arg.help_heading(None::<&str>)
-    } else {
-        arg
-    }
+    if arg.get_help_heading() == Some(layers::HEADING) { arg.help_heading(None::<&str>) } else { arg }
 }
 
 fn place(text: &str) -> Result<Point, &'static str> {
     let point = text
         .split_once(',')
         .and_then(|(lat, lon)| Some(Point::new(lat.trim().parse().ok()?, lon.trim().parse().ok()?)));
-    point
-        .filter(|point| point.is_on_globe())
-        .ok_or("expected latitude and longitude in degrees, such as 46.95,7.44")
+    point.filter(|point| point.is_on_globe()).ok_or("expected latitude and longitude in degrees, such as 46.95,7.44")
 }
 
 impl EditArgs {
@@ -212,10 +206,7 @@ async fn put(api: &Gateway, body: String, query: &str) -> anyhow::Result<Report>
 
 impl SystemArgs {
     async fn connect(&self, effect: Effect) -> anyhow::Result<Gateway> {
-        let api = self
-            .connection
-            .open(&Lookup::LB_OR_FILE, &self.client, Some(&self.secret), effect)
-            .await?;
+        let api = self.connection.open(&Lookup::LB_OR_FILE, &self.client, Some(&self.secret), effect).await?;
         Ok(api.with_timeout(match effect {
             Effect::Harmless => READ_TIMEOUT,
             Effect::Destructive => CHANGE_TIMEOUT,
@@ -234,10 +225,7 @@ impl FileArgs {
     /// The files, and the flags as one more document.
     fn sources(&self) -> anyhow::Result<Vec<Source>> {
         let mut sources = self.layers.sources(&self.files)?;
-        let choices = Choices {
-            replace: self.replace,
-            except: self.except.clone(),
-        };
+        let choices = Choices { replace: self.replace, except: self.except.clone() };
         if choices != Choices::default() {
             sources.push(Source::from(&choices));
         }
@@ -247,17 +235,8 @@ impl FileArgs {
     /// The city that the files would make. Without a system they are read as a whole city.
     async fn import(&self, battery_per_km: f64) -> anyhow::Result<Import> {
         let sources = self.sources()?;
-        let options = Options {
-            name: self.name.clone(),
-            now: unix_sec(),
-        };
-        let current = async {
-            self.system
-                .connect(Effect::Harmless)
-                .await?
-                .get::<ZonesConfig>(CITY)
-                .await
-        };
+        let options = Options { name: self.name.clone(), now: unix_sec() };
+        let current = async { self.system.connect(Effect::Harmless).await?.get::<ZonesConfig>(CITY).await };
         let unavailable = match current.await {
             Ok(current) => {
                 let (import, _) = city_file::read_for_fleet(&sources, &current, &options, battery_per_km)?;
@@ -285,10 +264,7 @@ pub fn main(args: &Args) -> ExitCode {
 async fn act(action: &Action) -> anyhow::Result<()> {
     match action {
         Action::Set(args) => {
-            let query = args
-                .name
-                .as_ref()
-                .map(|name| format!("?name={}", kv_api::encode_key(name)));
+            let query = args.name.as_ref().map(|name| format!("?name={}", kv_api::encode_key(name)));
             let body = city_file::bundle(&args.sources()?)?;
             let api = args.system.connect(Effect::Destructive).await?;
             let report = put(&api, body, &query.unwrap_or_default()).await?;
@@ -307,9 +283,7 @@ async fn act(action: &Action) -> anyhow::Result<()> {
         Action::Remove(args) => {
             let names = args.names.iter().map(Some).chain(args.names.is_empty().then_some(None));
             let zones: Vec<_> = names.map(|name| json!({"name": name, "at": args.at})).collect();
-            args.edit
-                .send(&[files::of_flags(&json!({"remove": zones}))], true)
-                .await
+            args.edit.send(&[files::of_flags(&json!({"remove": zones}))], true).await
         }
         Action::Show(args) => show(args).await,
         Action::Reset(system) => {
@@ -339,10 +313,7 @@ async fn check(args: &CheckArgs) -> anyhow::Result<()> {
         reach: Reach,
     }
     let Import { city, report } = args.city.import(args.battery_per_km).await?;
-    let energy = EnergyModel {
-        battery_per_km: args.battery_per_km,
-        safety_margin_pct: args.safety_margin_pct,
-    };
+    let energy = EnergyModel { battery_per_km: args.battery_per_km, safety_margin_pct: args.safety_margin_pct };
     let (reach, rules) = (Reach::of(&city, energy, unix_sec()), listing::rules(&city));
     let summary = listing::summary(&report, &format!("{rules}{reach}"));
     let text = format!("{summary}\nThe files can be used. Nothing was changed.\n");

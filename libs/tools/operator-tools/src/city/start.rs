@@ -58,15 +58,8 @@ impl StartingCity {
     ) -> anyhow::Result<Self> {
         let sources = layers.sources(paths)?;
         let checksum = checksum(&sources);
-        let options = Options {
-            name: None,
-            now: unix_sec(),
-        };
-        Ok(Self {
-            import: files::whole_city(sources, &default, &options, battery_per_km)?,
-            default,
-            checksum,
-        })
+        let options = Options { name: None, now: unix_sec() };
+        Ok(Self { import: files::whole_city(sources, &default, &options, battery_per_km)?, default, checksum })
     }
 
     /// Stores the city, unless these files were stored before. Returns what to tell the user.
@@ -121,13 +114,7 @@ impl StartingCity {
 }
 
 fn checksum(sources: &[Source]) -> String {
-    let line = |source: &Source| {
-        format!(
-            "{:08x} {}\n",
-            crc32fast::hash(source.text.as_bytes()),
-            source.text.len()
-        )
-    };
+    let line = |source: &Source| format!("{:08x} {}\n", crc32fast::hash(source.text.as_bytes()), source.text.len());
     sources.iter().map(line).collect()
 }
 

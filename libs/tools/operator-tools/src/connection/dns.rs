@@ -10,12 +10,7 @@ use http_client::{Url, lookup};
 /// Waits once for each name in a list of URLs. The HTTP client keeps the addresses, and its requests report any error.
 pub(super) fn resolve(urls: &str) {
     static TRIED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    let is_new = |name: &String| {
-        TRIED
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(name.clone())
-    };
+    let is_new = |name: &String| TRIED.lock().unwrap_or_else(PoisonError::into_inner).insert(name.clone());
     let authority = |url: &str| Some(format!("{}:0", Url::parse(url.trim()).ok()?.domain()?));
     let names: Vec<_> = urls.split(',').filter_map(authority).filter(is_new).collect();
     if names.is_empty() {

@@ -74,11 +74,7 @@ impl Lookup {
     pub(crate) const PREFIX_BACKUP: Self = Self::new(Endpoint::Kv, "--url", &[KV_URL, KVFRONT_URL]);
 
     const fn new(endpoint: Endpoint, flag: &'static str, variables: &'static [&'static str]) -> Self {
-        Self {
-            endpoint,
-            flag,
-            variables,
-        }
+        Self { endpoint, flag, variables }
     }
 
     /// The variable that takes precedence.

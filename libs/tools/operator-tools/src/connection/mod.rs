@@ -23,14 +23,7 @@ use crate::secret::SecretSource;
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Connection {
     /// URL of lb or of the service behind it; by default the local lb
-    #[arg(
-        long,
-        env = "LB_URL",
-        value_name = "URL",
-        global = true,
-        hide_env_values = true,
-        display_order = 100
-    )]
+    #[arg(long, env = "LB_URL", value_name = "URL", global = true, hide_env_values = true, display_order = 100)]
     url: Option<String>,
 
     #[command(flatten)]

@@ -70,9 +70,7 @@ impl Target {
             // An installation's API and KV can be anywhere, so they only contradict each other if one is the default.
             let is_comparable = its_endpoint == endpoint || from_variable.is_none();
             if let Some(urls) = value_of(variable).filter(|urls| is_comparable && *urls != target.url)
-                && !Site::all(&urls, its_endpoint, base)
-                    .iter()
-                    .any(|site| own.contains(site))
+                && !Site::all(&urls, its_endpoint, base).iter().any(|site| own.contains(site))
             {
                 target.note_ignored(variable, &urls);
             }
@@ -137,12 +135,7 @@ struct Site {
 impl Site {
     /// Those of the valid URLs in a list.
     fn all(urls: &str, endpoint: Endpoint, base: PortBase) -> Vec<Self> {
-        let is_usual = |number| {
-            endpoint
-                .ports()
-                .iter()
-                .any(|port| port.number(base.port_base) == number)
-        };
+        let is_usual = |number| endpoint.ports().iter().any(|port| port.number(base.port_base) == number);
         let site = |url: &str| {
             let url = Url::parse(server_url(url.trim())).ok()?;
             let (host, port) = (url.host_str()?, url.port_or_known_default()?);
@@ -179,33 +172,13 @@ mod tests {
         for (lookup, environment, url, warned) in [
             (Lookup::KV, "KV_URL=http://a", "http://127.0.0.1:9000", "KV_URL"),
             (Lookup::KV, "KV_URL=http://a KVFRONT_URL=http://b", "http://b", "KV_URL"),
-            (
-                Lookup::WHOLE_BACKUP,
-                "KVFRONT_URL=http://b",
-                "http://127.0.0.1:9000",
-                "KVFRONT_URL",
-            ),
+            (Lookup::WHOLE_BACKUP, "KVFRONT_URL=http://b", "http://127.0.0.1:9000", "KVFRONT_URL"),
             (Lookup::PREFIX_BACKUP, "KVFRONT_URL=http://b", "http://b", ""),
-            (
-                Lookup::PREFIX_BACKUP,
-                "KV_URL=http://a KVFRONT_URL=http://b",
-                "http://a",
-                "KVFRONT_URL",
-            ),
+            (Lookup::PREFIX_BACKUP, "KV_URL=http://a KVFRONT_URL=http://b", "http://a", "KVFRONT_URL"),
             (Lookup::LB, "LB_URL=http://a/deliveries", "http://a", ""),
-            (
-                Lookup::KV,
-                "KVFRONT_URL=http://a/kv/zones_config,http://b",
-                "http://a,http://b",
-                "",
-            ),
+            (Lookup::KV, "KVFRONT_URL=http://a/kv/zones_config,http://b", "http://a,http://b", ""),
             (Lookup::WORKFLOW, "LB_URL=http://a", "http://127.0.0.1:8080", "LB_URL"),
-            (
-                Lookup::LB,
-                "LB_URL_FILE=http://a",
-                "http://127.0.0.1:8080",
-                "LB_URL_FILE",
-            ),
+            (Lookup::LB, "LB_URL_FILE=http://a", "http://127.0.0.1:8080", "LB_URL_FILE"),
             (Lookup::LB_OR_FILE, "LB_URL_FILE=http://a", "http://a", ""),
         ] {
             assert_eq!(chosen(&lookup, None, environment), (url.into(), warned.into()));

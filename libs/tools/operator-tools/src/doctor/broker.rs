@@ -54,30 +54,21 @@ pub(super) async fn examine(
     let (name, port) = running.iter().find(|(name, _)| *name == "gateway")?;
     let urls = gateway_urls(location, location.url(name, *port), credentials).await;
     let responses = join_all(urls.iter().map(|url| get::<Ready>(url, "/ready", credentials))).await;
-    let errors = responses
-        .iter()
-        .flatten()
-        .filter_map(|ready| ready.error_of(NOTIFICATIONS_CHECK));
+    let errors = responses.iter().flatten().filter_map(|ready| ready.error_of(NOTIFICATIONS_CHECK));
     let (error, code) = errors.max_by_key(|(_, code)| *code == Some(BROKER_BLOCKED))?;
     let found = format!("a gateway's last notification failed: {error}");
     Some(if code == Some(BROKER_BLOCKED) {
         let advice = format!("{ALARM_ADVICE}. After the alarm, this stays until that gateway's next order");
         Finding::ill("rabbitmq", found, advice)
     } else {
-        Finding::hint(
-            "rabbitmq",
-            found,
-            "the system keeps working, with more latency; look at the broker's log",
-        )
+        Finding::hint("rabbitmq", found, "the system keeps working, with more latency; look at the broker's log")
     })
 }
 
 /// The `first` gateway, and those that lb knows.
 async fn gateway_urls(location: Location<'_>, first: String, credentials: &Credentials) -> BTreeSet<String> {
     let cluster = get::<Cluster>(&first, "/cluster", credentials).await;
-    let addresses = cluster
-        .into_iter()
-        .flat_map(|cluster| cluster.lb.says.backends.into_keys());
+    let addresses = cluster.into_iter().flat_map(|cluster| cluster.lb.says.backends.into_keys());
     let url = |address: SocketAddr| match location {
         Location::Host(_) => location.url("gateway", address.port()),
         Location::Compose => format!("http://{address}"),

@@ -40,10 +40,7 @@ fn finding(status: Status) -> Finding {
         None if status.is_default => "the grid of the settings".to_owned(),
         None => "a city without a name".to_owned(),
     };
-    let found = format!(
-        "{name}; chargers: {}, no-fly zones: {}",
-        status.chargers, status.no_fly_zones
-    );
+    let found = format!("{name}; chargers: {}, no-fly zones: {}", status.chargers, status.no_fly_zones);
     Finding::ok("city", found)
 }
 
@@ -65,9 +62,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let running = [("lb", listener.local_addr().unwrap().port())];
         tokio::spawn(async move { axum::serve(listener, router).await });
-        let finding = examine(Location::Host("127.0.0.1"), &running, &Credentials::default())
-            .await
-            .unwrap();
+        let finding = examine(Location::Host("127.0.0.1"), &running, &Credentials::default()).await.unwrap();
         assert_eq!((finding.state, finding.found.as_str()), (State::Ill, problem));
     }
 }

@@ -9,12 +9,7 @@ use super::finding::Finding;
 use super::machine::{Container, volumes};
 
 /// The files by which Compose finds a project. It searches the current folder and its parents.
-const FILES: [&str; 4] = [
-    "compose.yaml",
-    "compose.yml",
-    "docker-compose.yml",
-    "docker-compose.yaml",
-];
+const FILES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 /// The variable that sets the project's name.
 const VARIABLE: &str = "COMPOSE_PROJECT_NAME";
 const ADVICE: &str = "`docker compose down -v` in one folder deletes the data of the other: set COMPOSE_PROJECT_NAME in one of them (in its file .env)";
@@ -33,10 +28,7 @@ impl Project {
         let folder = folder.ancestors().find(has_file)?;
         let own = || folder.file_name().map(|name| name.to_string_lossy().into_owned());
         let name = named.or_else(|| from_env_file(folder)).or_else(own)?;
-        Some(Self {
-            name: normalized(&name),
-            folder: folder.to_owned(),
-        })
+        Some(Self { name: normalized(&name), folder: folder.to_owned() })
     }
 
     /// The project of the current folder.
@@ -89,10 +81,7 @@ fn from_env_file(folder: &Path) -> Option<String> {
 /// Converts a folder's name to a project name, as Compose does.
 fn normalized(name: &str) -> String {
     let name = name.to_lowercase();
-    let plain: String = name
-        .chars()
-        .filter(|c| matches!(c, 'a'..='z' | '0'..='9' | '_' | '-'))
-        .collect();
+    let plain: String = name.chars().filter(|c| matches!(c, 'a'..='z' | '0'..='9' | '_' | '-')).collect();
     plain.trim_start_matches(['_', '-']).to_owned()
 }
 
@@ -114,10 +103,7 @@ mod tests {
     #[test]
     fn another_folder_with_the_same_project_is_named() {
         let root = tempfile::tempdir().unwrap();
-        let (ours, theirs) = (
-            root.path().join("a/Drone.Dispatch"),
-            root.path().join("b/dronedispatch"),
-        );
+        let (ours, theirs) = (root.path().join("a/Drone.Dispatch"), root.path().join("b/dronedispatch"));
         std::fs::create_dir_all(ours.join("docs")).unwrap();
         std::fs::write(ours.join("compose.yml"), "").unwrap();
         let project = Project::of(&ours.join("docs"), None).unwrap();
@@ -125,10 +111,7 @@ mod tests {
         let own = container("dronedispatch", &ours);
         assert_eq!(project.examine(&[own.clone(), container("other", &theirs)]), None);
         let found = project.examine(&[own, container("dronedispatch", &theirs)]).unwrap();
-        assert!(
-            found.found.ends_with("b/dronedispatch") && found.advice.contains(VARIABLE),
-            "{found:?}"
-        );
+        assert!(found.found.ends_with("b/dronedispatch") && found.advice.contains(VARIABLE), "{found:?}");
         assert_eq!(Project::of(root.path(), None), None);
     }
 
@@ -138,9 +121,6 @@ mod tests {
         std::fs::write(root.path().join("compose.yml"), "").unwrap();
         std::fs::write(root.path().join(".env"), "LB_PORT=1\nCOMPOSE_PROJECT_NAME=\"mine\"\n").unwrap();
         assert_eq!(Project::of(root.path(), None).unwrap().name, "mine");
-        assert_eq!(
-            Project::of(root.path(), Some("Other".to_owned())).unwrap().name,
-            "other"
-        );
+        assert_eq!(Project::of(root.path(), Some("Other".to_owned())).unwrap().name, "other");
     }
 }

@@ -38,35 +38,18 @@ fn findings(rows: &WithoutCreator) -> Vec<Finding> {
     const ASSIGN: &str = r#"with "creator":"staff" or "customer""#;
     const EXPOSED: &str = "customers can change it, and it gets the staff's events and networks";
     let hint = |kind: &str, row: &Unassigned, exposure: &str, advice: String| {
-        let found = format!(
-            "{kind} {:?} of the tenant {:?} has no creator: {exposure}",
-            row.name, row.tenant
-        );
+        let found = format!("{kind} {:?} of the tenant {:?} has no creator: {exposure}", row.name, row.tenant);
         Finding::hint("creator", found, advice)
     };
-    let destinations = rows.destinations.iter().map(|row| {
-        hint(
-            "destination",
-            row,
-            EXPOSED,
-            format!("PUT /api/v1/destinations/{} {ASSIGN}", row.id),
-        )
-    });
+    let destinations = rows
+        .destinations
+        .iter()
+        .map(|row| hint("destination", row, EXPOSED, format!("PUT /api/v1/destinations/{} {ASSIGN}", row.id)));
     let subscriptions = rows.subscriptions.iter().map(|row| {
-        hint(
-            "subscription",
-            row,
-            EXPOSED,
-            format!("send it to POST /api/v1/reporting/subscribe again, {ASSIGN}"),
-        )
+        hint("subscription", row, EXPOSED, format!("send it to POST /api/v1/reporting/subscribe again, {ASSIGN}"))
     });
     let rules = rows.rules.iter().map(|row| {
-        hint(
-            "rule",
-            row,
-            "customers can read it",
-            "send it to PUT /api/v1/distribution/rules again".to_owned(),
-        )
+        hint("rule", row, "customers can read it", "send it to PUT /api/v1/distribution/rules again".to_owned())
     });
     destinations.chain(subscriptions).chain(rules).collect()
 }
@@ -93,30 +76,16 @@ mod tests {
         let rows = json!({ "destinations": row("shop"), "subscriptions": row("daily"), "rules": row("heavy") });
         let port = serve(Router::new().route(PATH, get(move || std::future::ready(Json(rows.clone()))))).await;
         let findings = examine(Location::Host("127.0.0.1"), &[("lb", port)], &Credentials::default()).await;
-        let names: Vec<_> = findings
-            .iter()
-            .filter_map(|finding| finding.found.split('"').nth(1))
-            .collect();
+        let names: Vec<_> = findings.iter().filter_map(|finding| finding.found.split('"').nth(1)).collect();
         assert_eq!(names, ["shop", "daily", "heavy"]);
-        assert!(
-            findings[0].advice.starts_with("PUT /api/v1/destinations/7 "),
-            "{findings:?}"
-        );
+        assert!(findings[0].advice.starts_with("PUT /api/v1/destinations/7 "), "{findings:?}");
     }
 
     #[tokio::test]
     async fn a_failed_request_to_the_distributor_is_a_hint() {
         let port = serve(Router::new()).await;
-        let findings = examine(
-            Location::Host("127.0.0.1"),
-            &[("distributor", port)],
-            &Credentials::default(),
-        )
-        .await;
+        let findings = examine(Location::Host("127.0.0.1"), &[("distributor", port)], &Credentials::default()).await;
         assert!(findings[0].found.contains("404"), "{findings:?}");
-        assert_eq!(
-            examine(Location::Host("127.0.0.1"), &[("lb", port)], &Credentials::default()).await,
-            []
-        );
+        assert_eq!(examine(Location::Host("127.0.0.1"), &[("lb", port)], &Credentials::default()).await, []);
     }
 }

@@ -10,27 +10,16 @@ const MAKE_ROOM: &str = "compact and defragment it, and give it --auto-compactio
 
 pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
     let list = |name: &str| cluster[name].as_array().into_iter().flatten();
-    let engine = Finding::ok(
-        "engine",
-        format!("etcd, {} of {} members up", cluster["up"], cluster["backends"]),
-    );
+    let engine = Finding::ok("engine", format!("etcd, {} of {} members up", cluster["up"], cluster["backends"]));
     let alarms = list("alarms").filter_map(Value::as_str).map(|alarm| {
-        let advice = if alarm == "NOSPACE" {
-            MAKE_ROOM
-        } else {
-            "replace the damaged member"
-        };
+        let advice = if alarm == "NOSPACE" { MAKE_ROOM } else { "replace the damaged member" };
         Finding::ill(
             "etcd",
             format!("alarm {alarm}: it rejects writes"),
             format!("{advice}; then `etcdctl alarm disarm`"),
         )
     });
-    [engine]
-        .into_iter()
-        .chain(alarms)
-        .chain(list("nodes").map(member))
-        .collect()
+    [engine].into_iter().chain(alarms).chain(list("nodes").map(member)).collect()
 }
 
 fn member(member: &Value) -> Finding {
@@ -44,18 +33,11 @@ fn member(member: &Value) -> Finding {
     }
     let role = if member["leader"] == true { "leader" } else { "follower" };
     let used = member["db_bytes"].as_u64().unwrap_or(0);
-    let found = format!(
-        "{}: {role}, version {}, {} MiB",
-        text("name"),
-        text("version"),
-        used >> 20
-    );
+    let found = format!("{}: {role}, version {}, {} MiB", text("name"), text("version"), used >> 20);
     match member["quota_bytes"].as_u64() {
-        Some(quota) if used >= quota / 100 * QUOTA_HINT_PCT => Finding::hint(
-            "etcd",
-            format!("{found}, near its quota of {} MiB", quota >> 20),
-            MAKE_ROOM,
-        ),
+        Some(quota) if used >= quota / 100 * QUOTA_HINT_PCT => {
+            Finding::hint("etcd", format!("{found}, near its quota of {} MiB", quota >> 20), MAKE_ROOM)
+        }
         Some(quota) => Finding::ok("etcd", format!("{found} of a quota of {} MiB", quota >> 20)),
         None => Finding::ok("etcd", found),
     }

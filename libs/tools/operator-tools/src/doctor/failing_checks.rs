@@ -16,10 +16,7 @@ pub(super) async fn examine(
 ) -> Vec<Finding> {
     let client = gateway::client(credentials, PROBE_TIMEOUT);
     let fetch_ready = async |&(service, port): &(&str, u16)| {
-        let response = client
-            .get(format!("{}/ready", location.url(service, port)))
-            .send()
-            .await;
+        let response = client.get(format!("{}/ready", location.url(service, port))).send().await;
         response.ok()?.success().ok()?.json::<Ready>().await.ok()
     };
     let mut findings = Vec::new();
@@ -37,28 +34,18 @@ pub(super) async fn examine(
 /// A failure is `Ill` if it will lock clients out unless an operator acts, and otherwise a hint.
 fn finding(check: &str, found: String) -> Finding {
     match check {
-        "jwt" => Finding::ill(
-            "check",
-            found,
-            "check JWT_ISSUER; a private authority belongs in JWT_CA_FILE",
-        ),
+        "jwt" => Finding::ill("check", found, "check JWT_ISSUER; a private authority belongs in JWT_CA_FILE"),
         "room" => Finding::ill(
             "check",
             found,
             "see \"The memory is full\" and \"A disk is full\" in docs/operations/operations.md",
         ),
-        "quorum" => Finding::hint(
-            "check",
-            found,
-            "keys without a quorum return 503; see the findings about the cluster",
-        ),
+        "quorum" => {
+            Finding::hint("check", found, "keys without a quorum return 503; see the findings about the cluster")
+        }
         _ if check.ends_with("certificate expiry") => {
             Finding::ill("check", found, "renew it; see docs/operations/security.md")
         }
-        _ => Finding::hint(
-            "check",
-            found,
-            "it still serves; docs/operations/dependencies.md says what this costs",
-        ),
+        _ => Finding::hint("check", found, "it still serves; docs/operations/dependencies.md says what this costs"),
     }
 }

@@ -29,29 +29,14 @@ pub struct Finding {
 
 impl Finding {
     pub(crate) fn ok(what: impl Into<String>, found: impl Into<String>) -> Self {
-        Self {
-            what: what.into(),
-            state: State::Ok,
-            found: found.into(),
-            advice: String::new(),
-        }
+        Self { what: what.into(), state: State::Ok, found: found.into(), advice: String::new() }
     }
 
     pub(crate) fn hint(what: impl Into<String>, found: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self {
-            what: what.into(),
-            state: State::Hint,
-            found: found.into(),
-            advice: advice.into(),
-        }
+        Self { what: what.into(), state: State::Hint, found: found.into(), advice: advice.into() }
     }
 
     pub(crate) fn ill(what: impl Into<String>, found: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self {
-            what: what.into(),
-            state: State::Ill,
-            found: found.into(),
-            advice: advice.into(),
-        }
+        Self { what: what.into(), state: State::Ill, found: found.into(), advice: advice.into() }
     }
 }

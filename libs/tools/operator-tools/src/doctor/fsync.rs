@@ -41,18 +41,11 @@ pub(super) async fn of_nodes(
 /// Rates the drive of the data folder by syncing a temporary file. `None` if this user cannot write there.
 pub(super) fn of_folder(data_dir: &Path) -> Option<Finding> {
     let folder = nearest_existing(data_dir);
-    Some(finding(
-        median_sync(folder).ok()?,
-        &format!("per sync at {}", folder.display()),
-    ))
+    Some(finding(median_sync(folder).ok()?, &format!("per sync at {}", folder.display())))
 }
 
 fn mean_commit(metrics: &str) -> Option<Duration> {
-    let value = |name: &str| {
-        metrics
-            .lines()
-            .find_map(|line| line.strip_prefix(name)?.parse::<f64>().ok())
-    };
+    let value = |name: &str| metrics.lines().find_map(|line| line.strip_prefix(name)?.parse::<f64>().ok());
     let count = value("kvstore_commit_seconds_count ").filter(|count| *count >= SAMPLES as f64)?;
     Duration::try_from_secs_f64(value("kvstore_commit_seconds_sum ")? / count).ok()
 }
@@ -75,9 +68,5 @@ fn median_sync(folder: &Path) -> io::Result<Duration> {
 
 fn finding(time: Duration, what: &str) -> Finding {
     let found = format!("{:.1} ms {what}", time.as_secs_f64() * 1_000.0);
-    if time < SLOW {
-        Finding::ok("syncs", found)
-    } else {
-        Finding::hint("syncs", found, ADVICE)
-    }
+    if time < SLOW { Finding::ok("syncs", found) } else { Finding::hint("syncs", found, ADVICE) }
 }

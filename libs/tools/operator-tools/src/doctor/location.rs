@@ -59,10 +59,7 @@ mod tests {
     #[test]
     fn containers_are_addressed_by_name_at_their_own_ports() {
         let url = |location: Location<'_>, name: &str, port| location.url(name, location.port(port, 7_000));
-        assert_eq!(
-            url(Location::Compose, "kvstore_b", ports::KVSTORES[1]),
-            "http://kvstore_b:9000"
-        );
+        assert_eq!(url(Location::Compose, "kvstore_b", ports::KVSTORES[1]), "http://kvstore_b:9000");
         assert_eq!(url(Location::Compose, "drone", ports::DRONE), "http://drone:8200");
         assert_eq!(url(Location::of(Some("a")), "drone", ports::DRONE), "http://a:7200");
     }

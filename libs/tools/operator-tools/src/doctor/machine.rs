@@ -36,10 +36,7 @@ pub(super) fn examine(data_dir: &Path, location: Location<'_>) -> Vec<Finding> {
     let meminfo = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let mut findings = match location {
         Location::Host(_) => vec![docker(), compose_version()],
-        Location::Compose => vec![Finding::ok(
-            "compose",
-            "in a container: Docker and published ports are not checked",
-        )],
+        Location::Compose => vec![Finding::ok("compose", "in a container: Docker and published ports are not checked")],
     };
     findings.extend([memory(&meminfo), disk(data_dir)]);
     findings.extend(
@@ -52,10 +49,7 @@ pub(super) fn examine(data_dir: &Path, location: Location<'_>) -> Vec<Finding> {
 /// The standard output of a command, if it exists and succeeds.
 pub(super) fn stdout_of(command: &mut Command) -> Option<String> {
     let output = command.stdin(Stdio::null()).stderr(Stdio::null()).output().ok()?;
-    output
-        .status
-        .success()
-        .then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
 fn docker() -> Finding {
@@ -94,10 +88,7 @@ fn compose_version() -> Finding {
 
 fn compose_finding(command: &str, version: &str) -> Finding {
     let found = format!("{command} {version}");
-    let mut numbers = version
-        .trim_start_matches('v')
-        .split('.')
-        .map_while(|part| part.parse::<u32>().ok());
+    let mut numbers = version.trim_start_matches('v').split('.').map_while(|part| part.parse::<u32>().ok());
     match (numbers.next(), numbers.next()) {
         (Some(major), Some(minor)) if (major, minor) < COMPOSE_MIN => {
             Finding::ill("compose", found, "compose.yml needs 1.28 or newer")
@@ -118,11 +109,7 @@ fn memory(meminfo: &str) -> Finding {
     let (available, total) = (available / 1_024, total / 1_024);
     let found = format!("{available} of {total} MiB available");
     if available < MEMORY_MIN_MIB {
-        Finding::hint(
-            "memory",
-            found,
-            format!("the demo in containers needs {MEMORY_MIN_MIB} MiB"),
-        )
+        Finding::hint("memory", found, format!("the demo in containers needs {MEMORY_MIN_MIB} MiB"))
     } else {
         Finding::ok("memory", found)
     }
@@ -130,10 +117,7 @@ fn memory(meminfo: &str) -> Finding {
 
 /// The folder, or its nearest ancestor if it does not exist yet.
 pub(super) fn nearest_existing(folder: &Path) -> &Path {
-    folder
-        .ancestors()
-        .find(|path| path.exists() && !path.as_os_str().is_empty())
-        .unwrap_or(Path::new("."))
+    folder.ancestors().find(|path| path.exists() && !path.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 fn disk(folder: &Path) -> Finding {
@@ -144,20 +128,13 @@ fn disk(folder: &Path) -> Finding {
 
 /// Reads the output of `df -Pk`. The fourth column of the second line is the free space in KiB.
 fn disk_finding(folder: &str, table: &str) -> Finding {
-    let available = table
-        .lines()
-        .nth(1)
-        .and_then(|line| line.split_whitespace().nth(3)?.parse::<u64>().ok());
+    let available = table.lines().nth(1).and_then(|line| line.split_whitespace().nth(3)?.parse::<u64>().ok());
     let Some(mib) = available.map(|kib| kib / 1_024) else {
         return Finding::hint("disk", format!("of {folder}: not known"), "");
     };
     let found = format!("{mib} MiB available at {folder}");
     if mib < DISK_MIN_MIB {
-        Finding::ill(
-            "disk",
-            found,
-            "a kvstore that cannot write is not ready: make room, or use --data-dir elsewhere",
-        )
+        Finding::ill("disk", found, "a kvstore that cannot write is not ready: make room, or use --data-dir elsewhere")
     } else {
         Finding::ok("disk", found)
     }
@@ -244,10 +221,7 @@ mod tests {
     #[test]
     fn memory_and_disk() {
         let meminfo = "MemTotal:       16000000 kB\nMemFree:         1 kB\nMemAvailable:    2048000 kB\n";
-        assert_eq!(
-            (memory(meminfo).state, memory(meminfo).found.as_str()),
-            (State::Ok, "2000 of 15625 MiB available")
-        );
+        assert_eq!((memory(meminfo).state, memory(meminfo).found.as_str()), (State::Ok, "2000 of 15625 MiB available"));
         assert_eq!(memory(&meminfo.replace("2048000", "2048")).state, State::Hint);
         assert_eq!(memory("").state, State::Hint);
         let df = "Filesystem     1024-blocks     Used Available Capacity Mounted on\n/dev/sda1         20000000 10000000   9000000      53% /\n";
@@ -269,9 +243,6 @@ mod tests {
             (found.len(), found[1].service.as_str(), found[1].status.as_str()),
             (2, "kvstore_b", "Exited (137) 2 minutes ago")
         );
-        assert_eq!(
-            (found[0].project.as_str(), found[0].folder.as_str()),
-            ("demo", "/a b/demo")
-        );
+        assert_eq!((found[0].project.as_str(), found[0].folder.as_str()), ("demo", "/a b/demo"));
     }
 }

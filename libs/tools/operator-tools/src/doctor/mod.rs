@@ -86,11 +86,7 @@ async fn examine(args: &Args) -> anyhow::Result<u8> {
     let lb = location.url("lb", location.port(ports::LB, args.port_base.known()?));
     let is_chosen = is_named || location == Location::Compose;
     // A stopped container has no DNS name, and the lookup can hang.
-    let choose = if location == Location::Compose {
-        Target::unresolved
-    } else {
-        Target::choose
-    };
+    let choose = if location == Location::Compose { Target::unresolved } else { Target::choose };
     choose(&Lookup::DOCTOR, is_chosen.then_some(lb.as_str()), args.port_base)?.announce();
     let mut findings = machine::examine(&args.data_dir, location);
     let (credentials, port_base) = (args.client.credentials()?, args.port_base.known()?);
@@ -137,11 +133,7 @@ async fn examine(args: &Args) -> anyhow::Result<u8> {
     }
     let state = findings.iter().map(|finding| finding.state).max().unwrap_or(State::Ok);
     let diagnosis = Diagnosis { state, findings };
-    let text = if args.json {
-        format!("{}\n", serde_json::to_string(&diagnosis)?)
-    } else {
-        diagnosis.text()
-    };
+    let text = if args.json { format!("{}\n", serde_json::to_string(&diagnosis)?) } else { diagnosis.text() };
     screen::answer(&text)?;
     Ok(if state == State::Ill { EXIT_NEEDS_FIXING } else { 0 })
 }
@@ -149,13 +141,7 @@ async fn examine(args: &Args) -> anyhow::Result<u8> {
 impl Diagnosis {
     fn text(&self) -> String {
         let mut text = String::new();
-        for Finding {
-            what,
-            state,
-            found,
-            advice,
-        } in &self.findings
-        {
+        for Finding { what, state, found, advice } in &self.findings {
             let mark = match state {
                 State::Ok => "ok  ",
                 State::Hint => "hint",

@@ -81,10 +81,7 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
             ));
         }
     }
-    if let Some(share) = cluster["quorum_share"]
-        .as_f64()
-        .filter(|share| 0.0 < *share && *share < 1.0)
-    {
+    if let Some(share) = cluster["quorum_share"].as_f64().filter(|share| 0.0 < *share && *share < 1.0) {
         let found = format!(
             "only {} % of the keys have a quorum; the others and all scans return 503",
             (100.0 * share).floor()
@@ -97,10 +94,7 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
     }
     if findings.is_empty() {
         let waiting = cluster["hints_waiting"].as_u64().unwrap_or(0);
-        findings.push(Finding::ok(
-            "cluster",
-            format!("{} nodes up, {waiting} hints waiting", nodes.len()),
-        ));
+        findings.push(Finding::ok("cluster", format!("{} nodes up, {waiting} hints waiting", nodes.len())));
     }
     findings.insert(0, Finding::ok("engine", "kvstore"));
     findings.extend(ring.as_ref().and_then(zones));
@@ -141,9 +135,7 @@ fn zones(ring: &ZonedStatus) -> Option<Finding> {
 /// kvfront can distinguish the two, because it rejects the responses of a node whose clock is ahead.
 pub(super) fn has_no_clock_ahead(cluster: &Value) -> bool {
     let is_not_ahead = |node: &Value| node["clock_refusals"] == 0 || node["clock_ahead_ms"].as_i64() <= Some(0);
-    cluster["nodes"]
-        .as_array()
-        .is_some_and(|nodes| nodes.iter().all(is_not_ahead))
+    cluster["nodes"].as_array().is_some_and(|nodes| nodes.iter().all(is_not_ahead))
 }
 
 /// Whether the ring has changed and has no further need for a node with this name or host.
@@ -173,9 +165,7 @@ fn ring_of(cluster: &Value) -> Option<ZonedStatus> {
 fn state(node: &Value, name: &str, role: NodeRole, is_tolerated: bool, has_full_nodes: bool) -> Option<Finding> {
     if node["up"] == false {
         let error = node["error"].as_str().unwrap_or("it does not answer");
-        let zone = node["zone"]
-            .as_str()
-            .map(|zone| format!(" in the availability zone {zone}"));
+        let zone = node["zone"].as_str().map(|zone| format!(" in the availability zone {zone}"));
         let found = format!("kvfront suspects {name}{}: {error}", zone.unwrap_or_default());
         return Some(match role {
             NodeRole::Member if !is_tolerated => Finding::ill(
@@ -201,11 +191,9 @@ fn state(node: &Value, name: &str, role: NodeRole, is_tolerated: bool, has_full_
                  if it is gone for good, `dronedispatch ring replace`",
             ),
             NodeRole::Joining => Finding::hint("cluster", found, "it is joining, so the ring serves without it"),
-            NodeRole::Leaving => Finding::hint(
-                "cluster",
-                found,
-                "it is leaving: keep the other nodes up until the change is complete",
-            ),
+            NodeRole::Leaving => {
+                Finding::hint("cluster", found, "it is leaving: keep the other nodes up until the change is complete")
+            }
         });
     }
     let standing = standing_unless_voting(node, role)?;
@@ -229,18 +217,13 @@ fn is_full(node: &Value) -> bool {
 
 /// The node's `standing`, if that needs a finding. A joining node needs none, because it votes only after it has been admitted.
 fn standing_unless_voting(node: &Value, role: NodeRole) -> Option<&str> {
-    node["standing"]
-        .as_str()
-        .filter(|standing| *standing != "voting" && role != NodeRole::Joining)
+    node["standing"].as_str().filter(|standing| *standing != "voting" && role != NodeRole::Joining)
 }
 
 fn rollback(node: &Value, name: &str) -> Option<Finding> {
     Some(Finding::hint(
         "cluster",
-        format!(
-            "{name} was found voting after a rollback, {} s ago",
-            node["rollback_sec_ago"].as_u64()?
-        ),
+        format!("{name} was found voting after a rollback, {} s ago", node["rollback_sec_ago"].as_u64()?),
         "reads before that may have been stale, and writes lost: check counters, fences and locks; see \"A node went back in time\" in \
          docs/operations/operations.md",
     ))
@@ -254,10 +237,7 @@ fn slowness(node: &Value, name: &str) -> Option<Finding> {
         _ => return None,
     };
     let time = |kind, field| node[field].as_f64().map(|ms| format!(", {kind} take {ms:.0} ms"));
-    let times: String = [time("reads", "read_ms"), time("writes", "write_ms")]
-        .into_iter()
-        .flatten()
-        .collect();
+    let times: String = [time("reads", "read_ms"), time("writes", "write_ms")].into_iter().flatten().collect();
     let found = format!("the {what} {name} is slow{times}");
     Some(if node["up"] == false {
         let error = node["error"].as_str().unwrap_or("it lags behind the others");
@@ -286,23 +266,15 @@ fn disk(node: &Value, name: &str) -> Option<Finding> {
 
 fn memory(node: &Value, name: &str) -> Option<Finding> {
     // A full node's refill has its own finding.
-    let memory = MemoryStatus::deserialize(&node["memory"])
-        .ok()
-        .filter(|_| node["standing"] != "filling" || !is_full(node))?;
-    let found = format!(
-        "{name} holds {} records, and has memory for {}",
-        memory.records, memory.max_records
-    );
+    let memory =
+        MemoryStatus::deserialize(&node["memory"]).ok().filter(|_| node["standing"] != "filling" || !is_full(node))?;
+    let found = format!("{name} holds {} records, and has memory for {}", memory.records, memory.max_records);
     let advice = "once all nodes vote, delete keys, add nodes, or restart it with twice the memory \
         (docs/operations/operations.md, \"The memory is full\")";
     Some(if memory.is_full() {
         Finding::ill("memory", format!("{found}, so it rejects new keys"), advice)
     } else {
-        Finding::hint(
-            "memory",
-            format!("{found}; reads can fill it while another node is down"),
-            advice,
-        )
+        Finding::hint("memory", format!("{found}; reads can fill it while another node is down"), advice)
     })
 }
 
@@ -387,30 +359,14 @@ mod tests {
             let node =
                 |node: &kv_api::RingNode| json!({"name": node.name, "up": node.up, "zone": ring.zone_of(&node.name)});
             let findings = examine(&json!({"nodes": Value::from_iter(ring.nodes.iter().map(node)), "change": ring}));
-            assert!(
-                findings
-                    .last()
-                    .unwrap()
-                    .found
-                    .starts_with("availability zones x (a, d), y")
-            );
+            assert!(findings.last().unwrap().found.starts_with("availability zones x (a, d), y"));
             Vec::from_iter(findings.into_iter().filter(|finding| finding.state == State::Ill))
         };
-        let [zone] = &faults("ad")[..] else {
-            panic!("expected one")
-        };
+        let [zone] = &faults("ad")[..] else { panic!("expected one") };
         assert!(zone.found.contains("x (a, d) is down") && zone.advice.contains("all keys are served"));
-        assert!(
-            faults("a")[0]
-                .advice
-                .contains("while the other availability zones stay up")
-        );
+        assert!(faults("a")[0].advice.contains("while the other availability zones stay up"));
         assert!(faults("abd")[0].found.contains("a in the availability zone x:"));
-        assert!(
-            faults("abd")
-                .iter()
-                .all(|fault| fault.advice.contains("wipe or replace none"))
-        );
+        assert!(faults("abd").iter().all(|fault| fault.advice.contains("wipe or replace none")));
     }
 
     #[test]
@@ -421,10 +377,7 @@ mod tests {
             ring.status.nodes[..3].iter_mut().for_each(|node| node.up = false);
             let node = |node: &kv_api::RingNode| json!({"name": node.name, "up": node.up});
             let findings = examine(&json!({"nodes": Value::from_iter(ring.nodes.iter().map(node)), "change": ring}));
-            assert!(
-                findings[1..3].iter().all(|fault| fault.advice.contains(advice)),
-                "{findings:?}"
-            );
+            assert!(findings[1..3].iter().all(|fault| fault.advice.contains(advice)), "{findings:?}");
         }
     }
 

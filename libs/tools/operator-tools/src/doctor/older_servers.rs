@@ -7,10 +7,8 @@ use service::internal::{BROKER_BLOCKED, FAILED};
 // These are the texts of those releases, whatever today's messages say. The first match counts.
 
 /// Faults that have had a code since 0.1.2.
-const UP_TO_0_1_1: [(&str, &str); 2] = [
-    ("a commit has been running for", DISK_HANGING),
-    ("ahead of that of its coordinators", CLOCK_AHEAD),
-];
+const UP_TO_0_1_1: [(&str, &str); 2] =
+    [("a commit has been running for", DISK_HANGING), ("ahead of that of its coordinators", CLOCK_AHEAD)];
 /// Faults whose code in 0.1.2 is only `failed`.
 const UP_TO_0_1_2: [(&str, &str); 4] = [
     ("the node's clock was set back", CLOCK_SET_BACK),

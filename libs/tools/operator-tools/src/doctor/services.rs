@@ -45,24 +45,9 @@ const STANDBYS: [&str; 2] = ["kvfront_2", "lb_2"];
 
 /// Sorted so that each service comes after those it needs, because their problems explain its own.
 const SERVICES: [Service; 10] = [
-    Service {
-        name: KVSTORES[0],
-        port: ports::KVSTORES[0],
-        needs: &[],
-        advice: KVSTORE_ADVICE,
-    },
-    Service {
-        name: KVSTORES[1],
-        port: ports::KVSTORES[1],
-        needs: &[],
-        advice: KVSTORE_ADVICE,
-    },
-    Service {
-        name: KVSTORES[2],
-        port: ports::KVSTORES[2],
-        needs: &[],
-        advice: KVSTORE_ADVICE,
-    },
+    Service { name: KVSTORES[0], port: ports::KVSTORES[0], needs: &[], advice: KVSTORE_ADVICE },
+    Service { name: KVSTORES[1], port: ports::KVSTORES[1], needs: &[], advice: KVSTORE_ADVICE },
+    Service { name: KVSTORES[2], port: ports::KVSTORES[2], needs: &[], advice: KVSTORE_ADVICE },
     Service {
         name: "kvfront",
         port: ports::KVFRONT,
@@ -209,10 +194,7 @@ impl Probes {
     pub(super) fn unchecked_nodes(&self) -> Option<Finding> {
         let advice = "with SECURE=1, set API_KEY to a key with the roles viewer and metrics";
         let is_unchecked = self.cluster.is_none()
-            && self
-                .results
-                .iter()
-                .any(|(name, _, result)| *name == "kvfront" && *result == ProbeResult::Ready);
+            && self.results.iter().any(|(name, _, result)| *name == "kvfront" && *result == ProbeResult::Ready);
         is_unchecked.then(|| Finding::hint("cluster", "the nodes were not checked", advice))
     }
 
@@ -225,9 +207,8 @@ impl Probes {
     /// The KV runs alone if there is no trace of any other service.
     pub(super) fn scope(&self) -> Scope {
         let results = self.results.iter();
-        let working = results
-            .clone()
-            .filter(|(.., result)| matches!(result, ProbeResult::Ready | ProbeResult::NotReady(_)));
+        let working =
+            results.clone().filter(|(.., result)| matches!(result, ProbeResult::Ready | ProbeResult::NotReady(_)));
         let containers = self.containers.iter().map(|container| container.service.as_str());
         let found: Vec<_> = working.map(|(name, ..)| *name).chain(containers).collect();
         // Compose's list of containers and `--kv-only` show what the user has started, whatever the KV holds.
@@ -260,10 +241,8 @@ impl Probes {
 
     /// A finding per service, and one per node that the cluster considers faulty.
     pub(super) fn findings(&self) -> Vec<Finding> {
-        let is_up = self
-            .results
-            .iter()
-            .any(|(_, _, result)| result.is_from_our_service() || *result == ProbeResult::TimedOut);
+        let is_up =
+            self.results.iter().any(|(_, _, result)| result.is_from_our_service() || *result == ProbeResult::TimedOut);
         let scope = self.scope();
         let mut findings = Vec::new();
         for (service, (name, port, result)) in SERVICES.iter().zip(&self.results) {
@@ -282,10 +261,7 @@ impl Probes {
                 ProbeResult::OtherProgram(what) => Finding::ill(
                     *name,
                     format!("port {port}: {what}"),
-                    format!(
-                        "stop the program that listens there, or move ours: {}",
-                        service.port_advice()
-                    ),
+                    format!("stop the program that listens there, or move ours: {}", service.port_advice()),
                 ),
                 ProbeResult::Ready => Finding::ok(*name, format!("port {port}: ready")),
                 ProbeResult::NotReady(unready) if unready.has(DISK_HANGING) => Finding::ill(
@@ -324,18 +300,9 @@ impl Probes {
                 ProbeResult::NotListening => self.absent(service, *port, is_up),
             });
         }
-        findings.extend(
-            self.containers
-                .iter()
-                .filter(|container| container.service == "rabbitmq")
-                .map(broker),
-        );
-        findings.extend(
-            self.containers
-                .iter()
-                .filter(|container| STANDBYS.contains(&&*container.service))
-                .map(standby),
-        );
+        findings.extend(self.containers.iter().filter(|container| container.service == "rabbitmq").map(broker));
+        findings
+            .extend(self.containers.iter().filter(|container| STANDBYS.contains(&&*container.service)).map(standby));
         findings.extend(self.nodes());
         findings.extend(scope.finding());
         if !is_up && self.containers.is_empty() {
@@ -348,17 +315,10 @@ impl Probes {
     /// A finding for a port where nothing listens: the service is not running, or its container does not publish the
     /// port.
     fn absent(&self, service: &Service, port: u16, is_up: bool) -> Finding {
-        let mut containers = self
-            .containers
-            .iter()
-            .filter(|container| container.service == service.name)
-            .peekable();
+        let mut containers = self.containers.iter().filter(|container| container.service == service.name).peekable();
         if containers.peek().is_none() {
             let is_optional = service.name != KVSTORES[0]
-                && KVSTORES
-                    .iter()
-                    .chain(&["drone", "distributor", "workflow"])
-                    .any(|name| *name == service.name);
+                && KVSTORES.iter().chain(&["drone", "distributor", "workflow"]).any(|name| *name == service.name);
             return if is_optional && self.has_other_machines() {
                 Finding::ok(service.name, "not on this machine")
             } else if is_up {
@@ -367,10 +327,7 @@ impl Probes {
                 Finding::ok(service.name, format!("port {port}: free"))
             };
         }
-        let unhealthy: Vec<_> = containers
-            .clone()
-            .filter(|container| !is_healthy(&container.status))
-            .collect();
+        let unhealthy: Vec<_> = containers.clone().filter(|container| !is_healthy(&container.status)).collect();
         match unhealthy.first() {
             Some(container) => {
                 let found = format!("{}: {}", container.name, container.status);
@@ -389,24 +346,13 @@ impl Probes {
     /// A finding for a service with a problem. If the cause is a service that it waits for, the advice is about that
     /// one.
     fn ill(&self, service: &Service, found: String, is_stopped: bool) -> Finding {
-        let down: Vec<_> = service
-            .needs
-            .iter()
-            .filter(|name| self.is_down(name) && !self.is_decommissioned(name))
-            .copied()
-            .collect();
+        let down: Vec<_> =
+            service.needs.iter().filter(|name| self.is_down(name) && !self.is_decommissioned(name)).copied().collect();
         // A kvfront serves while one node is down.
-        let is_explained = if service.name == "kvfront" {
-            down.len() >= 2 && self.etcd().is_none()
-        } else {
-            !down.is_empty()
-        };
+        let is_explained =
+            if service.name == "kvfront" { down.len() >= 2 && self.etcd().is_none() } else { !down.is_empty() };
         if is_explained {
-            return Finding::ill(
-                service.name,
-                found,
-                format!("it waits for {}: fix that first", down.join(" and ")),
-            );
+            return Finding::ill(service.name, found, format!("it waits for {}: fix that first", down.join(" and ")));
         }
         let start = match (is_stopped, self.is_in_compose || !self.containers.is_empty()) {
             (true, true) => format!("start it (`docker compose start {}`); ", service.name),
@@ -418,14 +364,9 @@ impl Probes {
 
     /// Whether the nodes are spread over machines. Each machine then runs only some of the services.
     fn has_other_machines(&self) -> bool {
-        let nodes = self
-            .cluster
-            .iter()
-            .filter_map(|cluster| cluster["nodes"].as_array())
-            .flatten();
-        let hosts: BTreeSet<_> = nodes
-            .filter_map(|node| Some(node["url"].as_str()?.rsplit_once(':')?.0))
-            .cold_collect();
+        let nodes = self.cluster.iter().filter_map(|cluster| cluster["nodes"].as_array()).flatten();
+        let hosts: BTreeSet<_> =
+            nodes.filter_map(|node| Some(node["url"].as_str()?.rsplit_once(':')?.0)).cold_collect();
         !self.is_in_compose && self.containers.is_empty() && hosts.len() > 1
     }
 
@@ -445,11 +386,7 @@ impl Probes {
         match result {
             Some(ProbeResult::Ready) | None => false,
             Some(ProbeResult::NotListening) => {
-                let mut containers = self
-                    .containers
-                    .iter()
-                    .filter(|container| container.service == name)
-                    .peekable();
+                let mut containers = self.containers.iter().filter(|container| container.service == name).peekable();
                 // Several containers may run. One healthy container is enough.
                 containers.peek().is_none() || !containers.any(|container| is_healthy(&container.status))
             }
@@ -512,19 +449,12 @@ fn standby_finding(service: &str, found: String, is_healthy: bool) -> Finding {
     if is_healthy {
         Finding::ok(service, found)
     } else {
-        Finding::ill(
-            service,
-            found,
-            format!("the first one has no standby now; `docker compose restart {service}`"),
-        )
+        Finding::ill(service, found, format!("the first one has no standby now; `docker compose restart {service}`"))
     }
 }
 
 fn broker(container: &Container) -> Finding {
-    broker_finding(
-        format!("{}: {}", container.name, container.status),
-        is_healthy(&container.status),
-    )
+    broker_finding(format!("{}: {}", container.name, container.status), is_healthy(&container.status))
 }
 
 /// No service needs the broker, so its absence is only a hint.
@@ -532,11 +462,7 @@ fn broker_finding(found: String, is_healthy: bool) -> Finding {
     if is_healthy {
         Finding::ok("rabbitmq", found)
     } else {
-        Finding::hint(
-            "rabbitmq",
-            found,
-            "the system keeps working, with more latency; `docker compose start rabbitmq`",
-        )
+        Finding::hint("rabbitmq", found, "the system keeps working, with more latency; `docker compose start rabbitmq`")
     }
 }
 
@@ -550,10 +476,7 @@ pub(super) async fn broker_and_standby_in_compose(scope: Scope, credentials: &Cr
     let is_ready = result == ProbeResult::Ready;
     let standby = standby_finding(STANDBYS[0], found(port, is_ready), is_ready);
     if scope == Scope::KvAlone {
-        return (result != ProbeResult::NotListening)
-            .then_some(standby)
-            .into_iter()
-            .collect();
+        return (result != ProbeResult::NotListening).then_some(standby).into_iter().collect();
     }
     let connected = timeout(PROBE_TIMEOUT, TcpStream::connect(("rabbitmq", BROKER_PORT))).await;
     let listens = matches!(connected, Ok(Ok(_)));
@@ -570,10 +493,7 @@ async fn probe(client: &http_client::Client, location: Location<'_>, service: &s
     let response = match client.get(format!("{base}/ready")).send().await {
         Ok(response) => response,
         Err(error) if error.is_handshake() => {
-            return ProbeResult::NotReady(Unready {
-                reason: error.to_string(),
-                codes: Vec::new(),
-            });
+            return ProbeResult::NotReady(Unready { reason: error.to_string(), codes: Vec::new() });
         }
         Err(Error::Connect(_)) => return ProbeResult::NotListening,
         Err(Error::Timeout) => return ProbeResult::TimedOut,
@@ -589,9 +509,9 @@ async fn probe(client: &http_client::Client, location: Location<'_>, service: &s
         Err(_) => None,
     };
     match ready {
-        None => ProbeResult::OtherProgram(format!(
-            "another program listens there (GET /ready was answered with {status})"
-        )),
+        None => {
+            ProbeResult::OtherProgram(format!("another program listens there (GET /ready was answered with {status})"))
+        }
         Some(ready) if ready.status == "ready" => ProbeResult::Ready,
         Some(_) if ["distributor", "workflow"].contains(&service) && accepts_only_restore(client, &base).await => {
             ProbeResult::RestoreOnly
@@ -619,10 +539,7 @@ impl Ready {
     /// The checks that have an error or have stalled, and the reason.
     pub(super) fn failures(&self) -> impl Iterator<Item = (&str, &str)> {
         self.checks.iter().filter_map(|(name, check)| {
-            let stalled = check
-                .last_success_sec_ago
-                .filter(|_| !check.ok)
-                .map(|_| "it makes no progress");
+            let stalled = check.last_success_sec_ago.filter(|_| !check.ok).map(|_| "it makes no progress");
             Some((name.as_str(), check.error.as_deref().or(stalled)?))
         })
     }
@@ -630,18 +547,10 @@ impl Ready {
     pub(super) fn unready(&self) -> Unready {
         let failing = self.checks.iter().filter(|(_, check)| !check.ok);
         let codes = failing.clone().filter_map(|(_, check)| check.code().map(str::to_owned));
-        let lines: Vec<_> = failing
-            .map(|(name, check)| format!("{name} ({})", check.error.as_deref().unwrap_or("not yet")))
-            .collect();
-        let reason = if lines.is_empty() {
-            self.status.clone()
-        } else {
-            lines.join(", ")
-        };
-        Unready {
-            reason,
-            codes: codes.collect(),
-        }
+        let lines: Vec<_> =
+            failing.map(|(name, check)| format!("{name} ({})", check.error.as_deref().unwrap_or("not yet"))).collect();
+        let reason = if lines.is_empty() { self.status.clone() } else { lines.join(", ") };
+        Unready { reason, codes: codes.collect() }
     }
 }
 

@@ -25,10 +25,7 @@ const ALL: [&str; 10] = [
 
 fn all_ready_but(changed: &[(&'static str, ProbeResult)]) -> Vec<(&'static str, ProbeResult)> {
     let result = |name: &&'static str| {
-        changed
-            .iter()
-            .find(|(other, _)| other == name)
-            .map_or(ProbeResult::Ready, |(_, result)| result.clone())
+        changed.iter().find(|(other, _)| other == name).map_or(ProbeResult::Ready, |(_, result)| result.clone())
     };
     ALL.iter().map(|name| (*name, result(name))).collect()
 }
@@ -57,19 +54,12 @@ fn container(service: &str, status: &str) -> Container {
 #[test]
 fn all_findings_are_ok_if_all_services_are_ready() {
     let findings = Probes::with(&all_ready_but(&[]), Vec::new(), None).findings();
-    assert!(
-        findings.len() == ALL.len() && findings.iter().all(|finding| finding.state == State::Ok),
-        "{findings:?}"
-    );
+    assert!(findings.len() == ALL.len() && findings.iter().all(|finding| finding.state == State::Ok), "{findings:?}");
 }
 
 #[test]
 fn a_node_that_is_down_is_the_only_problem_reported() {
-    let probes = Probes::with(
-        &all_ready_but(&[("kvstore_b", ProbeResult::NotListening)]),
-        Vec::new(),
-        None,
-    );
+    let probes = Probes::with(&all_ready_but(&[("kvstore_b", ProbeResult::NotListening)]), Vec::new(), None);
     let findings = probes.findings();
     assert_eq!(of(&findings, "kvstore_b").state, State::Ill);
     assert!(of(&findings, "kvstore_b").advice.contains("start it"), "{findings:?}");
@@ -87,10 +77,7 @@ fn a_blocked_service_names_its_failing_dependency() {
     ];
     let findings = Probes::with(&all_ready_but(&changed), Vec::new(), None).findings();
     let advice = |what: &str| of(&findings, what).advice.as_str();
-    assert_eq!(
-        advice("kvfront"),
-        "it waits for kvstore_a and kvstore_b: fix that first"
-    );
+    assert_eq!(advice("kvfront"), "it waits for kvstore_a and kvstore_b: fix that first");
     assert_eq!(advice("gateway"), "it waits for kvfront: fix that first");
     assert_eq!(advice("dispatcher"), "it waits for kvfront: fix that first");
     assert!(of(&findings, "kvfront").found.contains("quorum (1 of 3)"));
@@ -107,10 +94,7 @@ fn a_clock_that_was_set_back_is_blamed_instead_of_the_settings() {
     findings.retain(|finding| finding.state != State::Ok);
     assert_eq!(findings.len(), 2, "{findings:?}");
     for Finding { found, advice, .. } in findings {
-        assert!(
-            found.contains(error) && advice.contains("A clock was ahead"),
-            "{found}: {advice}"
-        );
+        assert!(found.contains(error) && advice.contains("A clock was ahead"), "{found}: {advice}");
     }
 }
 
@@ -121,10 +105,8 @@ fn a_code_decides_whatever_the_error_says() {
         ("own_clock_set_back", "restart this kvfront"),
         ("own_clock_differs", "correct the wrong clock"),
     ] {
-        let results = all_ready_but(&[(
-            "kvfront",
-            not_ready("quorum", Some(code), "a commit has been running for 9 s"),
-        )]);
+        let results =
+            all_ready_but(&[("kvfront", not_ready("quorum", Some(code), "a commit has been running for 9 s"))]);
         let findings = Probes::with(&results, Vec::new(), None).findings();
         assert!(of(&findings, "kvfront").advice.contains(advice), "{findings:?}");
     }
@@ -152,27 +134,16 @@ fn container_status_is_used_for_unpublished_ports() {
         [state("gateway"), state("dispatcher"), state("drone"), state("rabbitmq")],
         [State::Ok, State::Ill, State::Ill, State::Hint]
     );
-    assert!(
-        of(&findings, "dispatcher")
-            .advice
-            .starts_with("start it (`docker compose start dispatcher`)")
-    );
+    assert!(of(&findings, "dispatcher").advice.starts_with("start it (`docker compose start dispatcher`)"));
 }
 
 #[test]
 fn nothing_runs() {
     let findings = Probes::with(&[], Vec::new(), None).findings();
-    assert!(
-        findings.iter().all(|finding| finding.state != State::Ill),
-        "{findings:?}"
-    );
+    assert!(findings.iter().all(|finding| finding.state != State::Ill), "{findings:?}");
     assert!(of(&findings, "system").advice.contains("docker compose up"));
-    let occupied = Probes::with(
-        &[("lb", ProbeResult::OtherProgram("another program".to_owned()))],
-        Vec::new(),
-        None,
-    )
-    .findings();
+    let occupied =
+        Probes::with(&[("lb", ProbeResult::OtherProgram("another program".to_owned()))], Vec::new(), None).findings();
     let is_called_free = |what| of(&occupied, what).found.contains("free");
     assert_eq!(["kvfront", "lb", "system"].map(is_called_free), [true, false, false]);
     let advice = &of(&occupied, "lb").advice;
@@ -186,23 +157,13 @@ fn nothing_runs() {
 fn node_findings_come_from_the_cluster_status() {
     let node = |name: &str, up: bool, standing: &str, ahead: i64| json!({"name": name, "up": up, "standing": standing, "clock_ahead_ms": ahead, "error": if up { Value::Null } else { "refused".into() }});
     let cluster = |nodes: [Value; 3]| Some(json!({"hints_waiting": 16, "nodes": nodes}));
-    let healthy = cluster([
-        node("a", true, "voting", 3),
-        node("b", true, "voting", -2),
-        node("c", true, "voting", 0),
-    ]);
+    let healthy = cluster([node("a", true, "voting", 3), node("b", true, "voting", -2), node("c", true, "voting", 0)]);
     let findings = Probes::with(&all_ready_but(&[]), Vec::new(), healthy).findings();
     assert_eq!(of(&findings, "cluster").found, "3 nodes up, 16 hints waiting");
-    let unhealthy = cluster([
-        node("a", false, "voting", 0),
-        node("b", true, "filling", 0),
-        node("c", true, "voting", 2_000),
-    ]);
+    let unhealthy =
+        cluster([node("a", false, "voting", 0), node("b", true, "filling", 0), node("c", true, "voting", 2_000)]);
     let findings = Probes::with(&all_ready_but(&[]), Vec::new(), unhealthy).findings();
-    let found: Vec<_> = findings[10..]
-        .iter()
-        .map(|finding| (finding.state, finding.found.as_str()))
-        .collect();
+    let found: Vec<_> = findings[10..].iter().map(|finding| (finding.state, finding.found.as_str())).collect();
     assert_eq!(
         found,
         [
@@ -219,10 +180,7 @@ fn a_dead_node_may_be_replaced_only_while_the_others_vote() {
     for (standing, is_advised) in [("voting", true), ("filling", false), ("returned", false)] {
         let other = json!({"name": "b", "up": true, "standing": standing, "error": "it waits for a"});
         let cluster = json!({"nodes": [{"name": "a", "up": false}, other]});
-        let findings = format!(
-            "{:?}",
-            Probes::with(&all_ready_but(&[]), Vec::new(), Some(cluster)).findings()
-        );
+        let findings = format!("{:?}", Probes::with(&all_ready_but(&[]), Vec::new(), Some(cluster)).findings());
         assert_eq!(findings.contains("ring replace"), is_advised, "{findings}");
         assert_eq!(findings.contains("it waits for a"), !is_advised, "{findings}");
     }
@@ -232,13 +190,9 @@ fn a_dead_node_may_be_replaced_only_while_the_others_vote() {
 fn only_a_clock_that_causes_rejections_is_blamed() {
     let message = "this node's clock is 0.8 s ahead of that of its coordinators";
     let results = all_ready_but(&[("kvstore_a", not_ready("clock", None, message))]);
-    for (ahead_ms, rejections, is_blamed) in [
-        (-800, 0, false),
-        (0, 0, false),
-        (0, 3, false),
-        (800, 3, true),
-        (-800, 3, true),
-    ] {
+    for (ahead_ms, rejections, is_blamed) in
+        [(-800, 0, false), (0, 0, false), (0, 3, false), (800, 3, true), (-800, 3, true)]
+    {
         let node = json!({"name": "a", "up": true, "clock_ahead_ms": ahead_ms, "clock_refusals": rejections});
         let findings = Probes::with(&results, Vec::new(), Some(json!({"nodes": [node]}))).findings();
         assert_eq!(format!("{findings:?}").contains("clock"), is_blamed, "{findings:?}");
@@ -249,10 +203,7 @@ fn only_a_clock_that_causes_rejections_is_blamed() {
 fn a_rollback_is_reported_after_its_refill() {
     let node = json!({"name": "a", "up": true, "standing": "voting", "rollback_sec_ago": 7});
     let findings = Probes::with(&all_ready_but(&[]), Vec::new(), Some(json!({"nodes": [node]}))).findings();
-    assert!(
-        format!("{findings:?}").contains("a was found voting after a rollback, 7 s ago"),
-        "{findings:?}"
-    );
+    assert!(format!("{findings:?}").contains("a was found voting after a rollback, 7 s ago"), "{findings:?}");
 }
 
 /// The findings other than `Ok`, if the ring is as given and the nodes `down` do not run.
@@ -270,10 +221,7 @@ fn ring_problems(change: &kv_api::internal::ZonedStatus, down: &[&'static str]) 
 fn a_ring_change_is_ill_only_while_it_is_stalled() {
     let changing = ring(2, "kvstore_a kvstore_b kvstore_c +d");
     let progress = "d joins; copying 40 %: 400 keys copied, 600 left";
-    assert_eq!(
-        ring_problems(&changing, &[]),
-        [(State::Hint, format!("{progress}, about 30 s"))]
-    );
+    assert_eq!(ring_problems(&changing, &[]), [(State::Hint, format!("{progress}, about 30 s"))]);
     assert_eq!(
         ring_problems(&waiting(changing, "d does not respond"), &["d"]),
         [
@@ -286,10 +234,7 @@ fn a_ring_change_is_ill_only_while_it_is_stalled() {
 #[test]
 fn a_leaving_or_removed_node_is_not_reported_as_missing() {
     let replacing = ring_problems(&ring(2, "-kvstore_a kvstore_b kvstore_c +d"), &["kvstore_a"]);
-    assert!(
-        replacing.iter().all(|(state, _)| *state == State::Hint),
-        "{replacing:?}"
-    );
+    assert!(replacing.iter().all(|(state, _)| *state == State::Hint), "{replacing:?}");
     let replaced = ring(4, "kvstore_b kvstore_c d");
     assert_eq!(ring_problems(&replaced, &["kvstore_a"]), []);
     let member = ring_problems(&replaced, &["kvstore_a", "kvstore_b"]);
@@ -305,10 +250,7 @@ async fn serve(router: Router) -> u16 {
 
 /// The finding for the service `gateway`, whose port is the port base.
 async fn gateway_finding(port: u16) -> Finding {
-    let findings = Probes::run(Location::Host("127.0.0.1"), port, &Default::default())
-        .await
-        .unwrap()
-        .findings();
+    let findings = Probes::run(Location::Host("127.0.0.1"), port, &Default::default()).await.unwrap().findings();
     of(&findings, "gateway").clone()
 }
 
@@ -318,26 +260,18 @@ async fn probes_classify_ready_unready_and_other_programs() {
     let healthy = serve(Router::new().route("/ready", get(|| async move { Json(ready) }))).await;
     assert_eq!(gateway_finding(healthy).await.state, State::Ok);
     let not = json!({"status": "not ready", "checks": {"kv": {"ok": false, "last_success_sec_ago": null, "error": "503"}, "index": {"ok": true}}});
-    let unhealthy = serve(Router::new().route(
-        "/ready",
-        get(|| async move { (StatusCode::SERVICE_UNAVAILABLE, Json(not)) }),
-    ))
-    .await;
+    let unhealthy =
+        serve(Router::new().route("/ready", get(|| async move { (StatusCode::SERVICE_UNAVAILABLE, Json(not)) }))).await;
     let found = gateway_finding(unhealthy).await;
-    assert!(
-        found.state == State::Ill && found.found.ends_with("not ready: kv (503)"),
-        "{found:?}"
-    );
+    assert!(found.state == State::Ill && found.found.ends_with("not ready: kv (503)"), "{found:?}");
     let other = serve(Router::new().route("/", get(|| async { "hello" }))).await;
     assert!(gateway_finding(other).await.found.contains("another program"));
 }
 
 #[tokio::test]
 async fn any_ready_gateway_reveals_a_broker_failure() {
-    let blocked = bus::PublishError::NotConfirmed {
-        topic: "orders".to_owned(),
-        reason: bus::BLOCKED_REASON.to_owned(),
-    };
+    let blocked =
+        bus::PublishError::NotConfirmed { topic: "orders".to_owned(), reason: bus::BLOCKED_REASON.to_owned() };
     let unavailable = bus::PublishError::Unavailable("refused".to_owned());
     let reworded = bus::PublishError::Unavailable("new words".to_owned());
     for (error, code, expected) in [
@@ -350,9 +284,8 @@ async fn any_ready_gateway_reveals_a_broker_failure() {
         let ready = json!({"status": "ready", "checks": {"hints": {"ok": true, "error": error, "code": code}}});
         let affected = serve(Router::new().route("/ready", get(Json(ready)))).await;
         let cluster = json!({"lb": {"says": {"backends": {format!("127.0.0.1:{affected}"): {}}}}});
-        let other = Router::new()
-            .route("/ready", get(Json(json!({"status": "ready"}))))
-            .route("/cluster", get(Json(cluster)));
+        let other =
+            Router::new().route("/ready", get(Json(json!({"status": "ready"})))).route("/cluster", get(Json(cluster)));
         for first in [affected, serve(other).await] {
             let running = [("gateway", first)];
             let finding = super::broker::examine(Location::Host("127.0.0.1"), &running, &[], &Default::default()).await;
@@ -363,15 +296,9 @@ async fn any_ready_gateway_reveals_a_broker_failure() {
 
 #[test]
 fn the_text_output_shows_the_advice() {
-    let findings = vec![
-        Finding::ok("docker", "28.5.1"),
-        Finding::ill("lb", "port 8080: nothing is listening", "start it"),
-    ];
-    let text = Diagnosis {
-        state: State::Ill,
-        findings,
-    }
-    .text();
+    let findings =
+        vec![Finding::ok("docker", "28.5.1"), Finding::ill("lb", "port 8080: nothing is listening", "start it")];
+    let text = Diagnosis { state: State::Ill, findings }.text();
     assert_eq!(
         text,
         "ok    docker        28.5.1\nILL   lb            port 8080: nothing is listening\n                    → start it\nsomething needs fixing\n"
@@ -384,10 +311,7 @@ fn a_disk_that_hangs_is_not_taken_for_a_lost_one() {
     let results = all_ready_but(&[("kvstore_a", not_ready("storage", None, message))]);
     let findings = Probes::with(&results, Vec::new(), None).findings();
     let node = of(&findings, "kvstore_a");
-    assert!(
-        node.found.contains("its disk hangs") && !node.advice.contains("lost"),
-        "{node:?}"
-    );
+    assert!(node.found.contains("its disk hangs") && !node.advice.contains("lost"), "{node:?}");
 }
 
 #[test]
@@ -412,11 +336,7 @@ fn only(ready: &[&'static str], nodes: &[&str]) -> Probes {
     let results: Vec<_> = ready.iter().map(|name| (*name, ProbeResult::Ready)).collect();
     let node = |address| json!({"url": format!("http://{address}"), "up": true});
     let nodes: Vec<_> = nodes.iter().map(node).collect();
-    Probes::with(
-        &results,
-        Vec::new(),
-        (!nodes.is_empty()).then(|| json!({"nodes": nodes})),
-    )
+    Probes::with(&results, Vec::new(), (!nodes.is_empty()).then(|| json!({"nodes": nodes})))
 }
 
 fn ill(probes: &Probes) -> Vec<String> {
@@ -439,10 +359,7 @@ fn a_kv_alone_is_healthy_wherever_its_nodes_are() {
         assert!(ill(&only(ready, nodes)).is_empty(), "{nodes:?}");
         assert!(ill(&only(ready, &[])).is_empty(), "{ready:?} without an API key");
     }
-    let results = [
-        ("kvfront", ProbeResult::Ready),
-        ("lb", ProbeResult::OtherProgram(String::new())),
-    ];
+    let results = [("kvfront", ProbeResult::Ready), ("lb", ProbeResult::OtherProgram(String::new()))];
     assert!(ill(&Probes::with(&results, Vec::new(), None)).is_empty());
 }
 
@@ -474,8 +391,5 @@ fn a_wait_for_a_restore_is_ill_only_in_a_full_system() {
     let mut alone = Probes::with(&[("kvfront", ProbeResult::Ready), waiting.clone()], Vec::new(), None);
     alone.has_city = true;
     assert!(ill(&alone).is_empty());
-    assert_eq!(
-        ill(&Probes::with(&all_ready_but(&[waiting]), Vec::new(), None)),
-        ["workflow"]
-    );
+    assert_eq!(ill(&Probes::with(&all_ready_but(&[waiting]), Vec::new(), None)), ["workflow"]);
 }

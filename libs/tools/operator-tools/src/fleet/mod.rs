@@ -104,10 +104,7 @@ enum Action {
 
 /// A reason may begin with a hyphen, as in `-5 °C`. But a flag that was taken for one, such as `--url=…`, could stop another fleet.
 fn stop_reason(text: &str) -> Result<String, &'static str> {
-    if text
-        .strip_prefix("--")
-        .is_some_and(|name| name.starts_with(char::is_alphabetic))
-    {
+    if text.strip_prefix("--").is_some_and(|name| name.starts_with(char::is_alphabetic)) {
         return Err("expected a text instead of a flag; nothing was stopped");
     }
     Ok(text.to_owned())
@@ -156,45 +153,27 @@ async fn act(args: &Args) -> anyhow::Result<u8> {
         Action::Status => Effect::Harmless,
         _ => Effect::Destructive,
     };
-    let api = args
-        .connection
-        .open(&Lookup::LB_OR_FILE, &args.client, None, effect)
-        .await?;
+    let api = args.connection.open(&Lookup::LB_OR_FILE, &args.client, None, effect).await?;
     let api = api.with_timeout(RESPONSE_TIMEOUT).printing_warnings();
     match action {
         Action::Status => args.print(&status(&api).await?, report::status),
         Action::Stop { target, reason } => args.print_service(target, &stop(&api, target, reason.as_deref()).await?),
         Action::Resume { target } => args.print_service(target, &api.delete::<Value>(&target.path()).await?),
-        Action::Recall {
-            drone, cancel: true, ..
-        } => args.print(&api.delete::<Value>(&recall_path(drone)).await?, report::drone),
-        Action::Recall {
-            drone,
-            charger,
-            parcel,
-            reason,
-            ..
-        } => {
+        Action::Recall { drone, cancel: true, .. } => {
+            args.print(&api.delete::<Value>(&recall_path(drone)).await?, report::drone)
+        }
+        Action::Recall { drone, charger, parcel, reason, .. } => {
             let request = RecallRequest {
                 charger: charger.as_deref().map(charger_choice),
                 parcel: parcel.map(ParcelChoice::from),
                 reason: reason.clone(),
             };
-            args.print(
-                &api.send::<Value>(Method::POST, &recall_path(drone), &request).await?,
-                report::drone,
-            )
+            args.print(&api.send::<Value>(Method::POST, &recall_path(drone), &request).await?, report::drone)
         }
-        Action::End {
-            order,
-            reason,
-            delivered,
-        } => {
+        Action::End { order, reason, delivered } => {
             let status = if *delivered { Ending::Delivered } else { Ending::Failed };
             let (path, reason) = (format!("/deliveries/{}/end", encode_key(order)), reason.clone());
-            let response = api
-                .send::<Value>(Method::POST, &path, &EndRequest { status, reason })
-                .await?;
+            let response = api.send::<Value>(Method::POST, &path, &EndRequest { status, reason }).await?;
             args.print(&response, report::order)
         }
     }
@@ -206,18 +185,10 @@ async fn stop(api: &Gateway, target: &Target, reason: Option<&str>) -> anyhow::R
     let body = serde_json::json!({ "reason": reason });
     let (until, mut last_complaint) = (Instant::now() + STOP_RETRY_FOR, String::new());
     loop {
-        let error = match api
-            .request(Method::PUT, &target.path())
-            .json(&body)
-            .send_for_status::<Value>()
-            .await
-        {
+        let error = match api.request(Method::PUT, &target.path()).json(&body).send_for_status::<Value>().await {
             Ok((StatusCode::ACCEPTED, _)) => anyhow!("the stop is stored, but not confirmed"),
             Ok((_, response)) if response["out_of_service"].is_object() => return Ok(response),
-            Ok(_) => bail!(
-                "the response of {} shows no stop; expected a gateway or lb",
-                api.shown_url()
-            ),
+            Ok(_) => bail!("the response of {} shows no stop; expected a gateway or lb", api.shown_url()),
             Err(error) => error,
         };
         if !is_transient(&error) || Instant::now() + STOP_RETRY_PAUSE >= until {
@@ -271,21 +242,13 @@ impl Args {
     /// Prints a response, as it is or in words.
     fn print<T: DeserializeOwned>(&self, response: &impl Serialize, in_words: fn(&T) -> String) -> anyhow::Result<u8> {
         let response = serde_json::to_value(response)?;
-        let text = if self.json {
-            format!("{response}\n")
-        } else {
-            in_words(&T::deserialize(response)?)
-        };
+        let text = if self.json { format!("{response}\n") } else { in_words(&T::deserialize(response)?) };
         screen::answer(&text)?;
         Ok(0)
     }
 
     fn print_service(&self, target: &Target, response: &Value) -> anyhow::Result<u8> {
-        if target.all {
-            self.print(response, report::fleet)
-        } else {
-            self.print(response, report::drone)
-        }
+        if target.all { self.print(response, report::fleet) } else { self.print(response, report::drone) }
     }
 }
 

@@ -64,22 +64,14 @@ pub(super) fn fleet(fleet: &FleetService) -> String {
 
 pub(super) fn drone(drone: &DroneState) -> String {
     let with_order = drone.current_delivery.as_ref().map(|id| format!(" with order {id}"));
-    let status = if drone.status.is_empty() {
-        "no record"
-    } else {
-        &drone.status
-    };
+    let status = if drone.status.is_empty() { "no record" } else { &drone.status };
     let mut parts = vec![format!("{status}{}", with_order.unwrap_or_default())];
     if let Some(recall) = drone.recall {
         parts.push(match drone.charge_at.or(recall.charger) {
             Some(at) => format!("recalled to the charger at {:.5},{:.5}", at.lat, at.lon),
             None => "recalled to the nearest charger".to_owned(),
         });
-        if drone
-            .out_of_service
-            .as_ref()
-            .is_some_and(|stop| stop.since > recall.since)
-        {
+        if drone.out_of_service.as_ref().is_some_and(|stop| stop.since > recall.since) {
             parts.push("unless the later stop holds it on the ground".to_owned());
         }
     }
@@ -111,11 +103,7 @@ fn since_and_why(mark: &OutOfService) -> String {
     )]
     let since_ms = (mark.since as u64).saturating_mul(1_000);
     let reason = mark.reason.as_ref().map(|reason| format!(": {reason}"));
-    let since = if since_ms == 0 {
-        "an unknown time".to_owned()
-    } else {
-        text::time::show(since_ms)
-    };
+    let since = if since_ms == 0 { "an unknown time".to_owned() } else { text::time::show(since_ms) };
     format!("since {since}{}", reason.unwrap_or_default())
 }
 

@@ -104,10 +104,7 @@ impl Gateway {
 
     /// Prints the warnings in response headers to standard error. Not for commands that print those in the body, or draw a screen.
     pub(crate) fn printing_warnings(self) -> Self {
-        Self {
-            prints_warnings: true,
-            ..self
-        }
+        Self { prints_warnings: true, ..self }
     }
 
     /// The URL without its password.
@@ -159,41 +156,22 @@ impl Gateway {
         let stats = self.stats().await?;
         let now_sec = stats["now"].as_f64().context("/stats has no `now`")?;
         let (since_sec, counts) = (since(now_sec), &stats["deliveries"]);
-        let open_all: u64 = ["pending", "assigned", "in_flight"]
-            .iter()
-            .filter_map(|name| counts[*name].as_u64())
-            .sum();
+        let open_all: u64 = ["pending", "assigned", "in_flight"].iter().filter_map(|name| counts[*name].as_u64()).sum();
         let (mut orders, mut open, mut after) = (Vec::new(), 0_u64, String::new());
         for _ in 0..PAGES_MAX {
             let page: Page = self.get(&format!("/deliveries?limit={PAGE}{after}")).await?;
             let is_past = page.items.last().is_some_and(|order| order.timestamp < since_sec);
             open += page.items.iter().filter(|order| order.is_open()).count() as u64;
-            orders.extend(
-                page.items
-                    .into_iter()
-                    .filter(|order| order.is_open() || order.due_at() >= since_sec),
-            );
+            orders.extend(page.items.into_iter().filter(|order| order.is_open() || order.due_at() >= since_sec));
             let Some(next) = page.next else {
-                return Ok(Orders {
-                    orders,
-                    truncated: false,
-                    now_sec,
-                });
+                return Ok(Orders { orders, truncated: false, now_sec });
             };
             if is_past && open >= open_all {
-                return Ok(Orders {
-                    orders,
-                    truncated: false,
-                    now_sec,
-                });
+                return Ok(Orders { orders, truncated: false, now_sec });
             }
             after = format!("&after={next}");
         }
-        Ok(Orders {
-            orders,
-            truncated: true,
-            now_sec,
-        })
+        Ok(Orders { orders, truncated: true, now_sec })
     }
 
     /// Sends `GET` and parses the JSON answer.

@@ -43,12 +43,7 @@ impl Rejected {
             reason += UNKNOWN_OUTCOME;
         }
         let reason = visible_in_line(&reason).into_owned();
-        Self {
-            request,
-            reason,
-            status,
-            body,
-        }
+        Self { request, reason, status, body }
     }
 }
 
@@ -69,9 +64,7 @@ pub(crate) struct Request<'a> {
 
 impl<'a> Request<'a> {
     pub(super) fn new(gateway: &'a Gateway, method: Method, path: &str) -> Self {
-        let Gateway {
-            base, shown, prefix, ..
-        } = gateway;
+        let Gateway { base, shown, prefix, .. } = gateway;
         let route = path.split('?').next().unwrap_or_default();
         Self {
             gateway,
@@ -88,10 +81,7 @@ impl<'a> Request<'a> {
 
     /// Sets a body that is JSON already.
     pub(crate) fn json_text(mut self, body: String) -> Self {
-        *self.http = self
-            .http
-            .header(header::CONTENT_TYPE, "application/json")
-            .body(body.into());
+        *self.http = self.http.header(header::CONTENT_TYPE, "application/json").body(body.into());
         self
     }
 

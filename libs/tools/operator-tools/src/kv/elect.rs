@@ -66,10 +66,7 @@ pub(super) async fn main(kv: &Kv, args: &Args, format: Format<'_>, shutdown: &Sh
     let guard = lock::acquire(kv, &args.name, &owner, args.wait, &terms, on_held).await?;
     match (guard, leader) {
         (Some(guard), _) => {
-            screen::complain(&format!(
-                "{}: elected as {owner:?}, with fence {}",
-                terms.label, guard.fence
-            ));
+            screen::complain(&format!("{}: elected as {owner:?}, with fence {}", terms.label, guard.fence));
             lock::hold(guard, &terms).await
         }
         (None, Some(leader)) if !shutdown.is_stopping() => Ok(lock::give_up(&args.name, &leader, &terms)),

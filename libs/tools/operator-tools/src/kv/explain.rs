@@ -83,11 +83,7 @@ pub(super) async fn main(
     json: bool,
 ) -> anyhow::Result<u8> {
     let explained = explain(kv, urls, credentials, args).await?;
-    let text = if json {
-        format!("{}\n", serde_json::to_string(&explained)?)
-    } else {
-        explained.text()
-    };
+    let text = if json { format!("{}\n", serde_json::to_string(&explained)?) } else { explained.text() };
     screen::answer(&text)?;
     Ok(u8::from(!explained.is_found()))
 }
@@ -113,11 +109,7 @@ pub(super) async fn explain(
         }
     }
     let journey = asked?;
-    ensure!(
-        journey.key == args.key,
-        "kvfront returned another key, {:?}",
-        journey.key
-    );
+    ensure!(journey.key == args.key, "kvfront returned another key, {:?}", journey.key);
     if args.copies_only {
         return Ok(Explanation { journey, read: None });
     }
@@ -127,25 +119,14 @@ pub(super) async fn explain(
         Err(error) => (None, Some(error.to_string())),
     };
     let (quorum_version, value) = found.map(|found| (found.version.0, found.value)).unzip();
-    Ok(Explanation {
-        journey,
-        read: Some(QuorumRead {
-            quorum_version,
-            value,
-            quorum_error,
-        }),
-    })
+    Ok(Explanation { journey, read: Some(QuorumRead { quorum_version, value, quorum_error }) })
 }
 
 impl Explanation {
     fn is_found(&self) -> bool {
         match &self.read {
             Some(read) => read.quorum_version.is_some(),
-            None => self
-                .journey
-                .nodes
-                .iter()
-                .any(|copy| copy.has == "newest" && !copy.deleted),
+            None => self.journey.nodes.iter().any(|copy| copy.has == "newest" && !copy.deleted),
         }
     }
 
@@ -165,11 +146,7 @@ impl Explanation {
                 _ => writeln!(text, "a quorum says: there is no such key"),
             };
         }
-        let _ = writeln!(
-            text,
-            "{:<14} {:<6} {:<10} {:<8} version",
-            "node", "role", "state", "has"
-        );
+        let _ = writeln!(text, "{:<14} {:<6} {:<10} {:<8} version", "node", "role", "state", "has");
         for copy in &journey.nodes {
             let _ = write!(
                 text,

@@ -56,12 +56,7 @@ impl Job {
         let _ = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
         let leader = command.process_group(0).spawn()?;
         let group = Pid::from_child(&leader);
-        let mut job = Self {
-            leader,
-            group,
-            terminal: Terminal::open(group),
-            signals,
-        };
+        let mut job = Self { leader, group, terminal: Terminal::open(group), signals };
         // In a pipeline, other programs may need the terminal. There, the command gets it only when it asks.
         let is_alone = io::stdin().is_terminal() && io::stdout().is_terminal();
         if let Some(terminal) = job.terminal.as_mut().filter(|_| is_alone) {
@@ -162,8 +157,7 @@ fn forwarded_signals() -> io::Result<mpsc::Receiver<Signal>> {
 fn ignored_signals() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
-        .unwrap_or(0)
+    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0)
 }
 
 /// The terminal that this process was started on.
@@ -184,12 +178,7 @@ impl Terminal {
         let mut quiet = SigSet::empty();
         quiet.add(nix::sys::signal::SIGTTOU);
         quiet.thread_block().ok()?;
-        Some(Self {
-            tty,
-            own: getpgrp(),
-            group,
-            is_given: false,
-        })
+        Some(Self { tty, own: getpgrp(), group, is_given: false })
     }
 
     /// Whether this process may pass the terminal on: it or the command must be in the foreground.

@@ -78,16 +78,10 @@ pub(super) async fn cas(
 
 pub(super) async fn incr(kv: &Kv, key: &str, by: i64, options: PutOptions, json: bool) -> anyhow::Result<u8> {
     let change = match kv.incr(key, by, options).await {
-        Ok(Incr::Done { value, version }) => Change {
-            ok: true,
-            value: Some(value),
-            version: Some(version),
-            ..Change::default()
-        },
-        Ok(Incr::FenceTooLow { seen }) => Change {
-            fence_seen: Some(seen),
-            ..Change::default()
-        },
+        Ok(Incr::Done { value, version }) => {
+            Change { ok: true, value: Some(value), version: Some(version), ..Change::default() }
+        }
+        Ok(Incr::FenceTooLow { seen }) => Change { fence_seen: Some(seen), ..Change::default() },
         // The stored value does not allow it, which is a failed condition rather than wrong usage.
         Err(error @ KvError::Rejected { status, .. }) if status == StatusCode::CONFLICT => {
             fail(&error, json);
@@ -103,10 +97,7 @@ pub(super) async fn delete(kv: &Kv, key: &str, version: Option<&str>) -> Result<
         Some(version) => kv.delete_version(key, &Version(version.to_owned())).await?,
         None => kv.delete(key).await.map(|()| true)?,
     };
-    Ok(Change {
-        ok,
-        ..Change::default()
-    })
+    Ok(Change { ok, ..Change::default() })
 }
 
 /// The result of a change.
@@ -128,34 +119,16 @@ pub(super) struct Change {
 impl Change {
     pub(super) fn of_put(put: Put) -> Self {
         match put {
-            Put::Done(version) => Self {
-                ok: true,
-                version: Some(version),
-                ..Self::default()
-            },
-            Put::FenceTooLow { seen } => Self {
-                fence_seen: Some(seen),
-                ..Self::default()
-            },
+            Put::Done(version) => Self { ok: true, version: Some(version), ..Self::default() },
+            Put::FenceTooLow { seen } => Self { fence_seen: Some(seen), ..Self::default() },
         }
     }
 
     pub(super) fn of_swap(swap: Swap) -> Self {
         match swap {
-            Swap::Done(version) => Self {
-                ok: true,
-                version: Some(version),
-                ..Self::default()
-            },
-            Swap::Refused { current, version } => Self {
-                version,
-                current,
-                ..Self::default()
-            },
-            Swap::FenceTooLow { seen } => Self {
-                fence_seen: Some(seen),
-                ..Self::default()
-            },
+            Swap::Done(version) => Self { ok: true, version: Some(version), ..Self::default() },
+            Swap::Refused { current, version } => Self { version, current, ..Self::default() },
+            Swap::FenceTooLow { seen } => Self { fence_seen: Some(seen), ..Self::default() },
         }
     }
 }
@@ -166,10 +139,7 @@ pub(super) fn show_change(change: &Change, json: bool) -> anyhow::Result<u8> {
     } else if let Some(sum) = change.value {
         screen::answer(&format!("{sum}\n"))?;
     } else if change.ok {
-        screen::answer(&format!(
-            "{}\n",
-            change.version.as_ref().map_or("ok", |version| &version.0)
-        ))?;
+        screen::answer(&format!("{}\n", change.version.as_ref().map_or("ok", |version| &version.0)))?;
     } else {
         let why = match (&change.fence_seen, &change.current, &change.version) {
             (Some(seen), ..) => format!("the key has seen the fence {seen}"),

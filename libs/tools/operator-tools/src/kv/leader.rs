@@ -30,10 +30,7 @@ pub(super) async fn main(kv: &Kv, args: &Args, json: bool, shutdown: &Shutdown) 
     if json {
         print_json(&status)?;
     } else if status.held {
-        screen::answer(&format!(
-            "{}\n",
-            screen::name(status.owner.as_deref().unwrap_or_default())
-        ))?;
+        screen::answer(&format!("{}\n", screen::name(status.owner.as_deref().unwrap_or_default())))?;
     } else {
         screen::complain(&format!("election {:?}: there is no leader", args.name));
     }
@@ -65,11 +62,7 @@ async fn watch(kv: &Kv, name: &str, json: bool) -> anyhow::Result<u8> {
                 owner: leader.and_then(|leader| leader.owner),
                 ..LockStatus::default()
             })?,
-            Some(leader) => format!(
-                "leader\t{}\t{}",
-                leader.fence,
-                super::locks::column(leader.owner.as_deref())
-            ),
+            Some(leader) => format!("leader\t{}\t{}", leader.fence, super::locks::column(leader.owner.as_deref())),
             None => "none".to_owned(),
         };
         screen::print(&format!("{line}\n"))?;

@@ -98,10 +98,7 @@ pub(super) async fn acquire(
 
 /// Runs the command under the lock, and releases the lock.
 pub(super) async fn hold(guard: LockGuard, terms: &Terms<'_>) -> anyhow::Result<u8> {
-    let environment = [
-        ("LOCK_NAME", guard.name().to_owned()),
-        ("LOCK_FENCE", guard.fence.to_string()),
-    ];
+    let environment = [("LOCK_NAME", guard.name().to_owned()), ("LOCK_FENCE", guard.fence.to_string())];
     let result = json!({"lock": guard.name(), "held": true, "fence": guard.fence});
     supervisor::run(guard, terms, &environment, result).await
 }

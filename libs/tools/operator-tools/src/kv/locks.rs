@@ -67,11 +67,7 @@ async fn list(kv: &Kv, prefix: &str, line: impl Fn(&LockStatus) -> serde_json::R
 /// Ends only with an error. The list is read once the watch is open, so that no change falls between the two.
 async fn watch(kv: &Kv, prefix: &str, json: bool) -> anyhow::Result<u8> {
     let listed = |lock: &LockStatus| {
-        if json {
-            as_json("listed", lock)
-        } else {
-            Ok(as_text(&lock.name, lock.fence, lock.owner.as_deref()))
-        }
+        if json { as_json("listed", lock) } else { Ok(as_text(&lock.name, lock.fence, lock.owner.as_deref())) }
     };
     let print = |line: String| screen::print(&format!("{line}\n"));
     let (mut changes, mut outage, mut is_listed) = (kv.watch_locks(prefix), Outage::default(), false);
@@ -84,11 +80,7 @@ async fn watch(kv: &Kv, prefix: &str, json: bool) -> anyhow::Result<u8> {
             Ok(WatchEvent::Alive) => {}
             Ok(WatchEvent::Gap { reason }) => {
                 is_listed = false;
-                print(if json {
-                    as_json("gap", &WatchGap { reason })?
-                } else {
-                    format!("gap\t{reason}")
-                })?;
+                print(if json { as_json("gap", &WatchGap { reason })? } else { format!("gap\t{reason}") })?;
             }
             Ok(WatchEvent::Change(change)) if json => print(as_json("change", &change)?)?,
             Ok(WatchEvent::Change(change)) => {
@@ -118,8 +110,5 @@ fn as_text(name: &str, fence: Option<u64>, owner: Option<&str>) -> String {
 }
 
 fn as_json(event: &str, data: &impl Serialize) -> serde_json::Result<String> {
-    Ok(format!(
-        r#"{{"event":"{event}","data":{}}}"#,
-        serde_json::to_string(data)?
-    ))
+    Ok(format!(r#"{{"event":"{event}","data":{}}}"#, serde_json::to_string(data)?))
 }

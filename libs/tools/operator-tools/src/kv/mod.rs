@@ -249,17 +249,8 @@ async fn act(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     let target = Target::choose(&Lookup::KV, args.url.as_deref(), args.port_base)?;
     let credentials = args.client.credentials()?;
     kv_client::check_url(&target.url)?;
-    let format = if args.json {
-        Format::Json { url: &target.url }
-    } else {
-        Format::Text
-    };
-    if args.json
-        && matches!(
-            args.command,
-            Command::Lock(_) | Command::Elect(_) | Command::Register(_)
-        )
-    {
+    let format = if args.json { Format::Json { url: &target.url } } else { Format::Text };
+    if args.json && matches!(args.command, Command::Lock(_) | Command::Elect(_) | Command::Register(_)) {
         // Their result goes to standard error, where scripts parse it. It names the target.
         target.warn();
     } else {
@@ -279,54 +270,27 @@ async fn act(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     } else {
         fronts::survey(&target.url, &credentials).await?.urls
     };
-    let kv = Kv::with_credentials(
-        &urls,
-        Options {
-            write_retries: WRITE_RETRIES,
-            ..Options::default()
-        },
-        &credentials,
-    )?;
+    let kv = Kv::with_credentials(&urls, Options { write_retries: WRITE_RETRIES, ..Options::default() }, &credentials)?;
     match &args.command {
         Command::Get { key, string } => get(&kv, key, *string, args.json).await,
         Command::Put { key, new, ttl, fence } => {
             let put = kv.put_with(key, &new.json()?, put_options(*ttl, *fence)?).await?;
             show_change(&Change::of_put(put), args.json)
         }
-        Command::Cas {
-            key,
-            expected,
-            new,
-            ttl,
-            fence,
-        } => {
+        Command::Cas { key, expected, new, ttl, fence } => {
             let swap = cas(&kv, key, expected, new, put_options(*ttl, *fence)?).await?;
             show_change(&Change::of_swap(swap), args.json)
         }
         Command::Incr { key, by, ttl, fence } => key::incr(&kv, key, *by, put_options(*ttl, *fence)?, args.json).await,
-        Command::Del {
-            prefix: Some(prefix), ..
-        } => prefix::delete(&kv, prefix, args.json, &shutdown).await,
+        Command::Del { prefix: Some(prefix), .. } => prefix::delete(&kv, prefix, args.json, &shutdown).await,
         Command::Del { key, version, .. } => {
             let change = key::delete(&kv, key.as_deref().unwrap_or_default(), version.as_deref()).await?;
             show_change(&change, args.json)
         }
         Command::Count { prefix } => prefix::count(&kv, prefix, args.json, &shutdown).await,
-        Command::Scan {
-            prefix,
-            limit,
-            after,
-            reverse,
-            keys,
-        } => {
-            let what = Scan {
-                prefix,
-                limit: *limit,
-                after: after.clone(),
-                reverse: *reverse,
-                keys: *keys,
-                json: args.json,
-            };
+        Command::Scan { prefix, limit, after, reverse, keys } => {
+            let what =
+                Scan { prefix, limit: *limit, after: after.clone(), reverse: *reverse, keys: *keys, json: args.json };
             scan(&kv, what).await
         }
         Command::Watch(watched) => watch::main(&urls, &credentials, watched, args.json, shutdown).await,

@@ -17,19 +17,15 @@ pub(super) struct Scan<'a> {
 /// Prints page by page, so that little memory is needed.
 pub(super) async fn scan(kv: &Kv, mut what: Scan<'_>) -> anyhow::Result<u8> {
     loop {
-        let page = kv
-            .scan::<Box<RawValue>>(what.prefix, what.after.as_deref(), what.limit, what.reverse)
-            .await?;
+        let page = kv.scan::<Box<RawValue>>(what.prefix, what.after.as_deref(), what.limit, what.reverse).await?;
         let mut text = String::new();
         for item in page.items {
             let item = item?;
             let value = (!what.keys).then_some(&*item.value);
             text.push_str(&match (what.json, value) {
-                (true, value) => serde_json::to_string(&Entry {
-                    key: &item.key,
-                    value,
-                    version: Some(&item.version.0),
-                })?,
+                (true, value) => {
+                    serde_json::to_string(&Entry { key: &item.key, value, version: Some(&item.version.0) })?
+                }
                 (false, Some(value)) => format!("{}\t{}", screen::name(&item.key), value.get()),
                 (false, None) => screen::name(&item.key).into_owned(),
             });

@@ -186,11 +186,7 @@ struct Ending {
 impl Ending {
     fn after(pause: Duration, grace: Duration) -> Self {
         let ask_at = Instant::now() + pause;
-        Self {
-            ask_at,
-            kill_at: ask_at + grace,
-            is_asked: false,
-        }
+        Self { ask_at, kill_at: ask_at + grace, is_asked: false }
     }
 
     fn go_on(&mut self, job: &Job) {
@@ -244,10 +240,7 @@ impl<'a, L: Lease> Supervisor<'a, L> {
             }
             match ended {
                 Some(status) if self.job.is_gone() => {
-                    return Ok((
-                        status,
-                        self.is_lost && self.terms.policy != Policy::OnLost(OnLost::Warn),
-                    ));
+                    return Ok((status, self.is_lost && self.terms.policy != Policy::OnLost(OnLost::Warn)));
                 }
                 Some(_) => {}
                 None => match self.job.poll()? {
@@ -313,8 +306,7 @@ impl<'a, L: Lease> Supervisor<'a, L> {
             return self.lose(&why);
         }
         self.next_renewal = Instant::now() + (period / 4).min(left / 2).min(RETRY_PAUSE_MAX);
-        self.outage
-            .report(&format!("{label}: it could not be renewed yet: {why}"));
+        self.outage.report(&format!("{label}: it could not be renewed yet: {why}"));
         self.last_failure = Some(why);
     }
 
@@ -329,9 +321,7 @@ impl<'a, L: Lease> Supervisor<'a, L> {
             }
         };
         if let Some(grace) = grace {
-            self.ending
-                .insert(Ending::after(Duration::ZERO, grace))
-                .go_on(&self.job);
+            self.ending.insert(Ending::after(Duration::ZERO, grace)).go_on(&self.job);
         }
         screen::complain(&format!("{}: it is lost: {why}", self.terms.label));
     }

@@ -21,9 +21,8 @@ struct Cli {
 
 /// Runs `kv` with these arguments and returns the exit code.
 async fn kv(url: &str, words: &[&str]) -> u8 {
-    let args = Cli::try_parse_from([&["kv", "--url", url], words].concat())
-        .unwrap_or_else(|error| panic!("{error}"))
-        .args;
+    let args =
+        Cli::try_parse_from([&["kv", "--url", url], words].concat()).unwrap_or_else(|error| panic!("{error}")).args;
     run_command(&args, Shutdown::new()).await.unwrap()
 }
 
@@ -41,10 +40,7 @@ async fn reads_and_writes_give_their_exit_codes() {
     assert_eq!(kv(url, &["put", "b", "--string", "two words", "--ttl", "60"]).await, 0);
     let found = fake.client().get::<serde_json::Value>("a").await.unwrap().unwrap();
     assert_eq!(found.value, json!(-3));
-    assert_eq!(
-        fake.client().get::<String>("b").await.unwrap().unwrap().value,
-        "two words"
-    );
+    assert_eq!(fake.client().get::<String>("b").await.unwrap().unwrap().value, "two words");
     assert_eq!(kv(url, &["cas", "a", "--version", &found.version.0, "5"]).await, 0);
     assert_eq!(kv(url, &["del", "a", "--version", &found.version.0]).await, 1);
     assert_eq!(kv(url, &["del", "a"]).await, 0);
@@ -112,13 +108,7 @@ async fn a_command_runs_under_the_lock_with_its_fence() {
 #[tokio::test]
 async fn somebody_elses_lock_is_waited_for_and_then_given_up() {
     let fake = FakeKv::start().await;
-    let held = fake
-        .client()
-        .lock("job", "ann", std::time::Duration::from_secs(600))
-        .await
-        .unwrap()
-        .guard()
-        .unwrap();
+    let held = fake.client().lock("job", "ann", std::time::Duration::from_secs(600)).await.unwrap().guard().unwrap();
     assert_eq!(kv(&fake.url, &words(&["job", "--wait", "0.3"], "exit 0")).await, 75);
     let waiting = words(&["job", "--wait", "60"], "exit 0");
     let (code, released) = tokio::join!(kv(&fake.url, &waiting), held.release());
@@ -137,11 +127,7 @@ async fn a_long_command_keeps_the_lock() {
         while fake.count(Call::Renew) < 3 {
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }
-        let other = fake
-            .client()
-            .lock("job", "bob", std::time::Duration::from_secs(1))
-            .await
-            .unwrap();
+        let other = fake.client().lock("job", "bob", std::time::Duration::from_secs(1)).await.unwrap();
         std::fs::write(&go, "").unwrap();
         other.guard().is_none()
     };
@@ -175,10 +161,7 @@ async fn watch_resumes_where_it_was_left() {
     let told = |after: Option<String>| {
         let n: u32 = after.map_or(0, |id| id.parse().unwrap());
         let data = json!({"key": format!("k{n}"), "value": n, "version": format!("{n}"), "deleted": false});
-        format!(
-            "id: {n}\nevent: position\ndata: {{}}\n\nid: {}\nevent: change\ndata: {data}\n\n",
-            n + 1
-        )
+        format!("id: {n}\nevent: position\ndata: {{}}\n\nid: {}\nevent: change\ndata: {data}\n\n", n + 1)
     };
     let asked = std::sync::Arc::new(std::sync::Mutex::new(Vec::new()));
     let seen = std::sync::Arc::clone(&asked);
@@ -188,10 +171,7 @@ async fn watch_resumes_where_it_was_left() {
     };
     let url = serve(Router::new().route("/watch", get(stream))).await;
     assert_eq!(kv(&url, &["watch", "k", "--count", "3"]).await, 0);
-    assert_eq!(
-        *asked.lock().unwrap(),
-        [None, Some("1".to_owned()), Some("2".to_owned())]
-    );
+    assert_eq!(*asked.lock().unwrap(), [None, Some("1".to_owned()), Some("2".to_owned())]);
 }
 
 async fn serve(router: Router) -> String {
@@ -213,12 +193,7 @@ async fn explain_shows_what_each_node_holds_and_what_a_quorum_says() {
     spare["hint_for"] = json!("b");
     let mut away = node("d", "spare", "unknown", None);
     away["error"] = json!("no answer");
-    let nodes = [
-        node("a", "home", "newest", Some(NEW)),
-        node("b", "home", "older", Some(OLD)),
-        spare,
-        away,
-    ];
+    let nodes = [node("a", "home", "newest", Some(NEW)), node("b", "home", "older", Some(OLD)), spare, away];
     let journey = json!({"key": "a k", "partition": 7, "epoch": "e1", "homes": 2, "quorum": 2, "version": NEW, "copies": 2, "nodes": nodes});
     let item = json!({"key": "a k", "value": 1, "version": NEW});
     let front = serve(
@@ -232,13 +207,9 @@ async fn explain_shows_what_each_node_holds_and_what_a_quorum_says() {
     let args = ["kv", "--url", &urls, "explain", "a k"];
     let args = Cli::try_parse_from(args).unwrap().args;
     assert_eq!(run_command(&args, Shutdown::new()).await.unwrap(), 0);
-    let super::Command::Explain(explained) = &args.command else {
-        panic!("explain")
-    };
+    let super::Command::Explain(explained) = &args.command else { panic!("explain") };
     let client = kv_client::Kv::new(&front, kv_client::Options::default()).unwrap();
-    let found = super::explain::explain(&client, &urls, &Default::default(), explained)
-        .await
-        .unwrap();
+    let found = super::explain::explain(&client, &urls, &Default::default(), explained).await.unwrap();
     let text = found.text();
     let lines: Vec<Vec<&str>> = text.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(lines[1].join(" "), format!("a quorum says: 1 (version {NEW})"));

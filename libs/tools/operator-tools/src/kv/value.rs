@@ -26,14 +26,9 @@ impl NewValue {
         if text == "-" {
             text.clear();
             let mut input = std::io::stdin().lock().take(VALUE_MAX_BYTES + 1);
-            input
-                .read_to_string(&mut text)
-                .context("standard input cannot be read as UTF-8")?;
+            input.read_to_string(&mut text).context("standard input cannot be read as UTF-8")?;
             if text.len() as u64 > VALUE_MAX_BYTES {
-                return Err(KvError::Invalid {
-                    detail: format!("VALUE: more than {VALUE_MAX_BYTES} bytes"),
-                }
-                .into());
+                return Err(KvError::Invalid { detail: format!("VALUE: more than {VALUE_MAX_BYTES} bytes") }.into());
             }
         }
         if self.string {
@@ -47,7 +42,5 @@ pub(super) fn invalid(field: &str, got: &str, error: &serde_json::Error) -> KvEr
     /// How much of an invalid value an error repeats, in characters.
     const SHOWN: usize = 60;
     let got: String = got.chars().take(SHOWN).collect();
-    KvError::Invalid {
-        detail: format!("{field}: got {got:?}; JSON is expected ({error}); -s treats it as a string"),
-    }
+    KvError::Invalid { detail: format!("{field}: got {got:?}; JSON is expected ({error}); -s treats it as a string") }
 }

@@ -62,18 +62,10 @@ pub(super) async fn main(
     json: bool,
     shutdown: Shutdown,
 ) -> anyhow::Result<u8> {
-    let options = Options {
-        is_streaming: true,
-        ..Options::new(CONNECT_TIMEOUT, SILENCE_MAX).with_redirects()
-    };
+    let options = Options { is_streaming: true, ..Options::new(CONNECT_TIMEOUT, SILENCE_MAX).with_redirects() };
     let client = kv_client::kvfront_client(urls.split(','), credentials, options);
     let left = args.count.unwrap_or(usize::MAX);
-    let mut watcher = Watcher {
-        args,
-        json,
-        after: args.after.clone(),
-        left,
-    };
+    let mut watcher = Watcher { args, json, after: args.after.clone(), left };
     // Any kvfront can continue where another one stopped.
     for base in urls.split(',').map(|url| url.trim().trim_end_matches('/')).cycle() {
         let ended = tokio::select! {
@@ -147,11 +139,7 @@ impl Watcher<'_> {
             "change" => {
                 let change: WatchChange = serde_json::from_str(data).with_context(read)?;
                 self.left = self.left.saturating_sub(1);
-                if self.json {
-                    as_json(id, kind, data)?
-                } else {
-                    as_text(&change)
-                }
+                if self.json { as_json(id, kind, data)? } else { as_text(&change) }
             }
             "gap" if self.json => as_json(id, kind, data)?,
             "gap" => {

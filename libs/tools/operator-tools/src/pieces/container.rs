@@ -96,10 +96,7 @@ fn check_container() -> anyhow::Result<()> {
     let complaint = String::from_utf8_lossy(&listed.stderr);
     let complaint = complaint.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(listed.status.success(), "Compose cannot list containers ({complaint})");
-    ensure!(
-        !listed.stdout.trim_ascii().is_empty(),
-        "Compose has no container `{SERVICE}` here"
-    );
+    ensure!(!listed.stdout.trim_ascii().is_empty(), "Compose has no container `{SERVICE}` here");
     Ok(())
 }
 
@@ -194,10 +191,7 @@ struct LogPosition {
 impl LogPositions {
     /// Nothing was read yet. Lines older than `since_ms` are skipped.
     pub(super) fn since(since_ms: u64) -> Self {
-        Self {
-            since_ms,
-            ..Self::default()
-        }
+        Self { since_ms, ..Self::default() }
     }
 
     /// The log is read again from the beginning.
@@ -209,9 +203,7 @@ impl LogPositions {
     /// Whether this line was not read before. Its form is `lb-1  | 2025-11-21T05:59:25.123456789Z …`.
     fn is_new(&mut self, line: &[u8]) -> bool {
         let bar = line.iter().position(|byte| *byte == b'|');
-        let (name, rest) = bar.map_or((&[][..], line), |bar| {
-            (&line[..bar], line[bar + 1..].trim_ascii_start())
-        });
+        let (name, rest) = bar.map_or((&[][..], line), |bar| (&line[..bar], line[bar + 1..].trim_ascii_start()));
         let Some((at_ms, _)) = rfc3339(rest) else {
             return !self.is_again; // Compose's own words
         };

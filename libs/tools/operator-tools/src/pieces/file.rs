@@ -109,8 +109,7 @@ impl<'a> LogFile<'a> {
         self.at += read.len() as u64;
         let room = MARK_BYTES - self.head.len();
         self.head.extend_from_slice(&read[..read.len().min(room)]);
-        self.last
-            .extend_from_slice(&read[read.len().saturating_sub(MARK_BYTES)..]);
+        self.last.extend_from_slice(&read[read.len().saturating_sub(MARK_BYTES)..]);
         self.last.drain(..self.last.len().saturating_sub(MARK_BYTES));
     }
 

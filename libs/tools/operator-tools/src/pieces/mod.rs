@@ -104,10 +104,7 @@ pub(crate) fn open(source: &Source, follow: bool) -> anyhow::Result<Pieces> {
             });
         }
     }
-    Ok(Pieces {
-        receiver,
-        _compose: compose,
-    })
+    Ok(Pieces { receiver, _compose: compose })
 }
 
 /// Whether Ctrl-C is why a followed log has just broken off: it also ends the program that writes the log.
@@ -156,9 +153,6 @@ fn has_gzip(piece: &[u8]) -> bool {
 /// Replaces carriage returns by line feeds, if lines end with a carriage return alone.
 fn with_line_feeds(piece: &mut [u8]) {
     if !piece.contains(&b'\n') {
-        piece
-            .iter_mut()
-            .filter(|byte| **byte == b'\r')
-            .for_each(|byte| *byte = b'\n');
+        piece.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
     }
 }

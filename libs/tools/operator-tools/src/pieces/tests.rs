@@ -54,10 +54,7 @@ fn read(path: &Path, first: &[u8], steps: Vec<Step<'_>>) -> Vec<String> {
 
 /// Lines without times, as with `ACCESS_LOG=text`. All have the same length.
 fn text(names: &str) -> String {
-    names
-        .chars()
-        .map(|name| format!("[access] GET /{name} 200 1.0ms\n"))
-        .collect()
+    names.chars().map(|name| format!("[access] GET /{name} 200 1.0ms\n")).collect()
 }
 
 /// Lines with times.
@@ -119,10 +116,7 @@ fn copied_and_truncated() {
             truncate(&path);
             append(&path, &text(names));
         })];
-        assert_eq!(
-            read(&path, text("ab").as_bytes(), steps).concat(),
-            format!("abcde{names}")
-        );
+        assert_eq!(read(&path, text("ab").as_bytes(), steps).concat(), format!("abcde{names}"));
     }
 }
 
@@ -148,10 +142,7 @@ fn copied_packed_and_truncated_under_a_program_that_does_not_append() {
 #[test]
 fn replaced_while_a_line_is_half_written() {
     let half = "[access] GET /b 20";
-    let ends = [
-        ("0 1.0ms\n", "abc", "its rest comes to the new file"),
-        ("", "ac", "its rest never comes"),
-    ];
+    let ends = [("0 1.0ms\n", "abc", "its rest comes to the new file"), ("", "ac", "its rest never comes")];
     for (rest, read_paths, what) in ends {
         let (_folder, path, old) = log();
         let rename: Step<'_> = Box::new(|| {
@@ -159,11 +150,7 @@ fn replaced_while_a_line_is_half_written() {
             fs::write(&path, format!("{rest}{}", text("c"))).unwrap();
         });
         let first = text("a") + half;
-        assert_eq!(
-            read(&path, first.as_bytes(), vec![rename]).concat(),
-            read_paths,
-            "{what}"
-        );
+        assert_eq!(read(&path, first.as_bytes(), vec![rename]).concat(), read_paths, "{what}");
 
         let (_folder, path, old) = log();
         let copy: Step<'_> = Box::new(|| {
@@ -182,11 +169,7 @@ fn replaced_while_a_line_is_half_written() {
         Box::new(|| append(&old, "0 1.0ms\n")),
         Box::new(|| append(&path, &text("c"))),
     ];
-    assert_eq!(
-        read(&path, (text("a") + half).as_bytes(), steps).concat(),
-        "abc",
-        "its rest comes to the old file"
-    );
+    assert_eq!(read(&path, (text("a") + half).as_bytes(), steps).concat(), "abc", "its rest comes to the old file");
 }
 
 #[test]
@@ -223,14 +206,7 @@ fn utf16_is_followed_too() {
     let (_folder, path, old) = log();
     let (first, second) = (utf16(&format!("\u{FEFF}{}", text("a"))), utf16(&text("b")));
     let steps: Vec<Step<'_>> = vec![
-        Box::new(|| {
-            OpenOptions::new()
-                .append(true)
-                .open(&path)
-                .unwrap()
-                .write_all(&second)
-                .unwrap()
-        }),
+        Box::new(|| OpenOptions::new().append(true).open(&path).unwrap().write_all(&second).unwrap()),
         Box::new(|| {
             fs::rename(&path, &old).unwrap();
             fs::write(&path, &first).unwrap();
@@ -246,16 +222,8 @@ fn a_container_that_restarts() {
     };
     let calls = [
         // It ends in the middle of a line.
-        format!(
-            "Attaching to lb-1, lb-2\n{}{}lb-1  | 2025-",
-            line("lb-1", "abc"),
-            line("lb-2", "ab")
-        ),
-        format!(
-            "Attaching to lb-1, lb-2\n{}{}",
-            line("lb-1", "abcd"),
-            line("lb-2", "abc")
-        ),
+        format!("Attaching to lb-1, lb-2\n{}{}lb-1  | 2025-", line("lb-1", "abc"), line("lb-2", "ab")),
+        format!("Attaching to lb-1, lb-2\n{}{}", line("lb-1", "abcd"), line("lb-2", "abc")),
         String::new(),
         // One container was created again. For the other, Docker has deleted the beginning of the log.
         format!("{}{}", line("lb-1", "ef"), line("lb-2", "bcde")),

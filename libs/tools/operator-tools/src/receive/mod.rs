@@ -148,10 +148,7 @@ async fn serve(args: &Args, listener: TcpListener, secret: Option<String>, shutd
         arrivals: Mutex::new(LruCache::new(REMEMBERED)),
         closed: shutdown.clone(),
     });
-    let router = Router::new()
-        .route("/ledger", get(ledger))
-        .fallback(take)
-        .with_state(receiver);
+    let router = Router::new().route("/ledger", get(ledger)).fallback(take).with_state(receiver);
     serve_router(listener, router, Limits::default(), shutdown).await;
 }
 
@@ -168,12 +165,7 @@ async fn take(
     headers: HeaderMap,
     body: String,
 ) -> Response {
-    let header = |name: &str| {
-        headers
-            .get(name)
-            .and_then(|value| value.to_str().ok())
-            .unwrap_or_default()
-    };
+    let header = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let id = header(if receiver.secret.is_some() { signature::ID } else { KEY });
     let arrivals = {
         let mut known = receiver.arrivals.lock().unwrap_or_else(PoisonError::into_inner);
@@ -182,22 +174,13 @@ async fn take(
         arrivals.count += 1;
         *arrivals
     };
-    let answer = receiver
-        .answers
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .pop_front();
-    let status = answer
-        .and_then(|status| StatusCode::from_u16(status).ok())
-        .unwrap_or(StatusCode::OK);
+    let answer = receiver.answers.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+    let status = answer.and_then(|status| StatusCode::from_u16(status).ok()).unwrap_or(StatusCode::OK);
     let is_lost = rand::random_bool(receiver.lose_answers);
     let what = match &receiver.secret {
         Some(secret) => {
             let timestamp = header(signature::TIMESTAMP);
-            message(
-                &body,
-                is_signed(secret, id, timestamp, &body, header(signature::SIGNATURE)),
-            )
+            message(&body, is_signed(secret, id, timestamp, &body, header(signature::SIGNATURE)))
         }
         None => format!("{method} {}  {}", screen::name(&uri.to_string()), screen::name(&body)),
     };
@@ -221,28 +204,14 @@ fn message(body: &str, is_signed: bool) -> String {
     let body: Value = serde_json::from_str(body).unwrap_or_default();
     let text = |value: &Value| value.as_str().map(|text| screen::name(text).into_owned());
     let data = &body["data"];
-    let what = text(&data["reference"])
-        .or_else(|| text(&data["id"]))
-        .unwrap_or_default();
-    let signed = if is_signed {
-        "signed"
-    } else {
-        "NOT SIGNED with this secret"
-    };
+    let what = text(&data["reference"]).or_else(|| text(&data["id"])).unwrap_or_default();
+    let signed = if is_signed { "signed" } else { "NOT SIGNED with this secret" };
     format!("{:<20} {what}  {signed}", text(&body["type"]).unwrap_or_default())
 }
 
 fn line(what: &str, arrivals: u32, status: StatusCode, is_lost: bool) -> String {
-    let again = if arrivals > 1 {
-        format!(", arrival {arrivals}")
-    } else {
-        String::new()
-    };
-    let answer = if is_lost {
-        "the answer is lost".to_owned()
-    } else {
-        format!("answered {}", status.as_u16())
-    };
+    let again = if arrivals > 1 { format!(", arrival {arrivals}") } else { String::new() };
+    let answer = if is_lost { "the answer is lost".to_owned() } else { format!("answered {}", status.as_u16()) };
     format!("{what}{again}, {answer}\n")
 }
 
@@ -272,9 +241,6 @@ mod tests {
         let shown = line(&message(body, true), 1, StatusCode::OK, false);
         assert_eq!(shown, "delivery_completed   A-1042  signed, answered 200\n");
         let shown = line(&message("no JSON", false), 2, StatusCode::OK, true);
-        assert!(
-            shown.contains("NOT SIGNED") && shown.contains("arrival 2, the answer is lost"),
-            "{shown}"
-        );
+        assert!(shown.contains("NOT SIGNED") && shown.contains("arrival 2, the answer is lost"), "{shown}");
     }
 }

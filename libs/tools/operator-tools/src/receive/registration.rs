@@ -53,9 +53,7 @@ pub(super) async fn of_webhooks(
         Some(old) => {
             let old = format!("{api}/{}", old.destination_id);
             // The secret of the earlier run was not kept, so get a new one.
-            let rotated = lb
-                .call(Method::POST, &format!("{old}/rotate-secret"), &Value::Null)
-                .await?;
+            let rotated = lb.call(Method::POST, &format!("{old}/rotate-secret"), &Value::Null).await?;
             show_warnings(lb.call(Method::PUT, &old, &body).await?);
             rotated
         }
@@ -65,22 +63,14 @@ pub(super) async fn of_webhooks(
         lb,
         method: Method::PUT,
         path: format!("{api}/{}", registered.destination_id),
-        body: json!(DestinationChange {
-            status: Some(DestinationStatus::Deprecated),
-            ..DestinationChange::default()
-        }),
+        body: json!(DestinationChange { status: Some(DestinationStatus::Deprecated), ..DestinationChange::default() }),
     };
     Ok((registered.secret, registration))
 }
 
 /// Prints the warnings of a response, such as that of an event name which matches nothing. Returns the response.
 fn show_warnings(response: Value) -> Value {
-    for warning in response["warnings"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str)
-    {
+    for warning in response["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
         screen::complain(&format!("warning: {warning}"));
     }
     response
@@ -98,10 +88,5 @@ pub(super) async fn of_service(lb: Gateway, endpoint: &str, name: &str) -> anyho
     }
     let path = format!("{services}/{name}");
     lb.call(Method::PUT, &path, &json!({ "url": endpoint })).await?;
-    Ok(Registration {
-        lb,
-        method: Method::DELETE,
-        path,
-        body: Value::Null,
-    })
+    Ok(Registration { lb, method: Method::DELETE, path, body: Value::Null })
 }

@@ -18,11 +18,7 @@ pub(crate) struct Problem {
 
 /// The problems of one node, the most serious first.
 pub(crate) fn problems(name: &str, damage: &NodeDamage) -> Vec<Problem> {
-    let warning = |found, remedy| Problem {
-        is_outage: false,
-        found,
-        remedy,
-    };
+    let warning = |found, remedy| Problem { is_outage: false, found, remedy };
     let mut problems = Vec::new();
     if damage.unrestorable > 0 {
         let keys = damage.unrestorable;
@@ -34,10 +30,7 @@ pub(crate) fn problems(name: &str, damage: &NodeDamage) -> Vec<Problem> {
     }
     if damage.keys > damage.unrestorable {
         problems.push(warning(
-            format!(
-                "{name} has {} damaged key(s) to restore",
-                damage.keys - damage.unrestorable
-            ),
+            format!("{name} has {} damaged key(s) to restore", damage.keys - damage.unrestorable),
             "keep the other nodes up while kvfront restores them",
         ));
     }

@@ -42,17 +42,8 @@ impl NewNode {
         if address(url).is_none() {
             return Err(WordError::NewNode);
         }
-        let (zone, url, replaces) = (
-            zone.filter(|zone| !zone.is_empty()).map(str::to_owned),
-            url.to_owned(),
-            None,
-        );
-        Ok(Self {
-            zone,
-            name,
-            url,
-            replaces,
-        })
+        let (zone, url, replaces) = (zone.filter(|zone| !zone.is_empty()).map(str::to_owned), url.to_owned(), None);
+        Ok(Self { zone, name, url, replaces })
     }
 
     /// Its entry in `PUT /ring`.
@@ -88,10 +79,9 @@ impl ZonedNode {
     /// Reads `ZONE/NODE`.
     pub(super) fn parse(text: &str) -> Result<Self, WordError> {
         match split_zone(text.trim()) {
-            (Some(zone), node) if !zone.is_empty() && !node.is_empty() => Ok(Self {
-                zone: zone.to_owned(),
-                node: node.to_owned(),
-            }),
+            (Some(zone), node) if !zone.is_empty() && !node.is_empty() => {
+                Ok(Self { zone: zone.to_owned(), node: node.to_owned() })
+            }
             _ => Err(WordError::ZonedNode),
         }
     }
@@ -99,9 +89,7 @@ impl ZonedNode {
 
 /// Host and port of a URL. The scheme does not tell nodes apart: with certificates, both schemes mean TLS.
 fn address(url: &str) -> Option<(String, u16)> {
-    let url = Url::parse(url)
-        .ok()
-        .filter(|url| matches!(url.scheme(), "http" | "https"))?;
+    let url = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"))?;
     Some((url.host_str()?.to_owned(), url.port_or_known_default()?))
 }
 
@@ -117,28 +105,15 @@ pub(super) struct Edit {
 
 impl Edit {
     pub(super) fn add(nodes: &[NewNode], rf: Option<usize>) -> Self {
-        Self {
-            added: nodes.to_vec(),
-            rf,
-            ..Self::default()
-        }
+        Self { added: nodes.to_vec(), rf, ..Self::default() }
     }
 
     pub(super) fn remove(nodes: &[String], rf: Option<usize>, drops_zones: bool) -> Self {
-        Self {
-            removed: nodes.to_vec(),
-            rf,
-            drops_zones,
-            ..Self::default()
-        }
+        Self { removed: nodes.to_vec(), rf, drops_zones, ..Self::default() }
     }
 
     pub(super) fn zones(nodes: &[ZonedNode], drops_zones: bool) -> Self {
-        Self {
-            zoned: nodes.to_vec(),
-            drops_zones,
-            ..Self::default()
-        }
+        Self { zoned: nodes.to_vec(), drops_zones, ..Self::default() }
     }
 
     /// Whether only a kvfront that knows availability zones can carry it out.
@@ -159,9 +134,7 @@ impl Edit {
     pub(super) fn replace(words: &[String]) -> Result<Self, Failure> {
         let (pairs, rest) = words.as_chunks::<2>();
         if let [old] = rest {
-            return Err(Failure::Usage(format!(
-                "{old:?} has no NEW node after it; pairs of OLD NEW are expected"
-            )));
+            return Err(Failure::Usage(format!("{old:?} has no NEW node after it; pairs of OLD NEW are expected")));
         }
         let mut edit = Self::default();
         for [old, new] in pairs {
@@ -213,10 +186,7 @@ impl Edit {
         }
         let zone_of = |name: &str| ring.zone_of(name).filter(|_| !self.drops_zones).map(str::to_owned);
         let kept: Vec<KeptNode> = (kept.into_iter())
-            .map(|name| KeptNode {
-                zone: zones.remove(&name).or_else(|| zone_of(&name)),
-                name,
-            })
+            .map(|name| KeptNode { zone: zones.remove(&name).or_else(|| zone_of(&name)), name })
             .collect();
         let mut added = self.added.clone();
         for new in &mut added {
@@ -227,9 +197,7 @@ impl Edit {
             }
         }
         if kept.is_empty() && added.is_empty() {
-            return Err(Failure::Rejected(
-                "no node would be left; at least one is expected".to_owned(),
-            ));
+            return Err(Failure::Rejected("no node would be left; at least one is expected".to_owned()));
         }
         Ok(Wanted {
             kept,
@@ -242,9 +210,7 @@ impl Edit {
 }
 
 fn swapped(zone: &str, node: &str) -> Failure {
-    Failure::Usage(format!(
-        "got {zone}/{node}; the zone is expected first, as in {node}/{zone}"
-    ))
+    Failure::Usage(format!("got {zone}/{node}; the zone is expected first, as in {node}/{zone}"))
 }
 
 fn named_twice(name: &str) -> Failure {
@@ -269,10 +235,7 @@ fn find<'a>(ring: &'a ZonedStatus, word: &str) -> Result<&'a RingNode, Failure> 
             ));
         }
         let names: Vec<_> = ring.nodes.iter().map(|node| node.name.as_str()).collect();
-        Failure::Rejected(format!(
-            "{word:?} is not in the ring; one of {} is expected",
-            names.join(", ")
-        ))
+        Failure::Rejected(format!("{word:?} is not in the ring; one of {} is expected", names.join(", ")))
     })
 }
 
@@ -371,11 +334,7 @@ impl Wanted {
 
     /// Whether a later status shows this ring, or a change that leads to it.
     pub(super) fn is_goal_of(&self, status: &ZonedStatus) -> bool {
-        let goal: Vec<_> = status
-            .nodes
-            .iter()
-            .filter(|node| node.role != NodeRole::Leaving)
-            .collect();
+        let goal: Vec<_> = status.nodes.iter().filter(|node| node.role != NodeRole::Leaving).collect();
         let is_wanted = |node: &&RingNode| {
             let is_it = |new: &NewNode| new.is(node) && new.zone.as_deref() == zone_in(status.goal_zones(), &node.name);
             self.kept.iter().any(|kept| kept.name == node.name) || self.added.iter().any(is_it)

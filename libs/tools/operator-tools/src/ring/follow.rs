@@ -83,11 +83,7 @@ fn outcome(begun: &ZonedStatus, now: &ZonedStatus) -> Option<Outcome> {
         let is_reached = names_without(now, NodeRole::Joining) == names_without(begun, NodeRole::Leaving)
             && now.settled_zones() == begun.goal_zones()
             && now.rf == begun.next_rf.unwrap_or(begun.rf);
-        return Some(if is_reached {
-            Outcome::Completed
-        } else {
-            Outcome::Superseded
-        });
+        return Some(if is_reached { Outcome::Completed } else { Outcome::Superseded });
     }
     match (now.phase, now.last_change) {
         (RingPhase::Copying | RingPhase::Joint, _) => None,

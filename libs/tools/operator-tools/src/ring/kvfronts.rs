@@ -89,11 +89,7 @@ impl Kvfronts {
         if let Some(status) = newest {
             let unable = misses.iter().find(|miss| matches!(miss, Miss::Unable(_)));
             let unable = unable.map(Miss::to_string);
-            return Ok(Survey {
-                status,
-                unable,
-                without_zones,
-            });
+            return Ok(Survey { status, unable, without_zones });
         }
         if let Some(rejection) = misses.iter().find(|miss| matches!(miss, Miss::Rejected(_))) {
             return Err(Failure::Rejected(rejection.to_string()));
@@ -135,17 +131,13 @@ impl Kvfronts {
     /// `GET /damage`
     pub(super) async fn damage(&self) -> Result<DamageReport, Miss> {
         let url = &self.urls[self.current];
-        self.exchange(url, self.client.get(format!("{url}/damage")).timeout(WRITE_TIMEOUT))
-            .await
+        self.exchange(url, self.client.get(format!("{url}/damage")).timeout(WRITE_TIMEOUT)).await
     }
 
     /// `POST /damage/rescue`
     pub(super) async fn rescue(&self, body: &RescueBody) -> Result<RescueAnswer, Miss> {
         let url = &self.urls[self.current];
-        let request = self
-            .client
-            .request(Method::POST, format!("{url}/damage/rescue"))
-            .json(body);
+        let request = self.client.request(Method::POST, format!("{url}/damage/rescue")).json(body);
         self.exchange(url, request.timeout(WRITE_TIMEOUT)).await
     }
 
@@ -200,14 +192,7 @@ impl Kvfronts {
             Kvstore,
             Etcd,
         }
-        let cluster = async {
-            self.client
-                .get(format!("{url}/cluster"))
-                .send()
-                .await?
-                .json::<Cluster>()
-                .await
-        };
+        let cluster = async { self.client.get(format!("{url}/cluster")).send().await?.json::<Cluster>().await };
         match cluster.await.map(|cluster| cluster.engine) {
             Ok(Engine::Etcd) => Miss::Rejected(format!(
                 "{url} keeps its keys in etcd, which has no ring; change its members with `etcdctl member`"

@@ -217,29 +217,14 @@ fn print<T: Serialize>(
 async fn act(args: &Args, shutdown: &Shutdown) -> Result<Report, Failure> {
     let kvfronts = unless_stopped(shutdown, Failure::NotBegun, args.connect()).await?;
     let patience = Duration::from_secs(args.timeout);
-    let mut session = Session {
-        kvfronts,
-        patience,
-        shutdown,
-    };
+    let mut session = Session { kvfronts, patience, shutdown };
     match &args.action {
         Action::Status { watch } => session.status(*watch).await,
         Action::Add { nodes, copies, waiting } => session.change(&Edit::add(nodes, copies.rf), *waiting).await,
-        Action::Remove {
-            nodes,
-            no_zones,
-            copies,
-            waiting,
-        } => {
-            session
-                .change(&Edit::remove(nodes, copies.rf, *no_zones), *waiting)
-                .await
+        Action::Remove { nodes, no_zones, copies, waiting } => {
+            session.change(&Edit::remove(nodes, copies.rf, *no_zones), *waiting).await
         }
-        Action::Zones {
-            nodes,
-            no_zones,
-            waiting,
-        } => session.change(&Edit::zones(nodes, *no_zones), *waiting).await,
+        Action::Zones { nodes, no_zones, waiting } => session.change(&Edit::zones(nodes, *no_zones), *waiting).await,
         Action::Replace { pairs, waiting } => session.change(&Edit::replace(pairs)?, *waiting).await,
         Action::Rf { copies, waiting } => session.change(&Edit::rf(*copies), *waiting).await,
         Action::Abandon => session.abandon().await,
@@ -282,9 +267,7 @@ struct Session<'a> {
 
 impl Session<'_> {
     async fn status(&mut self, watch: bool) -> Result<Report, Failure> {
-        let status = unless_stopped(self.shutdown, Failure::NotBegun, self.kvfronts.survey())
-            .await?
-            .status;
+        let status = unless_stopped(self.shutdown, Failure::NotBegun, self.kvfronts.survey()).await?.status;
         if watch && status.phase != RingPhase::Settled {
             return self.follow(&status, status.clone()).await;
         }
@@ -336,9 +319,7 @@ impl Session<'_> {
     }
 
     async fn abandon(&mut self) -> Result<Report, Failure> {
-        let before = unless_stopped(self.shutdown, Failure::NotBegun, self.kvfronts.survey())
-            .await?
-            .status;
+        let before = unless_stopped(self.shutdown, Failure::NotBegun, self.kvfronts.survey()).await?.status;
         let request = requests::abandon(&mut self.kvfronts, &before, self.patience);
         let after = unless_stopped(self.shutdown, Failure::StoppedMidway, request).await?;
         Ok(Report::after(Outcome::AbandonedAsRequested, &before, after))

@@ -11,9 +11,7 @@ const FEWEST_ZONES: usize = 3;
 
 /// Such as `east (a, d), west (b, e)`.
 pub(crate) fn describe_zones(zones: &NodesByZone) -> String {
-    let zones = zones
-        .iter()
-        .map(|(zone, nodes)| format!("{zone} ({})", nodes.join(", ")));
+    let zones = zones.iter().map(|(zone, nodes)| format!("{zone} ({})", nodes.join(", ")));
     zones.collect::<Vec<_>>().join(", ")
 }
 
@@ -29,19 +27,13 @@ pub(super) fn summary(preview: &RingPreview) -> Vec<String> {
         zones if zones.is_empty() => format!("The next ring has {} node(s) without zones, and RF {rf}.", nodes.len()),
         zones => format!("The next ring has the availability zones {zones}, and RF {rf}."),
     }];
-    lines.push(format!(
-        "{:.0} % of its copies move to another node.",
-        100.0 * preview.moved_share
-    ));
+    lines.push(format!("{:.0} % of its copies move to another node.", 100.0 * preview.moved_share));
     lines.extend(fullest(nodes).map(|(node, times)| {
         let (name, percent) = (&node.name, 100.0 * node.share);
         format!("The fullest node is {name}, with {percent:.0} % of the copies: {times:.2} times the mean.")
     }));
     let names = nodes.iter().map(|node| node.name.as_str()).collect();
-    lines.push(format!(
-        "With all nodes up, it tolerates {}.",
-        Tolerance::new(names, zones, *rf).describe()
-    ));
+    lines.push(format!("With all nodes up, it tolerates {}.", Tolerance::new(names, zones, *rf).describe()));
     lines
 }
 
@@ -71,12 +63,7 @@ pub(super) fn warnings(before: &ZonedStatus, preview: &RingPreview) -> Vec<Strin
         }));
     }
     let absent = nodes.iter().filter(|node| is_absent(before, &node.name));
-    lines.extend(absent.map(|node| {
-        format!(
-            "Warning: {} stays in the ring, but is down or does not vote.",
-            node.name
-        )
-    }));
+    lines.extend(absent.map(|node| format!("Warning: {} stays in the ring, but is down or does not vote.", node.name)));
     lines.extend(possible_typos(before, zones));
     lines
 }

@@ -8,36 +8,22 @@ use super::preview::describe_zones;
 /// What the change does, such as `d joins, c leaves, RF 2 to 3`.
 pub(crate) fn plan(status: &ZonedStatus) -> String {
     let is_replaced = |name: &str| status.nodes.iter().any(|node| node.replaces.as_deref() == Some(name));
-    let steps = status
-        .nodes
-        .iter()
-        .filter_map(|node| match (node.role, &node.replaces) {
-            (NodeRole::Joining, Some(old)) => Some(format!("{} replaces {old}", node.name)),
-            (NodeRole::Joining, None) => Some(format!("{} joins", node.name)),
-            (NodeRole::Leaving, _) if !is_replaced(&node.name) => Some(format!("{} leaves", node.name)),
-            (NodeRole::Leaving | NodeRole::Member, _) => None,
-        });
+    let steps = status.nodes.iter().filter_map(|node| match (node.role, &node.replaces) {
+        (NodeRole::Joining, Some(old)) => Some(format!("{} replaces {old}", node.name)),
+        (NodeRole::Joining, None) => Some(format!("{} joins", node.name)),
+        (NodeRole::Leaving, _) if !is_replaced(&node.name) => Some(format!("{} leaves", node.name)),
+        (NodeRole::Leaving | NodeRole::Member, _) => None,
+    });
     let rf = status.next_rf.filter(|next| *next != status.rf);
     let is_rezoned = |node: &RingNode| {
         node.role == NodeRole::Member && status.zone_of(&node.name) != zone_in(status.goal_zones(), &node.name)
     };
-    let zones = status
-        .nodes
-        .iter()
-        .any(is_rezoned)
-        .then(|| match describe_zones(status.goal_zones()) {
-            zones if zones.is_empty() => "the availability zones end".to_owned(),
-            zones => format!("the availability zones become {zones}"),
-        });
-    let steps: Vec<_> = steps
-        .chain(zones)
-        .chain(rf.map(|next| format!("RF {} to {next}", status.rf)))
-        .collect();
-    if steps.is_empty() {
-        "the ring changes".to_owned()
-    } else {
-        steps.join(", ")
-    }
+    let zones = status.nodes.iter().any(is_rezoned).then(|| match describe_zones(status.goal_zones()) {
+        zones if zones.is_empty() => "the availability zones end".to_owned(),
+        zones => format!("the availability zones become {zones}"),
+    });
+    let steps: Vec<_> = steps.chain(zones).chain(rf.map(|next| format!("RF {} to {next}", status.rf))).collect();
+    if steps.is_empty() { "the ring changes".to_owned() } else { steps.join(", ") }
 }
 
 /// How much is copied, from 0 to 100. `None` until the keys are counted.

@@ -92,11 +92,7 @@ impl Report {
         warnings.extend(lowered.into_iter().chain(blocked));
         Self {
             outcome: Some(Outcome::DryRun),
-            dry_run: Some(DryRun {
-                preview,
-                warnings,
-                is_blocked,
-            }),
+            dry_run: Some(DryRun { preview, warnings, is_blocked }),
             ..Self::of(status)
         }
     }
@@ -105,12 +101,7 @@ impl Report {
         let outcome = Some(outcome);
         let keeps_settings = before.settled_zones() != status.settled_zones()
             && (backends(before), before.rf) == (backends(&status), status.rf);
-        Self {
-            outcome,
-            keeps_settings,
-            ..Self::of(status)
-        }
-        .and_nodes_of(before)
+        Self { outcome, keeps_settings, ..Self::of(status) }.and_nodes_of(before)
     }
 
     /// Notes the nodes of an earlier status that are in no ring any more.
@@ -167,10 +158,7 @@ impl Report {
         let status = &self.status;
         let (number, rf) = (status.number, status.rf);
         if status.phase != RingPhase::Settled {
-            return vec![
-                format!("ring {number}, RF {rf}: {}", progress::plan(status)),
-                progress::line(status),
-            ];
+            return vec![format!("ring {number}, RF {rf}: {}", progress::plan(status)), progress::line(status)];
         }
         let last = match (self.outcome, status.last_change) {
             (None, Some(ChangeEnd::Completed)) => "; the last change was completed",
@@ -190,9 +178,7 @@ impl Report {
     fn table(&self) -> String {
         let percent = |share: f64| format!("{:.0} %", share * 100.0);
         let row = |node: &RingNode| {
-            let next = node
-                .next_share
-                .map_or_else(String::new, |next| format!(" -> {}", percent(next)));
+            let next = node.next_share.map_or_else(String::new, |next| format!(" -> {}", percent(next)));
             // A new node has just passed kvfront's check, but is not reported as up before its first exchange.
             let is_checked = self.outcome == Some(Outcome::Running) && node.role == NodeRole::Joining;
             let state = match tolerance::standing_unless_voting(node) {
@@ -205,10 +191,7 @@ impl Report {
                 },
                 None => "DOWN",
             };
-            let zone = match (
-                self.status.zone_of(&node.name),
-                zone_in(self.status.goal_zones(), &node.name),
-            ) {
+            let zone = match (self.status.zone_of(&node.name), zone_in(self.status.goal_zones(), &node.name)) {
                 (now, next) if now == next || node.role == NodeRole::Leaving => now.unwrap_or("-").to_owned(),
                 (now, next) => format!("{} -> {}", now.unwrap_or("-"), next.unwrap_or("-")),
             };
@@ -285,17 +268,14 @@ fn disk_warning(node: &RingNode) -> Option<String> {
         DiskState::Low => format!("has only {} MiB free", disk.free_mib()),
         DiskState::Full => "is full, so it rejects new keys and longer values".to_owned(),
     };
-    Some(format!(
-        "Warning: the disk of {name} {problem}. Delete keys or add space."
-    ))
+    Some(format!("Warning: the disk of {name} {problem}. Delete keys or add space."))
 }
 
 fn damage_warnings(nodes: &[RingNode]) -> Vec<String> {
     let problems = |node: &RingNode| Some(damage::problems(&node.name, node.damage.as_ref()?));
     let problems = nodes.iter().filter_map(problems).flatten();
-    let mut lines: Vec<_> = problems
-        .map(|problem| format!("Warning: {}: {}.", problem.found, problem.remedy))
-        .collect();
+    let mut lines: Vec<_> =
+        problems.map(|problem| format!("Warning: {}: {}.", problem.found, problem.remedy)).collect();
     if !lines.is_empty() {
         lines.push(format!("See {}.", damage::RUNBOOK));
     }
@@ -310,9 +290,5 @@ fn backends(status: &ZonedStatus) -> String {
 
 /// A node without a name of its own is named by its URL.
 fn backends_entry(node: &RingNode) -> String {
-    if node.name.contains(':') {
-        node.url.clone()
-    } else {
-        format!("{}={}", node.name, node.url)
-    }
+    if node.name.contains(':') { node.url.clone() } else { format!("{}={}", node.name, node.url) }
 }

@@ -24,11 +24,7 @@ struct Attempts {
 
 impl Attempts {
     fn new(kvfronts: &Kvfronts, patience: Duration) -> Self {
-        Self {
-            kvfronts_left: kvfronts.count(),
-            deadline: Instant::now() + patience,
-            unclear: None,
-        }
+        Self { kvfronts_left: kvfronts.count(), deadline: Instant::now() + patience, unclear: None }
     }
 
     /// Returns when the next attempt is due.
@@ -139,9 +135,7 @@ pub(super) async fn abandon(
         result = match kvfronts.status().await {
             Ok(status) if status.number < before.number => {
                 kvfronts.move_on();
-                Err(Miss::Away(
-                    "a kvfront has not learned of the ring change yet".to_owned(),
-                ))
+                Err(Miss::Away("a kvfront has not learned of the ring change yet".to_owned()))
             }
             Ok(status) if status.phase != RingPhase::Settled && status.began_at_ms == before.began_at_ms => {
                 kvfronts.delete().await

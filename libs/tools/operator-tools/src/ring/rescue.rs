@@ -23,10 +23,7 @@ pub(super) async fn run(mut kvfronts: Kvfronts, key: Option<&str>) -> Result<Res
         return Ok(Rescue::Listed(report));
     };
     let listed = report.keys.iter().find(|damaged| damaged.key == key);
-    let body = RescueBody {
-        key: key.to_owned(),
-        kind: listed.map(|damaged| damaged.kind).unwrap_or_default(),
-    };
+    let body = RescueBody { key: key.to_owned(), kind: listed.map(|damaged| damaged.kind).unwrap_or_default() };
     kvfronts.rescue(&body).await.map(Rescue::Done).map_err(failure)
 }
 
@@ -46,17 +43,12 @@ impl Rescue {
         match self {
             Self::Listed(report) if report.keys.is_empty() => "no key needs a rescue\n".to_owned(),
             Self::Listed(report) => {
-                let more = if report.truncated {
-                    "more keys are damaged\n"
-                } else {
-                    ""
-                };
+                let more = if report.truncated { "more keys are damaged\n" } else { "" };
                 report.keys.iter().map(line).collect::<String>() + more
             }
-            Self::Done(RescueAnswer {
-                found: true,
-                source: Some(node),
-            }) => format!("rescued from {node}; the value may be stale\n"),
+            Self::Done(RescueAnswer { found: true, source: Some(node) }) => {
+                format!("rescued from {node}; the value may be stale\n")
+            }
             Self::Done(_) => "no value has survived, so the key is absent now\n".to_owned(),
         }
     }

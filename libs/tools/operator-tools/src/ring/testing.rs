@@ -38,11 +38,7 @@ pub(crate) fn ring(number: u64, nodes: &str) -> ZonedStatus {
     };
     let status = RingStatus {
         number,
-        phase: if is_changing {
-            RingPhase::Copying
-        } else {
-            RingPhase::Settled
-        },
+        phase: if is_changing { RingPhase::Copying } else { RingPhase::Settled },
         rf: 2,
         next_rf: is_changing.then_some(2),
         nodes: nodes.split(' ').map(node).collect(),
@@ -55,11 +51,7 @@ pub(crate) fn ring(number: u64, nodes: &str) -> ZonedStatus {
         began_at_ms: (number > 1).then_some(1_000),
         phases: Vec::new(),
     };
-    ZonedStatus {
-        status,
-        zones: Some(zones_without('+')),
-        next_zones: is_changing.then(|| zones_without('-')),
-    }
+    ZonedStatus { status, zones: Some(zones_without('+')), next_zones: is_changing.then(|| zones_without('-')) }
 }
 
 pub(crate) fn with(mut ring: ZonedStatus, change: impl FnOnce(&mut RingStatus)) -> ZonedStatus {

@@ -32,11 +32,7 @@ impl<'a> Tolerance<'a> {
 
     /// How many whole zones may be down, whichever they are.
     fn whole_zones(&self) -> usize {
-        if self.has_zones {
-            self.zones.largest_outage().len()
-        } else {
-            0
-        }
+        if self.has_zones { self.zones.largest_outage().len() } else { 0 }
     }
 
     /// Such as `1 failed availability zone(s)`.
@@ -55,8 +51,7 @@ fn members(status: &ZonedStatus) -> impl Iterator<Item = &RingNode> {
 
 /// The node's standing, if it responds and does not vote.
 pub(super) fn standing_unless_voting(node: &RingNode) -> Option<NodeStanding> {
-    node.standing
-        .filter(|standing| node.up && *standing != NodeStanding::Voting)
+    node.standing.filter(|standing| node.up && *standing != NodeStanding::Voting)
 }
 
 /// Whether this is a node of the settled ring that does not count.
@@ -67,9 +62,7 @@ pub(crate) fn is_absent(status: &ZonedStatus, name: &str) -> bool {
 /// Those nodes, such as `a is down`. A zone whose nodes are all down is named once.
 fn absent(status: &ZonedStatus) -> Vec<String> {
     let down = down_zones(status);
-    let zones = down
-        .iter()
-        .map(|(zone, nodes)| format!("the availability zone {zone} ({}) is down", nodes.join(", ")));
+    let zones = down.iter().map(|(zone, nodes)| format!("the availability zone {zone} ({}) is down", nodes.join(", ")));
     let describe = |node: &RingNode| match standing_unless_voting(node) {
         Some(standing) => Some(format!("{} does not vote yet ({})", node.name, standing.as_str())),
         None => (!node.up && zone_in(&down, &node.name).is_none()).then(|| format!("{} is down", node.name)),
@@ -92,11 +85,7 @@ pub(super) fn lowered(before: &ZonedStatus, then: &Tolerance<'_>) -> Option<Stri
     let is_lower = then.zones.may_be_missing() < now.zones.may_be_missing()
         || gains_by_zones && then.whole_zones() < now.whole_zones();
     is_lower.then(|| {
-        format!(
-            "Warning: the ring tolerates {} now, and {} after this change.",
-            now.describe(),
-            then.describe()
-        )
+        format!("Warning: the ring tolerates {} now, and {} after this change.", now.describe(), then.describe())
     })
 }
 
@@ -131,9 +120,6 @@ pub(super) fn exceeded(status: &ZonedStatus) -> Option<String> {
         } else {
             "Start the nodes that are down"
         };
-        format!(
-            "{}. {which}, and retry when they vote. {lost_disk}",
-            absent(status).join(", ")
-        )
+        format!("{}. {which}, and retry when they vote. {lost_disk}", absent(status).join(", "))
     })
 }

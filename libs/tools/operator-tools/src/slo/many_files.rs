@@ -9,9 +9,6 @@ pub fn main(args: &Args, matches: &ArgMatches) -> ExitCode {
 
 pub(super) async fn watch_all(args: &Args, matches: &ArgMatches, shutdown: Shutdown) -> anyhow::Result<u8> {
     let mut older = files::oldest_first(args.file.as_ref(), matches);
-    let newest = Args {
-        file: older.pop(),
-        ..args.clone()
-    };
+    let newest = Args { file: older.pop(), ..args.clone() };
     watch(&newest, &older, shutdown).await
 }

@@ -135,11 +135,7 @@ async fn watch(args: &Args, older: &[String], shutdown: Shutdown) -> anyhow::Res
     for name in older {
         watcher.read_older(name, &shutdown).await?;
     }
-    if args.follow {
-        watcher.follow(pieces, shutdown).await
-    } else {
-        watcher.once(pieces, shutdown).await
-    }
+    if args.follow { watcher.follow(pieces, shutdown).await } else { watcher.once(pieces, shutdown).await }
 }
 
 struct Watcher<'a> {
@@ -241,11 +237,7 @@ impl Watcher<'_> {
     /// Prints one of many reports: as one line of JSON for programs, or in place of the last one for people.
     fn print(&self, report: &Report) -> anyhow::Result<()> {
         let text = self.show(report)?;
-        Ok(if self.args.json {
-            screen::print(&text)
-        } else {
-            screen::redraw(&text)
-        }?)
+        Ok(if self.args.json { screen::print(&text) } else { screen::redraw(&text) }?)
     }
 
     /// Fails if no line can be read, because the log is probably not lb's. A log from Compose is certainly lb's, and
@@ -333,12 +325,7 @@ impl Watcher<'_> {
         }
         // An order counts when its result is known. Orders placed shortly before the window may get their result within
         // it.
-        let longest_sec = spec
-            .objectives
-            .iter()
-            .filter_map(|objective| objective.max_ms)
-            .fold(0.0, f64::max)
-            / 1_000.0;
+        let longest_sec = spec.objectives.iter().filter_map(|objective| objective.max_ms).fold(0.0, f64::max) / 1_000.0;
         let window_sec = Duration::from_secs(self.args.window.unwrap_or(spec.long_sec)).as_secs_f64();
         let found = gateway.orders(|now_sec| now_sec - window_sec - longest_sec).await?;
         self.tracker.set_orders(&found.orders, found.now_sec, found.truncated);

@@ -42,11 +42,7 @@ async fn the_exit_code_is_the_verdict() {
         assert_eq!(exit_code(&file, &["--json"]).await, code);
     }
     let spec = folder.path().join("slo.json");
-    std::fs::write(
-        &spec,
-        r#"{"objectives":[{"name":"a","of":"requests","target_percent":50}]}"#,
-    )
-    .unwrap();
+    std::fs::write(&spec, r#"{"objectives":[{"name":"a","of":"requests","target_percent":50}]}"#).unwrap();
     std::fs::write(&file, log(20, 5)).unwrap();
     assert_eq!(exit_code(&file, &["--slo", spec.to_str().unwrap()]).await, 0);
 }
@@ -58,8 +54,7 @@ async fn rotated_files_count_as_one_log() {
         let path = folder.path().join(name);
         let mut file = std::fs::File::create(&path).unwrap();
         file.write_all(bytes).unwrap();
-        file.set_modified(std::time::UNIX_EPOCH + std::time::Duration::from_secs(changed_sec))
-            .unwrap();
+        file.set_modified(std::time::UNIX_EPOCH + std::time::Duration::from_secs(changed_sec)).unwrap();
         path.to_str().unwrap().to_owned()
     };
     let mut packer = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -85,24 +80,14 @@ async fn rotated_files_count_as_one_log() {
 
 #[tokio::test]
 async fn what_cannot_be_read_is_named() {
-    let missing = watch(&args(&["/nonexistent/access.log"]), &[], Shutdown::new())
-        .await
-        .unwrap_err();
-    assert!(
-        format!("{missing:#}").contains("/nonexistent/access.log"),
-        "{missing:#}"
-    );
+    let missing = watch(&args(&["/nonexistent/access.log"]), &[], Shutdown::new()).await.unwrap_err();
+    assert!(format!("{missing:#}").contains("/nonexistent/access.log"), "{missing:#}");
     let folder = tempfile::tempdir().unwrap();
     let spec = folder.path().join("slo.json");
     std::fs::write(&spec, r#"{"min_events":0}"#).unwrap();
-    let bad = watch(&args(&["--slo", spec.to_str().unwrap(), "-"]), &[], Shutdown::new())
-        .await
-        .unwrap_err();
+    let bad = watch(&args(&["--slo", spec.to_str().unwrap(), "-"]), &[], Shutdown::new()).await.unwrap_err();
     let text = format!("{bad:#}");
-    assert!(
-        text.contains("slo.json") && text.contains("min_events: got 0"),
-        "{text}"
-    );
+    assert!(text.contains("slo.json") && text.contains("min_events: got 0"), "{text}");
 }
 
 /// A log in another encoding gives the same report.
@@ -123,22 +108,12 @@ async fn logs_and_slo_files_are_read_as_people_save_them() {
         ("CR LF", plain.replace('\n', "\r\n").into_bytes()),
         ("CR", plain.replace('\n', "\r").into_bytes()),
         ("UTF-8 with mark", format!("\u{FEFF}{plain}").into_bytes()),
-        (
-            "PowerShell's >",
-            utf16(&format!("\u{FEFF}{}", plain.replace('\n', "\r\n"))),
-        ),
+        ("PowerShell's >", utf16(&format!("\u{FEFF}{}", plain.replace('\n', "\r\n")))),
         ("rotated in two parts", [gzip(&log(20, 0)), gzip(&log(0, 5))].concat()),
-        (
-            "coloured",
-            plain.replace("lb-1  | ", "\x1b[36mlb-1  | \x1b[0m").into_bytes(),
-        ),
+        ("coloured", plain.replace("lb-1  | ", "\x1b[36mlb-1  | \x1b[0m").into_bytes()),
     ] {
         std::fs::write(&file, bytes).unwrap();
-        for objectives in [
-            objectives.into(),
-            format!("\u{FEFF}{objectives}").into(),
-            utf16(objectives),
-        ] {
+        for objectives in [objectives.into(), format!("\u{FEFF}{objectives}").into(), utf16(objectives)] {
             std::fs::write(&spec, objectives).unwrap();
             // A quarter of the budget would have to remain, but 5 failures of 25 use all of it.
             assert_eq!(exit_code(&file, &["--slo", spec.to_str().unwrap()]).await, 1, "{name}");
@@ -158,9 +133,7 @@ async fn a_log_of_which_nothing_can_be_read_says_why() {
         (b"\x28\xb5\x2f\xfd\x04\x00", ["cannot be read", "zstd"]),
     ] {
         std::fs::write(&file, bytes).unwrap();
-        let error = watch(&args(&[file.to_str().unwrap()]), &[], Shutdown::new())
-            .await
-            .unwrap_err();
+        let error = watch(&args(&[file.to_str().unwrap()]), &[], Shutdown::new()).await.unwrap_err();
         let text = format!("{error:#}");
         assert!(parts.iter().all(|part| text.contains(part)), "{text}");
     }
@@ -188,9 +161,7 @@ async fn gateway(count: usize) -> String {
     };
     let stats =
         json!({"now": NOW, "deliveries": {"pending": 1, "assigned": 0, "in_flight": 0, "delivered": count - 1}});
-    let router = Router::new()
-        .route("/deliveries", get(page))
-        .route("/stats", get(|| async move { Json(stats) }));
+    let router = Router::new().route("/deliveries", get(page)).route("/stats", get(|| async move { Json(stats) }));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(async move { axum::serve(listener, router).await });
@@ -248,10 +219,7 @@ async fn orders_that_cannot_be_read_keep_no_promise() {
 
 #[test]
 fn windows() {
-    assert_eq!(
-        ["90", "90s", "15m", "6h", "7d"].map(window),
-        [90, 90, 900, 21_600, 604_800].map(Ok)
-    );
+    assert_eq!(["90", "90s", "15m", "6h", "7d"].map(window), [90, 90, 900, 21_600, 604_800].map(Ok));
     assert_eq!(
         ["1h30m", "1.5h", "1.1h", "1w", "+5s", "366d"].map(window),
         [5_400, 5_400, 3_960, 604_800, 5, 31_622_400].map(Ok)

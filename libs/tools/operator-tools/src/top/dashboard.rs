@@ -15,13 +15,8 @@ use crate::ring::progress;
 const BAR_WIDTH: usize = 40;
 const STATUSES: [&str; 6] = ["pending", "assigned", "in_flight", "delivered", "failed", "cancelled"];
 /// Letters of the bar, by status of the drones.
-const FLEET: [(&str, char); 5] = [
-    ("busy", '#'),
-    ("charging", '+'),
-    ("idle", '.'),
-    ("retiring", '-'),
-    ("inactive", ' '),
-];
+const FLEET: [(&str, char); 5] =
+    [("busy", '#'), ("charging", '+'), ("idle", '.'), ("retiring", '-'), ("inactive", ' ')];
 
 /// All figures. A figure is `null` if its service did not answer.
 #[derive(Debug, Serialize)]
@@ -97,21 +92,11 @@ impl Dashboard {
         };
         Self {
             now,
-            orders: snapshot
-                .stats
-                .as_ref()
-                .map(|stats| Orders::new(stats, &snapshot.newest, before)),
+            orders: snapshot.stats.as_ref().map(|stats| Orders::new(stats, &snapshot.newest, before)),
             fleet: Fleet::new(&snapshot.drones),
             cluster: snapshot.cluster.clone(),
             traffic: snapshot.traffic.map(|traffic| Rates::new(traffic, before)),
-            newest: snapshot
-                .found
-                .as_ref()
-                .unwrap_or(&snapshot.newest)
-                .iter()
-                .take(orders)
-                .map(shown)
-                .collect(),
+            newest: snapshot.found.as_ref().unwrap_or(&snapshot.newest).iter().take(orders).map(shown).collect(),
             alerts: snapshot.trouble.alerts.clone(),
             trouble: snapshot.trouble.lines(),
             critical_lines: snapshot.trouble.critical_lines(),
@@ -129,13 +114,7 @@ impl Dashboard {
         if let Some(cluster) = &self.cluster {
             write_cluster(cluster, &mut text);
         }
-        if let Some(Rates {
-            requests_per_sec,
-            errors_per_sec,
-            in_flight,
-            backends,
-        }) = &self.traffic
-        {
+        if let Some(Rates { requests_per_sec, errors_per_sec, in_flight, backends }) = &self.traffic {
             let (requests, errors) = (number(*requests_per_sec, 1), number(*errors_per_sec, 1));
             let _ = writeln!(
                 text,
@@ -151,28 +130,14 @@ impl Dashboard {
         let mut text = String::new();
         if let Some(orders) = &self.orders {
             let [pending, assigned, flying, delivered, ..] = STATUSES.map(|status| count(&orders.by_status, status));
-            let _ = writeln!(
-                text,
-                "orders {pending} pending, {} flying, {delivered} done",
-                assigned + flying
-            );
+            let _ = writeln!(text, "orders {pending} pending, {} flying, {delivered} done", assigned + flying);
             let (placed, delivered) = (number(orders.placed_per_min, 0), number(orders.delivered_per_min, 0));
             let _ = writeln!(text, "       {placed} placed/min, {delivered} delivered/min");
             let [busy, charging, idle, ..] = FLEET.map(|(status, _)| count(&self.fleet.by_status, status));
             let _ = writeln!(text, "fleet  {busy} busy, {charging} charging, {idle} idle");
         }
-        if let Some(Cluster {
-            up,
-            backends,
-            hints_waiting,
-            ..
-        }) = &self.cluster
-        {
-            let down = if up < backends {
-                format!(", {} DOWN", backends - up)
-            } else {
-                String::new()
-            };
+        if let Some(Cluster { up, backends, hints_waiting, .. }) = &self.cluster {
+            let down = if up < backends { format!(", {} DOWN", backends - up) } else { String::new() };
             let _ = writeln!(text, "KV     {up} of {backends} nodes up{down}, {hints_waiting} hints");
         }
         if let Some(ring) = self.cluster.as_ref().and_then(Cluster::changing) {
@@ -194,24 +159,10 @@ impl Dashboard {
         }
         text.push_str(&self.summary());
         if !self.newest.is_empty() {
-            let _ = writeln!(
-                text,
-                "\n{:<38} {:<10} {:<10} {:>8}",
-                "order", "status", "drone", "age s"
-            );
+            let _ = writeln!(text, "\n{:<38} {:<10} {:<10} {:>8}", "order", "status", "drone", "age s");
         }
-        for OrderRow {
-            id,
-            status,
-            drone_id,
-            age_sec,
-        } in &self.newest
-        {
-            let _ = writeln!(
-                text,
-                "{id:<38} {status:<10} {:<10} {age_sec:>8.0}",
-                drone_id.as_deref().unwrap_or("-")
-            );
+        for OrderRow { id, status, drone_id, age_sec } in &self.newest {
+            let _ = writeln!(text, "{id:<38} {status:<10} {:<10} {age_sec:>8.0}", drone_id.as_deref().unwrap_or("-"));
         }
         for error in &self.errors {
             let _ = writeln!(text, "! {error}");
@@ -222,13 +173,8 @@ impl Dashboard {
 
 impl Orders {
     fn new(stats: &Stats, newest: &[Order], before: Option<(&Snapshot, f64)>) -> Self {
-        let count = |stats: &Stats, name: &str| {
-            stats
-                .deliveries
-                .get(name)
-                .and_then(serde_json::Value::as_u64)
-                .unwrap_or(0)
-        };
+        let count =
+            |stats: &Stats, name: &str| stats.deliveries.get(name).and_then(serde_json::Value::as_u64).unwrap_or(0);
         let per_min = |name: &str| {
             let (snapshot, sec) = before?;
             let grown = count(stats, name).saturating_sub(count(snapshot.stats.as_ref()?, name));
@@ -236,42 +182,31 @@ impl Orders {
         };
         let (mut assign, mut deliver) = (Histogram::default(), Histogram::default());
         let took = |histogram: &mut Histogram, from: f64, to: Option<f64>| {
-            to.into_iter()
-                .for_each(|to| histogram.add(tenths((to - from).max(0.0))));
+            to.into_iter().for_each(|to| histogram.add(tenths((to - from).max(0.0))));
         };
         for Order { order, .. } in newest {
             took(&mut assign, order.due_at(), order.assigned_at);
             took(&mut deliver, order.due_at(), order.delivered_at);
         }
-        let open = newest
-            .iter()
-            .filter(|order| order.order.is_waiting_or_flying(stats.now));
+        let open = newest.iter().filter(|order| order.order.is_waiting_or_flying(stats.now));
         Self {
-            by_status: STATUSES
-                .iter()
-                .map(|name| ((*name).to_owned(), count(stats, name)))
-                .collect(),
+            by_status: STATUSES.iter().map(|name| ((*name).to_owned(), count(stats, name))).collect(),
             placed_per_min: per_min("total"),
             delivered_per_min: per_min("delivered"),
             assign_p50_ms: assign.percentile_ms(50),
             assign_p95_ms: assign.percentile_ms(95),
             deliver_p50_ms: deliver.percentile_ms(50),
             deliver_p95_ms: deliver.percentile_ms(95),
-            oldest_open_sec: open
-                .map(|order| stats.now - order.order.due_at())
-                .max_by(f64::total_cmp),
+            oldest_open_sec: open.map(|order| stats.now - order.order.due_at()).max_by(f64::total_cmp),
         }
     }
 
     fn write(&self, text: &mut String) {
-        let counts: Vec<_> = STATUSES
-            .iter()
-            .map(|name| format!("{} {name}", self.by_status.get(*name).unwrap_or(&0)))
-            .collect();
+        let counts: Vec<_> =
+            STATUSES.iter().map(|name| format!("{} {name}", self.by_status.get(*name).unwrap_or(&0))).collect();
         let _ = writeln!(text, "orders   {}", counts.join(", "));
-        let oldest = self
-            .oldest_open_sec
-            .map_or_else(|| "none open".to_owned(), |sec| format!("oldest open {sec:.0} s"));
+        let oldest =
+            self.oldest_open_sec.map_or_else(|| "none open".to_owned(), |sec| format!("oldest open {sec:.0} s"));
         let _ = writeln!(
             text,
             "         {} placed/min, {} delivered/min, {oldest}",
@@ -299,9 +234,7 @@ impl Fleet {
         let batteries = || drones.iter().filter_map(|drone| Some((&drone.id, drone.battery?)));
         let least = batteries().min_by(|a, b| a.1.total_cmp(&b.1));
         let sum: f64 = batteries().map(|(_, pct)| pct).sum();
-        let reports = drones
-            .iter()
-            .filter_map(|drone| Some((drone.id.clone(), drone.reported_at?)));
+        let reports = drones.iter().filter_map(|drone| Some((drone.id.clone(), drone.reported_at?)));
         Self {
             by_status,
             battery_mean_pct: least.map(|_| sum / as_number(batteries().count() as u64)),
@@ -318,18 +251,11 @@ impl Fleet {
         }
         let mut bar = String::new();
         for (status, letter) in FLEET {
-            let share = self
-                .by_status
-                .get(status)
-                .map_or(0, |count| (*count * BAR_WIDTH as u64).div_ceil(all));
+            let share = self.by_status.get(status).map_or(0, |count| (*count * BAR_WIDTH as u64).div_ceil(all));
             bar.extend((0..share).map(|_| letter));
         }
         let bar: String = bar.chars().take(BAR_WIDTH).collect();
-        let counts: Vec<_> = self
-            .by_status
-            .iter()
-            .map(|(status, count)| format!("{count} {status}"))
-            .collect();
+        let counts: Vec<_> = self.by_status.iter().map(|(status, count)| format!("{count} {status}")).collect();
         let _ = writeln!(text, "fleet    [{bar:<BAR_WIDTH$}] {}", counts.join(", "));
         let least = self.battery_min_drone.as_deref().unwrap_or("-");
         let _ = writeln!(
@@ -368,14 +294,9 @@ fn write_cluster(cluster: &Cluster, text: &mut String) {
         cluster.up, cluster.backends, cluster.hints_waiting
     );
     for node in &cluster.nodes {
-        let (up, standing) = (
-            if node.up { "up" } else { "DOWN" },
-            node.standing.as_deref().unwrap_or("-"),
-        );
+        let (up, standing) = (if node.up { "up" } else { "DOWN" }, node.standing.as_deref().unwrap_or("-"));
         let hints = node.hints_waiting.unwrap_or(0);
-        let ahead = node
-            .clock_ahead_ms
-            .map_or_else(|| "-".to_owned(), |ms| format!("{ms:+} ms"));
+        let ahead = node.clock_ahead_ms.map_or_else(|| "-".to_owned(), |ms| format!("{ms:+} ms"));
         let zone = (node.zone.as_ref()).map_or_else(String::new, |zone| format!(", in {zone}"));
         let mut in_ring = cluster.changing().into_iter().flat_map(|ring| &ring.nodes);
         let role = in_ring.find(|other| other.name == node.name && other.role != NodeRole::Member);
@@ -387,12 +308,7 @@ fn write_cluster(cluster: &Cluster, text: &mut String) {
         );
     }
     if let Some(ring) = cluster.changing() {
-        let _ = writeln!(
-            text,
-            "ring     {}\n         {}",
-            progress::plan(ring),
-            progress::line(ring)
-        );
+        let _ = writeln!(text, "ring     {}\n         {}", progress::plan(ring), progress::line(ring));
     }
 }
 

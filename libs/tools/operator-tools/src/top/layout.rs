@@ -40,15 +40,7 @@ pub(super) fn lines(
     } else {
         let mut lines = summary(dashboard, width, room.saturating_sub(TABLE_LINES_MIN));
         let rows = room.saturating_sub(lines.len() + 1);
-        lines.extend(table(
-            view,
-            width,
-            if view.table == Table::Orders {
-                rows.min(orders_max)
-            } else {
-                rows
-            },
-        ));
+        lines.extend(table(view, width, if view.table == Table::Orders { rows.min(orders_max) } else { rows }));
         lines
     };
     lines.resize(room, (Emphasis::Plain, String::new()));
@@ -60,10 +52,7 @@ pub(super) fn lines(
 }
 
 fn paragraph(emphasis: Emphasis, text: &str, width: usize) -> Vec<Line> {
-    wrapped(text, width)
-        .lines()
-        .map(|line| (emphasis, line.to_owned()))
-        .collect()
+    wrapped(text, width).lines().map(|line| (emphasis, line.to_owned())).collect()
 }
 
 /// The alerts in at most `room` lines: wrapped if that fits, else one line each.
@@ -71,9 +60,7 @@ fn banner(dashboard: &Dashboard, width: usize, room: usize) -> Vec<Line> {
     let emphases =
         std::iter::repeat_n(Emphasis::Alarm, dashboard.critical_lines).chain(std::iter::repeat(Emphasis::Warning));
     let marked = emphases.zip(dashboard.trouble.iter().map(|line| format!("! {line}")));
-    let whole = marked
-        .clone()
-        .flat_map(|(emphasis, line)| paragraph(emphasis, &line, width));
+    let whole = marked.clone().flat_map(|(emphasis, line)| paragraph(emphasis, &line, width));
     let whole: Vec<Line> = whole.collect();
     if whole.len() <= room {
         return whole;
@@ -87,10 +74,7 @@ fn banner(dashboard: &Dashboard, width: usize, room: usize) -> Vec<Line> {
 }
 
 fn summary(dashboard: &Dashboard, width: usize, room: usize) -> Vec<Line> {
-    let errors = dashboard
-        .errors
-        .iter()
-        .flat_map(|error| paragraph(Emphasis::Alarm, &format!("! {error}"), width));
+    let errors = dashboard.errors.iter().flat_map(|error| paragraph(Emphasis::Alarm, &format!("! {error}"), width));
     let mut lines = banner(dashboard, width, room);
     lines.extend(errors.take(ERROR_LINES_MAX));
     let full = paragraph(Emphasis::Plain, &format!("{}\n", dashboard.summary()), width);
@@ -103,16 +87,10 @@ fn summary(dashboard: &Dashboard, width: usize, room: usize) -> Vec<Line> {
 }
 
 fn table(view: &View, width: usize, rows: usize) -> Vec<Line> {
-    let id_width = if width >= WIDE && view.table == Table::Orders {
-        36
-    } else {
-        10
-    };
+    let id_width = if width >= WIDE && view.table == Table::Orders { 36 } else { 10 };
     let line = |mark: char, cells: &[String]| {
         let [id, status, third, fourth, fifth]: [&str; COLUMNS] = std::array::from_fn(|column| &*cells[column]);
-        let further = cells[COLUMNS..]
-            .iter()
-            .fold(String::new(), |text, cell| format!("{text} {cell:>9}"));
+        let further = cells[COLUMNS..].iter().fold(String::new(), |text, cell| format!("{text} {cell:>9}"));
         // The end of an id tells orders apart; its beginning is the time.
         let id: String = id.chars().skip(id.chars().count().saturating_sub(id_width)).collect();
         format!("{mark}{id:<id_width$} {status:<9} {third:<10.10} {fourth:>5} {fifth:>7}{further}")
@@ -121,13 +99,7 @@ fn table(view: &View, width: usize, rows: usize) -> Vec<Line> {
     headings[view.sort_column].push(if view.is_reversed { 'v' } else { '^' });
     let mut lines = vec![(Emphasis::Heading, line(' ', &headings))];
     let cursor = view.cursor();
-    for (index, row) in view
-        .rows
-        .iter()
-        .enumerate()
-        .skip((cursor + 1).saturating_sub(rows))
-        .take(rows)
-    {
+    for (index, row) in view.rows.iter().enumerate().skip((cursor + 1).saturating_sub(rows)).take(rows) {
         let (emphasis, mark) = match row.severity {
             _ if index == cursor => (Emphasis::Cursor, '>'),
             Some(Severity::Critical) => (Emphasis::Alarm, ' '),
@@ -144,10 +116,7 @@ fn table(view: &View, width: usize, rows: usize) -> Vec<Line> {
 
 fn details(table: Table, row: &Row, width: usize) -> Vec<Line> {
     let cells = table.headings().iter().copied().zip(&row.cells);
-    let others = row
-        .details
-        .iter()
-        .filter_map(|(name, value)| Some((*name, value.as_ref()?)));
+    let others = row.details.iter().filter_map(|(name, value)| Some((*name, value.as_ref()?)));
     cells
         .chain(others)
         .flat_map(|(name, value)| paragraph(Emphasis::Plain, &format!("{name:<9} {value}"), width))
@@ -155,11 +124,7 @@ fn details(table: Table, row: &Row, width: usize) -> Vec<Line> {
 }
 
 fn help(view: &View, width: usize) -> String {
-    let other = if view.table == Table::Orders {
-        "drones"
-    } else {
-        "orders"
-    };
+    let other = if view.table == Table::Orders { "drones" } else { "orders" };
     match view.mode {
         Mode::Details { is_old: true, .. } => "q quit  Esc back  ! OLD: not in the last poll".to_owned(),
         Mode::Details { .. } => "q quit  Esc back".to_owned(),

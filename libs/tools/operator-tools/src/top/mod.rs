@@ -96,16 +96,7 @@ async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     if !is_once && let Ok(terminal) = Terminal::open() {
         // The screen hides standard error.
         let warnings = [lb.warnings, kvfront.warnings].concat();
-        interact(
-            terminal,
-            &collector,
-            interval,
-            args.orders,
-            reference,
-            &warnings,
-            &shutdown,
-        )
-        .await?;
+        interact(terminal, &collector, interval, args.orders, reference, &warnings, &shutdown).await?;
         return Ok(0);
     }
     let (mut window, mut is_first) = (RateWindow::default(), true);

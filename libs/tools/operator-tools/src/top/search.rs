@@ -28,22 +28,18 @@ impl Collector {
         if reference.is_empty() {
             return self.collect().await;
         }
-        let path = format!(
-            "/deliveries?limit={FOUND_MAX}&reference={}",
-            kv_api::encode_key(reference)
-        );
+        let path = format!("/deliveries?limit={FOUND_MAX}&reference={}", kv_api::encode_key(reference));
         let (mut snapshot, page) = tokio::join!(self.collect(), self.lb.get::<Page>(&path));
         let found = snapshot.found.insert(Vec::new());
         match page {
-            Ok(Page { complete: None, .. }) => snapshot
-                .errors
-                .push("this gateway is too old to search by reference".to_owned()),
+            Ok(Page { complete: None, .. }) => {
+                snapshot.errors.push("this gateway is too old to search by reference".to_owned())
+            }
             Ok(page) => {
                 *found = page.items;
                 snapshot.errors.extend(page.warnings);
-                let more = page
-                    .next
-                    .map(|_| format!("only the newest {FOUND_MAX} orders with this reference are read"));
+                let more =
+                    page.next.map(|_| format!("only the newest {FOUND_MAX} orders with this reference are read"));
                 snapshot.errors.extend(more);
             }
             Err(error) => snapshot.errors.push(format!("the search failed: {error:#}")),

@@ -54,11 +54,7 @@ impl Table {
         let alerts = snapshot.trouble.alerts.as_ref().map_or(&[][..], |list| &list.items);
         match self {
             Self::Orders => snapshot.known_orders().map(|order| Row::of_order(order, now)).collect(),
-            Self::Drones => snapshot
-                .drones
-                .iter()
-                .map(|drone| Row::of_drone(drone, alerts, now))
-                .collect(),
+            Self::Drones => snapshot.drones.iter().map(|drone| Row::of_drone(drone, alerts, now)).collect(),
         }
     }
 }
@@ -69,24 +65,12 @@ impl Row {
         let after = |at: Option<f64>| at.map(|at| format!("after {:.1} s", at - order.due_at()));
         let weight = record.weight.map(|kg| format!("{kg:.1}"));
         let age = now.map(|now| format!("{:.0}", (now - order.timestamp).max(0.0)));
-        let expected = record
-            .delivery_eta
-            .zip(now)
-            .map(|(at, now)| format!("in {:.0} s", (at - now).max(0.0)));
-        let due = now
-            .map(|now| order.due_at() - now)
-            .filter(|sec| *sec >= 1.0)
-            .map(|sec| format!("in {sec:.0} s"));
+        let expected = record.delivery_eta.zip(now).map(|(at, now)| format!("in {:.0} s", (at - now).max(0.0)));
+        let due = now.map(|now| order.due_at() - now).filter(|sec| *sec >= 1.0).map(|sec| format!("in {sec:.0} s"));
         Self {
-            cells: [
-                Some(order.id.clone()),
-                Some(order.status.clone()),
-                record.drone_id.clone(),
-                weight,
-                age,
-            ]
-            .map(or_dash)
-            .to_vec(),
+            cells: [Some(order.id.clone()), Some(order.status.clone()), record.drone_id.clone(), weight, age]
+                .map(or_dash)
+                .to_vec(),
             details: vec![
                 (REFERENCE, record.reference.clone()),
                 ("from", record.origin.map(place)),
@@ -105,10 +89,7 @@ impl Row {
 
     fn of_drone(drone: &Drone, alerts: &[Alert], now: Option<f64>) -> Self {
         let battery = drone.battery.map(|pct| format!("{pct:.0}"));
-        let report_age = drone
-            .reported_at
-            .zip(now)
-            .map(|(at, now)| format!("{:.0}", (now - at).max(0.0)));
+        let report_age = drone.reported_at.zip(now).map(|(at, now)| format!("{:.0}", (now - at).max(0.0)));
         let condition = Condition::of(&drone.extra);
         let trouble = condition.trouble();
         let (notes, severities): (Vec<_>, Vec<_>) = notes(drone, trouble.as_ref(), alerts).into_iter().unzip();
@@ -127,19 +108,10 @@ impl Row {
             .to_vec(),
             details: vec![
                 ("position", drone.pos.map(place)),
-                (
-                    "order",
-                    drone
-                        .current_delivery
-                        .clone()
-                        .or_else(|| condition.delivery_id().map(str::to_owned)),
-                ),
+                ("order", drone.current_delivery.clone().or_else(|| condition.delivery_id().map(str::to_owned))),
                 ("trouble", trouble.as_ref().map(Trouble::to_string)),
                 ("telemetry", drone.telemetry_error.clone()),
-                (
-                    "reason",
-                    drone.out_of_service.as_ref().and_then(|mark| mark.reason.clone()),
-                ),
+                ("reason", drone.out_of_service.as_ref().and_then(|mark| mark.reason.clone())),
             ],
             severity,
         }
@@ -151,15 +123,8 @@ impl Row {
 
     /// Whether a cell or the reference contains `text`, which is in lower case.
     pub(super) fn contains(&self, text: &str) -> bool {
-        let reference = self
-            .details
-            .iter()
-            .filter(|(name, _)| *name == REFERENCE)
-            .flat_map(|(_, value)| value);
-        self.cells
-            .iter()
-            .chain(reference)
-            .any(|cell| cell.to_lowercase().contains(text))
+        let reference = self.details.iter().filter(|(name, _)| *name == REFERENCE).flat_map(|(_, value)| value);
+        self.cells.iter().chain(reference).any(|cell| cell.to_lowercase().contains(text))
     }
 
     /// Compares one column. A number at the end of a cell counts by its value, so `drone-2` comes before `drone-10`.
@@ -175,11 +140,7 @@ impl Row {
 
 /// What is special about a drone, each with its severity if it is trouble.
 fn notes(drone: &Drone, trouble: Option<&Trouble>, alerts: &[Alert]) -> Vec<(String, Option<Severity>)> {
-    let has = |kind| {
-        alerts
-            .iter()
-            .any(|alert| alert.kind == kind && alert.drone_id.as_ref() == Some(&drone.id))
-    };
+    let has = |kind| alerts.iter().any(|alert| alert.kind == kind && alert.drone_id.as_ref() == Some(&drone.id));
     let (critical, warning) = (Some(Severity::Critical), Some(Severity::Warning));
     let decision = trouble.map(|trouble| {
         // Short enough for 80 columns.

@@ -32,10 +32,7 @@ impl Terminal {
     pub(super) fn open() -> io::Result<Self> {
         terminal::enable_raw_mode()?;
         let (sender, events) = mpsc::channel(EVENTS_WAITING);
-        let opened = Self {
-            has_colour: !is_set("NO_COLOR"),
-            events,
-        };
+        let opened = Self { has_colour: !is_set("NO_COLOR"), events };
         execute!(io::stdout(), EnterAlternateScreen, DisableLineWrap, Hide)?;
         std::thread::spawn(
             move || while crossterm::event::read().is_ok_and(|event| sender.blocking_send(event).is_ok()) {},
@@ -45,10 +42,8 @@ impl Terminal {
 
     /// Columns and lines.
     pub(super) fn size() -> (usize, usize) {
-        let (width, height) = terminal::size()
-            .ok()
-            .filter(|(width, height)| *width > 0 && *height > 0)
-            .unwrap_or(USUAL_SIZE);
+        let (width, height) =
+            terminal::size().ok().filter(|(width, height)| *width > 0 && *height > 0).unwrap_or(USUAL_SIZE);
         (width.into(), height.into())
     }
 
@@ -56,12 +51,7 @@ impl Terminal {
     pub(super) fn draw(&self, lines: &[Line]) -> io::Result<()> {
         let mut frame = Vec::new();
         for (row, (emphasis, text)) in (0..=u16::MAX).zip(lines) {
-            queue!(
-                frame,
-                MoveTo(0, row),
-                Clear(ClearType::CurrentLine),
-                Print(self.styled(*emphasis, text))
-            )?;
+            queue!(frame, MoveTo(0, row), Clear(ClearType::CurrentLine), Print(self.styled(*emphasis, text)))?;
         }
         let mut out = io::stdout().lock();
         out.write_all(&frame)?;

@@ -63,26 +63,14 @@ async fn figures_are_those_of_the_system() {
     let json = serde_json::to_value(&dashboard).unwrap();
     assert_eq!(json["errors"], json!([]));
     let orders = &json["orders"];
-    assert_eq!(
-        (&orders["placed_per_min"], &orders["delivered_per_min"]),
-        (&json!(72.0), &json!(72.0))
-    );
-    assert_eq!(
-        (&orders["assign_p50_ms"], &orders["oldest_open_sec"]),
-        (&json!(500.0), &json!(10.0))
-    );
+    assert_eq!((&orders["placed_per_min"], &orders["delivered_per_min"]), (&json!(72.0), &json!(72.0)));
+    assert_eq!((&orders["assign_p50_ms"], &orders["oldest_open_sec"]), (&json!(500.0), &json!(10.0)));
     assert_eq!(
         (&json["fleet"]["battery_mean_pct"], &json["fleet"]["battery_min_drone"]),
         (&json!(60.0), &json!("drone-1"))
     );
-    assert_eq!(
-        (&json["traffic"]["requests_per_sec"], &json["traffic"]["in_flight"]),
-        (&json!(0.0), &json!(3.0))
-    );
-    assert_eq!(
-        (json["newest"].as_array().map(Vec::len), &json["newest"][1]["age_sec"]),
-        (Some(2), &json!(11.0))
-    );
+    assert_eq!((&json["traffic"]["requests_per_sec"], &json["traffic"]["in_flight"]), (&json!(0.0), &json!(3.0)));
+    assert_eq!((json["newest"].as_array().map(Vec::len), &json["newest"][1]["age_sec"]), (Some(2), &json!(11.0)));
     let text = dashboard.text();
     for line in [
         "orders   1 pending, 0 assigned, 0 in_flight, 61 delivered, 0 failed, 0 cancelled\n",
@@ -102,10 +90,7 @@ fn a_change_of_the_ring_is_shown() {
     let change = waiting(ring(2, "a b c +d"), "d does not respond");
     let cluster =
         json!({"up": 3, "backends": 4, "hints_waiting": 0, "nodes": [{"name": "d", "up": false}], "change": change});
-    let snapshot = Snapshot {
-        cluster: Some(serde_json::from_value(cluster).unwrap()),
-        ..Snapshot::default()
-    };
+    let snapshot = Snapshot { cluster: Some(serde_json::from_value(cluster).unwrap()), ..Snapshot::default() };
     let dashboard = Dashboard::new(&snapshot, None, 0);
     let (full, short) = (dashboard.summary(), dashboard.short_summary());
     let lines =
@@ -117,19 +102,11 @@ fn a_change_of_the_ring_is_shown() {
 #[tokio::test]
 async fn who_does_not_answer_is_named_and_the_rest_shown() {
     let url = system(1).await;
-    let snapshot = Collector::new(&url, "http://127.0.0.1:1", &Default::default())
-        .unwrap()
-        .collect()
-        .await;
+    let snapshot = Collector::new(&url, "http://127.0.0.1:1", &Default::default()).unwrap().collect().await;
     let text = Dashboard::new(&snapshot, None, 10).text();
-    assert!(
-        text.contains("! no response from http://127.0.0.1:1") && text.contains("orders   1 pending"),
-        "{text}"
-    );
+    assert!(text.contains("! no response from http://127.0.0.1:1") && text.contains("orders   1 pending"), "{text}");
     let once = |url: &str| {
-        Cli::try_parse_from(["top", "--url", url, "--kv-url", url, "--interval", "0.01", "--json"])
-            .unwrap()
-            .args
+        Cli::try_parse_from(["top", "--url", url, "--kv-url", url, "--interval", "0.01", "--json"]).unwrap().args
     };
     assert_eq!(watch(&once(&url), Shutdown::new()).await.unwrap(), 0);
     assert_eq!(watch(&once("http://127.0.0.1:1"), Shutdown::new()).await.unwrap(), 4);
@@ -138,15 +115,7 @@ async fn who_does_not_answer_is_named_and_the_rest_shown() {
 #[test]
 fn counters_are_read() {
     let found = Traffic::of(METRICS).unwrap();
-    assert_eq!(
-        found,
-        Traffic {
-            requests: 100.0,
-            errors: 10.0,
-            in_flight: 3.0,
-            backends: 2.0
-        }
-    );
+    assert_eq!(found, Traffic { requests: 100.0, errors: 10.0, in_flight: 3.0, backends: 2.0 });
     assert_eq!(Traffic::of("kvfront_ops_total 3\n"), None);
 }
 
@@ -171,9 +140,7 @@ async fn the_screen_fits_any_terminal_and_passes_no_control_character() {
             let lines = layout::lines(&dashboard, &view, (width, height), 10);
             assert_eq!(lines.len(), height);
             assert!(
-                lines
-                    .iter()
-                    .all(|(_, text)| text.chars().count() <= width && !text.contains(char::is_control)),
+                lines.iter().all(|(_, text)| text.chars().count() <= width && !text.contains(char::is_control)),
                 "{lines:?}"
             );
         }

@@ -61,12 +61,7 @@ impl Trouble {
             let score = |ms: &f64| if is_late(&ms) { 0.0 } else { 100.0 } - objective.target_percent;
             is_general && times_ms.iter().map(score).sum::<f64>() < 0.0
         };
-        let names: Vec<_> = spec
-            .objectives
-            .iter()
-            .filter(is_broken)
-            .map(|one| one.name.as_str())
-            .collect();
+        let names: Vec<_> = spec.objectives.iter().filter(is_broken).map(|one| one.name.as_str()).collect();
         (!names.is_empty()).then(|| format!("SLO violated: responses {}", names.join(", ")))
     }
 }
@@ -111,19 +106,14 @@ mod tests {
         let router = Router::new()
             .route("/alerts", get(|| async { Json(alerts) }))
             .route("/drones", get(|| async { Json(drones) }))
-            .route(
-                "/stats",
-                get(|| async { Json(json!({"now": 1_000.0, "deliveries": {}})) }),
-            );
+            .route("/stats", get(|| async { Json(json!({"now": 1_000.0, "deliveries": {}})) }));
         let mut snapshot = snapshot_of(router).await;
         snapshot.errors.clear();
         let (dashboard, mut view) = (Dashboard::new(&snapshot, None, 0), View::new(Table::Drones));
         view.refresh(&snapshot);
         let screen = |view: &View, size| {
             let lines = layout::lines(&dashboard, view, size, 10).into_iter();
-            lines
-                .map(|(_, text)| text.split_whitespace().collect::<Vec<_>>().join(" ") + "\n")
-                .collect::<String>()
+            lines.map(|(_, text)| text.split_whitespace().collect::<Vec<_>>().join(" ") + "\n").collect::<String>()
         };
 
         for text in [screen(&view, (80, 24)), dashboard.text()] {
@@ -132,22 +122,13 @@ mod tests {
             assert_eq!(text.lines().filter(|line| line.starts_with("! ")).count(), 12, "{text}");
         }
         let wide = screen(&view, (80, 24));
-        assert!(
-            wide.contains(">drone-1 lost - - - 42 silent\ndrone-3 busy - 11 - - holds: no_fly_zone\n"),
-            "{wide}"
-        );
+        assert!(wide.contains(">drone-1 lost - - - 42 silent\ndrone-3 busy - 11 - - holds: no_fly_zone\n"), "{wide}");
         assert!(wide.contains("drone-2 idle - 80 - 1 out of service\n"), "{wide}");
         let small = screen(&view, (46, 14));
-        assert!(
-            small.starts_with("! kv_unavailable") && small.contains("more: dronedispatch alerts"),
-            "{small}"
-        );
+        assert!(small.starts_with("! kv_unavailable") && small.contains("more: dronedispatch alerts"), "{small}");
         assert!(view.press(KeyCode::Enter.into()).is_continue());
         let details = screen(&view, (46, 14));
-        assert!(
-            details.contains("report s 42\n") && details.contains("battery: got null"),
-            "{details}"
-        );
+        assert!(details.contains("report s 42\n") && details.contains("battery: got null"), "{details}");
     }
 
     #[tokio::test]
@@ -161,10 +142,7 @@ mod tests {
 
     #[test]
     fn slow_responses_break_a_promise_once_there_are_enough() {
-        let trouble = Trouble {
-            objectives: Some(Spec::default()),
-            ..Trouble::default()
-        };
+        let trouble = Trouble { objectives: Some(Spec::default()), ..Trouble::default() };
         let judged = |fast, slow| trouble.slow_responses(&[vec![5.0; fast], vec![400.0; slow]].concat());
         assert_eq!((judged(0, 19), judged(19, 1)), (None, None));
         assert_eq!(judged(18, 2).unwrap(), "SLO violated: responses within 300 ms");

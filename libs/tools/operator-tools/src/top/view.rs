@@ -77,10 +77,7 @@ impl View {
 
     /// The index of the row under the cursor.
     pub(super) fn cursor(&self) -> usize {
-        self.rows
-            .iter()
-            .position(|row| Some(row.id()) == self.selected.as_deref())
-            .unwrap_or(0)
+        self.rows.iter().position(|row| Some(row.id()) == self.selected.as_deref()).unwrap_or(0)
     }
 
     /// Acts on a key; breaks when the user quits.
@@ -126,21 +123,15 @@ impl View {
             KeyCode::Home => self.selected = None,
             KeyCode::End => self.move_by(isize::MAX),
             KeyCode::Enter => {
-                self.mode = self
-                    .rows
-                    .get(self.cursor())
-                    .cloned()
-                    .map_or(Mode::List, |row| Mode::Details { row, is_old: false })
+                self.mode =
+                    self.rows.get(self.cursor()).cloned().map_or(Mode::List, |row| Mode::Details { row, is_old: false })
             }
             _ => {}
         }
     }
 
     fn move_by(&mut self, rows: isize) {
-        let row = self
-            .rows
-            .get(self.cursor().saturating_add_signed(rows))
-            .or(self.rows.last());
+        let row = self.rows.get(self.cursor().saturating_add_signed(rows)).or(self.rows.last());
         self.selected = row.map(|row| row.id().to_owned());
     }
 }

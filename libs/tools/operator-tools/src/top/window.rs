@@ -22,10 +22,7 @@ impl RateWindow {
             self.0.pop_front();
         }
         self.0.retain(|(_, earlier)| is_comparable(earlier, snapshot));
-        let before = self
-            .0
-            .front()
-            .map(|(then, earlier)| (earlier, (at - *then).as_secs_f64()));
+        let before = self.0.front().map(|(then, earlier)| (earlier, (at - *then).as_secs_f64()));
         let mut dashboard = Dashboard::new(snapshot, before, orders);
         let times_ms: Vec<f64> = self.0.iter().filter_map(|(_, earlier)| earlier.response_ms).collect();
         dashboard.trouble.extend(snapshot.trouble.slow_responses(&times_ms));
@@ -42,9 +39,8 @@ impl RateWindow {
 
 /// Whether `earlier` has every counter that `now` has, and lb's request count has not been reset by a restart.
 fn is_comparable(earlier: &Snapshot, now: &Snapshot) -> bool {
-    let has_traffic = now
-        .traffic
-        .is_none_or(|now| earlier.traffic.is_some_and(|earlier| earlier.requests <= now.requests));
+    let has_traffic =
+        now.traffic.is_none_or(|now| earlier.traffic.is_some_and(|earlier| earlier.requests <= now.requests));
     has_traffic && (now.stats.is_none() || earlier.stats.is_some())
 }
 
@@ -57,13 +53,8 @@ mod tests {
     fn a_burst_counts_for_a_minute_and_a_restart_begins_anew() {
         let (mut window, start) = (RateWindow::default(), Instant::now());
         let mut rate = |sec, requests| {
-            let snapshot = Snapshot {
-                traffic: Some(Traffic {
-                    requests,
-                    ..Traffic::default()
-                }),
-                ..Snapshot::default()
-            };
+            let snapshot =
+                Snapshot { traffic: Some(Traffic { requests, ..Traffic::default() }), ..Snapshot::default() };
             let figures = serde_json::to_value(window.add(start + Duration::from_secs(sec), &snapshot, 0)).unwrap();
             figures["traffic"]["requests_per_sec"].as_f64()
         };

@@ -16,25 +16,14 @@ pub(super) fn assign(body: &mut Json, mut stored: &Json, path: &str, value: Json
     while !rest.is_empty() {
         let parent = path[..path.len() - rest.len()].trim_end_matches('.');
         if field.is_null() {
-            *field = if rest.starts_with('[') {
-                Json::Array(Vec::new())
-            } else {
-                BTreeMap::new().into()
-            };
+            *field = if rest.starts_with('[') { Json::Array(Vec::new()) } else { BTreeMap::new().into() };
         }
         field = match field {
             Json::Object(fields) if parent == MAPPING && value.is_null() => {
-                return fields
-                    .remove(rest)
-                    .map(drop)
-                    .with_context(|| format!("{parent} has no field {rest:?}"));
+                return fields.remove(rest).map(drop).with_context(|| format!("{parent} has no field {rest:?}"));
             }
             Json::Object(fields) => {
-                let name = if parent == MAPPING {
-                    rest
-                } else {
-                    first_name(rest, fields)
-                };
+                let name = if parent == MAPPING { rest } else { first_name(rest, fields) };
                 rest = &rest[name.len()..];
                 stored = &stored[name];
                 let is_whole = stored.is_array() || REPLACED_WHOLE.contains(&&path[..path.len() - rest.len()]);
@@ -45,11 +34,7 @@ pub(super) fn assign(body: &mut Json, mut stored: &Json, path: &str, value: Json
             Json::Array(items) => {
                 let (name, count) = (first_name(rest, &BTreeMap::new()), items.len());
                 rest = &rest[name.len()..];
-                let index = name
-                    .trim_matches(['[', ']'])
-                    .parse()
-                    .ok()
-                    .filter(|index| *index <= count);
+                let index = name.trim_matches(['[', ']']).parse().ok().filter(|index| *index <= count);
                 let index: usize = index.with_context(|| {
                     format!("{parent} is a list; an index from 0 to {count} is expected, not {name:?}")
                 })?;
@@ -67,14 +52,9 @@ pub(super) fn assign(body: &mut Json, mut stored: &Json, path: &str, value: Json
 /// The name with which a path begins. That of an existing field may contain dots, as `show` prints it.
 fn first_name<'a>(path: &'a str, fields: &BTreeMap<String, Json>) -> &'a str {
     let is_index = |at: usize| at > 0 && path[at + 1..].starts_with(|first: char| first.is_ascii_digit());
-    let ends = path
-        .match_indices(['.', '['])
-        .filter(|(at, mark)| *mark == "." || is_index(*at));
+    let ends = path.match_indices(['.', '[']).filter(|(at, mark)| *mark == "." || is_index(*at));
     let names: Vec<&str> = ends.map(|(at, _)| &path[..at]).chain([path]).collect();
-    names
-        .iter()
-        .rfind(|name| fields.contains_key(**name))
-        .unwrap_or(&names[0])
+    names.iter().rfind(|name| fields.contains_key(**name)).unwrap_or(&names[0])
 }
 
 #[cfg(test)]
@@ -101,19 +81,10 @@ mod tests {
         let template = |template: Value| json!({ "actions": { "template": template } });
         let mapping = |mapping: Value| json!({ "transform_config": { "field_mapping": mapping } });
         for (assignments, expected) in [
+            (&[("rate_limit.requests", json!(2))][..], json!({ "rate_limit": { "requests": 2 } })),
+            (&[("tags.0", json!("c")), ("tags[2]", json!("d"))], json!({ "tags": ["c", "b", "d"] })),
             (
-                &[("rate_limit.requests", json!(2))][..],
-                json!({ "rate_limit": { "requests": 2 } }),
-            ),
-            (
-                &[("tags.0", json!("c")), ("tags[2]", json!("d"))],
-                json!({ "tags": ["c", "b", "d"] }),
-            ),
-            (
-                &[
-                    ("actions.template.a.b", json!(2)),
-                    ("actions.template.list[0].x", json!(null)),
-                ],
+                &[("actions.template.a.b", json!(2)), ("actions.template.list[0].x", json!(null))],
                 template(json!({ "a.b": 2, "list": [{ "x": null, "y": 1 }] })),
             ),
             (
@@ -134,12 +105,9 @@ mod tests {
 
     #[test]
     fn a_path_that_leads_nowhere_is_rejected() {
-        for path in [
-            "tags.3",
-            "actions.template.list.x",
-            "transform_config.template.x",
-            "transform_config.field_mapping.x",
-        ] {
+        for path in
+            ["tags.3", "actions.template.list.x", "transform_config.template.x", "transform_config.field_mapping.x"]
+        {
             assert!(body(&[(path, Value::Null)]).is_err(), "{path}");
         }
     }

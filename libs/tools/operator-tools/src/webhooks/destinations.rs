@@ -126,14 +126,8 @@ impl Settings {
         body.set_text("description", self.description.as_deref());
         body.set_text("creator", self.creator.as_deref());
         if let Some(events) = &self.events {
-            let events = events
-                .iter()
-                .map(|event| event.trim())
-                .filter(|event| !event.is_empty());
-            body.set(
-                ["configuration", "events"],
-                Json::Array(events.map(Json::from).collect()),
-            );
+            let events = events.iter().map(|event| event.trim()).filter(|event| !event.is_empty());
+            body.set(["configuration", "events"], Json::Array(events.map(Json::from).collect()));
         }
         for (name, value) in &self.header {
             body.set(["configuration", "headers", name], value.clone().into());
@@ -178,23 +172,14 @@ impl Action {
                 let path = with_query(&format!("/destinations/{id}"), &[("tenant", tenant.as_deref())]);
                 show(output, &api.get(&path).await?)
             }
-            Self::Add {
-                name,
-                address,
-                settings,
-                secret,
-            } => {
+            Self::Add { name, address, settings, secret } => {
                 let mut body = settings.body(&Json::Null).await?;
                 body.set_text("name", Some(name));
                 body.set_text("configuration.endpoint", address.as_deref());
                 body.set_text("secret", secret.read().await?.as_deref());
                 add(api, output, body).await
             }
-            Self::Change {
-                destination,
-                name,
-                settings,
-            } => {
+            Self::Change { destination, name, settings } => {
                 let path = path_of(api, destination).await?;
                 let mut body = settings.body(&api.get(&path).await?).await?;
                 body.set_text("name", name.as_deref());
@@ -209,11 +194,7 @@ impl Action {
                 };
                 output.print(&response, &format!("deleted {}{failed}", inline(&response["name"])))
             }
-            Self::RotateSecret {
-                destination,
-                overlap,
-                secret,
-            } => {
+            Self::RotateSecret { destination, overlap, secret } => {
                 let rotation = Json::from_serialize(&Rotation {
                     secret: secret.read().await?,
                     old_secret_valid_sec: Some(*overlap),
@@ -238,14 +219,7 @@ pub(super) async fn path_of(api: &Gateway, destination: &str) -> anyhow::Result<
 }
 
 fn show(output: Output, destination: &Json) -> anyhow::Result<()> {
-    let first = [
-        "name",
-        "destination_id",
-        "status",
-        "delivery_health",
-        "protocol",
-        "configuration",
-    ];
+    let first = ["name", "destination_id", "status", "delivery_health", "protocol", "configuration"];
     // `configuration` has the first two as well, and warnings have gone to standard error.
     let omitted = ["endpoint", "events", "warnings"];
     output.print(destination, &details(destination, &first, &omitted))
@@ -270,9 +244,7 @@ async fn add(api: &Gateway, output: Output, mut body: Body) -> anyhow::Result<()
 /// Prints the secret alone on standard output, so that a script can keep it.
 fn print_secret(output: Output, response: &Json) -> anyhow::Result<()> {
     let DestinationWithSecret { name, secret, .. } = response.deserialize_into()?;
-    screen::complain(&format!(
-        "the signing secret of {name:?}: save it now, it is not shown again"
-    ));
+    screen::complain(&format!("the signing secret of {name:?}: save it now, it is not shown again"));
     output.print(response, &secret)
 }
 
@@ -293,9 +265,7 @@ fn header(text: &str) -> Result<(String, Option<String>), &'static str> {
 
 /// Value parser: the time for which an old secret still signs.
 fn overlap_sec(text: &str) -> Result<u32, String> {
-    let time = expr::duration_ms(text)
-        .ok()
-        .and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
+    let time = expr::duration_ms(text).ok().and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
     let sec = time.and_then(|time| u32::try_from(time.as_secs()).ok());
     sec.filter(|sec| *sec <= OLD_SECRET_VALID_SEC_MAX).ok_or_else(|| {
         let days = OLD_SECRET_VALID_SEC_MAX / 86_400;

@@ -37,10 +37,7 @@ impl Fields {
     pub(super) async fn body(&self, stored: &Json) -> anyhow::Result<Body> {
         let mut body = Json::Object(BTreeMap::new());
         if let Some(file) = &self.file {
-            body = read("--file", file)
-                .await?
-                .parse()
-                .with_context(|| format!("--file {file:?}"))?;
+            body = read("--file", file).await?.parse().with_context(|| format!("--file {file:?}"))?;
             ensure!(body.is_object(), "--file {file:?}: a JSON object is expected");
         }
         for (path, value) in &self.set {
@@ -51,11 +48,7 @@ impl Fields {
             let value = read("--set-file", file.as_ref()).await?.into();
             assign(&mut body, stored, path, value).with_context(|| format!("--set-file {path}"))?;
         }
-        Ok(Body(
-            body.as_object()
-                .cloned()
-                .expect("no path is empty, so it is still an object"),
-        ))
+        Ok(Body(body.as_object().cloned().expect("no path is empty, so it is still an object")))
     }
 }
 

@@ -28,10 +28,7 @@ pub(super) struct Scope {
 
 impl Scope {
     pub(super) fn of(tenant: Option<&str>) -> Self {
-        Self {
-            all_tenants: false,
-            tenant: tenant.map(str::to_owned),
-        }
+        Self { all_tenants: false, tenant: tenant.map(str::to_owned) }
     }
 
     pub(super) fn is_given(&self) -> bool {

@@ -200,15 +200,7 @@ async fn present_or_former(api: &Gateway, given: &str) -> anyhow::Result<Destina
 }
 
 fn show(output: Output, message: &Json) -> anyhow::Result<()> {
-    let first = [
-        "webhook_id",
-        "destination",
-        "type",
-        "reference",
-        "status",
-        "waiting",
-        "error",
-    ];
+    let first = ["webhook_id", "destination", "type", "reference", "status", "waiting", "error"];
     let mut text = details(message, &first, &["payload", "attempt_log"]);
     text += &format!("\npayload\n{}\n", visible(&format!("{:#}", message["payload"])));
     for attempt in message["attempt_log"].as_array().into_iter().flatten() {
@@ -236,9 +228,7 @@ async fn replay(api: &Gateway, output: Output, destination: &str, period: &Repla
 async fn test(api: &Gateway, output: Output, destination: &str, wait: Duration) -> anyhow::Result<()> {
     let path = format!("{}/test", path_of(api, destination).await?);
     let accepted: AcceptedTest = api.request(Method::POST, &path).send().await?;
-    let status: Json = api
-        .get(&format!("/distribution/{}/status", accepted.distribution_id))
-        .await?;
+    let status: Json = api.get(&format!("/distribution/{}/status", accepted.distribution_id)).await?;
     let id = status["destinations"][0]["webhook_id"].as_str();
     let id = id.context("the test has created no message")?;
     let (path, deadline, mut is_explained) = (format!("/messages/{id}"), Instant::now() + wait, false);
@@ -246,10 +236,7 @@ async fn test(api: &Gateway, output: Output, destination: &str, wait: Duration) 
         let response: Json = api.get(&path).await?;
         let message: Message = response.deserialize_into()?;
         let reason = message.waiting.as_ref().map(|waiting| waiting.reason);
-        let needs_operator = matches!(
-            reason,
-            Some(WaitingReason::Maintenance | WaitingReason::TenantSuspended)
-        );
+        let needs_operator = matches!(reason, Some(WaitingReason::Maintenance | WaitingReason::TenantSuspended));
         let has_result = message.status.has_ended() || !response["attempt_log"][0].is_null();
         if has_result || needs_operator || Instant::now() >= deadline {
             show(output, &response)?;

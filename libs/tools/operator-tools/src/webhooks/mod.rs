@@ -95,10 +95,7 @@ async fn act(args: &Args) -> anyhow::Result<u8> {
         Some(Action::Message(action)) => action.effect(),
         Some(Action::Rules(args) | Action::Subscriptions(args)) => args.effect(),
     };
-    let api = args
-        .connection
-        .open(&Lookup::LB_OR_FILE, &args.client, Some(&args.source), effect)
-        .await?;
+    let api = args.connection.open(&Lookup::LB_OR_FILE, &args.client, Some(&args.source), effect).await?;
     let api = &api.below(API_V1).with_timeout(RESPONSE_TIMEOUT).printing_warnings();
     let output = Output { is_json: args.json };
     match &args.action {

@@ -59,10 +59,7 @@ fn describe(source: &Source, input: Option<&Input>, report: &Report) -> String {
         let of_input = input.and_then(|input| input.show(error));
         (error, of_input.unwrap_or_else(|| source.show("error", error)))
     });
-    let warnings = report
-        .warnings
-        .iter()
-        .map(|warning| (warning, source.show("warning", warning)));
+    let warnings = report.warnings.iter().map(|warning| (warning, source.show("warning", warning)));
     let mut findings: Vec<_> = errors.chain(warnings).collect();
     findings.cold_sort_by_key(|(finding, _)| (finding.line.is_none(), finding.line, finding.column));
     let count = |count: usize, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
@@ -79,10 +76,7 @@ mod tests {
     use super::*;
 
     fn checked(text: &str) -> String {
-        let source = Source {
-            name: "a.yaml".to_owned(),
-            text: text.to_owned(),
-        };
+        let source = Source { name: "a.yaml".to_owned(), text: text.to_owned() };
         describe(&source, None, &workflow_document::check(text))
     }
 
@@ -92,10 +86,7 @@ mod tests {
         let lines: Vec<_> = shown.lines().collect();
         assert!(lines[0].starts_with("a.yaml:4:5: warning: steps[0].colour"), "{shown}");
         assert_eq!(lines[1..3], [" 4 |     colour: red", "   |     ^"]);
-        assert!(
-            lines[3].starts_with("a.yaml:6:") && lines[3].contains(": error: "),
-            "{shown}"
-        );
+        assert!(lines[3].starts_with("a.yaml:6:") && lines[3].contains(": error: "), "{shown}");
         assert_eq!(lines[6..], ["a.yaml: 1 error, 1 warning"]);
     }
 

@@ -94,10 +94,7 @@ impl Action {
             }
             Self::Cancel { id, reason } => {
                 let reason = reason.clone();
-                (
-                    run_path(id) + "/cancel",
-                    Json::from_serialize(&Cancellation { reason })?,
-                )
+                (run_path(id) + "/cancel", Json::from_serialize(&Cancellation { reason })?)
             }
             Self::Retry { id, step: None } => (run_path(id) + "/retry", no_fields),
             Self::Retry { id, step: Some(step) } => (step_path(id, step) + "/retry", no_fields),
@@ -117,10 +114,7 @@ async fn delete(api: &Gateway, output: Output, ids: &[String]) -> anyhow::Result
     for id in ids {
         let shown = visible_in_line(id);
         let response = api.delete::<Json>(&run_path(id)).await;
-        output.print(
-            &response.with_context(|| shown.to_string())?,
-            &format!("deleted {shown}"),
-        )?;
+        output.print(&response.with_context(|| shown.to_string())?, &format!("deleted {shown}"))?;
     }
     Ok(())
 }
@@ -136,11 +130,7 @@ async fn export(api: &Gateway, output: Output, person: &str) -> anyhow::Result<(
         events.extend_from_slice(elements(&page["events"]));
         after = page["next"].clone();
         if after.is_null() {
-            let parts = [
-                ("data_subject", person.into()),
-                ("workflows", workflows.into()),
-                ("events", events.into()),
-            ];
+            let parts = [("data_subject", person.into()), ("workflows", workflows.into()), ("events", events.into())];
             let all = Json::object(parts);
             return output.print(&all, &format!("{all:#}"));
         }
@@ -152,18 +142,9 @@ async fn erase(api: &Gateway, output: Output, person: &str, dry_run: bool) -> an
     let data_subject = person.into();
     let body = Json::from_serialize(&EraseRequest { data_subject, dry_run })?;
     let response: Json = api.send(Method::POST, "/workflows/erase", &body).await?;
-    let Erased {
-        matched,
-        erased,
-        running,
-        running_ids,
-        events,
-    } = response.deserialize_into()?;
+    let Erased { matched, erased, running, running_ids, events } = response.deserialize_into()?;
     if dry_run {
-        return output.print(
-            &response,
-            &format!("workflows: {matched}, not ended: {running}, events: {events}"),
-        );
+        return output.print(&response, &format!("workflows: {matched}, not ended: {running}, events: {events}"));
     }
     output.print(&response, &format!("erased workflows: {erased}, events: {events}"))?;
     let ids: Vec<_> = running_ids.iter().map(|id| visible_in_line(id)).collect();

@@ -54,10 +54,7 @@ pub(super) enum Action {
         dry_run: bool,
     },
     /// List, show, activate, deprecate, archive or delete stored definitions
-    #[command(
-        alias = "definition",
-        override_usage = "dronedispatch workflow definitions [COMMAND]"
-    )]
+    #[command(alias = "definition", override_usage = "dronedispatch workflow definitions [COMMAND]")]
     Definitions {
         #[command(subcommand)]
         action: Option<Stored>,
@@ -123,9 +120,7 @@ impl Action {
         match self {
             Self::Store { dry_run: true, .. }
             | Self::Triggers { .. }
-            | Self::Definitions {
-                action: None | Some(Stored::List | Stored::Show { .. }),
-            } => Effect::Harmless,
+            | Self::Definitions { action: None | Some(Stored::List | Stored::Show { .. }) } => Effect::Harmless,
             Self::Store { .. } | Self::Definitions { .. } => Effect::Destructive,
         }
     }
@@ -188,11 +183,7 @@ impl Stored {
 }
 
 fn label(definition: &Json) -> String {
-    format!(
-        "{} version {}",
-        inline(&definition["id"]),
-        inline(&definition["version"])
-    )
+    format!("{} version {}", inline(&definition["id"]), inline(&definition["version"]))
 }
 
 async fn store(api: &Gateway, output: Output, file: &Path, is_draft: bool, is_dry_run: bool) -> anyhow::Result<()> {
@@ -210,10 +201,7 @@ async fn store(api: &Gateway, output: Output, file: &Path, is_draft: bool, is_dr
     let added = added.inspect_err(|error| explain(error, Some(&document), None))?;
     warn(&added["warnings"]);
     let verb = if is_dry_run { "would be" } else { "is" };
-    output.print(
-        &added,
-        &format!("{} {verb} {}", label(&added), inline(&added["status"])),
-    )
+    output.print(&added, &format!("{} {verb} {}", label(&added), inline(&added["status"])))
 }
 
 async fn show(api: &Gateway, output: Output, name: &str, version: Option<&str>) -> anyhow::Result<()> {

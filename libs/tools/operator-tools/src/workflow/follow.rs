@@ -113,13 +113,7 @@ impl Page {
 impl Action {
     pub(super) async fn run(&self, api: &Gateway, output: Output) -> anyhow::Result<()> {
         match self {
-            Self::List {
-                status,
-                business_key,
-                definition,
-                parent,
-                page,
-            } => {
+            Self::List { status, business_key, definition, parent, page } => {
                 let filters = [
                     ("status", status.as_deref()),
                     ("business_key", business_key.as_deref()),
@@ -150,11 +144,7 @@ impl Action {
                 let page = page.get(api, "/workflows/approvals", &[]).await?;
                 let ApprovalList { items, .. } = page.deserialize_into()?;
                 let all: Vec<_> = items.iter().map(|approval| describe_approval(api, approval)).collect();
-                let text = if all.is_empty() {
-                    "no approvals".to_owned()
-                } else {
-                    all.join("\n")
-                };
+                let text = if all.is_empty() { "no approvals".to_owned() } else { all.join("\n") };
                 Page::print(output, &page, &text)
             }
         }
@@ -163,11 +153,7 @@ impl Action {
 
 fn summary(run: &WorkflowSummary, warning: Option<&str>) -> String {
     let (id, status, started_at, name) = (&run.workflow_id, run.status, run.started_at, &run.definition);
-    let key = run
-        .business_key
-        .as_ref()
-        .map(|key| format!("  {key}"))
-        .unwrap_or_default();
+    let key = run.business_key.as_ref().map(|key| format!("  {key}")).unwrap_or_default();
     let warning = warning.map(|text| format!("  warning: {text}")).unwrap_or_default();
     visible_in_line(&format!("{id}  {status:<12}  {started_at}  {name}{key}{warning}")).into_owned() + "\n"
 }
@@ -181,11 +167,7 @@ fn request_of(request: &Json) -> String {
 }
 
 fn truncation(message: &Json) -> &'static str {
-    if message["is_truncated"].as_bool() == Some(true) {
-        " (truncated)"
-    } else {
-        ""
-    }
+    if message["is_truncated"].as_bool() == Some(true) { " (truncated)" } else { "" }
 }
 
 /// A step's result, its latest request, and each attempt.
@@ -225,22 +207,11 @@ fn describe_approval(api: &Gateway, approval: &Approval) -> String {
         ("parent", approval.parent.as_ref().map(place)),
         ("item", approval.item.as_ref().map(cell)),
         ("input", Some(cell(&approval.input)).filter(|input| !input.is_empty())),
-        (
-            "waits",
-            Some(format!("since {}, until {}", approval.since, approval.expires_at)),
-        ),
-        (
-            "note",
-            (!approval.may_decide).then(|| "this key does not have the role to decide it".to_owned()),
-        ),
+        ("waits", Some(format!("since {}, until {}", approval.since, approval.expires_at))),
+        ("note", (!approval.may_decide).then(|| "this key does not have the role to decide it".to_owned())),
     ];
-    let facts = facts
-        .into_iter()
-        .filter_map(|(label, value)| Some(format!("  {label}: {}", value?)));
-    let commands = task
-        .options
-        .iter()
-        .map(|option| format!("  {}", command(api, &["decide", id, step, option])));
+    let facts = facts.into_iter().filter_map(|(label, value)| Some(format!("  {label}: {}", value?)));
+    let commands = task.options.iter().map(|option| format!("  {}", command(api, &["decide", id, step, option])));
     let lines = std::iter::once(question.to_owned()).chain(facts).chain(commands);
     lines.map(|line| visible_in_line(&line).into_owned() + "\n").collect()
 }

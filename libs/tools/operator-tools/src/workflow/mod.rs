@@ -104,10 +104,7 @@ async fn act_and_watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
     let watched = stop.run_until_cancelled(progress::watch(&api, output, &id)).await;
     watched.unwrap_or_else(|| {
         let again = command(&api, &["watch", &id]);
-        screen::complain(&format!(
-            "it is still running; `{}` shows it again",
-            visible_in_line(&again)
-        ));
+        screen::complain(&format!("it is still running; `{}` shows it again", visible_in_line(&again)));
         Ok(INTERRUPTED)
     })
 }
@@ -121,10 +118,7 @@ async fn act(args: &Args, output: Output) -> anyhow::Result<Then> {
         }
     };
     let api = async || {
-        let api = args
-            .connection
-            .open(&Lookup::WORKFLOW, &args.client, None, effect)
-            .await?;
+        let api = args.connection.open(&Lookup::WORKFLOW, &args.client, None, effect).await?;
         anyhow::Ok(api.below(API_V1).with_timeout(RESPONSE_TIMEOUT))
     };
     Ok(Then::Exit(match &args.action {

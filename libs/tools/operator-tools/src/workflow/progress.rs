@@ -33,23 +33,15 @@ async fn status_of(api: &Gateway, id: &str) -> anyhow::Result<(Json, StatusRespo
 /// Prints all steps, and last the run's status.
 pub(super) async fn status(api: &Gateway, output: Output, id: &str) -> anyhow::Result<()> {
     let (response, run) = status_of(api, id).await?;
-    let mut text: String = steps(&run)
-        .map(|(name, step)| describe(api, id, name, name, step))
-        .collect();
+    let mut text: String = steps(&run).map(|(name, step)| describe(api, id, name, name, step)).collect();
     if !output.is_json {
         text.extend(inner_entries(api, &run).await?.into_iter().map(|(_, lines)| lines));
     }
     let parent = run.workflow.parent.as_ref().map(place);
-    for (label, value) in [
-        ("business key", &run.workflow.business_key),
-        ("parent", &parent),
-        ("reason", &run.workflow.reason),
-    ] {
-        text.extend(
-            value
-                .iter()
-                .map(|value| format!("{label}: {}\n", visible_in_line(value))),
-        );
+    for (label, value) in
+        [("business key", &run.workflow.business_key), ("parent", &parent), ("reason", &run.workflow.reason)]
+    {
+        text.extend(value.iter().map(|value| format!("{label}: {}\n", visible_in_line(value))));
     }
     output.print(&response, &format!("{text}{}", run.workflow.status))
 }
@@ -148,9 +140,7 @@ pub(super) fn describe(api: &Gateway, run_id: &str, step_id: &str, name: &str, s
     let notes: String = reason.into_iter().chain(warnings).collect();
     let mut lines = vec![format!("{name:<24} {:<12}{notes}", step.status)];
     if let Some(retry) = &step.retry {
-        let next = retry
-            .next_attempt_at
-            .map_or("under way".to_owned(), |at| at.to_string());
+        let next = retry.next_attempt_at.map_or("under way".to_owned(), |at| at.to_string());
         lines.push(format!("  attempts: {}; next: {next}", retry.attempts));
         lines.push(format!("  last error: {}", retry.last_error));
     }
@@ -163,10 +153,7 @@ pub(super) fn describe(api: &Gateway, run_id: &str, step_id: &str, name: &str, s
     for action in ["retry", "skip"].into_iter().filter(|_| step.needs_decision.is_some()) {
         lines.push(format!("  {}", command(api, &[action, run_id, step_id])));
     }
-    lines
-        .iter()
-        .map(|line| visible_in_line(line).into_owned() + "\n")
-        .collect()
+    lines.iter().map(|line| visible_in_line(line).into_owned() + "\n").collect()
 }
 
 fn counts(items: ItemCounts) -> String {
@@ -206,15 +193,9 @@ mod tests {
             step["status"] = json!("running");
             let step = Json::from_serialize(&step).unwrap().deserialize_into().unwrap();
             let lines = describe(&api, "7", "ask", "all[1].ask", &step);
-            lines
-                .strip_prefix("all[1].ask               running     ")
-                .unwrap()
-                .to_owned()
+            lines.strip_prefix("all[1].ask               running     ").unwrap().to_owned()
         };
-        assert_eq!(
-            shown(json!({ "error": "a\nb", "warnings": ["c"] })),
-            "  a\\nb  warning: c\n"
-        );
+        assert_eq!(shown(json!({ "error": "a\nb", "warnings": ["c"] })), "  a\\nb  warning: c\n");
         assert_eq!(
             shown(json!({ "question": "Fly?\u{1b}[2J", "options": ["not now"] })),
             "\n  question: Fly?\\u001b[2J\n  dronedispatch workflow decide 7 ask 'not now'\n"
@@ -224,15 +205,7 @@ mod tests {
             shown(json!({ "retry": retry })),
             "\n  attempts: 2; next: 2026-12-01T09:30:00Z\n  last error: 503\\u000d\n"
         );
-        let items = ItemCounts {
-            total: 5,
-            running: 3,
-            completed: 2,
-            ..ItemCounts::default()
-        };
-        assert_eq!(
-            shown(json!({ "items": items })),
-            "\n  items: 2 of 5 completed, 3 running\n"
-        );
+        let items = ItemCounts { total: 5, running: 3, completed: 2, ..ItemCounts::default() };
+        assert_eq!(shown(json!({ "items": items })), "\n  items: 2 of 5 completed, 3 running\n");
     }
 }

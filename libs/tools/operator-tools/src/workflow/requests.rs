@@ -25,9 +25,7 @@ pub(super) fn is_rejected(error: &anyhow::Error) -> bool {
 /// Fails for a service of an earlier release, which would ignore `dry_run` and act. The schema came with that flag.
 pub(super) async fn require_dry_runs(api: &Gateway) -> anyhow::Result<()> {
     let schema = api.get::<Json>("/workflows/schema.json").await;
-    schema
-        .map(drop)
-        .context("--dry-run: cannot confirm that the service supports it")
+    schema.map(drop).context("--dry-run: cannot confirm that the service supports it")
 }
 
 /// A subcommand for this installation, as a line that can be pasted into a shell.

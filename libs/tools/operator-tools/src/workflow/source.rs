@@ -31,11 +31,7 @@ impl Source {
     /// Reads a file or standard input, in any encoding that editors commonly use.
     pub(super) async fn read(file: &Path) -> anyhow::Result<Self> {
         let is_piped = file == Path::new(STANDARD_INPUT);
-        let name = if is_piped {
-            "<stdin>".into()
-        } else {
-            file.to_string_lossy()
-        };
+        let name = if is_piped { "<stdin>".into() } else { file.to_string_lossy() };
         let (name, path) = (visible_in_line(&name).into_owned(), file.to_owned());
         // On a thread of its own, so that Ctrl-C ends the wait for input.
         let reading = tokio::task::spawn_blocking(move || {
@@ -70,9 +66,7 @@ impl Source {
 /// The part of a line around the character at `index`, and how many columns precede that character.
 fn excerpt(line: &str, index: usize) -> (String, usize) {
     let length = line.chars().count();
-    let start = index
-        .saturating_sub(EXCERPT_MAX / 2)
-        .min(length.saturating_sub(EXCERPT_MAX));
+    let start = index.saturating_sub(EXCERPT_MAX / 2).min(length.saturating_sub(EXCERPT_MAX));
     let shown = |from: usize, to: usize| {
         let part: String = line.chars().take(to).skip(from).collect();
         visible_in_line(&part.replace('\t', " ")).into_owned()
@@ -111,10 +105,7 @@ impl Parsed {
     pub(super) async fn document(file: &Path) -> anyhow::Result<Self> {
         let parsed = Self::new(Source::read(file).await?)?;
         let name = &parsed.source.name;
-        ensure!(
-            parsed.json().is_object(),
-            "{name}: a workflow is an object with id and steps"
-        );
+        ensure!(parsed.json().is_object(), "{name}: a workflow is an object with id and steps");
         Ok(parsed)
     }
 
@@ -125,11 +116,7 @@ impl Parsed {
     /// Shows an error at the place of `field` in this file.
     fn show_at(&self, field: &str, error: &Finding) -> String {
         let (line, column) = self.located.positions.of(field).unzip();
-        let placed = Finding {
-            line,
-            column,
-            ..error.clone()
-        };
+        let placed = Finding { line, column, ..error.clone() };
         self.source.show("error", &placed)
     }
 }
@@ -192,17 +179,13 @@ pub(super) fn explain(error: &anyhow::Error, document: Option<&Parsed>, input: O
     // A check of the text also knows the place inside an expression.
     let checked = document.map(|document| workflow_document::check(&document.source.text).errors);
     let in_document = |mistake: &Finding| {
-        Some(
-            match checked.iter().flatten().find(|own| own.message == mistake.message) {
-                Some(own) => document?.source.show("error", own),
-                None => document?.show_at(&mistake.field, mistake),
-            },
-        )
+        Some(match checked.iter().flatten().find(|own| own.message == mistake.message) {
+            Some(own) => document?.source.show("error", own),
+            None => document?.show_at(&mistake.field, mistake),
+        })
     };
     for mistake in errors {
-        let shown = input
-            .and_then(|input| input.show(mistake))
-            .or_else(|| in_document(mistake));
+        let shown = input.and_then(|input| input.show(mistake)).or_else(|| in_document(mistake));
         let shown = shown.unwrap_or_else(|| format!("error: {}", visible_in_line(&mistake.message)));
         screen::complain_verbatim(shown.trim_end());
     }
@@ -215,13 +198,7 @@ mod tests {
     #[test]
     fn the_mark_is_below_its_character_in_any_line() {
         let long = format!("{}X{}", "é".repeat(500), "b".repeat(500));
-        for (line, index) in [
-            ("a: X", 3),
-            ("\t\u{1b}[2J X", 6),
-            ("X", 0),
-            (&long, 500),
-            (&long[..1001], 500),
-        ] {
+        for (line, index) in [("a: X", 3), ("\t\u{1b}[2J X", 6), ("X", 0), (&long, 500), (&long[..1001], 500)] {
             let (shown, indent) = excerpt(line, index);
             assert_eq!(shown.chars().nth(indent), Some('X'), "{shown}");
             assert!(shown.chars().count() <= EXCERPT_MAX + 2 && !shown.contains(char::is_control));
@@ -253,10 +230,7 @@ mod tests {
             column: Some(1),
         };
         let shown = input.show(&about("input.price")).unwrap();
-        assert!(
-            shown.contains(":2:") && shown.contains("wrong\n 2 | price: 1.10\n"),
-            "{shown}"
-        );
+        assert!(shown.contains(":2:") && shown.contains("wrong\n 2 | price: 1.10\n"), "{shown}");
         assert_eq!(input.show(&about("inputs.price")), None);
     }
 }

@@ -68,13 +68,7 @@ impl Args {
         for step in &steps {
             let error = step.error.as_deref().unwrap_or_default();
             lines.push(format!("{:<24} {:<12}  {error}", step.id.as_str(), step.outcome));
-            if let Some(PlannedRequest {
-                service,
-                method,
-                path,
-                body,
-            }) = &step.request
-            {
+            if let Some(PlannedRequest { service, method, path, body }) = &step.request {
                 lines.push(format!("  {service} {method} {path} {}", inline(body)));
             }
         }
@@ -93,11 +87,7 @@ impl Args {
         let body = self.body(document.as_ref().map(Parsed::json), input.as_ref().map(Input::json));
         // The key ensures that it starts only once, even if a lost response forces a retry.
         let key = format!("{:032x}", rand::random::<u128>());
-        let request = || {
-            api.request(Method::POST, path)
-                .header("idempotency-key", &key)
-                .json(&body)
-        };
+        let request = || api.request(Method::POST, path).header("idempotency-key", &key).json(&body);
         let response = with_retries(async || request().send::<Json>().await).await;
         let response = response.inspect_err(|error| explain(error, document.as_ref(), input.as_ref()))?;
         warn(&response["warnings"]);
@@ -110,10 +100,7 @@ impl Args {
         let has_labels = self.business_key.is_some() || self.data_subject.is_some();
         if has_labels && fields.contains_key("steps") {
             let own_input = fields.remove_entry("input");
-            fields = own_input
-                .into_iter()
-                .chain([("workflow".to_owned(), fields.into())])
-                .collect();
+            fields = own_input.into_iter().chain([("workflow".to_owned(), fields.into())]).collect();
         }
         let texts = [
             ("workflow_definition_id", &self.definition),

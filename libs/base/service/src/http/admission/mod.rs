@@ -132,10 +132,7 @@ impl Admission {
         self.warn();
         let mut response = ApiError::unavailable(OVERLOADED_DETAIL)
             .retry_after_sec(1)
-            .with_header(
-                HeaderName::from_static(OVERLOADED_HEADER),
-                HeaderValue::from_static("1"),
-            )
+            .with_header(HeaderName::from_static(OVERLOADED_HEADER), HeaderValue::from_static("1"))
             .into_response();
         self.close_if_short(&mut response);
         response
@@ -156,9 +153,7 @@ impl Admission {
     /// An idle connection keeps its buffers, which a large body grows to 400 KiB. Only closing it frees them.
     fn close_if_short(&self, response: &mut Response) {
         if !self.gauge.has_room_for(0) {
-            response
-                .headers_mut()
-                .insert(CONNECTION, HeaderValue::from_static("close"));
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
     }
 }
@@ -178,10 +173,7 @@ async fn reserved_until_sent(response: Response, reservation: Reservation) -> Re
     // A body of known length is already in memory, so this neither waits nor copies.
     match to_bytes(body, usize::MAX).await {
         Ok(bytes) => {
-            let unsent = Unsent {
-                bytes,
-                _reservation: reservation,
-            };
+            let unsent = Unsent { bytes, _reservation: reservation };
             Response::from_parts(head, Body::from(Bytes::from_owner(unsent)))
         }
         Err(error) => ApiError::internal(format!("cannot read the response: {error}")).into_response(),

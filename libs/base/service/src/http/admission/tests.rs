@@ -13,10 +13,7 @@ const MIB: usize = 1 << 20;
 const PLACES: usize = 128;
 
 fn admission() -> Arc<Admission> {
-    let gauge = Gauge {
-        limit_bytes: 16 * MIB,
-        resident_bytes: || 0,
-    };
+    let gauge = Gauge { limit_bytes: 16 * MIB, resident_bytes: || 0 };
     Admission::new(gauge, &Metrics::new("test"))
 }
 

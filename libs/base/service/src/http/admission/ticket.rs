@@ -70,12 +70,7 @@ impl Ticket {
         if body.is_end_stream() {
             return body;
         }
-        Body::new(MeteredBody {
-            body,
-            ticket: Arc::clone(self),
-            received_bytes: 0,
-            idle: None,
-        })
+        Body::new(MeteredBody { body, ticket: Arc::clone(self), received_bytes: 0, idle: None })
     }
 }
 
@@ -104,19 +99,12 @@ impl HttpBody for MeteredBody {
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         let Poll::Ready(next) = Pin::new(&mut self.body).poll_frame(cx) else {
-            ready!(
-                self.idle
-                    .get_or_insert_with(|| Box::pin(sleep(BODY_IDLE)))
-                    .as_mut()
-                    .poll(cx)
-            );
+            ready!(self.idle.get_or_insert_with(|| Box::pin(sleep(BODY_IDLE))).as_mut().poll(cx));
             return Poll::Ready(Some(Err(self.interrupt(Interruption::Idle))));
         };
         self.idle = None;
         if let Some(Ok(frame)) = &next {
-            self.received_bytes = self
-                .received_bytes
-                .saturating_add(frame.data_ref().map_or(0, Bytes::len));
+            self.received_bytes = self.received_bytes.saturating_add(frame.data_ref().map_or(0, Bytes::len));
             // A declared body is checked again too, because others may have grown far beyond their estimates when they were parsed.
             if !self.ticket.cover(self.received_bytes) {
                 return Poll::Ready(Some(Err(self.interrupt(Interruption::NoRoom))));

@@ -54,10 +54,7 @@ fn operation(entry: &Entry, schemas: &mut Schemas) -> Value {
         operation = operation.takes(schema);
     }
     let responses = responses(spec);
-    assert!(
-        !responses.is_empty(),
-        "{route} has no response; use `response` or `content`"
-    );
+    assert!(!responses.is_empty(), "{route} has no response; use `response` or `content`");
     for response in responses {
         let (status, description) = (response.status, &response.description);
         operation = match response.content {

@@ -88,8 +88,6 @@ pub(super) fn add_error(operation: &mut Value, status: u16) {
 
 /// The name of an error response in the document, such as `TooManyRequests`.
 pub(super) fn response_name(status: u16) -> String {
-    let reason = StatusCode::from_u16(status)
-        .ok()
-        .and_then(|status| status.canonical_reason());
+    let reason = StatusCode::from_u16(status).ok().and_then(|status| status.canonical_reason());
     reason.unwrap_or("Error").replace(' ', "")
 }

@@ -50,9 +50,7 @@ impl Schemas {
     /// Whether the schema of a request lists its fields, and allows others.
     pub(super) fn has_open_fields(&self, schema: &Value) -> bool {
         let name = schema["$ref"].as_str().and_then(|path| path.strip_prefix(COMPONENTS));
-        let schema = name
-            .and_then(|name| self.requests.definitions().get(name))
-            .unwrap_or(schema);
+        let schema = name.and_then(|name| self.requests.definitions().get(name)).unwrap_or(schema);
         schema["properties"].is_object() && schema["additionalProperties"].is_null()
     }
 
@@ -64,10 +62,7 @@ impl Schemas {
             let earlier = self.seen.insert(name.clone(), definition.clone());
             // Within one schema, schemars numbers the second type of a name.
             let is_taken = earlier.is_some_and(|it| it != *definition) || definitions.contains_key(&format!("{name}2"));
-            assert!(
-                !is_taken,
-                "two types claim the schema name {name}; use #[schemars(rename)]"
-            );
+            assert!(!is_taken, "two types claim the schema name {name}; use #[schemars(rename)]");
         }
     }
 
@@ -84,10 +79,7 @@ impl Schemas {
             !differing.contains(name) && requests.get(name).is_some_and(|request| *request != response)
         }) {
             let renamed = format!("{name}{OUTPUT_SUFFIX}");
-            assert!(
-                !self.seen.contains_key(&renamed),
-                "two types claim the schema name {renamed}"
-            );
+            assert!(!self.seen.contains_key(&renamed), "two types claim the schema name {renamed}");
             differing.insert(name.clone());
         }
 
@@ -114,8 +106,7 @@ pub(super) fn inlined(schema: SchemaFn) -> Value {
 
 fn definitions(generator: &mut SchemaGenerator, steps: &[fn(&mut Schema)]) -> Map<String, Value> {
     let all = generator.take_definitions(false).into_iter();
-    all.map(|(name, schema)| (name, transformed(schema, steps)))
-        .cold_collect()
+    all.map(|(name, schema)| (name, transformed(schema, steps))).cold_collect()
 }
 
 fn transformed(schema: Value, steps: &[fn(&mut Schema)]) -> Value {
@@ -249,10 +240,7 @@ fn add_integer_bounds(schema: &mut Schema) {
 /// The width of a Rust number is no part of the API.
 fn remove_number_format(schema: &mut Schema) {
     let format = schema.get("format").and_then(Value::as_str).unwrap_or_default();
-    if ["int", "uint", "float", "double"]
-        .iter()
-        .any(|it| format.starts_with(it))
-    {
+    if ["int", "uint", "float", "double"].iter().any(|it| format.starts_with(it)) {
         schema.remove("format");
     }
 }

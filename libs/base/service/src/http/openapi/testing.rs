@@ -56,9 +56,7 @@ fn gather_references<'a>(value: &'a Value, found: &mut BTreeSet<&'a str>) {
 #[must_use]
 pub fn described(document: &Document) -> BTreeSet<String> {
     let paths = fields(&document.json["paths"]);
-    paths
-        .flat_map(|(path, operations)| fields(operations).map(move |(method, _)| call(method, path)))
-        .collect()
+    paths.flat_map(|(path, operations)| fields(operations).map(move |(method, _)| call(method, path))).collect()
 }
 
 /// The calls that an axum router, or a service around it, has routes for. HEAD is left out, because every GET route has

@@ -61,14 +61,8 @@ async fn untyped() -> Response {
 }
 
 fn document(routes: &Routes) -> Value {
-    let about = About {
-        title: "Notes",
-        version: "1",
-        summary: "",
-        description: "",
-        tags: &[("notes", "")],
-        errors: &[],
-    };
+    let about =
+        About { title: "Notes", version: "1", summary: "", description: "", tags: &[("notes", "")], errors: &[] };
     Document::derive::<Error>(&about, [routes.table()]).json
 }
 
@@ -79,18 +73,12 @@ fn document_of(route: Route<()>) -> Value {
 #[test]
 fn bodies_follow_from_the_signature_in_each_direction() {
     let document = document_of(post("/folders", Right::Admin, create).doc("create", "Create"));
-    let (operation, schemas) = (
-        &document["paths"]["/folders"]["post"],
-        &document["components"]["schemas"],
-    );
+    let (operation, schemas) = (&document["paths"]["/folders"]["post"], &document["components"]["schemas"]);
     let schema = |body: &Value| body["content"]["application/json"]["schema"].clone();
     assert_eq!(schema(&operation["requestBody"]), named("Folder"));
     assert_eq!(schema(&operation["responses"]["201"]), named("FolderOutput"));
     assert!(operation["responses"]["200"].is_null() && operation["responses"]["413"].is_object());
-    assert_eq!(
-        schemas["FolderOutput"]["properties"]["notes"]["items"],
-        named("NoteOutput")
-    );
+    assert_eq!(schemas["FolderOutput"]["properties"]["notes"]["items"], named("NoteOutput"));
 
     let (request, response) = (&schemas["Note"], &schemas["NoteOutput"]);
     assert_eq!(request["required"], json!(["size", "kind"]));

@@ -15,9 +15,7 @@ pub(crate) struct Boxed<S>(Arc<dyn Fn(Request, S) -> Responding + Send + Sync>);
 
 impl<S> Boxed<S> {
     pub(crate) fn new<T>(handler: impl Handler<T, S>) -> Self {
-        Self(Arc::new(move |request, state| {
-            Box::pin(handler.clone().call(request, state))
-        }))
+        Self(Arc::new(move |request, state| Box::pin(handler.clone().call(request, state))))
     }
 }
 

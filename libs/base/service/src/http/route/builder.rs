@@ -113,11 +113,7 @@ impl<S> Route<S> {
     }
 
     fn responds(mut self, status: u16, description: &str, content: Content) -> Self {
-        self.entry.spec.responses.push(ResponseSpec {
-            status,
-            description: description.to_owned(),
-            content,
-        });
+        self.entry.spec.responses.push(ResponseSpec { status, description: description.to_owned(), content });
         self
     }
 

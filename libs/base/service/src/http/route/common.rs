@@ -44,9 +44,11 @@ pub fn ready<S: Clone + Send + Sync + 'static>(path: &str, tasks: Tasks) -> Rout
 
 /// The metrics. [`Server`](crate::http::Server) serves them at `/metrics`.
 pub fn metrics<S: Clone + Send + Sync + 'static>(path: &str, metrics: Metrics) -> Route<S> {
-    get(path, Right::Metrics, move || rendered(metrics))
-        .doc("getMetrics", "Get metrics for Prometheus")
-        .content(200, "application/openmetrics-text", "The metrics")
+    get(path, Right::Metrics, move || rendered(metrics)).doc("getMetrics", "Get metrics for Prometheus").content(
+        200,
+        "application/openmetrics-text",
+        "The metrics",
+    )
 }
 
 /// A server's OpenAPI document.

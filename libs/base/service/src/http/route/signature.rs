@@ -73,16 +73,8 @@ macro_rules! methods {
 methods!(get GET, post POST, put PUT, patch PATCH, delete DELETE);
 
 pub(crate) fn undescribed<S>(method: Method, path: &str, right: Right, handler: MethodRouter<S>) -> Route<S> {
-    let spec = Spec {
-        effect: Effect::of(&method),
-        ..Spec::default()
-    };
-    let entry = Entry {
-        method,
-        path: path.to_owned(),
-        right,
-        spec,
-    };
+    let spec = Spec { effect: Effect::of(&method), ..Spec::default() };
+    let entry = Entry { method, path: path.to_owned(), right, spec };
     Route { entry, handler }
 }
 

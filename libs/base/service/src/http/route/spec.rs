@@ -13,11 +13,7 @@ pub(crate) type SchemaFn = fn(&mut SchemaGenerator) -> Schema;
 
 /// Servers embed their finished documents, so only builds for tests contain the code of the schemas.
 pub(crate) fn schema_of<T: JsonSchema + ?Sized>() -> SchemaFn {
-    if cfg!(feature = "testing") {
-        SchemaGenerator::subschema_for::<T>
-    } else {
-        |_| Schema::default()
-    }
+    if cfg!(feature = "testing") { SchemaGenerator::subschema_for::<T> } else { |_| Schema::default() }
 }
 
 /// A row of the route table.
@@ -82,11 +78,6 @@ pub(crate) enum Content {
 
 impl Header {
     pub(crate) fn new(name: &str, description: &str, schema: SchemaFn, is_required: bool) -> Self {
-        Self {
-            name: name.to_owned(),
-            description: description.to_owned(),
-            schema,
-            is_required,
-        }
+        Self { name: name.to_owned(), description: description.to_owned(), schema, is_required }
     }
 }

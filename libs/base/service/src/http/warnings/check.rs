@@ -49,10 +49,7 @@ impl Warnings {
         }
         let mut wrappers = fields_of(json).into_iter().filter(|(name, _)| unknown.contains(name));
         let nested = wrappers.find_map(|(name, value)| dry_run_in(&name, value));
-        nested.map_or_else(
-            || self.check_recipients(&unknown, json),
-            |unknown| Err(unknown.rejection()),
-        )
+        nested.map_or_else(|| self.check_recipients(&unknown, json), |unknown| Err(unknown.rejection()))
     }
 
     fn check_recipients(&self, unknown: &[String], json: &[u8]) -> Result<(), ApiError> {

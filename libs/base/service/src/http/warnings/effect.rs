@@ -6,14 +6,8 @@ use super::names::{Kind, Unknown, plain};
 use super::recipients::is_limit;
 
 /// The conditions that no sender's own field is called, in lower case and without separators.
-const UNMISTAKABLE_CONDITIONS: [&str; 6] = [
-    "ifmatch",
-    "ifnonematch",
-    "ifnotexists",
-    "ifrevision",
-    "ifunmodifiedsince",
-    "ifversion",
-];
+const UNMISTAKABLE_CONDITIONS: [&str; 6] =
+    ["ifmatch", "ifnonematch", "ifnotexists", "ifrevision", "ifunmodifiedsince", "ifversion"];
 
 /// What a route does. It decides whether a parameter, field, body or condition that the route does not know is rejected.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

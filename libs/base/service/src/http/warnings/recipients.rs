@@ -40,11 +40,7 @@ pub(super) struct Search<'a> {
 impl<'a> Search<'a> {
     pub(super) fn new(unknown: &[String], tenant: &'a str, is_message: bool) -> Self {
         let unknown = unknown.iter().map(|path| without_indexes(path)).collect();
-        Self {
-            unknown,
-            tenant,
-            is_message,
-        }
+        Self { unknown, tenant, is_message }
     }
 
     /// The first limit that is an unknown field, or inside one.

@@ -40,12 +40,7 @@ struct Page {
 async fn trip(warnings: Warnings, Query(page): Query<Page>, Json(trip): Json<Trip>) -> Result<Response, ApiError> {
     warnings.reject_misspelt(&["destinations"])?;
     let stops = trip.stops.iter().flatten().chain(trip.named.values());
-    let read = json!([
-        page.limit,
-        trip.weight,
-        stops.map(|stop| stop.lat).sum::<f64>(),
-        trip.destinations
-    ]);
+    let read = json!([page.limit, trip.weight, stops.map(|stop| stop.lat).sum::<f64>(), trip.destinations]);
     let data = trip.data.as_deref().map_or("null", RawValue::get);
     let body = format!(r#"{{"read":{read},"warnings":["own"],"data":{data}}}"#);
     Ok(([(CONTENT_TYPE, "application/json")], body).into_response())
@@ -59,15 +54,9 @@ async fn post(target: &str, body: &str) -> (StatusCode, Vec<String>, String) {
 async fn send(request: http::request::Builder, body: &str) -> (StatusCode, Vec<String>, String) {
     let described = [Effect::Read, Effect::Stop, Effect::Change, Effect::Bulk].map(|effect| {
         let bare = route::post(&format!("/{effect:?}/bare"), Right::Public, async || Json(1));
-        let typed = route::post(
-            &format!("/{effect:?}/typed"),
-            Right::Public,
-            async |_: Query<Page>, _: Json<Stop>| Json(1),
-        );
-        [
-            bare.effect(effect),
-            typed.effect(effect).header::<String>("If-Match", ""),
-        ]
+        let typed =
+            route::post(&format!("/{effect:?}/typed"), Right::Public, async |_: Query<Page>, _: Json<Stop>| Json(1));
+        [bare.effect(effect), typed.effect(effect).header::<String>("If-Match", "")]
     });
     let routes = Routes::new()
         .group("effects", described.into_iter().flatten())
@@ -76,11 +65,7 @@ async fn send(request: http::request::Builder, body: &str) -> (StatusCode, Vec<S
         .post("/empty", Right::Public, async || Json(json!({})));
     let router = Server::new(Tasks::new(Shutdown::new()), Metrics::new("test"), 1 << 20, None).router(routes);
     let request = request.body(Body::from(body.to_owned())).unwrap();
-    let (head, body) = TowerToHyperService::new(router)
-        .call(request)
-        .await
-        .unwrap()
-        .into_parts();
+    let (head, body) = TowerToHyperService::new(router).call(request).await.unwrap().into_parts();
     let headers = head.headers.get_all(WARNING_HEADER).iter();
     let headers = headers.map(|value| value.to_str().unwrap().to_owned()).collect();
     let body = to_bytes(body, usize::MAX).await.unwrap();
@@ -92,10 +77,7 @@ async fn a_correct_request_gets_no_warning() {
     let body = r#"{"weight":1,"stops":[{"latitude":2}],"data":{"any":{"thing":1}}}"#;
     let (status, headers, body) = post("/trip?limit=3", body).await;
     assert_eq!((status, headers), (StatusCode::OK, vec![]));
-    assert!(
-        body.starts_with(r#"{"read":[3,1,2.0,[]],"warnings":["own"],"#),
-        "{body}"
-    );
+    assert!(body.starts_with(r#"{"read":[3,1,2.0,[]],"warnings":["own"],"#), "{body}");
     assert_eq!(post("/empty?", "{}").await, (StatusCode::OK, vec![], "{}".to_owned()));
 }
 
@@ -118,10 +100,7 @@ async fn unknown_names_are_reported_with_path_and_nearest_name() {
 #[tokio::test]
 async fn a_route_without_query_or_body_says_that_it_ignored_them() {
     let (_, headers, body) = post("/list?force=1", r#"{"reason":"x"}"#).await;
-    let expected = [
-        "the request body is ignored; this route takes none",
-        r#"unknown parameter "force" is ignored"#,
-    ];
+    let expected = ["the request body is ignored; this route takes none", r#"unknown parameter "force" is ignored"#];
     assert_eq!((headers, body.as_str()), (expected.map(str::to_owned).into(), "[1]"));
     let (_, _, body) = post("/empty?force=1", "").await;
     assert_eq!(body, json!({"warnings": [expected[1]]}).to_string());
@@ -176,12 +155,7 @@ async fn the_effect_decides_between_a_warning_and_a_rejection() {
         ("", "accept", "\u{feff}{\"ifStatus\":1}", restriction),
         ("", "accept", r#"{"a":1,"options":{"validate_only":true}}"#, restriction),
         ("drone=1", "accept", "{}", other),
-        (
-            "",
-            "accept",
-            r#"{"version":1,"iface":1,"rerun":1,"dry_ice":1,"expected_at":1}"#,
-            other,
-        ),
+        ("", "accept", r#"{"version":1,"iface":1,"rerun":1,"dry_ice":1,"expected_at":1}"#, other),
     ] {
         for effect in ["Read", "Stop", "Change", "Bulk"] {
             for route in ["bare", "typed"] {
@@ -257,15 +231,9 @@ fn an_error_has_the_path_that_serde_path_to_error_finds() {
         r#"{"numbered":{"7":{"x":null}}}"#,
     ] {
         let mut reader = serde_json::Deserializer::from_str(json);
-        let expected = serde_path_to_error::deserialize::<_, Drawing>(&mut reader)
-            .err()
-            .unwrap();
+        let expected = serde_path_to_error::deserialize::<_, Drawing>(&mut reader).err().unwrap();
         let found = Warnings::default().parse::<Drawing>("", json.as_bytes()).err().unwrap();
-        assert_eq!(
-            found.path,
-            expected.path().to_string().trim_start_matches('.'),
-            "{json}"
-        );
+        assert_eq!(found.path, expected.path().to_string().trim_start_matches('.'), "{json}");
         assert_eq!(found.error.to_string(), expected.inner().to_string());
     }
     // That crate writes `?` for a key that is an enum.

@@ -27,11 +27,7 @@ pub(super) struct Trail {
 
 impl Trail {
     pub(super) fn below(path: &str) -> Self {
-        Self {
-            path: path.to_owned(),
-            unfinished_len: path.len(),
-            ..Self::default()
-        }
+        Self { path: path.to_owned(), unfinished_len: path.len(), ..Self::default() }
     }
 
     /// Wraps a deserializer.
@@ -40,11 +36,7 @@ impl Trail {
     }
 
     fn wrap<X>(&mut self, inner: X, part: Part) -> Watch<'_, X> {
-        Watch {
-            inner,
-            trail: self,
-            part,
-        }
+        Watch { inner, trail: self, part }
     }
 
     pub(super) fn into_unfinished_path(mut self) -> String {
@@ -96,11 +88,7 @@ impl Trail {
 
     fn note(&mut self, parent_len: usize, known: Names) {
         let (parent, name) = self.path.split_at(parent_len);
-        let name = if parent.is_empty() {
-            name
-        } else {
-            name.strip_prefix('.').unwrap_or(name)
-        };
+        let name = if parent.is_empty() { name } else { name.strip_prefix('.').unwrap_or(name) };
         // A known field may be skipped on purpose.
         if self.unknown.len() > UNKNOWN_MAX || known.contains(&name) {
             return;
@@ -231,12 +219,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Watch<'_, V> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, inner: A) -> Result<V::Value, A::Error> {
-        self.inner.visit_seq(Items {
-            inner,
-            path_len: self.trail.path.len(),
-            trail: self.trail,
-            next: 0,
-        })
+        self.inner.visit_seq(Items { inner, path_len: self.trail.path.len(), trail: self.trail, next: 0 })
     }
 
     fn visit_map<A: MapAccess<'de>>(self, inner: A) -> Result<V::Value, A::Error> {
@@ -244,12 +227,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Watch<'_, V> {
             Part::Struct(fields) => fields,
             _ => &[],
         };
-        self.inner.visit_map(Entries {
-            inner,
-            path_len: self.trail.path.len(),
-            trail: self.trail,
-            known,
-        })
+        self.inner.visit_map(Entries { inner, path_len: self.trail.path.len(), trail: self.trail, known })
     }
 }
 
@@ -295,8 +273,7 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Watch<'_, A> {
 
     fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value, A::Error> {
         self.trail.begin_value();
-        self.inner
-            .struct_variant(fields, self.trail.wrap(visitor, Part::Struct(fields)))
+        self.inner.struct_variant(fields, self.trail.wrap(visitor, Part::Struct(fields)))
     }
 }
 
@@ -343,10 +320,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Entries<'_, A> {
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
-        let part = Part::Field {
-            parent_len: self.path_len,
-            known: self.known,
-        };
+        let part = Part::Field { parent_len: self.path_len, known: self.known };
         self.trail.begin_value();
         let value = self.inner.next_value_seed(self.trail.wrap(seed, part));
         self.trail.end_value(self.path_len, value.is_ok());

@@ -63,9 +63,7 @@ impl Situation<'_> {
         if is_parked || waits_for_order || self.reaches_open_charger(is_sheltering) {
             return None;
         }
-        let shelter = self
-            .shelter()
-            .filter(|shelter| shelter.km + GAIN_MIN_KM < self.open_charger_km())?;
+        let shelter = self.shelter().filter(|shelter| shelter.km + GAIN_MIN_KM < self.open_charger_km())?;
         if let Some(order) = order.filter(|order| self.delivers_first(order)) {
             return Some(Choice::proceed(Task::Deliver(order.destination)));
         }
@@ -134,9 +132,7 @@ impl Situation<'_> {
     }
 
     fn open_charger_km(&self) -> f64 {
-        self.zones
-            .nearest_charge(self.drone.pos)
-            .map_or(f64::INFINITY, |(_, km)| km)
+        self.zones.nearest_charge(self.drone.pos).map_or(f64::INFINITY, |(_, km)| km)
     }
 
     fn flight_sec(&self, km: f64) -> f64 {

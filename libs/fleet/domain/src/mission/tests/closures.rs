@@ -7,22 +7,15 @@ use crate::mission::GoalAction;
 use crate::no_fly::Period;
 
 fn two_minutes_in(notice_sec: f64) -> Period {
-    Period {
-        from: Some(NOW + notice_sec),
-        until: Some(NOW + notice_sec + 120.0),
-        weekly: Vec::new(),
-    }
+    Period { from: Some(NOW + notice_sec), until: Some(NOW + notice_sec + 120.0), weekly: Vec::new() }
 }
 
 #[test]
 fn a_drone_flies_to_the_closing_depot_if_it_arrives_in_time() {
     // The flight takes 50 s.
-    for (landed, notice_sec, flies) in [
-        (false, 55.0, true),
-        (false, 45.0, false),
-        (true, 105.0, true),
-        (true, 55.0, false),
-    ] {
+    for (landed, notice_sec, flies) in
+        [(false, 55.0, true), (false, 45.0, false), (true, 105.0, true), (true, 55.0, false)]
+    {
         let mut flight = Flight::fetching(60.0, 10.0, &[0.0, 60.0]);
         flight.drone = flight.drone.release("a").unwrap().with_landed(Some(landed));
         flight.close(0.0, 0.5, two_minutes_in(notice_sec));
@@ -61,11 +54,9 @@ fn an_announced_wall_is_crossed_if_the_detour_is_too_long() {
 
 #[test]
 fn a_parcel_is_delivered_first_if_time_and_battery_allow_it_and_else_waits_at_the_depot() {
-    for (battery, notice_sec, action) in [
-        (95.0, 1_500.0, GoalAction::Deliver),
-        (95.0, 300.0, GoalAction::Charge),
-        (15.0, 1_500.0, GoalAction::Charge),
-    ] {
+    for (battery, notice_sec, action) in
+        [(95.0, 1_500.0, GoalAction::Deliver), (95.0, 300.0, GoalAction::Charge), (15.0, 1_500.0, GoalAction::Charge)]
+    {
         let mut flight = Flight::loaded(battery, 4.0, &[0.0]);
         flight.close(0.0, 0.5, two_minutes_in(notice_sec));
         assert_eq!(flight.fly(1.0), [action]);

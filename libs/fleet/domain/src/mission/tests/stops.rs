@@ -42,10 +42,7 @@ fn the_later_of_a_stop_and_a_recall_decides_even_if_clocks_disagree() {
         assert_eq!(flight.report().waypoints, [at(0.0)]);
         let stop = flight.drone.out_of_service.take().unwrap();
         flight.drone.out_of_service = Some(stop.after(flight.drone.recall, now));
-        assert_eq!(
-            (flight.report().waypoints, flight.drone.status),
-            (vec![], DroneStatus::Idle)
-        );
+        assert_eq!((flight.report().waypoints, flight.drone.status), (vec![], DroneStatus::Idle));
     }
 }
 
@@ -68,13 +65,9 @@ fn a_held_drone_counts_as_flying_only_if_it_has_both_moved_and_drained() {
         let mut flight = Flight::loaded(100.0, 10.0, &[charger_km]);
         flight.drone = flight.drone.with_landed(landed).taken_out(None, NOW);
         assert_eq!(flight.report().waypoints, []);
-        for (km, battery, flies) in [
-            (1.0, 100.0, false),
-            (1.07, 100.0, false),
-            (1.0, 90.0, false),
-            (1.2, 89.0, false),
-            (1.2, 88.0, true),
-        ] {
+        for (km, battery, flies) in
+            [(1.0, 100.0, false), (1.07, 100.0, false), (1.0, 90.0, false), (1.2, 89.0, false), (1.2, 88.0, true)]
+        {
             let before = flight.drone.clone();
             let at_charge = at(km).is_at_charge(at(charger_km));
             flight.drone = before.with_landed(None).moved(at(km), battery, at_charge);
@@ -106,10 +99,7 @@ fn hold(flight: &mut Flight) {
 
 #[test]
 fn an_unreadable_hold_allows_no_take_off_even_after_a_recall() {
-    for mut flight in [
-        Flight::fetching(100.0, 10.0, &[0.0]),
-        Flight::loaded(100.0, 10.0, &[0.0]),
-    ] {
+    for mut flight in [Flight::fetching(100.0, 10.0, &[0.0]), Flight::loaded(100.0, 10.0, &[0.0])] {
         flight.drone = flight.drone.with_landed(Some(true)).recalled(None, NOW);
         hold(&mut flight);
         for _ in 0..2 {

@@ -67,10 +67,8 @@ fn a_seam_between_districts_is_crossed_but_not_a_strait_or_a_hole() {
     let districts = |gap_m: f64| vec![block((0.0, 0.0), (1e3, 1e3)), block((1e3 + gap_m, 0.0), (2e3, 1e3))];
     assert_eq!(city(districts(4.0), vec![]).way(from, to), Way::straight(from, to));
     assert_eq!(city(districts(50.0), vec![]).way(from, to), Way::none(from, from));
-    let holed = NoFlyZone {
-        holes: vec![block((500.0, 200.0), (1_500.0, 800.0)).vertices],
-        ..block((0.0, 0.0), (2e3, 1e3))
-    };
+    let holed =
+        NoFlyZone { holes: vec![block((500.0, 200.0), (1_500.0, 800.0)).vertices], ..block((0.0, 0.0), (2e3, 1e3)) };
     assert!(km_outside(&city(vec![holed], vec![]), from, to) <= 0.0);
 }
 
@@ -139,10 +137,7 @@ fn a_waypoint_that_was_reached_is_not_given_again() {
     let next = |here| city.no_fly.way_with_clearance(here, goal).waypoints()[0];
     let corner = next(at(500.0, 4_500.0));
     for deg in [0.0, 1e-14, -1e-14, 5e-8, -5e-8] {
-        for here in [
-            Point::new(corner.lat + deg, corner.lon),
-            Point::new(corner.lat, corner.lon + deg),
-        ] {
+        for here in [Point::new(corner.lat + deg, corner.lon), Point::new(corner.lat, corner.lon + deg)] {
             assert!(here.distance_km(next(here)) > 0.001, "{deg}");
         }
     }

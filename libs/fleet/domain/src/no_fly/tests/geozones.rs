@@ -41,9 +41,7 @@ fn grown(zones: Vec<NoFlyZone>) -> NoFly {
 /// The edges of a ring in km from `origin`.
 fn edges(ring: &[Point], origin: Point) -> impl Iterator<Item = ([f64; 2], [f64; 2])> + '_ {
     let ends = ring.iter().cycle().skip(1);
-    ring.iter()
-        .zip(ends)
-        .map(move |(a, b)| (km_from(origin, *a), km_from(origin, *b)))
+    ring.iter().zip(ends).map(move |(a, b)| (km_from(origin, *a), km_from(origin, *b)))
 }
 
 fn km_from(origin: Point, p: Point) -> [f64; 2] {
@@ -52,10 +50,7 @@ fn km_from(origin: Point, p: Point) -> [f64; 2] {
 }
 
 fn rings(zones: &NoFly) -> impl Iterator<Item = &Vec<Point>> {
-    zones
-        .zones()
-        .iter()
-        .flat_map(|zone| zone.holes.iter().chain([&zone.vertices]))
+    zones.zones().iter().flat_map(|zone| zone.holes.iter().chain([&zone.vertices]))
 }
 
 /// By the sum of the angles under which the edges are seen.
@@ -79,22 +74,13 @@ fn apart_km(zones: &NoFly, (from, to): (Point, Point)) -> f64 {
     let (a, b) = ([0.0; 2], km_from(from, to));
     let apart = |(c, d)| {
         let is_crossed = side(a, b, c) * side(a, b, d) < 0.0 && side(c, d, a) * side(c, d, b) < 0.0;
-        if is_crossed {
-            0.0
-        } else {
-            km(a, b, c).min(km(c, d, a)).min(km(c, d, b)).min(km(a, b, d))
-        }
+        if is_crossed { 0.0 } else { km(a, b, c).min(km(c, d, a)).min(km(c, d, b)).min(km(a, b, d)) }
     };
-    rings(zones)
-        .flat_map(|ring| edges(ring, from))
-        .map(apart)
-        .fold(f64::INFINITY, f64::min)
+    rings(zones).flat_map(|ring| edges(ring, from)).map(apart).fold(f64::INFINITY, f64::min)
 }
 
 fn clearance_km(zones: &NoFly, way: &Way) -> f64 {
-    way.pieces()
-        .map(|piece| apart_km(zones, piece))
-        .fold(f64::INFINITY, f64::min)
+    way.pieces().map(|piece| apart_km(zones, piece)).fold(f64::INFINITY, f64::min)
 }
 
 /// Flies as the simulator does, routing again after each step. No step may touch an edge or fail to shorten the rest.
@@ -125,22 +111,14 @@ fn steps(zones: &NoFly, (mut here, to): (Point, Point), step_km: f64) -> usize {
 /// Up to a dozen zones anywhere in the city: closed rings with repeated corners, stars with holes, and rings that cross themselves.
 fn irregular_zones() -> impl Strategy<Value = NoFly> {
     let middle = (-7_000.0..7_000.0_f64, -7_000.0..7_000.0_f64);
-    let star = (
-        middle,
-        prop::collection::vec(0.3..1.0_f64, 4..30),
-        100.0..4_000.0_f64,
-        any::<bool>(),
-    );
+    let star = (middle, prop::collection::vec(0.3..1.0_f64, 4..30), 100.0..4_000.0_f64, any::<bool>());
     let star = star.prop_map(|(middle, radii, size_m, has_hole)| {
         let count = u32::try_from(radii.len()).unwrap();
         let mut vertices = ring(count, middle, |corner| size_m * radii[corner as usize]);
         vertices.insert(1, Point::new(vertices[0].lat + 1e-9, vertices[0].lon));
         vertices.extend([vertices[0]; 2]);
         let holes = Vec::from_iter(has_hole.then(|| ring(5, middle, |_| size_m * 0.2)));
-        NoFlyZone {
-            holes,
-            ..NoFlyZone::new(vertices)
-        }
+        NoFlyZone { holes, ..NoFlyZone::new(vertices) }
     });
     let tangle = prop::option::weighted(0.3, prop::collection::vec(place(), 4..7).prop_map(NoFlyZone::new));
     (prop::collection::vec(star, 1..12), tangle)
@@ -149,9 +127,7 @@ fn irregular_zones() -> impl Strategy<Value = NoFly> {
 
 #[test]
 fn a_closed_ring_gives_the_routes_of_the_open_one() {
-    let closed: NoFly = "41.88,12.47 41.88,12.49 41.88,12.49 41.90,12.49 41.90,12.47 41.88,12.47"
-        .parse()
-        .unwrap();
+    let closed: NoFly = "41.88,12.47 41.88,12.49 41.88,12.49 41.90,12.49 41.90,12.47 41.88,12.47".parse().unwrap();
     let (a, b) = (Point::new(41.89, 12.45), Point::new(41.895, 12.51));
     assert_eq!(closed.way(a, b), square().way(a, b));
     assert_eq!(closed.zones()[0].vertices.len(), 6);
@@ -160,17 +136,11 @@ fn a_closed_ring_gives_the_routes_of_the_open_one() {
 #[test]
 fn no_route_leads_between_touching_zones() {
     for gap_m in [-5.0, 0.0, 0.01, 0.9] {
-        let zones = grown(vec![
-            block((-500.0, 0.0), (0.0, 100.0)),
-            block((gap_m, 0.0), (500.0, 100.0)),
-        ]);
+        let zones = grown(vec![block((-500.0, 0.0), (0.0, 100.0)), block((gap_m, 0.0), (500.0, 100.0))]);
         let ends = (at(-20.0, -50.0), at(20.0, 150.0));
         assert!(zones.way_km(ends.0, ends.1) > 1.0, "{gap_m} m");
         fly(&zones, ends, 0.01);
-        assert!(
-            steps(&zones, (at(0.0, 30.0), at(-300.0, -300.0)), 0.01) < 50,
-            "from the seam"
-        );
+        assert!(steps(&zones, (at(0.0, 30.0), at(-300.0, -300.0)), 0.01) < 50, "from the seam");
     }
 }
 
@@ -181,20 +151,13 @@ fn a_street_of_four_metres_stays_open() {
     let (from, to) = (at(-20.0, -50.0), at(20.0, 150.0));
     assert!(zones.way_km(from, to) < 0.22);
     fly(&zones, (from, to), 0.002);
-    assert_eq!(
-        zones.way_with_clearance(from, to),
-        zones.way(from, to),
-        "the detour is too long"
-    );
+    assert_eq!(zones.way_with_clearance(from, to), zones.way(from, to), "the detour is too long");
 }
 
 #[test]
 fn a_hole_is_reached_only_from_inside() {
     let holes = vec![block((-500.0, -500.0), (500.0, 500.0)).vertices];
-    let wall = NoFlyZone {
-        holes,
-        ..block((-1_000.0, -1_000.0), (1_000.0, 1_000.0))
-    };
+    let wall = NoFlyZone { holes, ..block((-1_000.0, -1_000.0), (1_000.0, 1_000.0)) };
     let zones = grown(vec![wall, block((-100.0, -100.0), (100.0, 100.0))]);
     let (west, east, outside) = (at(-499.8, 0.0), at(300.0, 10.0), at(2_000.0, 0.0));
     assert_eq!((zones.zone_of(west), zones.zone_of(at(0.0, 0.0))), (None, Some(1)));
@@ -203,10 +166,7 @@ fn a_hole_is_reached_only_from_inside() {
     for (from, to) in [(west, outside), (outside, east)] {
         let way = zones.way_with_clearance(from, to);
         assert!(!way.exists() && way.km().is_infinite() && zones.way_km(from, to).is_infinite());
-        assert_eq!(
-            (way.after(5.0), way.after(way.km()), way.waypoints()),
-            ((from, 0.0), (from, 0.0), vec![])
-        );
+        assert_eq!((way.after(5.0), way.after(way.km()), way.waypoints()), ((from, 0.0), (from, 0.0), vec![]));
     }
     // The hole is nearer, but no route leads on from there.
     let covered = at(600.0, 0.0);
@@ -227,11 +187,7 @@ fn the_way_out_of_a_zone_does_not_cross_a_hole() {
 
 #[test]
 fn the_way_out_of_a_zone_does_not_cross_a_street_within_the_clearance() {
-    let zones = NoFly::new(vec![
-        block((-1_000.0, -30.0), (0.0, 30.0)),
-        block((6.0, -30.0), (10.0, 30.0)),
-    ])
-    .unwrap();
+    let zones = NoFly::new(vec![block((-1_000.0, -30.0), (0.0, 30.0)), block((6.0, -30.0), (10.0, 30.0))]).unwrap();
     let way = zones.way_with_clearance(at(-2.0, 0.0), at(500.0, 0.0));
     let beyond_the_street = NoFly::new(zones.zones()[1..].to_vec()).unwrap();
     assert!(way.exists());
@@ -245,22 +201,13 @@ fn the_way_out_of_a_zone_does_not_cross_a_street_within_the_clearance() {
 fn a_drone_without_a_route_still_leaves_the_zone_that_it_is_in() {
     let mut zones = vec![block((5_000.0, 0.0), (6_000.0, 1_000.0))];
     for side in [-500.0, 400.0] {
-        zones.extend([
-            block((side, -500.0), (side + 100.0, 500.0)),
-            block((-500.0, side), (500.0, side + 100.0)),
-        ]);
+        zones.extend([block((side, -500.0), (side + 100.0, 500.0)), block((-500.0, side), (500.0, side + 100.0))]);
     }
     let zones = grown(zones);
     let way = zones.way(at(5_100.0, 500.0), at(0.0, 0.0));
     let (hold, km) = way.after(1.0);
-    assert!(
-        !way.exists() && (km - 0.101).abs() < 0.001 && zones.zone_of(hold).is_none(),
-        "{way:?}"
-    );
-    assert_eq!(
-        (way.waypoints(), zones.nearest_outside(at(5_100.0, 500.0))),
-        (vec![hold], hold)
-    );
+    assert!(!way.exists() && (km - 0.101).abs() < 0.001 && zones.zone_of(hold).is_none(), "{way:?}");
+    assert_eq!((way.waypoints(), zones.nearest_outside(at(5_100.0, 500.0))), (vec![hold], hold));
     assert_eq!(zones.way(hold, at(0.0, 0.0)).waypoints(), []);
 }
 
@@ -268,10 +215,7 @@ fn a_drone_without_a_route_still_leaves_the_zone_that_it_is_in() {
 fn ends_on_edges_and_corners_are_flown_around() {
     let one = block((0.0, 0.0), (1_000.0, 1_000.0));
     let zones = grown(vec![one.clone(), one]);
-    for (from, to) in [
-        (at(0.0, 0.0), at(1_000.0, 1_000.0)),
-        (at(0.0, 500.0), at(1_000.0, 500.0)),
-    ] {
+    for (from, to) in [(at(0.0, 0.0), at(1_000.0, 1_000.0)), (at(0.0, 500.0), at(1_000.0, 500.0))] {
         assert!((zones.way_km(from, to) - 2.0).abs() < 0.02, "{:?}", zones.way(from, to));
         assert!(steps(&zones, (from, to), 0.05) <= 41);
     }
@@ -279,20 +223,9 @@ fn ends_on_edges_and_corners_are_flown_around() {
 
 #[test]
 fn a_spike_without_width_is_flown_around() {
-    let corners = [
-        (0.0, 0.0),
-        (100.0, 0.0),
-        (100.0, 50.0),
-        (900.0, 50.0),
-        (100.0, 50.0),
-        (100.0, 100.0),
-        (0.0, 100.0),
-    ];
+    let corners = [(0.0, 0.0), (100.0, 0.0), (100.0, 50.0), (900.0, 50.0), (100.0, 50.0), (100.0, 100.0), (0.0, 100.0)];
     let speck = NoFlyZone::new(ring(3, (2_000.0, 0.0), |_| 0.1));
-    let zones = grown(vec![
-        NoFlyZone::new(corners.map(|(east, north)| at(east, north)).to_vec()),
-        speck,
-    ]);
+    let zones = grown(vec![NoFlyZone::new(corners.map(|(east, north)| at(east, north)).to_vec()), speck]);
     for ends in [(at(800.0, 0.0), at(800.0, 100.0)), (at(1_900.0, 0.0), at(2_100.0, 0.0))] {
         assert!(clearance_km(&zones, &zones.way(ends.0, ends.1)) > 0.000_5);
         fly(&zones, ends, 0.01);
@@ -304,10 +237,7 @@ fn thousands_of_corners_give_few_bends() {
     let round = grown(vec![NoFlyZone::new(ring(5_000, (0.0, 0.0), |_| 1_000.0))]);
     let way = round.way(at(-2_000.0, 0.0), at(2_000.0, 1.0));
     // Two tangents and a sixth of the circle.
-    assert!(
-        (way.km() - (2.0 * 3.0_f64.sqrt() + TAU / 6.0)).abs() < 0.005 && way.bends().len() < 40,
-        "{way:?}"
-    );
+    assert!((way.km() - (2.0 * 3.0_f64.sqrt() + TAU / 6.0)).abs() < 0.005 && way.bends().len() < 40, "{way:?}");
     let shore = |corner: u32| 2_000.0 + 900.0 * (f64::from(corner) * TAU / 400.0).sin() + f64::from(corner % 3) * 4.0;
     let lake = grown(vec![NoFlyZone::new(ring(2_000, (0.0, 0.0), shore))]);
     let bays = ring(2_000, (0.0, 0.0), |corner| shore(corner) + 0.3);
@@ -316,11 +246,8 @@ fn thousands_of_corners_give_few_bends() {
 
 #[test]
 fn the_margin_holds_across_longitude_180_and_far_north() {
-    let moves: [fn(Point) -> Point; 3] = [
-        at_180,
-        |p| Point::new(p.lat + 36.0, p.lon),
-        |p| Point::new(p.lat - 120.0, -p.lon),
-    ];
+    let moves: [fn(Point) -> Point; 3] =
+        [at_180, |p| Point::new(p.lat + 36.0, p.lon), |p| Point::new(p.lat - 120.0, -p.lon)];
     for moved in moves {
         let cup = NoFlyZone::new(cup().zones()[0].vertices.iter().copied().map(moved).collect());
         let zones = grown(vec![cup.clone(), cup]);
@@ -338,20 +265,11 @@ fn the_margin_holds_across_longitude_180_and_far_north() {
 fn routes_cross_a_country() {
     // Norway's extent. Neighbours overlap here and there.
     let part = |number: u32, step: f64| (f64::from(number) * step).fract();
-    let spot = |number: u32| {
-        Point::new(
-            58.0 + 13.0 * part(number, 0.754_877_666),
-            5.0 + 25.0 * part(number, 0.569_840_291),
-        )
-    };
+    let spot =
+        |number: u32| Point::new(58.0 + 13.0 * part(number, 0.754_877_666), 5.0 + 25.0 * part(number, 0.569_840_291));
     let diamond = |number: u32| {
         let (Point { lat, lon }, deg) = (spot(number), 0.05 + 0.4 * part(number, 0.414_213_562));
-        zone(&[
-            (lat - deg, lon),
-            (lat, lon + 2.0 * deg),
-            (lat + deg, lon),
-            (lat, lon - 2.0 * deg),
-        ])
+        zone(&[(lat - deg, lon), (lat, lon + 2.0 * deg), (lat + deg, lon), (lat, lon - 2.0 * deg)])
     };
     let zones = grown((0..300).map(diamond).collect());
     let outside: Vec<Point> = (1_000..1_012).map(spot).filter(|p| !is_inside(&zones, *p)).collect();
@@ -365,13 +283,8 @@ fn routes_cross_a_country() {
 /// comes to that corner from the spike's tip.
 #[test]
 fn a_zone_that_is_found_late_can_shorten_the_route_to_a_corner() {
-    let wide = zone(&[
-        (41.9003, 12.4349),
-        (41.9271, 12.4687),
-        (41.9533, 12.3861),
-        (41.9463, 12.3686),
-        (41.9294, 12.3642),
-    ]);
+    let wide =
+        zone(&[(41.9003, 12.4349), (41.9271, 12.4687), (41.9533, 12.3861), (41.9463, 12.3686), (41.9294, 12.3642)]);
     let small = zone(&[(41.8865, 12.4224), (41.8995, 12.4119), (41.8970, 12.4070)]);
     let spike = zone(&[(41.8947, 12.4273), (41.8968, 12.4558), (41.8832, 12.4558)]);
     let exact = NoFly::new(vec![wide.clone(), small.clone(), spike.clone()]).unwrap();
@@ -483,10 +396,7 @@ proptest! {
 
 #[test]
 fn a_route_keeps_off_the_edge_of_a_zone_with_a_name() {
-    let named = NoFlyZone {
-        name: Some("Airport".to_owned()),
-        ..block((-100.0, -100.0), (100.0, 100.0))
-    };
+    let named = NoFlyZone { name: Some("Airport".to_owned()), ..block((-100.0, -100.0), (100.0, 100.0)) };
     let way = NoFly::new(vec![named]).unwrap().way(at(-500.0, 10.0), at(500.0, 10.0));
     assert!(!way.bends().is_empty());
     assert!(way.bends().iter().all(|bend| bend.lat > at(0.0, 100.4).lat), "{way:?}");
@@ -495,10 +405,7 @@ fn a_route_keeps_off_the_edge_of_a_zone_with_a_name() {
 #[test]
 fn the_way_out_avoids_a_further_zone_if_that_is_a_short_detour() {
     for (north_m, exit) in [(1_400.0, at(0.0, 1_400.0)), (1_600.0, at(-1e3, 0.0))] {
-        let zones = grown(vec![
-            block((-600.0, -100.0), (-400.0, 100.0)),
-            block((-1e3, -4e3), (6e3, north_m)),
-        ]);
+        let zones = grown(vec![block((-600.0, -100.0), (-400.0, 100.0)), block((-1e3, -4e3), (6e3, north_m))]);
         for route in [NoFly::way, NoFly::way_with_clearance] {
             let way = route(&zones, at(0.0, 0.0), at(-5e3, 0.0));
             assert!(way.bends()[0].distance_km(exit) < 0.02, "{north_m}: {way:?}");

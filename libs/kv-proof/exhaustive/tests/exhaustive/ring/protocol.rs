@@ -24,14 +24,8 @@ fn beside(ring: RingChange, verbs: [Verb; 2], documents: [u8; 2], bounds: Bounds
 fn old_beside_new(bounds: Bounds) -> Vec<Configuration> {
     for_both_lists(|list| {
         let ring = RingChange::to(list).starting_under(COPYING).lazily();
-        let pairs = [
-            [SWAP, OTHER_SWAP],
-            [Verb::Put(10), Verb::Get],
-            [Verb::Get, Verb::Delete],
-        ];
-        pairs
-            .map(|verbs| beside(ring.clone(), verbs, [COPYING, NEW], bounds))
-            .into()
+        let pairs = [[SWAP, OTHER_SWAP], [Verb::Put(10), Verb::Get], [Verb::Get, Verb::Delete]];
+        pairs.map(|verbs| beside(ring.clone(), verbs, [COPYING, NEW], bounds)).into()
     })
 }
 
@@ -121,10 +115,7 @@ fn operations_while_the_ring_changes() {
         let is_last_completed = |entry: &str| entry.starts_with(&last) && !entry.contains('?');
         let report = is_right(&plan);
         let mut entries = report.histories.iter().flat_map(|history| history.split(", "));
-        assert!(
-            entries.any(is_last_completed),
-            "{plan}: the bounds let the last operation never end"
-        );
+        assert!(entries.any(is_last_completed), "{plan}: the bounds let the last operation never end");
     }
 }
 
@@ -148,10 +139,7 @@ fn invalid_ring_steps_are_rejected() {
     assert_eq!(error(&[RingStep::Join], OLD), "Join cannot follow document 1");
     assert_eq!(error(&[RingStep::Begin(SHIFTED)], JOINT), "the ring has no document 3");
     for list in [[1, 1, 2], [1, 2, 5]] {
-        assert_eq!(
-            error(&[RingStep::Begin(list)], OLD),
-            "a list needs 3 distinct nodes below 5"
-        );
+        assert_eq!(error(&[RingStep::Begin(list)], OLD), "a list needs 3 distinct nodes below 5");
     }
 }
 
@@ -169,7 +157,5 @@ fn larger_ring_changes() {
     larger(&transferred(bounds(4, 1)));
     larger(&moving(bounds(4, 1)));
     larger(&reserved(bounds(2, 1)));
-    larger(&for_both_lists(|list| {
-        vec![with_eager_nodes(list, [SWAP, OTHER_SWAP], bounds(2, 0))]
-    }));
+    larger(&for_both_lists(|list| vec![with_eager_nodes(list, [SWAP, OTHER_SWAP], bounds(2, 0))]));
 }

@@ -17,9 +17,8 @@ fn finds(mistake: impl Into<Mistake>, plan: &Configuration) {
     let mut seen = plan.clone();
     seen.judge_nodes = false;
     let wrong = explore_with(&seen, Some(mistake), MOST_STATES);
-    let found = wrong
-        .wrong
-        .unwrap_or_else(|| panic!("{mistake:?} is not found among {} states of {plan}", wrong.states));
+    let found =
+        wrong.wrong.unwrap_or_else(|| panic!("{mistake:?} is not found among {} states of {plan}", wrong.states));
     assert!(found.wrong.contains("not linearizable"), "{found}");
     let right = explore(plan, None, MOST_STATES);
     if let Some(wrong) = right.wrong {
@@ -43,10 +42,7 @@ fn copied(list: [usize; NODES]) -> RingChange {
 /// A swap by a fast clock reaches only the spare. It surfaces after another swap of the same value in the new ring.
 #[test]
 fn promises_that_are_left_behind() {
-    let mut plan = sequential(
-        &[Verb::Cas(Some(1), 10), Verb::Cas(Some(1), 11), Verb::Get],
-        bounds(2, 2),
-    );
+    let mut plan = sequential(&[Verb::Cas(Some(1), 10), Verb::Cas(Some(1), 11), Verb::Get], bounds(2, 2));
     plan.clocks_ahead_ms[0] = 50;
     let plan = plan.starting(HELD).changing(copied(NEW_HOMES), &[COPYING, NEW, NEW]);
     finds(Mutant::PromisesLeftBehind, &plan);
@@ -73,10 +69,7 @@ fn a_tombstone_collected_while_copying() {
 #[test]
 fn a_change_completed_without_verification() {
     let plan = sequential(&[Verb::Put(10), Verb::Get], bounds(2, 1)).starting(HELD);
-    finds(
-        Mutant::SettledWithoutLook,
-        &plan.changing(copied(RENEWED), &[COPYING, NEW]),
-    );
+    finds(Mutant::SettledWithoutLook, &plan.changing(copied(RENEWED), &[COPYING, NEW]));
 }
 
 /// The old spare is a new home. It forgets after the verification has counted on it.
@@ -92,10 +85,7 @@ fn a_spare_that_forgets_while_joint() {
 #[test]
 fn messages_of_old_documents_that_are_accepted() {
     let plan = sequential(&[Verb::Put(10), Verb::Get], bounds(2, 1)).starting(HELD);
-    finds(
-        Mistake::OldMessagesTaken,
-        &plan.changing(copied(RENEWED), &[COPYING, NEW]),
-    );
+    finds(Mistake::OldMessagesTaken, &plan.changing(copied(RENEWED), &[COPYING, NEW]));
 }
 
 #[test]
@@ -138,10 +128,7 @@ fn there_and_back(asleep: Option<usize>) -> Configuration {
     let mut plan = sequential(&[Verb::Delete, Verb::Get], bounds(1, 0));
     // Otherwise the bar would cost the get a round.
     plan.clocks_ahead_ms[1] = 50;
-    plan.starting(HELD)
-        .changing(ring, &[NEW, NEW + 3])
-        .with_rounds(1, 4)
-        .with_under(Chore::Collect, NEW)
+    plan.starting(HELD).changing(ring, &[NEW, NEW + 3]).with_rounds(1, 4).with_under(Chore::Collect, NEW)
 }
 
 #[test]
@@ -158,22 +145,14 @@ fn a_node_that_votes_after_it_missed_a_ring() {
 fn an_operation_that_moves_without_learning() {
     let plan = Configuration::concurrent(&[Verb::Put(10), Verb::Cas(Some(10), 11)], bounds(2, 0)).then(Verb::Get, 2);
     let ring = RingChange::of(&[RingStep::Begin(SHIFTED)]).lazily();
-    let plan = plan
-        .promptly()
-        .changing(ring, &[OLD, OLD, COPYING])
-        .moving(0, &[COPYING]);
+    let plan = plan.promptly().changing(ring, &[OLD, OLD, COPYING]).moving(0, &[COPYING]);
     finds(Mutant::MovedWithoutLearning, &plan.with_rounds(0, 3));
 }
 
 /// A swap by a fast clock reaches only the spare. After the verification, a put below it reaches only the new homes, and is read there.
 #[test]
 fn an_accept_without_a_prepare_while_joint() {
-    let verbs = [
-        Verb::Cas(Some(1), 10),
-        Verb::Put(11),
-        Verb::Get,
-        Verb::Cas(Some(10), 12),
-    ];
+    let verbs = [Verb::Cas(Some(1), 10), Verb::Put(11), Verb::Get, Verb::Cas(Some(10), 12)];
     let mut plan = sequential(&verbs, bounds(2, 0)).starting(HELD);
     plan.clocks_ahead_ms = vec![50, 0, 0, 100];
     let plan = plan.changing(copied(NEW_HOMES), &[COPYING, JOINT, NEW, NEW]);

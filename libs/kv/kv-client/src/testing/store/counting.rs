@@ -16,20 +16,11 @@ const RESERVED: [&str; 2] = ["auth:", "audit:"];
 impl Store {
     pub(in crate::testing) fn incr(&mut self, body: &IncrRequest) -> Result<Reply, Reply> {
         let conflict = |reason: &str| (409, json!({"detail": format!("key {:?}: {reason}", body.key)}));
-        body.ttl_sec
-            .map(kv_api::ttl_ms)
-            .transpose()
-            .map_err(|error| invalid(&error))?;
+        body.ttl_sec.map(kv_api::ttl_ms).transpose().map_err(|error| invalid(&error))?;
         let (current, ttl_sec) = match self.live(&body.key) {
             Some(entry) => (
-                entry
-                    .value
-                    .get()
-                    .parse::<i64>()
-                    .map_err(|_| conflict("its value is no integer"))?,
-                entry
-                    .expires
-                    .map(|end| end.saturating_duration_since(Instant::now()).as_secs_f64()),
+                entry.value.get().parse::<i64>().map_err(|_| conflict("its value is no integer"))?,
+                entry.expires.map(|end| end.saturating_duration_since(Instant::now()).as_secs_f64()),
             ),
             None => (0, body.ttl_sec),
         };
@@ -39,21 +30,12 @@ impl Store {
             return Ok((200, json!({"ok": false, "fence_seen": seen})));
         }
         let version = self.write(&body.key, to_raw_value(&sum).map_err(|error| invalid(&error))?, ttl_sec);
-        Ok(ok(&IncrAnswer {
-            ok: true,
-            value: Some(sum),
-            version: Some(version),
-            fence_seen: None,
-        }))
+        Ok(ok(&IncrAnswer { ok: true, value: Some(sum), version: Some(version), fence_seen: None }))
     }
 
     pub(in crate::testing) fn count(&self, query: &CountQuery) -> Reply {
         let (keys, next) = self.keys_of_request(&query.prefix, query.after.as_ref());
-        ok(&CountAnswer {
-            count: keys.len() as u64,
-            complete: next.is_none(),
-            next,
-        })
+        ok(&CountAnswer { count: keys.len() as u64, complete: next.is_none(), next })
     }
 
     /// Deletes at most `keys_max` keys.
@@ -68,12 +50,7 @@ impl Store {
         for key in &keys {
             self.gone(key);
         }
-        ok(&DeletePrefixAnswer {
-            ok: true,
-            deleted: keys.len() as u64,
-            complete: next.is_none(),
-            next,
-        })
+        ok(&DeletePrefixAnswer { ok: true, deleted: keys.len() as u64, complete: next.is_none(), next })
     }
 
     /// The keys that one request handles, and its `next`.

@@ -129,9 +129,7 @@ impl Store {
 }
 
 fn lock_ttl(ttl_sec: Option<f64>) -> Result<Duration, Reply> {
-    kv_api::ttl_ms(ttl_sec.unwrap_or(DEFAULT_LOCK_TTL_SEC))
-        .map(Duration::from_millis)
-        .map_err(|error| invalid(&error))
+    kv_api::ttl_ms(ttl_sec.unwrap_or(DEFAULT_LOCK_TTL_SEC)).map(Duration::from_millis).map_err(|error| invalid(&error))
 }
 
 fn granted(lock: &Lock, ttl: Duration) -> Reply {

@@ -11,10 +11,7 @@ use crate::paxos::ballot::HlcTime;
 use crate::reconfiguration::{RingRules, Stage};
 
 fn ballot(time: u64) -> Ballot {
-    Ballot {
-        time: HlcTime::from_bits(time),
-        incarnation: 1,
-    }
+    Ballot { time: HlcTime::from_bits(time), incarnation: 1 }
 }
 
 fn state(time: u64) -> State {
@@ -28,13 +25,7 @@ fn state(time: u64) -> State {
 }
 
 fn accept(time: u64) -> Request {
-    Request::Accept {
-        ballot: ballot(time),
-        state: state(time),
-        blind: false,
-        reserve: None,
-        hint_for: None,
-    }
+    Request::Accept { ballot: ballot(time), state: state(time), blind: false, reserve: None, hint_for: None }
 }
 
 /// A node with one key, for tests.
@@ -64,20 +55,11 @@ impl Node {
 #[test]
 fn an_equal_ballot_is_not_promised_twice() {
     let mut node = Node::default();
-    assert!(matches!(
-        node.serve(&Request::Prepare { ballot: ballot(5) }),
-        Reply::Promised(_)
-    ));
-    assert_eq!(
-        node.serve(&Request::Prepare { ballot: ballot(5) }),
-        Reply::Refused { higher: ballot(5) }
-    );
+    assert!(matches!(node.serve(&Request::Prepare { ballot: ballot(5) }), Reply::Promised(_)));
+    assert_eq!(node.serve(&Request::Prepare { ballot: ballot(5) }), Reply::Refused { higher: ballot(5) });
     assert_eq!(node.serve(&accept(4)), Reply::Refused { higher: ballot(5) });
     assert_eq!(node.serve(&accept(5)), Reply::Accepted { reserved: false });
-    assert_eq!(
-        node.serve(&Request::Prepare { ballot: ballot(5) }),
-        Reply::Refused { higher: ballot(5) }
-    );
+    assert_eq!(node.serve(&Request::Prepare { ballot: ballot(5) }), Reply::Refused { higher: ballot(5) });
 }
 
 #[test]
@@ -85,19 +67,10 @@ fn a_repeated_accept_is_one_accept_and_another_state_is_corruption() {
     let mut node = Node::default();
     assert_eq!(node.serve(&accept(5)), Reply::Accepted { reserved: false });
     assert_eq!(node.serve(&accept(5)), Reply::Accepted { reserved: false });
-    let other = Request::Accept {
-        ballot: ballot(5),
-        state: state(6),
-        blind: false,
-        reserve: None,
-        hint_for: None,
-    };
+    let other = Request::Accept { ballot: ballot(5), state: state(6), blind: false, reserve: None, hint_for: None };
     assert_eq!(node.serve(&other), Reply::Corrupt { ballot: ballot(5) });
     assert_eq!(
-        node.serve(&Request::Install {
-            ballot: ballot(5),
-            state: state(6)
-        }),
+        node.serve(&Request::Install { ballot: ballot(5), state: state(6) }),
         Reply::Corrupt { ballot: ballot(5) }
     );
 }
@@ -108,47 +81,23 @@ fn what_was_forgotten_never_comes_back() {
     node.serve(&Request::Prepare { ballot: ballot(7) });
     node.serve(&accept(7));
     assert_eq!(node.serve(&Request::Forget { ballot: ballot(6) }), Reply::Forgotten);
-    assert!(
-        node.record.is_some(),
-        "it holds something newer than was asked to forget"
-    );
+    assert!(node.record.is_some(), "it holds something newer than was asked to forget");
     node.serve(&Request::Forget { ballot: ballot(7) });
     assert_eq!((node.record.as_ref(), node.floor), (None, ballot(7)));
     assert_eq!(node.serve(&accept(7)), Reply::Refused { higher: ballot(7) });
-    assert_eq!(
-        node.serve(&Request::Install {
-            ballot: ballot(7),
-            state: state(7)
-        }),
-        Reply::Installed
-    );
+    assert_eq!(node.serve(&Request::Install { ballot: ballot(7), state: state(7) }), Reply::Installed);
     assert_eq!(node.record, None);
-    let Reply::Promised(held) = node.serve(&Request::Prepare { ballot: ballot(9) }) else {
-        panic!("above the floor")
-    };
-    assert_eq!(
-        held.floor,
-        ballot(7),
-        "a promise does not hide that something was dropped"
-    );
-    node.serve(&Request::Install {
-        ballot: ballot(6),
-        state: state(6),
-    });
-    assert!(
-        node.record.as_ref().unwrap().accepted.is_zero(),
-        "a late install stays below the record's own floor"
-    );
+    let Reply::Promised(held) = node.serve(&Request::Prepare { ballot: ballot(9) }) else { panic!("above the floor") };
+    assert_eq!(held.floor, ballot(7), "a promise does not hide that something was dropped");
+    node.serve(&Request::Install { ballot: ballot(6), state: state(6) });
+    assert!(node.record.as_ref().unwrap().accepted.is_zero(), "a late install stays below the record's own floor");
 }
 
 #[test]
 fn an_install_passes_a_promise_and_keeps_it() {
     let mut node = Node::default();
     node.serve(&Request::Prepare { ballot: ballot(9) });
-    node.serve(&Request::Install {
-        ballot: ballot(5),
-        state: state(5),
-    });
+    node.serve(&Request::Install { ballot: ballot(5), state: state(5) });
     let record = node.record.clone().unwrap();
     assert_eq!((record.accepted, record.promised), (ballot(5), ballot(9)));
     assert_eq!(node.serve(&accept(8)), Reply::Refused { higher: ballot(9) });
@@ -165,19 +114,9 @@ fn a_reservation_is_a_promise_and_is_not_granted_over_another() {
     };
     let mut node = Node::default();
     assert_eq!(node.serve(&reserve(6)), Reply::Accepted { reserved: true });
-    assert_eq!(
-        node.serve(&Request::Prepare { ballot: ballot(6) }),
-        Reply::Refused { higher: ballot(6) }
-    );
-    assert!(matches!(
-        node.serve(&Request::Prepare { ballot: ballot(8) }),
-        Reply::Promised(_)
-    ));
-    assert_eq!(
-        node.serve(&reserve(6)),
-        Reply::Accepted { reserved: false },
-        "8 was promised meanwhile"
-    );
+    assert_eq!(node.serve(&Request::Prepare { ballot: ballot(6) }), Reply::Refused { higher: ballot(6) });
+    assert!(matches!(node.serve(&Request::Prepare { ballot: ballot(8) }), Reply::Promised(_)));
+    assert_eq!(node.serve(&reserve(6)), Reply::Accepted { reserved: false }, "8 was promised meanwhile");
 }
 
 #[test]
@@ -185,32 +124,14 @@ fn a_blind_write_does_not_pass_a_fence_it_does_not_know() {
     let mut node = Node::default();
     let mut fenced = state(5);
     fenced.fence = 3;
-    node.serve(&Request::Accept {
-        ballot: ballot(5),
-        state: fenced,
-        blind: false,
-        reserve: None,
-        hint_for: None,
-    });
-    let blind = Request::Accept {
-        ballot: ballot(6),
-        state: state(6),
-        blind: true,
-        reserve: None,
-        hint_for: None,
-    };
+    node.serve(&Request::Accept { ballot: ballot(5), state: fenced, blind: false, reserve: None, hint_for: None });
+    let blind = Request::Accept { ballot: ballot(6), state: state(6), blind: true, reserve: None, hint_for: None };
     assert_eq!(node.serve(&blind), Reply::Fenced { fence: 3 });
     assert_eq!(node.record.as_ref().unwrap().accepted, ballot(5));
 
     // A repair replaces the record that had the fence.
-    let between = Ballot {
-        incarnation: u64::MAX,
-        ..ballot(5)
-    };
-    node.serve(&Request::Install {
-        ballot: between,
-        state: state(4),
-    });
+    let between = Ballot { incarnation: u64::MAX, ..ballot(5) };
+    node.serve(&Request::Install { ballot: between, state: state(4) });
     assert!(matches!(node.serve(&blind), Reply::Refused { higher } if ballot(6) < higher && higher < ballot(7)));
     assert_eq!(node.record.as_ref().unwrap().accepted, between);
 }
@@ -218,10 +139,7 @@ fn a_blind_write_does_not_pass_a_fence_it_does_not_know() {
 #[test]
 fn a_broken_rule_fails_the_request_and_stores_nothing() {
     let prepare = |time| Request::Prepare { ballot: ballot(time) };
-    let install = |time| Request::Install {
-        ballot: ballot(time),
-        state: state(4),
-    };
+    let install = |time| Request::Install { ballot: ballot(time), state: state(4) };
     let forget = || Request::Forget { ballot: ballot(5) };
     let cases = [
         (Mutant::EqualBallotPromised, prepare(5), prepare(5), "earlier ballots"),
@@ -232,10 +150,7 @@ fn a_broken_rule_fails_the_request_and_stores_nothing() {
         (Mutant::ForgottenWhileJoint, accept(5), forget(), "same phase"),
     ];
     for (mutant, first, second, expected) in cases {
-        let mut node = Node {
-            record: None,
-            floor: ballot(2),
-        };
+        let mut node = Node { record: None, floor: ballot(2) };
         node.serve(&first);
         let mut rules = RingRules::default();
         if mutant == Mutant::ForgottenWhileJoint {
@@ -263,10 +178,7 @@ fn replacing_the_state_of_a_ballot_is_a_violation() {
             node.record.as_ref(),
             node.floor,
             &accept(5),
-            &Decision {
-                reply: Reply::Accepted { reserved: false },
-                change: Change::Put(replaced)
-            }
+            &Decision { reply: Reply::Accepted { reserved: false }, change: Change::Put(replaced) }
         )
         .is_err()
     );
@@ -282,25 +194,13 @@ fn no_stored_record_trips_a_check() {
         let [accepted, promised, floor] = [1, 4, 16].map(|step| ballots[index / step % 4]);
         let value = state(1).value.filter(|_| index < 64);
         let state = (!accepted.is_zero()).then(|| State { value, ..state(1) });
-        records.push(Some(Record {
-            accepted,
-            state,
-            promised,
-            floor,
-            hint_for: None,
-        }));
+        records.push(Some(Record { accepted, state, promised, floor, hint_for: None }));
     }
     let requests = ballots.map(|ballot| {
         let state = || state(1);
         [
             Request::Prepare { ballot },
-            Request::Accept {
-                ballot,
-                state: state(),
-                blind: false,
-                reserve: Some(ballots[3]),
-                hint_for: None,
-            },
+            Request::Accept { ballot, state: state(), blind: false, reserve: Some(ballots[3]), hint_for: None },
             Request::Install { ballot, state: state() },
             Request::Copy { ballot, state: state() },
             Request::Forget { ballot },
@@ -309,10 +209,7 @@ fn no_stored_record_trips_a_check() {
         ]
     });
     for stage in [Stage::Settled, Stage::Copying, Stage::Joint] {
-        let rules = RingRules {
-            stage,
-            ..RingRules::default()
-        };
+        let rules = RingRules { stage, ..RingRules::default() };
         for (record, floor) in records.iter().flat_map(|record| ballots.map(|floor| (record, floor))) {
             for request in requests.as_flattened() {
                 for standing in [Standing::Voting, Standing::Filling { above: ballot(1) }] {
@@ -338,10 +235,7 @@ fn request() -> impl Strategy<Value = Request> {
             reserve: Some(ballot(t + 1 + more)),
             hint_for: Some(Arc::from("home")),
         }),
-        time.clone().prop_map(|t| Request::Install {
-            ballot: ballot(t),
-            state: state(t)
-        }),
+        time.clone().prop_map(|t| Request::Install { ballot: ballot(t), state: state(t) }),
         time.prop_map(|t| Request::Forget { ballot: ballot(t) }),
     ]
 }

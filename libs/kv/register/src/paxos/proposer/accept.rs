@@ -22,9 +22,7 @@ impl Operation {
             state.lineage.changes = chosen.changes;
             state.lineage.push(ballot, self.request());
         }
-        let purpose = Purpose::Change {
-            answer: Answer::Written { version: ballot },
-        };
+        let purpose = Purpose::Change { answer: Answer::Written { version: ballot } };
         self.start_accept(cx, ballot, state, purpose, Basis::Nothing);
     }
 
@@ -108,10 +106,7 @@ impl Operation {
         }
         match purpose {
             Purpose::Change { answer } if setup::resends_accepts() => self.resend_accept(cx, answer, basis),
-            Purpose::Change { answer }
-            | Purpose::Adopt {
-                lost: UnresolvedChange { answer, .. },
-            } => {
+            Purpose::Change { answer } | Purpose::Adopt { lost: UnresolvedChange { answer, .. } } => {
                 self.cache_reservation(cx);
                 self.respond(cx, answer, acks);
             }
@@ -159,9 +154,7 @@ impl Operation {
     /// Only for mutation tests: sends the chosen accept again if it requested a reservation. If that fails, it counts as a lost change.
     fn resend_accept(&mut self, cx: &mut Context<'_>, answer: Answer, basis: Basis) {
         match self.round.request.clone() {
-            Request::Accept {
-                ballot, state, reserve, ..
-            } if reserve.is_some() => {
+            Request::Accept { ballot, state, reserve, .. } if reserve.is_some() => {
                 let lost = UnresolvedChange::new(ballot, basis, answer);
                 self.start_accept(cx, ballot, state, Purpose::Adopt { lost }, basis);
             }

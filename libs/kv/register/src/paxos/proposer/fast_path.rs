@@ -83,18 +83,10 @@ impl Operation {
 
     /// Caches the state that was just chosen, if its reservation was granted.
     pub(super) fn cache_reservation(&self, cx: &mut Context<'_>) {
-        if let Request::Accept {
-            state,
-            reserve: Some(reserved),
-            ..
-        } = &self.round.request
+        if let Request::Accept { state, reserve: Some(reserved), .. } = &self.round.request
             && self.is_reservation_granted()
         {
-            let cached = Reservation {
-                state: state.clone(),
-                reserved: *reserved,
-                needed_spare: self.spares_at_once,
-            };
+            let cached = Reservation { state: state.clone(), reserved: *reserved, needed_spare: self.spares_at_once };
             cx.coordinator.memory.keep(&self.key, cached);
         }
     }

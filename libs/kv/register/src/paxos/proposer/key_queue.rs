@@ -52,10 +52,7 @@ impl Change {
     /// Like [`Self::new`], for a change that shares its turn with no other.
     #[must_use]
     pub fn alone(command: Command, retry: Retry) -> Self {
-        Self {
-            can_share_turn: false,
-            ..Self::new(command, retry)
-        }
+        Self { can_share_turn: false, ..Self::new(command, retry) }
     }
 
     /// Describes `command`, whose request id is in `retry`.
@@ -73,8 +70,7 @@ impl Change {
     }
 
     fn fails_on(&self, state: &State) -> bool {
-        self.request
-            .is_some_and(|request| command::timeless_rejection(&self.command, state, request).is_some())
+        self.request.is_some_and(|request| command::timeless_rejection(&self.command, state, request).is_some())
     }
 }
 
@@ -120,14 +116,7 @@ struct Queue<W> {
 
 impl<W> Default for Queue<W> {
     fn default() -> Self {
-        Self {
-            joined: 0,
-            waiting: VecDeque::new(),
-            active: 0,
-            shared: false,
-            holds: 0,
-            held_for: None,
-        }
+        Self { joined: 0, waiting: VecDeque::new(), active: 0, shared: false, holds: 0, held_for: None }
     }
 }
 
@@ -152,10 +141,7 @@ impl<W> Queue<W> {
         }
         self.active += 1;
         self.held_for = None;
-        TurnStart {
-            joined: self.joined,
-            shared: self.shared,
-        }
+        TurnStart { joined: self.joined, shared: self.shared }
     }
 
     /// Whether one more change may join the turn.
@@ -187,15 +173,8 @@ impl<W> KeyQueues<W> {
         let Entry::Vacant(entry) = self.queues.entry(key.clone()) else {
             return self.begin(key, true);
         };
-        entry.insert(Queue {
-            active: 1,
-            shared: true,
-            ..Queue::default()
-        });
-        Some(TurnStart {
-            joined: 0,
-            shared: true,
-        })
+        entry.insert(Queue { active: 1, shared: true, ..Queue::default() });
+        Some(TurnStart { joined: 0, shared: true })
     }
 
     /// Ends a turn. Returns true if the caller must pass it on with [`Self::hold`] or [`Self::next`]: a change is queued, and the key is
@@ -231,11 +210,7 @@ impl<W> KeyQueues<W> {
         if queue.held_for.as_ref().is_some_and(|state| !change.fails_on(state)) {
             return Some(queue.start_turn(change.can_share_turn));
         }
-        queue.waiting.push_back(Waiting {
-            number: queue.joined,
-            change,
-            address: address(),
-        });
+        queue.waiting.push_back(Waiting { number: queue.joined, change, address: address() });
         queue.joined += 1;
         None
     }
@@ -297,10 +272,7 @@ impl<W> KeyQueues<W> {
     /// [release](Self::release) the hold soon.
     #[must_use]
     pub fn hold(&mut self, key: &Key, ended: &Operation) -> Option<Hold> {
-        let (queue, state) = (
-            self.queues.get_mut(key).filter(|queue| queue.active == 0)?,
-            ended.wrote()?,
-        );
+        let (queue, state) = (self.queues.get_mut(key).filter(|queue| queue.active == 0)?, ended.wrote()?);
         let mut head = queue.waiting.iter().take(SCAN_MAX);
         if queue.waiting.is_empty() || !head.all(|waiting| waiting.change.fails_on(state)) {
             return None;

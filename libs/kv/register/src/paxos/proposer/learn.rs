@@ -22,12 +22,7 @@ impl Operation {
                 self.start_round(cx, phase, Request::Prepare { ballot }, self.spares_at_once);
             }
             // Unlike elsewhere, this is not `Unavailable`, which would tell the client that nothing was changed.
-            Err(error) => self.end(
-                cx,
-                Outcome::Unknown {
-                    reason: error.to_string(),
-                },
-            ),
+            Err(error) => self.end(cx, Outcome::Unknown { reason: error.to_string() }),
         }
     }
 
@@ -79,10 +74,7 @@ impl Operation {
             // The lineage is too short, or a blind write has cut it. A retry could apply the change twice, and reporting success could
             // acknowledge a change that was never made.
             Descent::Unknown => {
-                self.unknown(
-                    cx,
-                    "another change was made meanwhile, and it is unknown whether it replaced this one",
-                );
+                self.unknown(cx, "another change was made meanwhile, and it is unknown whether it replaced this one");
             }
         }
     }
@@ -97,9 +89,7 @@ impl Operation {
     /// That does not hold for another coordinator's write, nor if the lost write used a reserved ballot: the other write may have a higher
     /// ballot and still have ended before this one was requested.
     fn is_overwritten(&self, lost: &UnresolvedChange, lineage: &Lineage) -> bool {
-        let root = lineage
-            .blind_root()
-            .filter(|_| self.command.is_blind() && lost.is_own_ballot);
+        let root = lineage.blind_root().filter(|_| self.command.is_blind() && lost.is_own_ballot);
         root.is_some_and(|root| root > lost.ballot && root.incarnation == lost.ballot.incarnation)
     }
 }

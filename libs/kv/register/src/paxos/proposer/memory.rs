@@ -34,10 +34,7 @@ impl MemoryLimits {
 
 impl Default for MemoryLimits {
     fn default() -> Self {
-        Self {
-            entries: 10_000,
-            bytes: 16 << 20,
-        }
+        Self { entries: 10_000, bytes: 16 << 20 }
     }
 }
 
@@ -84,12 +81,7 @@ impl Hash for Memory {
 
 impl Memory {
     pub(super) fn new(limits: MemoryLimits) -> Self {
-        Self {
-            limits,
-            entries: HashMap::new(),
-            order: BTreeMap::new(),
-            bytes: 0,
-        }
+        Self { limits, entries: HashMap::new(), order: BTreeMap::new(), bytes: 0 }
     }
 
     pub(super) fn is_off(&self) -> bool {
@@ -137,10 +129,7 @@ impl Memory {
     /// Drops the oldest entries up to the first fresh one.
     pub(super) fn drop_stale(&mut self, now_unix_ms: u64) {
         while let Some((_, oldest)) = self.order.first_key_value()
-            && self
-                .entries
-                .get(oldest)
-                .is_some_and(|(_, held)| !held.is_fresh(now_unix_ms))
+            && self.entries.get(oldest).is_some_and(|(_, held)| !held.is_fresh(now_unix_ms))
         {
             self.take(&oldest.clone());
         }

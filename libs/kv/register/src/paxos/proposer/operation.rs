@@ -59,11 +59,7 @@ pub(super) struct UnresolvedChange {
 
 impl UnresolvedChange {
     pub(super) fn new(ballot: Ballot, basis: Basis, answer: Answer) -> Self {
-        Self {
-            ballot,
-            is_own_ballot: basis != Basis::Cache,
-            answer,
-        }
+        Self { ballot, is_own_ballot: basis != Basis::Cache, answer }
     }
 }
 
@@ -258,10 +254,7 @@ impl Operation {
     /// neither reads nor fills the fast path's cache.
     #[must_use]
     pub fn concurrent(self) -> Self {
-        Self {
-            concurrent: true,
-            ..self
-        }
+        Self { concurrent: true, ..self }
     }
 
     pub(super) fn request(&self) -> RequestId {
@@ -301,11 +294,7 @@ impl Operation {
 
     /// Handles one event and returns the actions to take. No actions follow [`Action::Done`].
     pub fn handle(&mut self, coordinator: &mut Coordinator, now_unix_ms: u64, event: Event) -> Vec<Action> {
-        let mut cx = Context {
-            coordinator,
-            now_unix_ms,
-            actions: Vec::new(),
-        };
+        let mut cx = Context { coordinator, now_unix_ms, actions: Vec::new() };
         if matches!(self.phase, Phase::Ended) {
             return cx.actions;
         }
@@ -330,12 +319,7 @@ impl Operation {
                     Err(ballot) => self.end(&mut cx, Outcome::Corrupt { ballot }),
                 }
             }
-            Event::Failed {
-                round,
-                rank,
-                delivered,
-                reason,
-            } if self.is_current_round(round) => {
+            Event::Failed { round, rank, delivered, reason } if self.is_current_round(round) => {
                 self.round.fail(rank, delivered, reason);
                 self.advance(&mut cx);
             }
@@ -350,10 +334,7 @@ impl Operation {
         // Retrying until the deadline would not help, and a scan or a batch may meet thousands of such keys.
         let readable = (0..self.members.lists.voters()).filter(|rank| !self.round.abstaining.contains(rank));
         if !self.round.abstaining.is_empty() && !self.is_enough(self.consistency, readable) {
-            return self.give_up(
-                cx,
-                "too many copies of the key are damaged, so it needs a rescue (see GET /damage)",
-            );
+            return self.give_up(cx, "too many copies of the key are damaged, so it needs a rescue (see GET /damage)");
         }
         // A home has failed, so there is no need to wait for the timer.
         if self.round.home_failed(self.members.lists.homes()) {

@@ -39,12 +39,7 @@ impl Operation {
     }
 
     pub(super) fn unknown(&mut self, cx: &mut Context<'_>, reason: &str) {
-        self.end(
-            cx,
-            Outcome::Unknown {
-                reason: reason.to_owned(),
-            },
-        );
+        self.end(cx, Outcome::Unknown { reason: reason.to_owned() });
     }
 
     /// This attempt changed nothing; an earlier one may have.
@@ -75,24 +70,14 @@ impl Operation {
         };
         let maybe_done = match &self.phase {
             // The state being confirmed may contain the change of an earlier attempt.
-            Phase::Accept {
-                purpose: Purpose::Confirm { answer },
-                ..
-            } => answer.reports_change(),
-            Phase::Accept {
-                purpose: Purpose::Change { .. },
-                ..
-            } => !self.round.had_no_effect(),
+            Phase::Accept { purpose: Purpose::Confirm { answer }, .. } => answer.reports_change(),
+            Phase::Accept { purpose: Purpose::Change { .. }, .. } => !self.round.had_no_effect(),
             // Resolving a lost change.
             Phase::Accept { .. } => true,
             Phase::Learn { .. } | Phase::Paused(Next::Learn(_)) => true,
             _ => false,
         };
-        let outcome = if maybe_done {
-            self.unknown_outcome(&reason)
-        } else {
-            self.unavailable(reason)
-        };
+        let outcome = if maybe_done { self.unknown_outcome(&reason) } else { self.unavailable(reason) };
         self.end(cx, outcome);
     }
 

@@ -16,10 +16,8 @@ impl Operation {
     #[must_use]
     pub fn paced(mut self, write_ms: u64) -> Self {
         // For a single reply, a spare can stand in for all homes.
-        self.pacing = (self.consistency == super::Consistency::Quorum).then_some(Pacing {
-            write_ms,
-            round_began_unix_ms: None,
-        });
+        self.pacing =
+            (self.consistency == super::Consistency::Quorum).then_some(Pacing { write_ms, round_began_unix_ms: None });
         self
     }
 
@@ -79,11 +77,7 @@ impl Operation {
         {
             let elapsed_ms = cx.now_unix_ms.saturating_sub(began_ms);
             // The first reply may be a rejection, which needs no sync.
-            let usual_ms = if self.round.request.is_read() {
-                0
-            } else {
-                self.pace_ms(cx)
-            };
+            let usual_ms = if self.round.request.is_read() { 0 } else { self.pace_ms(cx) };
             let late_ms = (2 * elapsed_ms.max(usual_ms)).max(cx.coordinator.limits.spare_after_ms);
             cx.wake(Timer::Spare.number(self.round.number), late_ms - elapsed_ms);
         }

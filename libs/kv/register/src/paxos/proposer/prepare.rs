@@ -25,12 +25,7 @@ impl Operation {
     /// Generates a ballot, and requests promises for it.
     pub(super) fn begin_prepare(&mut self, cx: &mut Context<'_>) {
         let Some(ballot) = self.next_ballot(cx) else { return };
-        self.start_round(
-            cx,
-            Phase::Prepare { ballot },
-            Request::Prepare { ballot },
-            self.spares_at_once,
-        );
+        self.start_round(cx, Phase::Prepare { ballot }, Request::Prepare { ballot }, self.spares_at_once);
     }
 
     /// Waits for the promises of a quorum, then proposes.
@@ -133,17 +128,8 @@ impl Operation {
 /// The tombstone to commit when no node reported a state. Changes up to `floor` may have been dropped, so its lineage leaves them unknown.
 /// No later change is part of it.
 pub(super) fn initial_tombstone(ballot: Ballot, floor: Ballot) -> State {
-    let lineage = Lineage {
-        since: floor,
-        changes: Vec::new(),
-    };
-    State {
-        value: None,
-        version: ballot,
-        fence: 0,
-        expires_at_ms: None,
-        lineage,
-    }
+    let lineage = Lineage { since: floor, changes: Vec::new() };
+    State { value: None, version: ballot, fence: 0, expires_at_ms: None, lineage }
 }
 
 /// Rule: before a coordinator applies a change, it searches the lineage of the newest state for the change's request id. Otherwise a change

@@ -31,10 +31,7 @@ impl Operation {
             }
             return;
         };
-        let expired = evidence
-            .state
-            .as_ref()
-            .is_some_and(|state| state.is_expired(cx.now_unix_ms));
+        let expired = evidence.state.as_ref().is_some_and(|state| state.is_expired(cx.now_unix_ms));
         let live = evidence.state.as_ref().filter(|_| !expired);
         let answer = command::read(&self.command, live, cx.now_unix_ms);
         let copies = evidence.holders.len();
@@ -76,9 +73,7 @@ impl Operation {
         if all_in_full || self.spares_at_once || self.consistency == Consistency::One {
             homes
         } else {
-            (homes + 1)
-                .saturating_sub(self.members.lists.fewest_for_quorum())
-                .clamp(1, homes)
+            (homes + 1).saturating_sub(self.members.lists.fewest_for_quorum()).clamp(1, homes)
         }
     }
 }

@@ -43,11 +43,7 @@ impl Operation {
     fn install_on_stale_homes(&self, cx: &mut Context<'_>, stale: &[usize], ballot: Ballot, state: State) {
         let request = Request::Install { ballot, state };
         for &rank in stale.iter().filter(|rank| **rank < self.members.lists.homes()) {
-            cx.actions.push(Action::Send {
-                round: FIRE_AND_FORGET,
-                rank,
-                request: request.clone(),
-            });
+            cx.actions.push(Action::Send { round: FIRE_AND_FORGET, rank, request: request.clone() });
         }
     }
 
@@ -55,13 +51,7 @@ impl Operation {
     fn write_back(&mut self, cx: &mut Context<'_>, holders: &[usize], ballot: Ballot, state: State, answer: Answer) {
         // This is an accept and not an install, because the state is not chosen yet, so the nodes must keep their promises. It keeps its
         // original ballot, so the write-back only completes the unfinished write and needs no prepare.
-        let request = Request::Accept {
-            ballot,
-            state,
-            blind: true,
-            reserve: None,
-            hint_for: None,
-        };
+        let request = Request::Accept { ballot, state, blind: true, reserve: None, hint_for: None };
         // If a fallback node (spare) served the read in place of a primary replica (home), it gets the write-back too.
         let spares = self.spares_at_once || self.round.held().any(|(rank, _)| rank >= self.members.lists.homes());
         self.start_round_without(cx, Phase::WriteBack { answer }, request, spares, holders);

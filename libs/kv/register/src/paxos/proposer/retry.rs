@@ -36,10 +36,7 @@ impl Retry {
     #[must_use]
     pub fn repeated(request: RequestId, first_attempt_unix_ms: u64, max_skew_ms: u64) -> Self {
         let slack_ms = max_skew_ms.saturating_mul(2).saturating_add(FRESH_MS);
-        Self::Repeated {
-            request,
-            not_before: HlcTime::from_unix_ms(first_attempt_unix_ms.saturating_sub(slack_ms)),
-        }
+        Self::Repeated { request, not_before: HlcTime::from_unix_ms(first_attempt_unix_ms.saturating_sub(slack_ms)) }
     }
 
     /// The id.

@@ -17,11 +17,7 @@ impl Operation {
         let Some(next) = self.step_after_round() else {
             return Vec::new();
         };
-        let mut cx = Context {
-            coordinator,
-            now_unix_ms,
-            actions: Vec::new(),
-        };
+        let mut cx = Context { coordinator, now_unix_ms, actions: Vec::new() };
         self.seen = self.seen.max(self.round.higher);
         // The floors are kept by rank, and a rank may now mean another node. An old entry could confirm an empty reply that was seen only
         // once.
@@ -77,10 +73,7 @@ impl Operation {
                 cx.actions.push(Action::Send {
                     round: FIRE_AND_FORGET,
                     rank,
-                    request: Request::Copy {
-                        ballot: *ballot,
-                        state: state.clone(),
-                    },
+                    request: Request::Copy { ballot: *ballot, state: state.clone() },
                 });
             }
         }

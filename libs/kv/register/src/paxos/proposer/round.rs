@@ -197,39 +197,25 @@ impl Round {
 
     /// The number of nodes that responded.
     pub(super) fn responded(&self) -> usize {
-        self.count(|slot| {
-            matches!(
-                slot,
-                Slot::Held(_) | Slot::Digest(_) | Slot::Acked { .. } | Slot::Rejected
-            )
-        })
+        self.count(|slot| matches!(slot, Slot::Held(_) | Slot::Digest(_) | Slot::Acked { .. } | Slot::Rejected))
     }
 
     /// True when a node failed among the first `homes`.
     pub(super) fn home_failed(&self, homes: usize) -> bool {
-        self.slots[..homes]
-            .iter()
-            .any(|slot| matches!(slot, Slot::Failed { .. }))
+        self.slots[..homes].iter().any(|slot| matches!(slot, Slot::Failed { .. }))
     }
 
     /// The home that a spare stands in for: one that failed, else one that has not responded, and among equals the `likely` one.
     pub(super) fn missing_home(&self, homes: usize, likely: Option<usize>) -> Option<usize> {
         let is_missing = |rank: &usize| matches!(self.slots[*rank], Slot::Unsent | Slot::Waiting | Slot::Failed { .. });
         let has_failed = |rank: usize| matches!(self.slots[rank], Slot::Failed { .. });
-        (0..homes)
-            .filter(is_missing)
-            .max_by_key(|&rank| (has_failed(rank), Some(rank) == likely, Reverse(rank)))
+        (0..homes).filter(is_missing).max_by_key(|&rank| (has_failed(rank), Some(rank) == likely, Reverse(rank)))
     }
 
     /// Ranks whose requests failed or are outstanding.
     pub(super) fn silent(&self) -> Vec<usize> {
         let silent = |slot: &Slot| matches!(slot, Slot::Waiting | Slot::Failed { .. });
-        self.slots
-            .iter()
-            .enumerate()
-            .filter(|(_, slot)| silent(slot))
-            .map(|(rank, _)| rank)
-            .collect()
+        self.slots.iter().enumerate().filter(|(_, slot)| silent(slot)).map(|(rank, _)| rank).collect()
     }
 
     /// Whether the round certainly had no effect: each node rejected the request or never received it.
@@ -249,11 +235,9 @@ impl Slot {
     /// the newest state.
     fn matches_digest(&self, digest: u64) -> bool {
         match self {
-            Self::Held(Held {
-                accepted,
-                state: Some(state),
-                ..
-            }) => digest_of(*accepted, state) == digest || Mutant::AnyDigestMatches.is_active(),
+            Self::Held(Held { accepted, state: Some(state), .. }) => {
+                digest_of(*accepted, state) == digest || Mutant::AnyDigestMatches.is_active()
+            }
             _ => false,
         }
     }

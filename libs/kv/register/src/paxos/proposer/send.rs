@@ -66,10 +66,7 @@ impl Operation {
             // A write-back begins with the nodes that hold the state already.
             self.set_deferred_spare_timer(cx);
         } else {
-            cx.wake(
-                Timer::Spare.number(self.round.number),
-                cx.coordinator.limits.spare_after_ms,
-            );
+            cx.wake(Timer::Spare.number(self.round.number), cx.coordinator.limits.spare_after_ms);
         }
         cx.wake(Timer::Phase.number(self.round.number), cx.coordinator.limits.phase_ms);
     }
@@ -103,11 +100,7 @@ impl Operation {
 
     pub(super) fn send(&mut self, cx: &mut Context<'_>, rank: usize, request: Request) {
         self.round.mark_sent(rank);
-        cx.actions.push(Action::Send {
-            round: self.round.number,
-            rank,
-            request,
-        });
+        cx.actions.push(Action::Send { round: self.round.number, rank, request });
     }
 
     /// This round's responses count most, then the home that the previous round `missed`, then a suspicion from before the operation.

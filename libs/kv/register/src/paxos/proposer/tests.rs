@@ -38,19 +38,11 @@ fn never(request: u64) -> Retry {
 }
 
 fn put(value: &str) -> Command {
-    Command::Put {
-        value: Arc::from(value),
-        ttl_ms: None,
-        fence: None,
-    }
+    Command::Put { value: Arc::from(value), ttl_ms: None, fence: None }
 }
 
 fn cas(old: serde_json::Value, new: &str) -> Command {
-    Command::Cas {
-        expect: Expect::Value(old),
-        new: Arc::from(new),
-        fence: None,
-    }
+    Command::Cas { expect: Expect::Value(old), new: Arc::from(new), fence: None }
 }
 
 fn answer(outcome: Outcome) -> Answer {
@@ -114,10 +106,7 @@ impl Cluster {
 
     fn operate(&mut self, coordinator: &mut Coordinator, command: Command, retry: Retry) -> (Operation, Outcome) {
         self.now_ms += 1;
-        let members = Members {
-            suspected: self.suspected.into(),
-            ..Self::members()
-        };
+        let members = Members { suspected: self.suspected.into(), ..Self::members() };
         let mut operation = Operation::new(key(), command, retry, Consistency::Quorum, members, true);
         if let Some(write_ms) = self.write_ms {
             operation = operation.paced(write_ms);
@@ -164,9 +153,7 @@ impl Cluster {
             return None;
         }
         if fate == Fate::Fails {
-            return Some(Reply::Failed {
-                reason: "the disk is full".into(),
-            });
+            return Some(Reply::Failed { reason: "the disk is full".into() });
         }
         let mut reply = self.serve(rank, request);
         if let (Fate::ImpossiblePromise, Reply::Promised(held)) = (fate, &mut reply) {
@@ -214,15 +201,8 @@ fn pause_ms(own: u64, other: u64, seed: u64, limits: Limits) -> u64 {
     let command = cas(serde_json::Value::Null, "1");
     let mut operation = Operation::new(key(), command, never(1), Consistency::Quorum, Cluster::members(), true);
     operation.handle(&mut coordinator, now_ms, Event::Start);
-    let higher = Ballot {
-        time: HlcTime::from_unix_ms(now_ms + 100),
-        incarnation: other,
-    };
-    let rejected = Event::Reply {
-        round: 1,
-        rank: 0,
-        reply: Reply::Refused { higher },
-    };
+    let higher = Ballot { time: HlcTime::from_unix_ms(now_ms + 100), incarnation: other };
+    let rejected = Event::Reply { round: 1, rank: 0, reply: Reply::Refused { higher } };
     match operation.handle(&mut coordinator, now_ms, rejected).as_slice() {
         [Action::Wake { after_ms, .. }] => *after_ms,
         actions => panic!("{actions:?}"),
@@ -231,10 +211,7 @@ fn pause_ms(own: u64, other: u64, seed: u64, limits: Limits) -> u64 {
 
 #[test]
 fn a_coordinator_that_is_not_preferred_backs_off_longer() {
-    let limits = Limits {
-        backoff_ms: 10,
-        ..Limits::default()
-    };
+    let limits = Limits { backoff_ms: 10, ..Limits::default() };
     let longest = |own, other| (0..200).map(|seed| pause_ms(own, other, seed, limits)).max().unwrap();
     let (first, second) = if is_preferred(&key(), 7, 9) { (7, 9) } else { (9, 7) };
     assert_eq!(longest(first, second), 10);
@@ -244,10 +221,7 @@ fn a_coordinator_that_is_not_preferred_backs_off_longer() {
 
 #[test]
 fn without_backoff_no_random_number_is_used() {
-    let limits = Limits {
-        backoff_ms: 0,
-        ..Limits::default()
-    };
+    let limits = Limits { backoff_ms: 0, ..Limits::default() };
     let mut one = Coordinator::new(7, MAX_SKEW_MS, limits, 1);
     let before = one.clone();
     assert_eq!(one.pause_ms(5, true), 0);

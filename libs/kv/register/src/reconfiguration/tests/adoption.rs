@@ -20,11 +20,7 @@ fn adoption(document: &Document, name: char) -> Adoption {
     if document.ring.member(&name.to_string()).is_some() {
         keeps.insert(partition_of(&kept()));
     }
-    Adoption {
-        document: document.clone(),
-        name: name.to_string().into(),
-        keeps,
-    }
+    Adoption { document: document.clone(), name: name.to_string().into(), keeps }
 }
 
 /// Sends a node its first document.
@@ -55,11 +51,7 @@ fn stale(node: &Adopted) -> usize {
 fn during_a_change_a_node_learns_of_the_others_and_drops_nothing() {
     let [copying, joint, _] = change(&first(), "bcd");
     let node = after('a', &[&copying, &joint]);
-    let expected = NodeStatus {
-        epoch: Some(joint.epoch),
-        peers: node.status.peers.clone(),
-        ..voting('a')
-    };
+    let expected = NodeStatus { epoch: Some(joint.epoch), peers: node.status.peers.clone(), ..voting('a') };
     assert_eq!((&node.status, &node.place.document), (&expected, &joint));
     assert_eq!((&*peers(&node), stale(&node)), ("bcd", 0));
     assert!(node.place.is_member());
@@ -77,33 +69,20 @@ fn a_node_never_goes_back() {
 fn a_new_ring_raises_the_floor_and_takes_away_partitions_and_peers() {
     let [_, joint, settled] = change(&first(), "bcd");
     let node = after('b', &[&joint, &settled]);
-    assert_eq!(
-        (node.status.floor, node.status.standing),
-        (ballot(30), Standing::Voting)
-    );
+    assert_eq!((node.status.floor, node.status.standing), (ballot(30), Standing::Voting));
     assert_eq!((&*peers(&node), stale(&node)), ("cd", PARTITIONS - 1));
     assert!(node.place.is_stale(&Key::data("other")));
     assert!(!node.place.is_stale(&kept()) && !node.place.is_stale(&settled.successor_key()));
 
-    let high = NodeStatus {
-        floor: ballot(40),
-        ..voting('b')
-    };
-    assert_eq!(
-        send_first(&high, &settled, 'b').unwrap().unwrap().status.floor,
-        ballot(40)
-    );
+    let high = NodeStatus { floor: ballot(40), ..voting('b') };
+    assert_eq!(send_first(&high, &settled, 'b').unwrap().unwrap().status.floor, ballot(40));
 }
 
 #[test]
 fn partitions_become_stale_once_per_settled_ring_and_stay_so_until_they_are_swept() {
     let [_, joint, settled] = change(&first(), "bcd");
     let next = begun(&settled, "bcde");
-    assert_eq!(
-        stale(&after('b', &[&joint, &next])),
-        PARTITIONS - 1,
-        "it skipped the settled one"
-    );
+    assert_eq!(stale(&after('b', &[&joint, &next])), PARTITIONS - 1, "it skipped the settled one");
     let mut node = after('b', &[&settled, &next]);
     assert_eq!(stale(&node), PARTITIONS - 1);
     node.place.stale = Partitions::default();
@@ -116,19 +95,11 @@ fn a_node_that_leaves_becomes_a_new_one_once_and_may_join_again() {
     let [_, joint, settled] = change(&first(), "bcd");
     let left = after('a', &[&joint, &settled]);
     let status = &left.status;
-    assert_eq!(
-        (status.standing, status.generation, status.incarnation),
-        (Standing::Blank, 0, FRESH)
-    );
-    assert_eq!(
-        (&*peers(&left), stale(&left), left.place.is_member()),
-        ("", PARTITIONS, false)
-    );
+    assert_eq!((status.standing, status.generation, status.incarnation), (Standing::Blank, 0, FRESH));
+    assert_eq!((&*peers(&left), stale(&left), left.place.is_member()), ("", PARTITIONS, false));
 
     let without_it = adoption(&begun(&settled, "bcde"), 'a');
-    let still_out = adopt(status, Some(&left.place), &without_it, FRESH + 1)
-        .unwrap()
-        .unwrap();
+    let still_out = adopt(status, Some(&left.place), &without_it, FRESH + 1).unwrap().unwrap();
     assert_eq!(still_out.status.incarnation, FRESH);
 
     let back = send(&left, &begun(&settled, "bcdf"), 'f').unwrap().unwrap();
@@ -156,11 +127,7 @@ fn only_a_node_that_missed_a_whole_ring_has_to_be_refilled() {
     assert_eq!(standing(&[&second, &third]), Standing::Voting);
     assert_eq!(standing(&[&third]), Standing::Blank);
     let sleeper = after('b', &[&joint, &third]).status;
-    assert_eq!(
-        (sleeper.standing, sleeper.generation),
-        (Standing::Blank, 1),
-        "blank, and not new"
-    );
+    assert_eq!((sleeper.standing, sleeper.generation), (Standing::Blank, 1), "blank, and not new");
 }
 
 #[test]
@@ -176,14 +143,8 @@ fn a_member_whose_disk_is_new_takes_the_document_and_stays_blank() {
 #[test]
 fn a_node_of_another_cluster_rejects_the_document() {
     let ([own, ..], [.., foreign]) = (change(&first(), "abcd"), change(&first(), "abce"));
-    assert_eq!(
-        send(&after('a', &[&own]), &foreign, 'a'),
-        Err(AdoptionError::OtherCluster)
-    );
-    let other_settings = NodeStatus {
-        epoch: Some(Epoch(8)),
-        ..voting('a')
-    };
+    assert_eq!(send(&after('a', &[&own]), &foreign, 'a'), Err(AdoptionError::OtherCluster));
+    let other_settings = NodeStatus { epoch: Some(Epoch(8)), ..voting('a') };
     assert_eq!(send_first(&other_settings, &own, 'a'), Err(AdoptionError::OtherCluster));
 }
 
@@ -201,17 +162,10 @@ fn a_node_that_has_left_joins_another_cluster_only_if_that_has_met_it() {
 #[test]
 fn a_node_that_is_taken_for_another_one_says_so() {
     let [copying, joint, _] = change(&first(), "bcd");
-    let error = Err(AdoptionError::OtherName {
-        own: "b".into(),
-        addressed: "a".into(),
-    });
+    let error = Err(AdoptionError::OtherName { own: "b".into(), addressed: "a".into() });
     assert_eq!(send_first(&voting('b'), &copying, 'a'), error, "by its incarnation");
     let node = after('b', &[&joint]);
-    assert_eq!(
-        send(&node, &copying, 'a'),
-        error,
-        "by its stored name, even for an old document"
-    );
+    assert_eq!(send(&node, &copying, 'a'), error, "by its stored name, even for an old document");
 }
 
 #[test]
@@ -224,9 +178,6 @@ fn only_the_node_that_left_is_emptied() {
 #[test]
 fn the_first_document_and_a_short_set_of_partitions_are_malformed() {
     assert_eq!(send_first(&voting('a'), &first(), 'a'), Err(AdoptionError::Malformed));
-    let short = Adoption {
-        keeps: serde_json::from_str("[255]").unwrap(),
-        ..adoption(&begun(&first(), "abcd"), 'a')
-    };
+    let short = Adoption { keeps: serde_json::from_str("[255]").unwrap(), ..adoption(&begun(&first(), "abcd"), 'a') };
     assert_eq!(adopt(&voting('a'), None, &short, FRESH), Err(AdoptionError::Malformed));
 }

@@ -95,14 +95,8 @@ fn a_refill_gives_the_key_to_a_future_home_but_not_to_a_future_spare() {
 
 #[test]
 fn a_refill_rests_on_the_old_list_alone() {
-    assert_eq!(
-        refilled(lists(), 3, [11, 11, 0, 0, 0], &[2, 4]),
-        (Ended::Done(true), 11)
-    );
-    assert_eq!(
-        refilled(lists(), 3, [11, 11, 0, 0, 11], &[1, 2]),
-        (Ended::Done(false), 0)
-    );
+    assert_eq!(refilled(lists(), 3, [11, 11, 0, 0, 0], &[2, 4]), (Ended::Done(true), 11));
+    assert_eq!(refilled(lists(), 3, [11, 11, 0, 0, 11], &[1, 2]), (Ended::Done(false), 0));
     assert_eq!(refilled(lists(), 0, [0, 11, 0, 11, 11], &[]), (Ended::Settle, 0));
 }
 

@@ -10,10 +10,7 @@ use crate::paxos::quorum::Lists;
 use crate::reconfiguration::{Document, Layout, Phase, RingRules, Stage, Verification};
 
 fn bar(clock: u64) -> Ballot {
-    Ballot {
-        time: HlcTime::from_bits(clock),
-        incarnation: u64::MAX,
-    }
+    Ballot { time: HlcTime::from_bits(clock), incarnation: u64::MAX }
 }
 
 #[test]
@@ -23,21 +20,14 @@ fn a_change_takes_three_documents_and_only_the_last_has_the_new_ring() {
     assert_eq!(copying.phase, Phase::Copying(layout("bcd")));
     assert_eq!(joint.phase, Phase::Joint(layout("bcd")));
     for document in [&copying, &joint] {
-        assert_eq!(
-            (&document.ring, document.next_ring()),
-            (&layout("abc"), Some(&layout("bcd")))
-        );
+        assert_eq!((&document.ring, document.next_ring()), (&layout("abc"), Some(&layout("bcd"))));
         assert_eq!((document.settled_at, document.bar), (1, Ballot::ZERO));
         assert!(document.has_member("a") && document.has_member("d") && !document.has_member("e"));
     }
     assert_eq!((&settled.ring, settled.next_ring()), (&layout("bcd"), None));
     assert_eq!((settled.settled_at, settled.formed_from, settled.formed_at), (4, 1, 4));
     assert_eq!(settled.left, layout("a").nodes);
-    let rules = RingRules {
-        stage: Stage::Settled,
-        bar: bar(50),
-        floor: ballot(30),
-    };
+    let rules = RingRules { stage: Stage::Settled, bar: bar(50), floor: ballot(30) };
     assert_eq!(settled.rules(), rules);
     assert_eq!(first().rules(), RingRules::default());
     assert!(!first().is_abandoned() && !settled.is_abandoned());
@@ -46,12 +36,8 @@ fn a_change_takes_three_documents_and_only_the_last_has_the_new_ring() {
 #[test]
 fn each_step_needs_its_phase() {
     let steps = |document: &Document| {
-        let next = [
-            document.join(),
-            document.copy_again(),
-            document.complete(&Verification::default()),
-            document.abandon(),
-        ];
+        let next =
+            [document.join(), document.copy_again(), document.complete(&Verification::default()), document.abandon()];
         next.map(|next| next.map(|next| next.stage()))
     };
     let [copying, joint, settled] = change(&first(), "bcd");
@@ -69,10 +55,7 @@ fn an_abandoned_change_leaves_the_ring_and_its_history_as_they_were() {
         let after = from.abandon().unwrap();
         assert!(after.is_abandoned());
         assert_eq!((&after.ring, after.rules()), (&before.ring, before.rules()));
-        assert_eq!(
-            (after.settled_at, after.formed_from, after.formed_at),
-            (from.number + 1, 1, 4)
-        );
+        assert_eq!((after.settled_at, after.formed_from, after.formed_at), (from.number + 1, 1, 4));
         assert_eq!(after.left, layout("e").nodes);
 
         let [again, _, settled] = change(&after, "bcf");
@@ -128,12 +111,7 @@ fn the_settled_ring_alone_chooses_the_successor_once() {
     assert_eq!(joint.own_lists(), Lists::one(3, 3));
     assert_eq!(copying.successor_key().as_text(), "r3");
     assert_eq!(copying.driver_key().as_text(), "r2.driver");
-    let Command::Cas {
-        expect: Expect::Version(None),
-        new,
-        fence: None,
-    } = joint.proposal()
-    else {
+    let Command::Cas { expect: Expect::Version(None), new, fence: None } = joint.proposal() else {
         panic!("{:?}", joint.proposal());
     };
     assert_eq!(Document::from_json(&new).unwrap(), joint);
@@ -141,13 +119,9 @@ fn the_settled_ring_alone_chooses_the_successor_once() {
 
 #[test]
 fn lists_are_as_long_as_the_copies_and_the_nodes_allow() {
-    for (names, rf, expected) in [
-        ("abc", 1, (1, 0)),
-        ("ab", 2, (2, 0)),
-        ("abcd", 2, (3, 1)),
-        ("abcd", 3, (4, 1)),
-        ("abcdef", 3, (5, 2)),
-    ] {
+    for (names, rf, expected) in
+        [("abc", 1, (1, 0)), ("ab", 2, (2, 0)), ("abcd", 2, (3, 1)), ("abcd", 3, (4, 1)), ("abcdef", 3, (5, 2))]
+    {
         let ring = Layout { rf, ..layout(names) };
         assert_eq!((ring.list_len(), ring.may_be_missing()), expected, "{names}, rf {rf}");
     }
@@ -178,24 +152,13 @@ fn the_stored_form_does_not_change() {
         formed_at: 4,
         bar: bar(50),
         floor: ballot(30),
-        peers: vec![Peer {
-            name: "a".into(),
-            generation: 2,
-            incarnation: 97,
-            commit: 5,
-        }],
+        peers: vec![Peer { name: "a".into(), generation: 2, incarnation: 97, commit: 5 }],
         left: layout("c").nodes,
         began_unix_ms: 1_000,
     };
     assert_eq!(Document::from_json(STORED).unwrap(), document);
     assert_eq!(document.to_json(), STORED);
     assert!(document.abandon().unwrap().to_json().contains(r#""phase":"settled""#));
-    assert!(
-        document
-            .copy_again()
-            .unwrap()
-            .to_json()
-            .contains(r#""phase":{"copying":{"#)
-    );
+    assert!(document.copy_again().unwrap().to_json().contains(r#""phase":{"copying":{"#));
     assert!(Document::from_json(&STORED.replace("joint", "frozen")).is_err());
 }

@@ -30,10 +30,7 @@ fn the_document_knows_the_nodes_of_both_rings() {
 #[test]
 fn a_silent_node_is_known_from_the_memory_of_the_others() {
     let (silent, gone) = (peer('c', &voting('c')), peer('x', &voting('x')));
-    let witness = NodeStatus {
-        peers: vec![silent.clone(), gone.clone()],
-        ..voting('a')
-    };
+    let witness = NodeStatus { peers: vec![silent.clone(), gone.clone()], ..voting('a') };
     let copying = begin_with(&[('a', Some(witness)), ('c', None)]).unwrap();
     assert!(copying.peers.contains(&silent) && !copying.peers.contains(&gone));
 }
@@ -76,10 +73,7 @@ fn a_newcomer_has_to_respond() {
 fn a_newcomer_must_never_have_voted() {
     let filling = Standing::Filling { above: ballot(1) };
     for standing in [Standing::Voting, Standing::Returned, filling, Standing::Blank] {
-        let used = NodeStatus {
-            standing,
-            ..voting('d')
-        };
+        let used = NodeStatus { standing, ..voting('d') };
         let begun = begin_with(&[('d', Some(used))]);
         assert_eq!(begun, Err(Obstacle::NewcomerInUse("d".into())), "{standing:?}");
     }
@@ -97,10 +91,7 @@ fn no_more_nodes_may_be_away_than_the_others_can_refill() {
     let obstacle = begin_with(&[('a', None), ('c', Some(blank('c')))]).unwrap_err();
     let names = vec!["a".into(), "c".into()];
     assert_eq!(obstacle, Obstacle::TooManyAway { names, allowed: 1 });
-    assert_eq!(
-        obstacle.to_string(),
-        "2 of the ring's nodes do not vote (a, c); a change tolerates at most 1"
-    );
+    assert_eq!(obstacle.to_string(), "2 of the ring's nodes do not vote (a, c); a change tolerates at most 1");
 }
 
 #[test]
@@ -110,10 +101,7 @@ fn the_next_ring_must_be_able_to_refill_the_absent_nodes_that_stay() {
     let present = ['a', 'b', 'c', 'd'].map(|name| seen(name, voting(name)));
     let begin = |next| document.begin_change(next, &present, 0);
     let names = vec!["e".into(), "f".into()];
-    assert_eq!(
-        begin(layout("abcdef")),
-        Err(Obstacle::TooManyAway { names, allowed: 1 })
-    );
+    assert_eq!(begin(layout("abcdef")), Err(Obstacle::TooManyAway { names, allowed: 1 }));
     assert!(begin(layout("abcde")).is_ok(), "f leaves");
     assert!(begin(three_copies("bcdef")).is_ok(), "two may be missing");
 }

@@ -14,19 +14,12 @@ fn rejected(time: u64) -> Reply {
 }
 
 fn install(time: u64) -> Request {
-    Request::Install {
-        ballot: ballot(time),
-        state: state(time),
-    }
+    Request::Install { ballot: ballot(time), state: state(time) }
 }
 
 /// Brings the node under a new ring with bar 50 and floor 30.
 fn settle(node: &mut Node) {
-    node.rules = RingRules {
-        stage: Stage::Settled,
-        bar: ballot(50),
-        floor: ballot(30),
-    };
+    node.rules = RingRules { stage: Stage::Settled, bar: ballot(50), floor: ballot(30) };
     node.floor = node.floor.max(ballot(30));
 }
 
@@ -67,11 +60,7 @@ fn a_promise_made_while_joint_reports_the_floor_of_the_document_afterwards() {
         assert_eq!(node.held(&request).floor, ballot(30), "{request:?}");
     }
     node.serve(&accept(60));
-    assert_eq!(
-        node.held(&Request::Read).floor,
-        Ballot::ZERO,
-        "a state speaks for itself"
-    );
+    assert_eq!(node.held(&Request::Read).floor, Ballot::ZERO, "a state speaks for itself");
 }
 
 #[test]
@@ -79,10 +68,7 @@ fn records_are_dropped_only_while_the_ring_is_settled() {
     let ballot = ballot(10);
     let delete = Request::Accept {
         ballot,
-        state: State {
-            value: None,
-            ..state(10)
-        },
+        state: State { value: None, ..state(10) },
         blind: true,
         reserve: None,
         hint_for: None,
@@ -148,14 +134,8 @@ fn a_copy_replaces_only_what_is_older_and_is_no_hint() {
     node.serve(&accept(10));
     node.record.as_mut().unwrap().hint_for = Some("a".into());
     let before = node.clone();
-    assert_eq!(
-        [node.serve(&copy(9)), node.serve(&copy(10))],
-        [Reply::Installed, Reply::Installed]
-    );
-    let other_state = Request::Copy {
-        ballot: ballot(10),
-        state: state(11),
-    };
+    assert_eq!([node.serve(&copy(9)), node.serve(&copy(10))], [Reply::Installed, Reply::Installed]);
+    let other_state = Request::Copy { ballot: ballot(10), state: state(11) };
     assert_eq!(node.serve(&other_state), Reply::Corrupt { ballot: ballot(10) });
     assert_eq!(node, before);
     node.serve(&copy(11));
@@ -166,12 +146,9 @@ fn a_copy_replaces_only_what_is_older_and_is_no_hint() {
 #[test]
 fn a_node_that_does_not_vote_takes_only_a_copy_from_after_its_refill_began() {
     let filling = Standing::Filling { above: ballot(10) };
-    for (standing, time, accepted) in [
-        (Standing::Blank, 11, 0),
-        (Standing::Returned, 11, 0),
-        (filling, 10, 0),
-        (filling, 11, 11),
-    ] {
+    for (standing, time, accepted) in
+        [(Standing::Blank, 11, 0), (Standing::Returned, 11, 0), (filling, 10, 0), (filling, 11, 11)]
+    {
         let mut node = Node::new(Stage::Copying);
         node.standing = standing;
         node.rules.bar = ballot(5);

@@ -41,52 +41,33 @@ fn a_key_is_alike_if_both_majorities_were_observed_and_show_the_same() {
     assert!(!quorums_agree(&all, "aa0a0"), "only one new node has it");
     assert!(!quorums_agree(&all, "aa0bb"), "each list agrees with itself only");
     assert!(!quorums_agree(&all, "-----"), "silence is not sameness");
-    assert!(
-        !quorums_agree(&[0, 1, 2, 3], "aa0aa"),
-        "the clock of node 4 is not known"
-    );
+    assert!(!quorums_agree(&[0, 1, 2, 3], "aa0aa"), "the clock of node 4 is not known");
 }
 
 #[test]
 fn bar_and_floor_are_the_highest_that_voting_nodes_have_shown() {
     let mut verification = Verification::default();
     let mut observe = |node, clock, floor, standing| {
-        let status = NodeStatus {
-            floor: ballot(floor),
-            standing,
-            ..voting('a')
-        };
+        let status = NodeStatus { floor: ballot(floor), standing, ..voting('a') };
         verification.observe(node, HlcTime::from_bits(clock), &status);
     };
     observe(0, 50, 10, Standing::Voting);
     observe(2, 40, 30, Standing::Voting);
-    for standing in [
-        Standing::Blank,
-        Standing::Returned,
-        Standing::Filling { above: ballot(1) },
-    ] {
+    for standing in [Standing::Blank, Standing::Returned, Standing::Filling { above: ballot(1) }] {
         observe(3, 99, 99, standing);
     }
     let (lists, nodes) = joint();
     assert!(!verification.covers(&lists, &nodes));
     assert_eq!(verification.floor(), ballot(30));
-    let of_any_coordinator = Ballot {
-        incarnation: u64::MAX,
-        ..ballot(50)
-    };
+    let of_any_coordinator = Ballot { incarnation: u64::MAX, ..ballot(50) };
     assert!((of_any_coordinator..ballot(51)).contains(&verification.bar()));
 }
 
 #[test]
 fn only_a_get_that_found_a_value_has_carried_its_key() {
     let answered = |answer| Outcome::Answered { answer, copies: 4 };
-    let value = Answer::Value {
-        value: "1".into(),
-        version: ballot(1),
-    };
+    let value = Answer::Value { value: "1".into(), version: ballot(1) };
     assert!(Verification::is_carried_by(&answered(value)));
     assert!(!Verification::is_carried_by(&answered(Answer::Absent)));
-    assert!(!Verification::is_carried_by(&Outcome::Unknown {
-        reason: String::new()
-    }));
+    assert!(!Verification::is_carried_by(&Outcome::Unknown { reason: String::new() }));
 }

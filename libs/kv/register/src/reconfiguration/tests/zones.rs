@@ -9,10 +9,12 @@ use crate::reconfiguration::{Document, Layout, Member, Obstacle, Phase};
 fn zoned(zones: &str, rf: usize) -> Layout {
     let mut nodes: Vec<Member> = Vec::new();
     for zone in zones.split(' ') {
-        nodes.extend(layout(zone).nodes.into_iter().map(|node| Member {
-            seat: format!("{}/{}", &zone[..1], node.seat).into(),
-            ..node
-        }));
+        nodes.extend(
+            layout(zone)
+                .nodes
+                .into_iter()
+                .map(|node| Member { seat: format!("{}/{}", &zone[..1], node.seat).into(), ..node }),
+        );
     }
     nodes.sort();
     Layout { nodes, rf }
@@ -55,12 +57,7 @@ fn a_zone_weighs_as_much_as_one_list_can_have_of_it() {
 
 #[test]
 fn the_largest_outage_is_one_that_any_zones_of_that_number_may_have() {
-    for (zones, rf, count) in [
-        ("ab cd e", 1, 0),
-        ("ab cd e", 2, 1),
-        ("ab cd ef gh i", 3, 2),
-        ("abc def g h i", 3, 1),
-    ] {
+    for (zones, rf, count) in [("ab cd e", 1, 0), ("ab cd e", 2, 1), ("ab cd ef gh i", 3, 2), ("abc def g h i", 3, 1)] {
         let zones = Zones::of_ring(&zoned(zones, rf), NAMES);
         assert_eq!(zones.largest_outage().len(), count, "{zones:?}");
     }
@@ -69,10 +66,8 @@ fn the_largest_outage_is_one_that_any_zones_of_that_number_may_have() {
 #[test]
 fn a_newcomer_fails_with_its_zone_even_if_that_is_renamed() {
     for next in ["abg cd ef", "gab cd ef"] {
-        let document = Document {
-            phase: Phase::Copying(zoned(next, 2)),
-            ..Document::first(zoned("ab cd ef", 2), ORIGIN)
-        };
+        let document =
+            Document { phase: Phase::Copying(zoned(next, 2)), ..Document::first(zoned("ab cd ef", 2), ORIGIN) };
         let zones = Zones::of_document(&document, NAMES);
         assert!(zones.are_in_one_zone(0, 6) && !zones.are_in_one_zone(2, 6));
         assert!(zones.is_refill_source(6, 0) && !zones.is_refill_source(1, 0));

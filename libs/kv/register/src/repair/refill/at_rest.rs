@@ -120,10 +120,7 @@ pub fn decide_copy(
     // Only a record that was stored during this refill can outrank the copy. One from the old files may have a higher ballot and yet be an
     // unfinished write, and the node drops it when it votes, which would leave it without the key.
     let is_from_refill = |record: &&Record| record.accepted > above || is_copy(record.accepted, record.promised, above);
-    if record
-        .filter(is_from_refill)
-        .is_some_and(|record| !copy_is_newer(ballot, record.accepted))
-    {
+    if record.filter(is_from_refill).is_some_and(|record| !copy_is_newer(ballot, record.accepted)) {
         return Some(Change::Nothing);
     }
     // A state from above the floor would count for quorums at once, although nothing here shows that it is chosen. Such a key is rejected,
@@ -133,12 +130,7 @@ pub fn decide_copy(
     }
     // The copy keeps its ballot, so it equals the other homes' records and needs no new commit. Its promise is the floor, which stands in
     // for whatever the lost disk had promised, and marks the record as a copy.
-    Some(Change::Put(Record {
-        accepted: ballot,
-        state: Some(state.clone()),
-        promised: above,
-        ..Record::empty(above)
-    }))
+    Some(Change::Put(Record { accepted: ballot, state: Some(state.clone()), promised: above, ..Record::empty(above) }))
 }
 
 /// Rule: a copy names the refill that read it, and a node takes it only during that refill. Otherwise a late copy could bring back a key

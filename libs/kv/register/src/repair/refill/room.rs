@@ -8,9 +8,7 @@ use crate::paxos::message::Request;
 #[must_use]
 pub const fn claim_room(time: HlcTime) -> Request {
     let incarnation = u64::MAX;
-    Request::Prepare {
-        ballot: Ballot { time, incarnation },
-    }
+    Request::Prepare { ballot: Ballot { time, incarnation } }
 }
 
 /// Whether it is such a [claim](claim_room).

@@ -18,10 +18,7 @@ struct Cluster {
 }
 
 fn empty(incarnation: u64) -> NodeStatus {
-    NodeStatus {
-        incarnation,
-        ..NodeStatus::default()
-    }
+    NodeStatus { incarnation, ..NodeStatus::default() }
 }
 
 impl Cluster {
@@ -33,10 +30,7 @@ impl Cluster {
             seat: node.to_string().into(),
         };
         let mut cluster = Self {
-            ring: Layout {
-                nodes: (0..count).map(member).collect(),
-                rf,
-            },
+            ring: Layout { nodes: (0..count).map(member).collect(), rf },
             nodes: (0..count).map(empty).map(Some).collect(),
             known: (0..count).map(|_| KnownCommits::default()).collect(),
             drawn: 100,
@@ -70,12 +64,7 @@ impl Cluster {
 
     fn seen(&self) -> Vec<ObservedNode> {
         let nodes = self.ring.nodes.iter().zip(self.nodes.clone());
-        nodes
-            .map(|(member, status)| ObservedNode {
-                name: member.name.clone(),
-                status,
-            })
-            .collect()
+        nodes.map(|(member, status)| ObservedNode { name: member.name.clone(), status }).collect()
     }
 
     /// Plans and sends until the plan is empty. Returns the standings of the nodes that are up.
@@ -98,13 +87,7 @@ impl Cluster {
                 self.drawn += 1;
                 let amendment = plan.amendments[to].and_then(|sent| Amendment::from_query(&sent.to_query()));
                 assert_eq!(amendment, plan.amendments[to]);
-                let decision = decide(
-                    self.nodes[to].as_ref().unwrap(),
-                    &request,
-                    amendment,
-                    self.drawn,
-                    Epoch(1),
-                );
+                let decision = decide(self.nodes[to].as_ref().unwrap(), &request, amendment, self.drawn, Epoch(1));
                 self.nodes[to] = decision.status.or(self.nodes[to].take());
             }
         }
@@ -166,13 +149,7 @@ fn a_finding_is_withdrawn_only_for_files_that_cannot_have_caught_up() {
         known.record(1, 9);
         for &(standing, commit, start) in responses {
             let at_send = known;
-            Files {
-                incarnation: 1,
-                commit,
-                standing,
-                start_commit: Some(start),
-            }
-            .compare(&mut known, &at_send);
+            Files { incarnation: 1, commit, standing, start_commit: Some(start) }.compare(&mut known, &at_send);
         }
         known.rolled_back().is_none()
     };
@@ -190,14 +167,8 @@ fn only_copies_that_were_old_still_vote_when_the_ring_gets_more() {
         assert_eq!(cluster.start(&[empty(50)]), [FILLING, Voting, Voting]);
         cluster.nodes[0].as_mut().unwrap().standing = Voting;
         cluster.settle();
-        cluster.nodes[0] = Some(NodeStatus {
-            standing,
-            ..newest[0].clone()
-        });
-        cluster.nodes[1] = Some(NodeStatus {
-            standing,
-            ..old[1].clone()
-        });
+        cluster.nodes[0] = Some(NodeStatus { standing, ..newest[0].clone() });
+        cluster.nodes[1] = Some(NodeStatus { standing, ..old[1].clone() });
         assert_eq!(cluster.settle(), [Voting; 3]);
         cluster.ring.rf = 2;
         assert_eq!(cluster.settle(), [Voting; 3]);
@@ -210,10 +181,7 @@ fn former_files_vote_only_if_the_refilling_node_never_counted() {
         let (mut cluster, _, newest) = Cluster::new(5, 2);
         cluster.nodes[4].take_if(|_| is_one_down);
         assert_eq!(cluster.start(&[empty(50)])[0], FILLING);
-        assert_eq!(
-            counted_refill(&cluster.seen(), 0, &cluster.document()).is_none(),
-            is_one_down
-        );
+        assert_eq!(counted_refill(&cluster.seen(), 0, &cluster.document()).is_none(), is_one_down);
         assert_eq!(cluster.start(&newest[..1])[0], former);
     }
 }
@@ -250,9 +218,8 @@ fn a_new_incarnation_counts_only_if_a_witness_survives_two_zones() {
         for (witnesses, counts) in [(2, counts), (3, true)] {
             let counted = counted_refill(&known_to(witnesses, FILLING), 0, &cluster.document());
             let planned = plan(&known_to(witnesses, Blank), &[], &cluster.document(), Ballot::ZERO).requests;
-            let is_admitted = planned
-                .iter()
-                .any(|(to, request)| *to == 0 && matches!(request, NodeRequest::Admit { .. }));
+            let is_admitted =
+                planned.iter().any(|(to, request)| *to == 0 && matches!(request, NodeRequest::Admit { .. }));
             assert_eq!((counted.is_some(), is_admitted), (counts, counts), "{witnesses}");
         }
     }

@@ -56,12 +56,7 @@ pub(super) struct Merger<'a> {
 
 impl<'a> Merger<'a> {
     pub(super) fn new(scope: &'a Scope) -> Self {
-        Self {
-            scope,
-            differing: 0,
-            damaged: 0,
-            unsaved: 0,
-        }
+        Self { scope, differing: 0, damaged: 0, unsaved: 0 }
     }
 
     /// Takes keys in order until a page runs out, because that node's next page may have any later key. An empty page is that of
@@ -123,18 +118,10 @@ fn is_valid(held: &Held) -> bool {
 impl fmt::Display for Merger<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.differing > 0 {
-            write!(
-                f,
-                "; the copies of {} keys differed, and the newest was used",
-                self.differing
-            )?;
+            write!(f, "; the copies of {} keys differed, and the newest was used", self.differing)?;
         }
         if self.damaged > 0 {
-            write!(
-                f,
-                "; {} keys had a damaged copy, and {} of them were not saved",
-                self.damaged, self.unsaved
-            )?;
+            write!(f, "; {} keys had a damaged copy, and {} of them were not saved", self.damaged, self.unsaved)?;
         }
         Ok(())
     }
@@ -151,10 +138,7 @@ mod tests {
 
     /// A record whose value is its time. At time 0 it is only a promise.
     fn record(key: &str, time: u64, change: impl FnOnce(&mut State)) -> Entry {
-        let ballot = |time| Ballot {
-            time: HlcTime::from_bits(time),
-            incarnation: 0,
-        };
+        let ballot = |time| Ballot { time: HlcTime::from_bits(time), incarnation: 0 };
         let mut state = State {
             value: Some(time.to_string().into()),
             version: ballot(time),
@@ -194,10 +178,7 @@ mod tests {
 
     #[test]
     fn every_key_with_a_damaged_copy_is_listed() {
-        let damaged = |key| Entry {
-            key: Key::data(key),
-            held: None,
-        };
+        let damaged = |key| Entry { key: Key::data(key), held: None };
         let garbled = record("e", 2, |state| state.value = Some("{".into()));
         let one = [damaged("a"), damaged("b"), damaged("c"), damaged("d"), garbled];
         let other = [
@@ -207,18 +188,8 @@ mod tests {
             record("e", 1, |_| ()),
         ];
         let saved = json!([{"key": "d", "value": 1}, {"key": "e", "value": 1}]);
-        let losses = [
-            Loss::NoCopy,
-            Loss::NoCopy,
-            Loss::SeemsDeleted,
-            Loss::MaybeStale,
-            Loss::MaybeStale,
-        ];
-        let expected = (
-            saved,
-            0,
-            one.iter().map(|entry| entry.key.clone()).zip(losses).collect(),
-        );
+        let losses = [Loss::NoCopy, Loss::NoCopy, Loss::SeemsDeleted, Loss::MaybeStale, Loss::MaybeStale];
+        let expected = (saved, 0, one.iter().map(|entry| entry.key.clone()).zip(losses).collect());
         for page_len in 1..=5 {
             assert_eq!(merged([&one, &other], page_len), expected);
         }

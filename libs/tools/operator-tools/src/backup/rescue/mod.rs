@@ -40,9 +40,8 @@ pub(super) async fn run(args: &Args, urls: &[NodeUrl]) -> anyhow::Result<()> {
     let mut output = Output::open_new(&args.file, &scope).await?;
     let (nodes, survivors) = connect(args, urls).await.context("no backup was written")?;
     let sources = nodes.iter().zip(&survivors);
-    let mut sources: Vec<_> = sources
-        .map(|(node, survivor)| Records::new(node, &survivor.status, scope.prefix()))
-        .collect();
+    let mut sources: Vec<_> =
+        sources.map(|(node, survivor)| Records::new(node, &survivor.status, scope.prefix())).collect();
 
     let (mut encoder, mut progress) = (Encoder::of_rescue(), Progress::start());
     let (mut merger, mut city) = (Merger::new(&scope), CityKeys::default());
@@ -63,10 +62,7 @@ pub(super) async fn run(args: &Args, urls: &[NodeUrl]) -> anyhow::Result<()> {
     for range in &unread {
         screen::complain(&format!("warning: {range}"));
     }
-    ensure!(
-        progress.keys > 0,
-        "no backup was written: these nodes have no key of {scope} that can be read"
-    );
+    ensure!(progress.keys > 0, "no backup was written: these nodes have no key of {scope} that can be read");
 
     let (trailer, contents) = encoder.finish()?;
     output.write(&trailer).await?;

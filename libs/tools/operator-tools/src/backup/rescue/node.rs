@@ -40,10 +40,7 @@ enum Failure {
 
 impl Outage for Failure {
     fn is_outage(&self) -> bool {
-        matches!(
-            self,
-            Self::Unreachable(_) | Self::Rejected(StatusCode::SERVICE_UNAVAILABLE, _)
-        )
+        matches!(self, Self::Unreachable(_) | Self::Rejected(StatusCode::SERVICE_UNAVAILABLE, _))
     }
 }
 
@@ -84,14 +81,7 @@ impl Node {
 
     /// A failure does not stop the rescue, because the pages name the damaged keys too.
     async fn damage(&self, epoch: Epoch) -> DamageStatus {
-        let request = |clock| DamageRequest {
-            clock,
-            sender: self.sender,
-            epoch,
-            abstain: None,
-            after: None,
-            limit: 1,
-        };
+        let request = |clock| DamageRequest { clock, sender: self.sender, epoch, abstain: None, after: None, limit: 1 };
         match async { decode::<DamageReply>(self.send("damage", request).await?).await }.await {
             Ok(reply) => return reply.status,
             // An older release lacks the route.
@@ -211,10 +201,7 @@ impl<'a> Records<'a> {
         let mut page: Vec<_> = entries.map(|(key, held)| Entry { key, held }).collect();
         page.cold_sort_by(|one, other| one.key.cmp(&other.key));
         let last = page.last().map(|entry| entry.key.clone());
-        ensure!(
-            reply.end || last > self.after,
-            "the node returned a page that does not advance past the previous one"
-        );
+        ensure!(reply.end || last > self.after, "the node returned a page that does not advance past the previous one");
         (self.after, self.has_ended, self.page) = (last, reply.end, page.into());
         Ok(())
     }

@@ -21,16 +21,12 @@ impl FromStr for NodeUrl {
     /// Accepts an entry of `BACKENDS` too. Its name has no effect, because a wrong name may be what stopped the cluster.
     fn from_str(entry: &str) -> Result<Self, Self::Err> {
         let text = entry.split_once('=').map_or(entry, |(_, url)| url);
-        let url = Url::parse(text)
-            .ok()
-            .filter(|url| matches!(url.scheme(), "http" | "https"));
+        let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
         let origin = url.and_then(|url| {
             let origin = url.origin().ascii_serialization();
             (url.as_str().strip_suffix('/') == Some(&origin)).then_some(origin)
         });
-        origin
-            .map(Self)
-            .ok_or("expected a kvstore's http://HOST:PORT, without a path or a password")
+        origin.map(Self).ok_or("expected a kvstore's http://HOST:PORT, without a path or a password")
     }
 }
 

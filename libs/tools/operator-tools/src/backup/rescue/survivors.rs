@@ -53,11 +53,7 @@ impl Survivor {
             own.cluster == other.cluster
         } else if let (Some(own), Some(other)) = (&self.document, &other.document) {
             own.cluster == other.cluster
-        } else if self
-            .origin()
-            .zip(other.origin())
-            .is_some_and(|(own, other)| own != other)
-        {
+        } else if self.origin().zip(other.origin()).is_some_and(|(own, other)| own != other) {
             false
         } else if self.incarnations().is_disjoint(&other.incarnations()) {
             // Clusters with the same node names have the same origin.
@@ -73,11 +69,7 @@ impl Survivor {
     fn contradicts(&self, other: &Self) -> bool {
         let only_known_to = |node: &Self, other: &Self| -> BTreeSet<_> {
             let known = other.incarnations();
-            let peers = node
-                .status
-                .peers
-                .iter()
-                .filter(|peer| !known.contains(&peer.incarnation));
+            let peers = node.status.peers.iter().filter(|peer| !known.contains(&peer.incarnation));
             peers.map(|peer| (peer.name.clone(), peer.generation)).collect()
         };
         !only_known_to(self, other).is_disjoint(&only_known_to(other, self))
@@ -92,10 +84,7 @@ impl Survivor {
     fn incarnations(&self) -> BTreeSet<u64> {
         let listed = self.document.iter().flat_map(|document| &document.peers);
         let peers = self.status.peers.iter().chain(listed);
-        peers
-            .map(|peer| peer.incarnation)
-            .chain([self.status.incarnation])
-            .cold_collect()
+        peers.map(|peer| peer.incarnation).chain([self.status.incarnation]).cold_collect()
     }
 
     /// A filling node is blank after a restart.
@@ -114,24 +103,16 @@ impl Survivor {
 
     /// Whether it is known to be no node of this ring.
     fn is_outside(&self, newest: &Document) -> bool {
-        let listed = newest
-            .peers
-            .iter()
-            .find(|peer| peer.incarnation == self.status.incarnation);
+        let listed = newest.peers.iter().find(|peer| peer.incarnation == self.status.incarnation);
         let name = self.identity.as_ref().and_then(|identity| identity.name.as_deref());
-        name.or(listed.map(|peer| &*peer.name))
-            .is_some_and(|name| !newest.has_member(name))
+        name.or(listed.map(|peer| &*peer.name)).is_some_and(|name| !newest.has_member(name))
     }
 }
 
 impl fmt::Display for Survivor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} (", self.url)?;
-        if let Some(Identity {
-            cluster,
-            name: Some(name),
-        }) = &self.identity
-        {
+        if let Some(Identity { cluster, name: Some(name) }) = &self.identity {
             write!(f, "node {name} of cluster {cluster}, ")?;
         }
         write!(f, "{} records)", self.records)
@@ -188,10 +169,7 @@ pub(super) fn coverage(nodes: &[Survivor]) -> (usize, usize) {
         let members = distinct.filter(|(_, node)| !node.is_outside(newest));
         return (members.count(), newest.members().len());
     }
-    let peers = nodes
-        .iter()
-        .map(|node| &node.status.peers)
-        .filter(|peers| !peers.is_empty());
+    let peers = nodes.iter().map(|node| &node.status.peers).filter(|peers| !peers.is_empty());
     let names: BTreeSet<_> = peers.clone().flatten().map(|peer| &peer.name).cold_collect();
     // A node is remembered only by the others.
     let (read, size) = (distinct.count(), names.len() + usize::from(peers.count() == 1));
@@ -290,11 +268,7 @@ mod tests {
 
     /// The node after a change to the nodes a, b and c.
     fn changed(mut node: Survivor, cluster: u64) -> Survivor {
-        let member = |name: &str| Member {
-            name: name.into(),
-            url: name.into(),
-            seat: name.into(),
-        };
+        let member = |name: &str| Member { name: name.into(), url: name.into(), seat: name.into() };
         let nodes = ["a", "b", "c"].map(member).into();
         node.status.epoch = Some(Epoch(4));
         node.document = Some(Document {
@@ -323,17 +297,11 @@ mod tests {
     #[test]
     fn a_backup_without_one_zone_is_complete() {
         let warning = |names: &str| {
-            let member = |seat: &str| Member {
-                name: seat[2..].into(),
-                url: seat[2..].into(),
-                seat: seat.into(),
-            };
+            let member = |seat: &str| Member { name: seat[2..].into(), url: seat[2..].into(), seat: seat.into() };
             let nodes = ["x/a", "y/b", "z/c", "x/d", "y/e", "z/f"].map(member).into();
             let document = Some(Document::first(Layout { nodes, rf: 2 }, Epoch(1)));
-            let survivor = |name: char| Survivor {
-                document: document.clone(),
-                ..node(name.into(), &[], &format!("1/{name}"))
-            };
+            let survivor =
+                |name: char| Survivor { document: document.clone(), ..node(name.into(), &[], &format!("1/{name}")) };
             warnings(&Vec::from_iter(names.chars().map(survivor))).remove(0)
         };
         assert!(warning("bcef").ends_with("every key that was fully replicated is saved"));

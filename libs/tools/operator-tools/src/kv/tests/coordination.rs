@@ -32,10 +32,7 @@ async fn incr_takes_negative_amounts_and_rejects_other_values() {
 #[test]
 fn del_takes_a_key_or_a_prefix() {
     for words in [&[][..], &["a", "--prefix", "b"], &["--prefix", "b", "--version", "1"]] {
-        assert!(
-            Cli::try_parse_from([&["kv", "del"], words].concat()).is_err(),
-            "{words:?}"
-        );
+        assert!(Cli::try_parse_from([&["kv", "del"], words].concat()).is_err(), "{words:?}");
     }
 }
 
@@ -58,20 +55,14 @@ async fn a_server_that_cannot_wait_is_asked_at_a_slow_pace() {
     let fake = FakeKv::start().await;
     fake.ignore_wait();
     let ann = held_by_ann(&fake).await;
-    assert_eq!(
-        kv(&fake.url, &["elect", "job", "--wait", "0.5", "--", "true"]).await,
-        75
-    );
+    assert_eq!(kv(&fake.url, &["elect", "job", "--wait", "0.5", "--", "true"]).await, 75);
     let asked = fake.count(Call::Acquire);
     assert!(asked <= 10, "{asked} requests");
     let release = async {
         until("a third attempt", async || fake.count(Call::Acquire) >= asked + 3).await;
         ann.release().await.unwrap();
     };
-    assert_eq!(
-        tokio::join!(kv(&fake.url, &["elect", "job", "--", "true"]), release).0,
-        0
-    );
+    assert_eq!(tokio::join!(kv(&fake.url, &["elect", "job", "--", "true"]), release).0, 0);
 }
 
 #[tokio::test]
@@ -100,25 +91,14 @@ async fn ctrl_c_ends_the_wait_of_a_candidate() {
 async fn a_leader_without_renewals_kills_a_command_that_ignores_sigterm() {
     let fake = FakeKv::start().await;
     fake.fail_next(Call::Renew, 1_000, Fault::Unavailable);
-    let words = [
-        "elect",
-        "job",
-        "--ttl",
-        "1.5",
-        "--",
-        "sh",
-        "-c",
-        "trap '' TERM; exec sleep 600",
-    ];
+    let words = ["elect", "job", "--ttl", "1.5", "--", "sh", "-c", "trap '' TERM; exec sleep 600"];
     assert_eq!(kv(&fake.url, &words).await, 76);
 }
 
 #[tokio::test]
 async fn a_registration_outlasts_an_outage_but_not_another_writer() {
     let fake = FakeKv::start().await;
-    let words = [
-        "register", "web/1", "-s", "host:80", "--ttl", "0.3", "--wait", "60", "--", "sleep", "600",
-    ];
+    let words = ["register", "web/1", "-s", "host:80", "--ttl", "0.3", "--wait", "60", "--", "sleep", "600"];
     let trouble = async {
         until("it is renewed", async || fake.count(Call::Cas) > 1).await;
         fake.outage(Some(Fault::Unavailable));
@@ -128,14 +108,8 @@ async fn a_registration_outlasts_an_outage_but_not_another_writer() {
         fake.set("web/1", "theirs");
     };
     assert_eq!(tokio::join!(kv(&fake.url, &words), trouble).0, 76);
-    assert_eq!(
-        kv(&fake.url, &["register", "web/1", "1", "--wait", "0", "--", "true"]).await,
-        75
-    );
+    assert_eq!(kv(&fake.url, &["register", "web/1", "1", "--wait", "0", "--", "true"]).await, 75);
     assert_eq!(fake.value("web/1"), Some("theirs".into()));
-    assert_eq!(
-        kv(&fake.url, &["register", "web/2", "2", "--", "sh", "-c", "exit 7"]).await,
-        7
-    );
+    assert_eq!(kv(&fake.url, &["register", "web/2", "2", "--", "sh", "-c", "exit 7"]).await, 7);
     assert_eq!(fake.value("web/2"), None);
 }

@@ -22,9 +22,7 @@ async fn a_paused_kvfront_is_passed_over() {
 async fn a_kvstore_is_rejected_before_anything_is_written() {
     let ok = || async { Json(json!({"status": "ok"})) };
     let grant = || async { Json(json!({"ok": true, "token": "t", "fence": 1})) };
-    let proxy = Router::new()
-        .route("/health", get(ok))
-        .route("/lock/{*rest}", axum::routing::post(grant));
+    let proxy = Router::new().route("/health", get(ok)).route("/lock/{*rest}", axum::routing::post(grant));
     let kvstore = serve(proxy.clone().route("/ready/voting", get(ok))).await;
     let lock = ["lock", "job", "--", "true"];
     assert_eq!(kv(&kvstore, &lock).await, 2);
@@ -47,12 +45,7 @@ async fn a_wrong_path_is_not_an_absent_key() {
 async fn a_proxy_may_add_a_path_and_hide_health() {
     let item = || async { Json(json!({"key": "a", "value": 1, "version": "1"})) };
     let absent = || async { (StatusCode::NOT_FOUND, Json(json!({"detail": kv_api::KEY_NOT_FOUND}))) };
-    let proxy = serve(
-        Router::new()
-            .route("/v1/kv/a", get(item))
-            .route("/v1/kv/b", get(absent)),
-    )
-    .await;
+    let proxy = serve(Router::new().route("/v1/kv/a", get(item)).route("/v1/kv/b", get(absent))).await;
     let url = format!("{proxy}/v1");
     assert_eq!((kv(&url, &["get", "a"]).await, kv(&url, &["get", "b"]).await), (0, 1));
 }
@@ -66,11 +59,7 @@ async fn a_forbidden_watch_is_wrong_usage() {
 
 #[test]
 fn mistyped_commands_lead_to_the_right_ones() {
-    for start in [
-        &["kv", "lock", "x"][..],
-        &["kv", "elect", "x"],
-        &["kv", "register", "x", "1"],
-    ] {
+    for start in [&["kv", "lock", "x"][..], &["kv", "elect", "x"], &["kv", "register", "x", "1"]] {
         let error = Cli::try_parse_from([start, &["echo", "hi"]].concat()).err().unwrap();
         assert!(error.to_string().contains("put -- before the command"), "{error}");
     }

@@ -35,20 +35,13 @@ fn only_a_change_that_lowers_the_tolerance_is_warned_about() {
         (with_rf(1, "a b"), 1, 1, false),
     ] {
         let then = Tolerance::new(vec!["a"; nodes], &NodesByZone::new(), rf);
-        assert_eq!(
-            tolerance::lowered(&before, &then).is_some(),
-            warns,
-            "{nodes} nodes, RF {rf}"
-        );
+        assert_eq!(tolerance::lowered(&before, &then).is_some(), warns, "{nodes} nodes, RF {rf}");
     }
 }
 
 #[tokio::test]
 async fn too_many_dead_nodes_are_a_rejection_with_advice() {
-    for (rf, code, part) in [
-        (1, 1, "restore a backup, or start that node empty"),
-        (2, 4, "the reason"),
-    ] {
+    for (rf, code, part) in [(1, 1, "restore a backup, or start that node empty"), (2, 4, "the reason")] {
         let mut status = with(ring(1, "a b c"), |status| status.rf = rf);
         status.status.nodes[2].up = false;
         let mock = Mock::start([shows(GET, &status), fails(PUT, 503, "the reason"), shows(GET, &status)]).await;
@@ -58,23 +51,12 @@ async fn too_many_dead_nodes_are_a_rejection_with_advice() {
 
 #[tokio::test]
 async fn a_repeated_command_follows_its_change() {
-    for (words, during, end) in [
-        ("add d=http://d:9000", "a b c +d", "a b c d"),
-        ("remove c", "a b -c", "a b"),
-    ] {
+    for (words, during, end) in [("add d=http://d:9000", "a b c +d", "a b c d"), ("remove c", "a b -c", "a b")] {
         let mock = Mock::start([shows(GET, &ring(2, during)), shows(GET, &ring(4, end))]).await;
-        assert_eq!(
-            command(&mock.url, words).await.unwrap().outcome,
-            Some(Outcome::Completed)
-        );
+        assert_eq!(command(&mock.url, words).await.unwrap().outcome, Some(Outcome::Completed));
     }
     let busy = Mock::start([shows(GET, &ring(2, "a b c +d"))]).await;
-    for words in [
-        "add d=http://other:9000",
-        "add e=http://d:9000",
-        "add d=http://d:9000 --rf 3",
-        "rf 2",
-    ] {
+    for words in ["add d=http://other:9000", "add e=http://d:9000", "add d=http://d:9000 --rf 3", "rf 2"] {
         assert_fails(&busy.url, words, 1, "another change is under way").await;
     }
 }
@@ -83,10 +65,7 @@ async fn a_repeated_command_follows_its_change() {
 async fn nobody_is_told_to_switch_off_a_node_that_never_joined() {
     let mock = Mock::start([shows(GET, &ring(2, "a b c +d")), shows(DELETE, &abandoned(3, "a b c"))]).await;
     let text = command(&mock.url, "abandon").await.unwrap().text();
-    assert!(
-        text.contains("No longer part of this ring: d.") && !text.contains("switch off"),
-        "{text}"
-    );
+    assert!(text.contains("No longer part of this ring: d.") && !text.contains("switch off"), "{text}");
 }
 
 #[tokio::test]

@@ -26,11 +26,7 @@ pub(super) fn fails(request: &'static str, code: u16, detail: &str) -> Step {
 }
 
 pub(super) fn loses(request: &'static str) -> Step {
-    (
-        request,
-        503,
-        json!({"detail": "the deadline has passed", "outcome": "unknown"}),
-    )
+    (request, 503, json!({"detail": "the deadline has passed", "outcome": "unknown"}))
 }
 
 pub(super) struct Mock {
@@ -53,10 +49,7 @@ impl Mock {
             let (code, response) = if request == expected {
                 (StatusCode::from_u16(code).unwrap(), response)
             } else {
-                (
-                    StatusCode::IM_A_TEAPOT,
-                    json!({"detail": format!("{request} instead of {expected}")}),
-                )
+                (StatusCode::IM_A_TEAPOT, json!({"detail": format!("{request} instead of {expected}")}))
             };
             noted.lock().unwrap().push((request, body));
             std::future::ready((code, Json(response)))
@@ -71,8 +64,6 @@ impl Mock {
     pub(super) fn bodies(&self, kind: &str) -> Vec<Value> {
         let requests = self.requests.lock().unwrap();
         let of_kind = requests.iter().filter(|(request, _)| request == kind);
-        of_kind
-            .map(|(_, body)| serde_json::from_str(body).unwrap_or_default())
-            .collect()
+        of_kind.map(|(_, body)| serde_json::from_str(body).unwrap_or_default()).collect()
     }
 }

@@ -31,10 +31,7 @@ async fn command(urls: &str, words: &str) -> Result<Report, Failure> {
 
 async fn assert_fails(urls: &str, words: &str, code: u8, part: &str) {
     let failure = command(urls, words).await.unwrap_err();
-    assert!(
-        failure.exit_code() == code && failure.to_string().contains(part),
-        "{words}: {failure:?}"
-    );
+    assert!(failure.exit_code() == code && failure.to_string().contains(part), "{words}: {failure:?}");
 }
 
 fn abandoned(number: u64, nodes: &str) -> ZonedStatus {
@@ -63,11 +60,7 @@ async fn each_edit_sends_the_whole_ring_with_its_number() {
         let mock = Mock::start([shows(GET, &ring(7, "a b c")), shows(PUT, &ring(8, "a b c +d"))]).await;
         let report = command(&mock.url, &format!("{words} --no-wait")).await.unwrap();
         assert_eq!((report.outcome, report.exit_code()), (Some(Outcome::Running), 0));
-        assert_eq!(
-            mock.bodies(PUT),
-            [json!({"nodes": nodes, "rf": rf, "if_number": 7})],
-            "{words}"
-        );
+        assert_eq!(mock.bodies(PUT), [json!({"nodes": nodes, "rf": rf, "if_number": 7})], "{words}");
     }
 }
 
@@ -143,24 +136,15 @@ async fn a_change_is_followed_through_a_restart_to_what_comes_next() {
          KV_BACKENDS=b=http://b:9000,c=http://c:9000,d=http://d:9000\n  RF=2\n"
     );
     let json = json!(report);
-    assert_eq!(
-        json!([json["outcome"], json["switch_off"], json["number"]]),
-        json!(["completed", ["a"], 4])
-    );
+    assert_eq!(json!([json["outcome"], json["switch_off"], json["number"]]), json!(["completed", ["a"], 4]));
 }
 
 #[tokio::test]
 async fn the_next_kvfront_takes_over() {
     let first = Mock::start([shows(GET, &ring(1, "a b c")), fails(PUT, 503, "shutting down")]).await;
-    let steps = [
-        shows(GET, &ring(1, "a b c")),
-        shows(PUT, &ring(2, "a b -c")),
-        shows(GET, &ring(4, "a b")),
-    ];
+    let steps = [shows(GET, &ring(1, "a b c")), shows(PUT, &ring(2, "a b -c")), shows(GET, &ring(4, "a b"))];
     let second = Mock::start(steps).await;
-    let report = command(&format!("{},{}", first.url, second.url), "remove c")
-        .await
-        .unwrap();
+    let report = command(&format!("{},{}", first.url, second.url), "remove c").await.unwrap();
     assert_eq!(report.outcome, Some(Outcome::Completed));
     assert!(report.text().contains("Warning: with fewer than 3 nodes"));
 }
@@ -169,25 +153,14 @@ async fn the_next_kvfront_takes_over() {
 async fn the_newest_status_counts() {
     let behind = Mock::start([shows(GET, &ring(1, "a b c"))]).await;
     let ahead = Mock::start([shows(GET, &ring(2, "a b c +d"))]).await;
-    let text = command(&format!("{},{}", behind.url, ahead.url), "status")
-        .await
-        .unwrap()
-        .text();
-    assert!(
-        text.starts_with("ring 2, RF 2: d joins\ncopying 40 %: 400 keys copied, 600 left, about 30 s\n"),
-        "{text}"
-    );
+    let text = command(&format!("{},{}", behind.url, ahead.url), "status").await.unwrap().text();
+    assert!(text.starts_with("ring 2, RF 2: d joins\ncopying 40 %: 400 keys copied, 600 left, about 30 s\n"), "{text}");
 }
 
 #[tokio::test]
 async fn a_lost_response_does_not_lose_the_change() {
     let lost = |then: &ZonedStatus| {
-        Mock::start([
-            shows(GET, &ring(1, "a b c")),
-            loses(PUT),
-            fails(PUT, 409, "the ring is 2"),
-            shows(GET, then),
-        ])
+        Mock::start([shows(GET, &ring(1, "a b c")), loses(PUT), fails(PUT, 409, "the ring is 2"), shows(GET, then)])
     };
     let ours = lost(&ring(2, "a b c +d")).await;
     let report = command(&ours.url, "add http://d:9000 --no-wait").await.unwrap();
@@ -249,10 +222,7 @@ async fn abandoning_is_repeated_only_for_the_same_change() {
     assert_eq!((report.exit_code(), report.switch_off), (0, vec!["d".to_owned()]));
 
     let another = with(ring(4, "a b c +e"), |status| status.began_at_ms = Some(2_000));
-    for (then, part) in [
-        (another, "another one has begun"),
-        (ring(4, "a b c d"), "was completed before"),
-    ] {
+    for (then, part) in [(another, "another one has begun"), (ring(4, "a b c d"), "was completed before")] {
         let mock = Mock::start([shows(GET, &changing), loses(DELETE), shows(GET, &then)]).await;
         assert_fails(&mock.url, "abandon", 1, part).await;
         assert_eq!(mock.bodies(DELETE).len(), 1);
@@ -261,29 +231,16 @@ async fn abandoning_is_repeated_only_for_the_same_change() {
 
 #[tokio::test]
 async fn a_server_that_cannot_do_it_says_why() {
-    let lacks = |engine: &str| {
-        Mock::start([
-            fails(GET, 404, "Not Found"),
-            ("GET /cluster", 200, json!({"engine": engine})),
-        ])
-    };
+    let lacks =
+        |engine: &str| Mock::start([fails(GET, 404, "Not Found"), ("GET /cluster", 200, json!({"engine": engine}))]);
     assert_fails(&lacks("etcd").await.url, "rf 3", 1, "keeps its keys in etcd").await;
-    assert_fails(
-        &lacks("?").await.url,
-        "rf 3",
-        4,
-        "a kvfront of this release is expected",
-    )
-    .await;
+    assert_fails(&lacks("?").await.url, "rf 3", 4, "a kvfront of this release is expected").await;
     let new = Mock::start([shows(GET, &ring(1, "a b c"))]).await;
     let mixed = format!("{},{}", new.url, lacks("kvstore").await.url);
     assert_fails(&mixed, "rf 3", 4, "upgrade all kvstores and kvfronts first").await;
     assert!(new.bodies(PUT).is_empty());
 
-    for (code, part) in [
-        (409, "kvfront rejects it: the reason"),
-        (403, "API_KEY of an administrator"),
-    ] {
+    for (code, part) in [(409, "kvfront rejects it: the reason"), (403, "API_KEY of an administrator")] {
         let mock = Mock::start([shows(GET, &ring(1, "a b c")), fails(PUT, code, "the reason")]).await;
         assert_fails(&mock.url, "rf 3", 1, part).await;
     }
@@ -292,16 +249,10 @@ async fn a_server_that_cannot_do_it_says_why() {
 #[test]
 fn the_bar_fits_the_terminal() {
     let status = ring(2, "a b c +d");
-    assert_eq!(
-        meter::bar(&status, 80),
-        "[########............] copying 40 %: 400 keys copied, 600 left, about 30 s"
-    );
+    assert_eq!(meter::bar(&status, 80), "[########............] copying 40 %: 400 keys copied, 600 left, about 30 s");
     assert_eq!(meter::bar(&status, 13), "copying 40 %");
     let stuck = meter::bar(&waiting(status.clone(), "d\n\x1b[2J"), 200);
-    assert!(
-        stuck.contains("600 left; waiting: d") && !stuck.contains(['\n', '\x1b']),
-        "{stuck}"
-    );
+    assert!(stuck.contains("600 left; waiting: d") && !stuck.contains(['\n', '\x1b']), "{stuck}");
     let joint = with(status, |status| status.phase = RingPhase::Joint);
     assert!(meter::bar(&joint, 80).starts_with("[####################] joint"));
 }
@@ -316,8 +267,5 @@ fn figures_hold_at_their_extremes() {
     };
     assert_eq!(progress::percent(&counted(Some(0), Some(0))), Some(100));
     assert_eq!(progress::percent(&counted(Some(u64::MAX), Some(u64::MAX))), Some(50));
-    assert_eq!(
-        progress::line(&counted(None, None)),
-        "copying: the keys are being counted"
-    );
+    assert_eq!(progress::line(&counted(None, None)), "copying: the keys are being counted");
 }

@@ -15,11 +15,7 @@ fn preview(zones: &Value, shares: &[(&str, f64, f64)]) -> Step {
     let node =
         |(name, share, list_share): &(&str, f64, f64)| json!({"name": name, "share": share, "list_share": list_share});
     let nodes = Value::from_iter(shares.iter().map(node));
-    (
-        PREVIEW,
-        200,
-        json!({"rf": 2, "zones": zones, "moved_share": 0.114, "nodes": nodes}),
-    )
+    (PREVIEW, 200, json!({"rf": 2, "zones": zones, "moved_share": 0.114, "nodes": nodes}))
 }
 
 fn warnings_in(text: &str) -> Vec<&str> {
@@ -34,22 +30,10 @@ async fn each_command_names_the_zones_of_the_next_ring() {
         ("x/a y/b z/c", "zones w/c", json!(["x/a", "y/b", "w/c"])),
         ("x/a y/b z/c", "zones --no-zones", json!(["/a", "/b", "/c"])),
         ("x/a y/b z/c", "remove z/c --no-zones", json!(["/a", "/b"])),
-        (
-            "x/a y/b z/c",
-            "replace c g=http://g:1",
-            json!(["x/a", "y/b", new("z/g", "c")]),
-        ),
-        (
-            "x/a y/b z/c",
-            "replace c w/http://g:1",
-            json!(["x/a", "y/b", new("w/", "c")]),
-        ),
+        ("x/a y/b z/c", "replace c g=http://g:1", json!(["x/a", "y/b", new("z/g", "c")])),
+        ("x/a y/b z/c", "replace c w/http://g:1", json!(["x/a", "y/b", new("w/", "c")])),
     ] {
-        let steps = [
-            shows(GET, &ring(4, before)),
-            preview(&json!({}), &[]),
-            fails(PUT, 409, "enough"),
-        ];
+        let steps = [shows(GET, &ring(4, before)), preview(&json!({}), &[]), fails(PUT, 409, "enough")];
         let mock = Mock::start(steps).await;
         assert_fails(&mock.url, words, 1, "enough").await;
         assert_eq!(mock.bodies(PUT)[0]["nodes"], nodes, "{words}");
@@ -59,13 +43,7 @@ async fn each_command_names_the_zones_of_the_next_ring() {
 
 #[tokio::test]
 async fn a_dry_run_shows_the_costs_and_sends_no_change() {
-    let shares = [
-        ("a", 0.15, 0.5),
-        ("b", 0.15, 0.5),
-        ("c", 0.4, 1.0),
-        ("d", 0.15, 0.5),
-        ("e", 0.15, 0.5),
-    ];
+    let shares = [("a", 0.15, 0.5), ("b", 0.15, 0.5), ("c", 0.4, 1.0), ("d", 0.15, 0.5), ("e", 0.15, 0.5)];
     let zones = json!({"x": ["a", "d"], "y": ["b", "e"], "z": ["c"]});
     let mock = Mock::start([shows(GET, &ring(1, "a b c d e")), preview(&zones, &shares)]).await;
     let report = command(&mock.url, "zones x/a x/d y/b y/e z/c --dry-run").await.unwrap();
@@ -103,23 +81,14 @@ async fn zones_that_are_in_place_or_under_way_are_no_error() {
 async fn mistakes_and_older_kvfronts_are_named() {
     let mut older = ring(4, "a b c");
     older.zones = None;
-    let (new, old) = (
-        Mock::start([shows(GET, &ring(4, SIX))]).await,
-        Mock::start([shows(GET, &older)]).await,
-    );
+    let (new, old) = (Mock::start([shows(GET, &ring(4, SIX))]).await, Mock::start([shows(GET, &older)]).await);
     assert_fails(&new.url, "zones x/a y/a", 2, "a is named twice").await;
     assert_fails(&new.url, "zones a/east", 2, "first, as in east/a").await;
     assert_fails(&new.url, "add g/east=http://g:1", 2, "first, as in east/g").await;
     assert_fails(&new.url, "remove east", 1, "is an availability zone").await;
     assert_fails(&new.url, "remove west/a", 1, "\"west/a\" is not in the ring").await;
     let both = format!("{},{}", new.url, old.url);
-    assert_fails(
-        &both,
-        "zones x/a",
-        4,
-        &format!("{} is a kvfront of an older release", old.url),
-    )
-    .await;
+    assert_fails(&both, "zones x/a", 4, &format!("{} is a kvfront of an older release", old.url)).await;
     for words in ["zones", "zones a", "zones /a", "zones x/", "zones x/a --no-zones"] {
         assert!(args("http://x:1", words).is_err(), "{words}");
     }
@@ -129,38 +98,23 @@ async fn mistakes_and_older_kvfronts_are_named() {
 fn a_zone_is_one_fault() {
     let without = |down: &str| {
         with(ring(4, SIX), |status| {
-            status
-                .nodes
-                .iter_mut()
-                .for_each(|node| node.up = !down.contains(&node.name));
+            status.nodes.iter_mut().for_each(|node| node.up = !down.contains(&node.name));
         })
     };
     for (down, part) in [
-        (
-            "a",
-            "a is down. Until all nodes vote, no node of another availability zone may fail",
-        ),
-        (
-            "ad",
-            "the availability zone east (a, d) is down. Until all nodes vote, no further node may fail",
-        ),
+        ("a", "a is down. Until all nodes vote, no node of another availability zone may fail"),
+        ("ad", "the availability zone east (a, d) is down. Until all nodes vote, no further node may fail"),
         ("ab", "some keys may be unavailable"),
     ] {
         let text = Report::of(without(down)).text();
         assert!(text.contains(part) && text.contains("north"), "{text}");
         assert_eq!(tolerance::exceeded(&without(down)).is_some(), down == "ab");
     }
-    for (down, advice) in [
-        ("abd", "The zone may stay down"),
-        ("abde", "Start the nodes that are down"),
-    ] {
+    for (down, advice) in [("abd", "The zone may stay down"), ("abde", "Start the nodes that are down")] {
         assert!(tolerance::exceeded(&without(down)).unwrap().contains(advice), "{down}");
     }
     let warning = tolerance::lowered(&ring(4, SIX), &Tolerance::of(&ring(4, "a b c d e f"))).unwrap();
-    assert!(
-        warning.contains("1 failed availability zone(s) now, and 1 failed node(s) after"),
-        "{warning}"
-    );
+    assert!(warning.contains("1 failed availability zone(s) now, and 1 failed node(s) after"), "{warning}");
 }
 
 #[test]
@@ -193,17 +147,12 @@ fn a_change_of_zones_alone_needs_no_new_settings() {
 
 #[tokio::test]
 async fn a_dry_run_warns_of_less_tolerance_and_of_too_many_dead_nodes() {
-    let before = with(ring(4, SIX), |status| {
-        status.nodes[..2].iter_mut().for_each(|node| node.up = false)
-    });
+    let before = with(ring(4, SIX), |status| status.nodes[..2].iter_mut().for_each(|node| node.up = false));
     let mock = Mock::start([shows(GET, &before), preview(&json!({}), &[])]).await;
     let report = command(&mock.url, "remove a b --no-zones --dry-run").await.unwrap();
     let text = report.text();
     assert_eq!(report.exit_code(), 1);
     assert_eq!(json!(report)["warnings"], json!(warnings_in(&text)));
-    assert!(
-        text.contains("1 failed availability zone(s) now, and 1 failed node(s) after"),
-        "{text}"
-    );
+    assert!(text.contains("1 failed availability zone(s) now, and 1 failed node(s) after"), "{text}");
     assert!(text.contains("no change can begin now: a is down, b is down"), "{text}");
 }

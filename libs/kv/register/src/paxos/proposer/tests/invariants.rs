@@ -12,10 +12,7 @@ fn holding_1() -> Cluster {
 }
 
 fn assert_failed_without_effect(outcome: &Outcome, invariant: &str) {
-    assert!(
-        matches!(outcome, Outcome::Unavailable { reason, .. } if reason.starts_with(VIOLATED)),
-        "{outcome:?}"
-    );
+    assert!(matches!(outcome, Outcome::Unavailable { reason, .. } if reason.starts_with(VIOLATED)), "{outcome:?}");
     assert!(take_violation().unwrap().contains(invariant), "{outcome:?}");
 }
 
@@ -39,10 +36,7 @@ fn after_an_accept_the_outcome_is_unknown() {
         _ => Fate::Arrives,
     });
     let outcome = cluster.run(&mut coordinator(2), put("2"), never(2));
-    assert!(
-        matches!(&outcome, Outcome::Unknown { reason } if reason.contains(VIOLATED)),
-        "{outcome:?}"
-    );
+    assert!(matches!(&outcome, Outcome::Unknown { reason } if reason.contains(VIOLATED)), "{outcome:?}");
     assert!(take_violation().is_some());
     assert_eq!([cluster.value(0), cluster.value(1)], [Some("2"), Some("1")]);
 }
@@ -53,10 +47,7 @@ fn a_state_without_a_quorum_is_neither_returned_nor_installed() {
     cluster.nodes[1].0 = None;
     inject(Some(Mutant::NoWriteBack));
     set_invariant_checks(true);
-    assert_failed_without_effect(
-        &cluster.run(&mut coordinator(2), Command::Get, never(2)),
-        "quorum holds",
-    );
+    assert_failed_without_effect(&cluster.run(&mut coordinator(2), Command::Get, never(2)), "quorum holds");
     assert_eq!(cluster.nodes[1].0, None);
     inject(None);
 }
@@ -65,10 +56,7 @@ fn a_state_without_a_quorum_is_neither_returned_nor_installed() {
 fn an_accept_without_the_promises_that_it_needs_is_a_violation() {
     let list = |nodes| crate::paxos::quorum::List { nodes, homes: HOMES };
     let (lists, _) = crate::Lists::joint(list(&[0, 1, 2]), list(&[0, 2, 1]));
-    let members = Members {
-        lists,
-        ..Cluster::members()
-    };
+    let members = Members { lists, ..Cluster::members() };
     let operation = Operation::new(key(), put("1"), never(1), Consistency::Quorum, members, true);
     for (basis, invariant) in [(Basis::Nothing, "follows a prepare"), (Basis::Promises, "has promised")] {
         assert!(operation.check_proposal(Ballot::ZERO, basis).is_err());

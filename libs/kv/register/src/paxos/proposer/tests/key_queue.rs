@@ -26,17 +26,12 @@ fn ended(cluster: &mut Cluster, one: &mut Coordinator, value: &str) -> Operation
 fn only_changes_queued_before_the_turn_are_rejected() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
     let mut queues = KeyQueues::default();
-    let first = queues
-        .join(&key(), || swap(0, 1), || "first")
-        .expect("nobody was there");
+    let first = queues.join(&key(), || swap(0, 1), || "first").expect("nobody was there");
     for (old, name) in [(4, "stale"), (5, "fresh"), (6, "stale too")] {
         assert!(queues.join(&key(), || swap(old, 2), || name).is_none());
     }
     let operation = ended(&mut cluster, &mut one, "5");
-    assert!(
-        queues.take_rejected(&key(), first, &operation, |_| false).is_empty(),
-        "they joined after it had begun"
-    );
+    assert!(queues.take_rejected(&key(), first, &operation, |_| false).is_empty(), "they joined after it had begun");
     let (next, second) = passed_on(&mut queues, Some(&operation)).expect("three wait");
     assert_eq!(next, "fresh", "whom it does not refute");
     assert!(queues.join(&key(), || swap(4, 3), || "late").is_none());
@@ -67,10 +62,7 @@ fn the_turn_is_held_for_a_change_that_can_succeed() {
     let fresh = queues.join(&key(), || swap(5, 4), || "fresh");
     assert!(fresh.is_some(), "it is held for this one");
     assert!(!queues.release(&key(), hold), "somebody has come");
-    assert!(
-        queues.join(&key(), || swap(5, 5), || "as fresh").is_none(),
-        "one at a time"
-    );
+    assert!(queues.join(&key(), || swap(5, 5), || "as fresh").is_none(), "one at a time");
     assert!(queues.leave(&key()));
     assert_eq!(queues.hold(&key(), &five), None, "somebody who waits is not refuted");
 
@@ -100,11 +92,7 @@ fn few_are_rejected_at_once_and_in_their_order() {
     let is_gone = |number: &usize| *number == 1;
     let rejected = queues.take_rejected(&key(), start, &operation, is_gone).into_iter();
     let rejected: Vec<usize> = rejected.map(|(number, _)| number).collect();
-    assert_eq!(
-        rejected,
-        (2..MAX_REJECTED_PER_TURN + 2).collect::<Vec<_>>(),
-        "and 1 has gone"
-    );
+    assert_eq!(rejected, (2..MAX_REJECTED_PER_TURN + 2).collect::<Vec<_>>(), "and 1 has gone");
 }
 
 #[test]
@@ -115,47 +103,24 @@ fn what_time_or_another_attempt_may_decide_is_not_rejected() {
     assert!(rejected(&cas(json!(1), "2"), 2));
     assert!(!rejected(&cas(json!(7), "2"), 2), "it would succeed");
     assert!(!rejected(&put("2"), 2));
-    assert!(
-        !rejected(&cas(json!(1), "2"), 1),
-        "the state was made by this very request"
-    );
-    let lock = Command::Acquire {
-        token: Arc::from("t"),
-        owner: None,
-        ttl_ms: 1_000,
-    };
+    assert!(!rejected(&cas(json!(1), "2"), 1), "the state was made by this very request");
+    let lock = Command::Acquire { token: Arc::from("t"), owner: None, ttl_ms: 1_000 };
     assert!(!rejected(&lock, 2), "when it ends depends on the time");
 
     let (large, _) = cluster.operate(&mut one, put(&format!("\"{}\"", "x".repeat(4_096))), never(3));
-    assert_eq!(
-        large.rejection_for(&cas(json!(1), "2"), RequestId(4)),
-        None,
-        "comparing takes long"
-    );
+    assert_eq!(large.rejection_for(&cas(json!(1), "2"), RequestId(4)), None, "comparing takes long");
 
     let mut queues = KeyQueues::default();
     let repeated = Retry::repeated(RequestId(2), cluster.now_ms, MAX_SKEW_MS);
     assert!(queues.join(&key(), || swap(0, 1), || 0).is_some());
-    assert!(
-        queues
-            .join(&key(), || Change::new(cas(json!(1), "2"), repeated), || 1)
-            .is_none()
-    );
+    assert!(queues.join(&key(), || Change::new(cas(json!(1), "2"), repeated), || 1).is_none());
     assert!(queues.join(&key(), || swap(0, 3), || 2).is_none());
     let (next, _) = passed_on(&mut queues, Some(&operation)).expect("two wait");
     assert_eq!(next, 1, "an earlier attempt may have been made");
 
-    let with_end = Command::Put {
-        value: Arc::from("1"),
-        ttl_ms: Some(1_000),
-        fence: None,
-    };
+    let with_end = Command::Put { value: Arc::from("1"), ttl_ms: Some(1_000), fence: None };
     let (operation, _) = cluster.operate(&mut one, with_end, never(4));
-    assert_eq!(
-        operation.rejection_for(&cas(json!(0), "2"), RequestId(5)),
-        None,
-        "it may have ended by then"
-    );
+    assert_eq!(operation.rejection_for(&cas(json!(0), "2"), RequestId(5)), None, "it may have ended by then");
 }
 
 fn blind(value: &str) -> Change {
@@ -165,16 +130,11 @@ fn blind(value: &str) -> Change {
 #[test]
 fn blind_writes_share_a_turn_behind_queued_changes() {
     let mut queues = KeyQueues::default();
-    let alone = queues
-        .join(&key(), || blind("1"), || "alone")
-        .expect("nobody was there");
+    let alone = queues.join(&key(), || blind("1"), || "alone").expect("nobody was there");
     assert!(!alone.is_shared());
     for name in ["second", "third"] {
         let joined = queues.join(&key(), || blind("2"), || name);
-        assert!(
-            joined.is_none(),
-            "one that makes use of what is remembered has it alone"
-        );
+        assert!(joined.is_none(), "one that makes use of what is remembered has it alone");
     }
     assert!(queues.leave(&key()));
     for name in ["second", "third"] {
@@ -226,25 +186,15 @@ fn as_many_as_that_have_a_turn_together() {
     assert!(queues.leave(&key()), "there is room for one more");
     let next = queues.next(&key(), None).map(|(number, _)| number);
     assert_eq!(next, Some(MAX_WRITES_PER_TURN + 1));
-    assert!(
-        queues.next(&key(), None).is_none() && !queues.leave(&key()),
-        "nobody waits"
-    );
+    assert!(queues.next(&key(), None).is_none() && !queues.leave(&key()), "nobody waits");
 }
 
 #[test]
 fn what_reads_before_it_writes_goes_alone() {
     assert!(can_share_turn(&put("1"), never(1)));
-    assert!(
-        !can_share_turn(&put("1"), Retry::First(RequestId(1))),
-        "another attempt may be made"
-    );
+    assert!(!can_share_turn(&put("1"), Retry::First(RequestId(1))), "another attempt may be made");
     assert!(!can_share_turn(&cas(json!(1), "2"), never(1)));
-    let fenced = Command::Put {
-        value: Arc::from("1"),
-        ttl_ms: None,
-        fence: Some(1),
-    };
+    let fenced = Command::Put { value: Arc::from("1"), ttl_ms: None, fence: Some(1) };
     assert!(!can_share_turn(&fenced, never(1)));
 }
 
@@ -263,9 +213,7 @@ fn overtaken(
         _ => None,
     };
     let (round, rank, request) = under_way.iter().find_map(sent).expect("it asks the homes");
-    let Request::Accept { ballot, .. } = request else {
-        panic!("it writes at once: {request:?}")
-    };
+    let Request::Accept { ballot, .. } = request else { panic!("it writes at once: {request:?}") };
     let reply = cluster.serve(rank, &request);
     under_way.retain(|action| sent(action).is_none_or(|(_, other, _)| other != rank));
     let next = put("2");
@@ -275,10 +223,7 @@ fn overtaken(
     cluster.now_ms += 1;
     let actions = second.handle(by, cluster.now_ms, Event::Start);
     let done = answer(cluster.carry_on(by, &mut second, actions));
-    assert!(
-        matches!(done, Answer::Written { version } if version > ballot),
-        "{done:?}"
-    );
+    assert!(matches!(done, Answer::Written { version } if version > ballot), "{done:?}");
     under_way.extend(first.handle(one, cluster.now_ms, Event::Reply { round, rank, reply }));
     (ballot, cluster.carry_on(one, &mut first, under_way))
 }

@@ -25,31 +25,21 @@ fn the_next_change_takes_one_round_trip() {
     assert_eq!(cluster.state(0), cluster.state(1));
     assert_eq!(
         answer(cluster.run(&mut one, Command::Get, never(7))),
-        Answer::Value {
-            value: Arc::from("5"),
-            version: cluster.record(0).accepted
-        }
+        Answer::Value { value: Arc::from("5"), version: cluster.record(0).accepted }
     );
 }
 
 #[test]
 fn a_put_made_of_what_is_remembered_keeps_fence_and_lineage() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
-    let fenced = Command::Put {
-        value: Arc::from("1"),
-        ttl_ms: None,
-        fence: Some(7),
-    };
+    let fenced = Command::Put { value: Arc::from("1"), ttl_ms: None, fence: Some(7) };
     cluster.run(&mut one, fenced, never(1));
     cluster.run(&mut one, put("2"), never(2));
     assert_eq!((cluster.rounds, cluster.value(0)), (1, Some("2")));
     let state = cluster.state(0);
     assert_eq!((state.fence, state.lineage.since), (7, Ballot::ZERO));
     assert_eq!(state.lineage.changes.len(), 2);
-    let delete = Command::Delete {
-        version: None,
-        fence: None,
-    };
+    let delete = Command::Delete { version: None, fence: None };
     cluster.run(&mut one, delete, never(3));
     assert_eq!((cluster.rounds, cluster.state(0).fence), (1, 7));
 }
@@ -89,10 +79,7 @@ fn a_rejection_costs_a_read_and_no_reservation() {
     let (version, promised) = (cluster.record(0).accepted, cluster.record(0).promised);
     let outcome = cluster.run(&mut one, cas(json!(7), "8"), never(2));
     let current = Some(Arc::from("1"));
-    let rejection = Answer::NotSwapped {
-        current,
-        version: Some(version),
-    };
+    let rejection = Answer::NotSwapped { current, version: Some(version) };
     assert_eq!((answer(outcome), cluster.rounds), (rejection, 1));
     assert_eq!(cluster.record(0).promised, promised, "nothing was written");
     cluster.run(&mut one, cas(json!(1), "2"), never(3));
@@ -104,13 +91,7 @@ fn a_read_that_nodes_do_not_agree_on_rejects_nothing() {
     let (mut cluster, mut one, mut other) = (Cluster::new(), coordinator(1), coordinator(2));
     cluster.run(&mut one, put("1"), never(1));
     // Only one home takes it: whether 7 will be read ever again is not known.
-    cluster.fate = Box::new(|rank, request| {
-        if rank > 0 && is_accept(request) {
-            Fate::Lost
-        } else {
-            Fate::Arrives
-        }
-    });
+    cluster.fate = Box::new(|rank, request| if rank > 0 && is_accept(request) { Fate::Lost } else { Fate::Arrives });
     cluster.run(&mut other, put("7"), never(2));
     cluster.fate = Box::new(|_, _| Fate::Arrives);
     let outcome = cluster.run(&mut one, cas(json!(8), "9"), never(3));
@@ -145,10 +126,7 @@ fn taken_by_some_it_learns_what_became_of_it() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
     cluster.run(&mut one, put("1"), never(1));
     let reserved = cluster.record(1).promised;
-    let above = Ballot {
-        time: reserved.time.next(),
-        incarnation: 2,
-    };
+    let above = Ballot { time: reserved.time.next(), incarnation: 2 };
     cluster.serve(1, &Request::Prepare { ballot: above });
     let outcome = cluster.run(&mut one, cas(json!(1), "2"), never(2));
     assert_eq!(answer(outcome), Answer::Swapped { version: reserved });
@@ -187,22 +165,14 @@ fn an_old_reservation_is_not_used() {
 #[test]
 fn nothing_that_depends_on_time_is_made_at_an_old_ballot() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
-    let ending = Command::Put {
-        value: Arc::from("1"),
-        ttl_ms: Some(100),
-        fence: None,
-    };
+    let ending = Command::Put { value: Arc::from("1"), ttl_ms: Some(100), fence: None };
     cluster.run(&mut one, put("0"), never(1));
     cluster.run(&mut one, ending, never(2));
     let record = cluster.record(0);
     assert!(record.accepted.time.unix_ms() >= cluster.now_ms, "a ballot of its own");
     assert_eq!(record.promised, record.accepted, "none reserved");
     assert_eq!(one.remembered(), (0, 0));
-    let acquire = Command::Acquire {
-        token: Arc::from("t"),
-        owner: None,
-        ttl_ms: 100,
-    };
+    let acquire = Command::Acquire { token: Arc::from("t"), owner: None, ttl_ms: 100 };
     cluster.now_ms += 200;
     cluster.run(&mut one, acquire, never(3));
     assert_eq!(one.remembered(), (0, 0));
@@ -220,13 +190,7 @@ fn a_settle_and_an_unknown_outcome_drop_what_is_remembered() {
 
     cluster.run(&mut one, put("2"), never(3));
     assert_eq!(one.remembered().0, 1);
-    cluster.fate = Box::new(|rank, request| {
-        if rank == 0 && is_accept(request) {
-            Fate::Arrives
-        } else {
-            Fate::Lost
-        }
-    });
+    cluster.fate = Box::new(|rank, request| if rank == 0 && is_accept(request) { Fate::Arrives } else { Fate::Lost });
     let outcome = cluster.run(&mut one, put("3"), never(4));
     assert!(matches!(outcome, Outcome::Unknown { .. }), "{outcome:?}");
     assert_eq!(one.remembered(), (0, 0));
@@ -256,10 +220,7 @@ fn ballots_drawn_after_a_reservation_lie_above_it() {
 }
 
 fn remembered(time: u64, value: &str) -> Reservation {
-    let ballot = |time| Ballot {
-        time: HlcTime::from_bits(time),
-        incarnation: 1,
-    };
+    let ballot = |time| Ballot { time: HlcTime::from_bits(time), incarnation: 1 };
     let state = State {
         value: Some(Arc::from(value)),
         version: ballot(time),
@@ -267,20 +228,13 @@ fn remembered(time: u64, value: &str) -> Reservation {
         expires_at_ms: None,
         lineage: Lineage::default(),
     };
-    Reservation {
-        state,
-        reserved: ballot(time + 1),
-        needed_spare: false,
-    }
+    Reservation { state, reserved: ballot(time + 1), needed_spare: false }
 }
 
 #[test]
 fn entries_and_bytes_are_bounded_and_counted_exactly() {
     let of = |name: u64| Key::data(&name.to_string());
-    let mut memory = Memory::new(MemoryLimits {
-        entries: 3,
-        bytes: usize::MAX,
-    });
+    let mut memory = Memory::new(MemoryLimits { entries: 3, bytes: usize::MAX });
     for name in 0..5 {
         memory.keep(&of(name), remembered(name, "12"));
     }
@@ -289,11 +243,7 @@ fn entries_and_bytes_are_bounded_and_counted_exactly() {
     let entry = ENTRY_BYTES + of(4).as_text().len() + size_of::<State>() + 2;
     assert_eq!(memory.bytes(), 3 * entry);
     memory.keep(&of(2), remembered(9, "1"));
-    assert_eq!(
-        (memory.len(), memory.bytes()),
-        (3, 3 * entry - 1),
-        "in place of the old one"
-    );
+    assert_eq!((memory.len(), memory.bytes()), (3, 3 * entry - 1), "in place of the old one");
     memory.keep(&of(2), remembered(8, "99"));
     assert_eq!(memory.take(&of(2)), Some(remembered(9, "1")), "the newer one stays");
     for name in [3, 4] {
@@ -301,20 +251,13 @@ fn entries_and_bytes_are_bounded_and_counted_exactly() {
     }
     assert_eq!((memory.len(), memory.bytes()), (0, 0));
 
-    let mut memory = Memory::new(MemoryLimits {
-        entries: 3,
-        bytes: 2 * entry,
-    });
+    let mut memory = Memory::new(MemoryLimits { entries: 3, bytes: 2 * entry });
     for name in 0..3 {
         memory.keep(&of(name), remembered(name, "12"));
     }
     assert_eq!((memory.len(), memory.bytes()), (2, 2 * entry));
     memory.keep(&of(7), remembered(7, &"x".repeat(2 * entry)));
-    assert_eq!(
-        (memory.len(), memory.take(&of(7))),
-        (2, None),
-        "too large to keep anything else"
-    );
+    assert_eq!((memory.len(), memory.take(&of(7))), (2, None), "too large to keep anything else");
 }
 
 #[test]

@@ -42,13 +42,7 @@ fn a_node_with_another_digest_is_read_in_full_and_the_newest_is_written_back() {
         let ballot = coordinator.clock.ballot(cluster.now_ms + 1);
         let mut state = cluster.state(newer).clone();
         (state.value, state.version) = (Some("2".into()), ballot);
-        let accept = Request::Accept {
-            ballot,
-            state,
-            blind: false,
-            reserve: None,
-            hint_for: None,
-        };
+        let accept = Request::Accept { ballot, state, blind: false, reserve: None, hint_for: None };
         assert!(matches!(cluster.serve(newer, &accept), Reply::Accepted { .. }));
         assert_eq!(read(&mut cluster, &mut coordinator).as_deref(), Some("2"));
         let asked = asked.lock().unwrap();

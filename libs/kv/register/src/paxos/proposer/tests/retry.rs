@@ -10,10 +10,7 @@ fn again(request: u64) -> Retry {
 }
 
 fn repeated_from(request: u64, unix_ms: u64) -> Retry {
-    Retry::Repeated {
-        request: RequestId(request),
-        not_before: HlcTime::from_unix_ms(unix_ms),
-    }
+    Retry::Repeated { request: RequestId(request), not_before: HlcTime::from_unix_ms(unix_ms) }
 }
 
 /// One that does not look further back than the cluster's clock began.
@@ -33,31 +30,19 @@ fn start_and_die(cluster: &mut Cluster, coordinator: &mut Coordinator, command: 
 }
 
 fn acquire(token: &str) -> Command {
-    Command::Acquire {
-        token: Arc::from(token),
-        owner: None,
-        ttl_ms: ACQUIRE_TTL_MS,
-    }
+    Command::Acquire { token: Arc::from(token), owner: None, ttl_ms: ACQUIRE_TTL_MS }
 }
 
 fn renew(token: &str) -> Command {
-    Command::Renew {
-        token: Arc::from(token),
-        ttl_ms: ACQUIRE_TTL_MS,
-    }
+    Command::Renew { token: Arc::from(token), ttl_ms: ACQUIRE_TTL_MS }
 }
 
 fn release(token: &str) -> Command {
-    Command::Release {
-        token: Some(Arc::from(token)),
-    }
+    Command::Release { token: Some(Arc::from(token)) }
 }
 
 fn assert_unknown(outcome: &Outcome) {
-    assert!(
-        matches!(outcome, Outcome::Unknown { reason } if reason.contains("earlier attempt")),
-        "{outcome:?}"
-    );
+    assert!(matches!(outcome, Outcome::Unknown { reason } if reason.contains("earlier attempt")), "{outcome:?}");
 }
 
 #[test]
@@ -75,10 +60,7 @@ fn a_repeated_cas_takes_effect_once() {
     let repeated = cluster.run(&mut other, cas(json!(null), "1"), again(1));
     assert_eq!(answer(repeated), answer(first));
     for (rank, (record, _)) in before.iter().enumerate().take(HOMES) {
-        assert_eq!(
-            cluster.nodes[rank].0.as_ref().unwrap().state,
-            record.as_ref().unwrap().state
-        );
+        assert_eq!(cluster.nodes[rank].0.as_ref().unwrap().state, record.as_ref().unwrap().state);
     }
 }
 
@@ -133,28 +115,17 @@ fn a_blind_write_since_the_first_attempt_hides_what_became_of_it() {
     assert_unknown(&outcome);
     assert_eq!(cluster.value(0), Some("2"), "nothing was done");
     let later = cluster.run(&mut one, put("1"), repeated_from(1, first_ms + 100));
-    assert!(
-        matches!(answer(later), Answer::Written { .. }),
-        "the blind write was before it"
-    );
+    assert!(matches!(answer(later), Answer::Written { .. }), "the blind write was before it");
 }
 
 #[test]
 fn where_nothing_is_held_the_floors_say_how_much_is_known() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
     let first_ms = cluster.now_ms - 50;
-    cluster.nodes[1].1 = Ballot {
-        time: HlcTime::from_unix_ms(first_ms),
-        incarnation: 9,
-    };
+    cluster.nodes[1].1 = Ballot { time: HlcTime::from_unix_ms(first_ms), incarnation: 9 };
     let outcome = cluster.run(&mut one, put("1"), repeated_from(1, first_ms));
     assert_unknown(&outcome);
-    assert!(
-        cluster
-            .nodes
-            .iter()
-            .all(|(record, _)| record.as_ref().is_none_or(|r| r.state.is_none()))
-    );
+    assert!(cluster.nodes.iter().all(|(record, _)| record.as_ref().is_none_or(|r| r.state.is_none())));
     let outcome = cluster.run(&mut one, put("1"), repeated_from(1, first_ms + 1));
     assert!(matches!(answer(outcome), Answer::Written { .. }));
 }
@@ -206,10 +177,7 @@ fn a_rejected_repetition_kills_the_attempt_that_one_node_took() {
     assert!(matches!(rejected, Answer::NotSwapped { .. }), "{rejected:?}");
     cluster.fate = only([true, true, false]);
     let read = answer(cluster.run(&mut one, Command::Get, never(10)));
-    assert!(
-        matches!(&read, Answer::Value { value, .. } if **value == *"0"),
-        "{read:?}"
-    );
+    assert!(matches!(&read, Answer::Value { value, .. } if **value == *"0"), "{read:?}");
 }
 
 #[test]
@@ -218,14 +186,8 @@ fn a_first_attempt_that_starts_over_sees_that_another_was_made() {
     cluster.run(&mut other, cas(json!(null), "0"), never(9));
     let start = |one: &mut Coordinator, cluster: &Cluster, request| {
         let retry = Retry::First(RequestId(request));
-        let mut operation = Operation::new(
-            key(),
-            cas(json!(0), "1"),
-            retry,
-            Consistency::Quorum,
-            Cluster::members(),
-            true,
-        );
+        let mut operation =
+            Operation::new(key(), cas(json!(0), "1"), retry, Consistency::Quorum, Cluster::members(), true);
         let actions = operation.handle(one, cluster.now_ms, Event::Start);
         (operation, actions)
     };
@@ -260,21 +222,10 @@ fn without_a_quorum_a_repetition_is_unknown_and_a_first_attempt_is_not() {
 fn an_acquisition_is_repeated_only_while_it_holds() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
     let taken = answer(cluster.run(&mut one, acquire("t"), Retry::First(RequestId(1))));
-    let Answer::Locked {
-        fence, expires_at_ms, ..
-    } = taken
-    else {
-        panic!("{taken:?}")
-    };
+    let Answer::Locked { fence, expires_at_ms, .. } = taken else { panic!("{taken:?}") };
     cluster.now_ms += 100;
     let repeated = answer(cluster.run(&mut one, acquire("t"), again(1)));
-    let Answer::Locked {
-        fence: again_fence,
-        expires_at_ms: again_at,
-        expires_in_ms,
-        ..
-    } = repeated
-    else {
+    let Answer::Locked { fence: again_fence, expires_at_ms: again_at, expires_in_ms, .. } = repeated else {
         panic!("{repeated:?}")
     };
     assert_eq!((again_fence, again_at), (fence, expires_at_ms));
@@ -282,32 +233,10 @@ fn an_acquisition_is_repeated_only_while_it_holds() {
 
     cluster.run(&mut one, release("t"), never(2));
     let over = answer(cluster.run(&mut one, acquire("t"), again(1)));
-    assert!(
-        matches!(
-            over,
-            Answer::LockHeld {
-                was_granted: true,
-                fence: None,
-                expires_in_ms: 0,
-                ..
-            }
-        ),
-        "{over:?}"
-    );
+    assert!(matches!(over, Answer::LockHeld { was_granted: true, fence: None, expires_in_ms: 0, .. }), "{over:?}");
     cluster.run(&mut one, acquire("u"), never(3));
     let held = answer(cluster.run(&mut one, acquire("t"), again(1)));
-    assert!(
-        matches!(
-            held,
-            Answer::LockHeld {
-                was_granted: true,
-                fence: Some(_),
-                expires_in_ms: 1..,
-                ..
-            }
-        ),
-        "{held:?}"
-    );
+    assert!(matches!(held, Answer::LockHeld { was_granted: true, fence: Some(_), expires_in_ms: 1.., .. }), "{held:?}");
 }
 
 #[test]
@@ -315,18 +244,13 @@ fn releases_and_renewals_are_repeated() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
     cluster.run(&mut one, acquire("t"), never(1));
     let renewed = answer(cluster.run(&mut one, renew("t"), Retry::First(RequestId(2))));
-    let Answer::Renewed { expires_at_ms, .. } = renewed else {
-        panic!("{renewed:?}")
-    };
+    let Answer::Renewed { expires_at_ms, .. } = renewed else { panic!("{renewed:?}") };
     cluster.now_ms += 50;
     let repeated = answer(cluster.run(&mut one, renew("t"), again(2)));
     assert!(matches!(repeated, Answer::Renewed { expires_at_ms: at, .. } if at == expires_at_ms));
     cluster.run(&mut one, release("t"), Retry::First(RequestId(3)));
     cluster.run(&mut one, acquire("u"), never(4));
-    assert_eq!(
-        answer(cluster.run(&mut one, release("t"), again(3))),
-        Answer::Released(true)
-    );
+    assert_eq!(answer(cluster.run(&mut one, release("t"), again(3))), Answer::Released(true));
     assert_eq!(answer(cluster.run(&mut one, renew("t"), again(2))), Answer::NotRenewed);
     assert!(!cluster.state(0).is_tombstone(), "the lock is another's by now");
 }
@@ -344,28 +268,17 @@ fn a_repetition_does_not_report_of_an_end_without_a_tombstone() {
 #[test]
 fn the_end_of_a_value_is_nobodys_change() {
     let (mut cluster, mut one) = (Cluster::new(), coordinator(1));
-    let ending = Command::Put {
-        value: Arc::from("1"),
-        ttl_ms: Some(100),
-        fence: None,
-    };
+    let ending = Command::Put { value: Arc::from("1"), ttl_ms: Some(100), fence: None };
     cluster.run(&mut one, ending, never(1));
     cluster.now_ms += 200;
     let rejected = answer(cluster.run(&mut one, cas(json!(1), "2"), Retry::First(RequestId(2))));
     assert!(matches!(rejected, Answer::NotSwapped { current: None, .. }));
     assert!(cluster.state(0).is_tombstone(), "the tombstone was committed for it");
     let repeated = answer(cluster.run(&mut one, cas(json!(1), "2"), repeated_from(2, cluster.now_ms)));
-    assert!(
-        matches!(repeated, Answer::NotSwapped { .. }),
-        "it was not made: {repeated:?}"
-    );
+    assert!(matches!(repeated, Answer::NotSwapped { .. }), "it was not made: {repeated:?}");
 }
 
-const INCREMENT: Command = Command::Increment {
-    by: 1,
-    ttl_ms: None,
-    fence: None,
-};
+const INCREMENT: Command = Command::Increment { by: 1, ttl_ms: None, fence: None };
 
 #[test]
 fn a_repeated_increment_returns_the_value_that_it_made() {

@@ -10,14 +10,8 @@ use crate::paxos::message::{Reply, Request};
 use crate::paxos::proposer::{Action, Consistency, Coordinator, Event, Members, Operation, Outcome};
 use crate::paxos::quorum::{List, Lists};
 
-const OLD: List<'_, usize> = List {
-    nodes: &[0, 1, 2],
-    homes: 2,
-};
-const NEW: List<'_, usize> = List {
-    nodes: &[3, 4, 2],
-    homes: 2,
-};
+const OLD: List<'_, usize> = List { nodes: &[0, 1, 2], homes: 2 };
+const NEW: List<'_, usize> = List { nodes: &[3, 4, 2], homes: 2 };
 
 /// Lists, and the node of each rank.
 type Ring = (Lists, Vec<usize>);
@@ -118,21 +112,14 @@ impl Run {
     fn reject(&mut self, count: usize) {
         for _ in 0..count {
             let (round, rank, ..) = self.sent.pop_front().expect("a request is in flight");
-            self.handle(Event::Failed {
-                round,
-                rank,
-                delivered: false,
-                reason: "another ring".into(),
-            });
+            self.handle(Event::Failed { round, rank, delivered: false, reason: "another ring".into() });
         }
     }
 
     /// Moves the operation. What was in flight is lost.
     fn move_to(&mut self, ring: Ring) {
         let members = members(&ring, &self.suspected);
-        let actions = self
-            .operation
-            .move_to(&mut self.coordinator, self.cluster.now_ms, members);
+        let actions = self.operation.move_to(&mut self.coordinator, self.cluster.now_ms, members);
         self.nodes = ring.1;
         self.sent.clear();
         self.note(actions);
@@ -148,11 +135,7 @@ impl Run {
 
     /// The nodes that the requests in flight go to, all of which must be `expected`.
     fn receivers(&self, expected: impl Fn(&Request) -> bool) -> Vec<usize> {
-        assert!(
-            self.sent.iter().all(|(.., request)| expected(request)),
-            "{:?}",
-            self.sent
-        );
+        assert!(self.sent.iter().all(|(.., request)| expected(request)), "{:?}", self.sent);
         self.sent.iter().map(|(_, _, node, _)| *node).collect()
     }
 
@@ -206,11 +189,7 @@ fn a_write_back_restarts_with_a_read() {
     run.deliver(2);
     assert_eq!(run.receivers(is_accept), [1]);
     run.move_to(joint());
-    assert_eq!(
-        run.receivers(|request| *request == Request::Read),
-        [0, 1, 3, 4],
-        "no digests while joint"
-    );
+    assert_eq!(run.receivers(|request| *request == Request::Read), [0, 1, 3, 4], "no digests while joint");
     assert!(matches!(run.finish(), Answer::Value { .. }));
     assert_eq!([1, 3, 4].map(|node| run.cluster.value(node)), [Some("1"); 3]);
 }
@@ -287,15 +266,8 @@ fn a_read_at_a_remembered_state_becomes_an_ordinary_change() {
 #[test]
 fn a_pause_ends_at_once_and_the_rejection_is_not_forgotten() {
     let mut run = Run::start(holding(), swap(), settled(OLD));
-    let higher = Ballot {
-        time: HlcTime::from_unix_ms(run.cluster.now_ms + 100),
-        incarnation: 2,
-    };
-    run.handle(Event::Reply {
-        round: run.sent[0].0,
-        rank: 0,
-        reply: Reply::Refused { higher },
-    });
+    let higher = Ballot { time: HlcTime::from_unix_ms(run.cluster.now_ms + 100), incarnation: 2 };
+    run.handle(Event::Reply { round: run.sent[0].0, rank: 0, reply: Reply::Refused { higher } });
     let timer = run.timer;
     run.move_to(copying());
     run.handle(Event::Wake { timer });
@@ -342,10 +314,7 @@ fn a_suspected_home_of_the_new_list_brings_in_the_spare() {
 
 #[test]
 fn while_joint_every_accept_follows_a_prepare() {
-    assert_eq!(
-        Run::start(holding(), put("2"), joint()).receivers(is_prepare),
-        [0, 1, 3, 4]
-    );
+    assert_eq!(Run::start(holding(), put("2"), joint()).receivers(is_prepare), [0, 1, 3, 4]);
 
     let mut reserved = Run::unstarted(holding(), swap(), joint(), &[]);
     reserved.cluster.run(&mut reserved.coordinator, put("1"), never(2));
@@ -360,11 +329,7 @@ fn while_joint_every_accept_follows_a_prepare() {
 
 #[test]
 fn a_state_is_sent_along_only_once_it_is_chosen() {
-    for (cluster, command) in [
-        (holding(), put("2")),
-        (holding(), swap()),
-        (half_written(), Command::Get),
-    ] {
+    for (cluster, command) in [(holding(), put("2")), (holding(), swap()), (half_written(), Command::Get)] {
         let mut run = Run::start(cluster, command, copying());
         while run.outcome.is_none() {
             assert!(run.receivers(|request| !is_copy(request)).iter().all(|node| *node < 2));
@@ -386,8 +351,7 @@ fn nothing_is_sent_along_to_a_node_that_is_away_or_has_the_state() {
         run.sent.retain(|(_, _, node, _)| !suspected.contains(node));
         run.finish();
         // A suspected home gets the accept last.
-        run.sent
-            .retain(|(_, _, node, request)| is_copy(request) || !suspected.contains(node));
+        run.sent.retain(|(_, _, node, request)| is_copy(request) || !suspected.contains(node));
         (run.receivers(is_copy), run.cluster)
     };
     assert_eq!(copies(copying(), &[3]).0, [4]);

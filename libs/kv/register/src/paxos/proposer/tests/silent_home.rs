@@ -24,11 +24,7 @@ fn a_put_follows_that_of_another_coordinator_whenever_the_home_falls_silent() {
 
 #[test]
 fn a_stale_reservation_does_not_hide_the_outcome_of_other_changes() {
-    let increment = Command::Increment {
-        by: 1,
-        ttl_ms: None,
-        fence: None,
-    };
+    let increment = Command::Increment { by: 1, ttl_ms: None, fence: None };
     for command in [put("2"), cas(1.into(), "2"), increment] {
         for is_suspected in [false, true] {
             let (mut cluster, mut one, mut other) = (Cluster::new(), coordinator(1), coordinator(2));
@@ -94,10 +90,7 @@ fn a_blind_write_lists_the_changes_that_it_knows_and_rules_out_no_other() {
         cluster.state(0).version
     });
     let lineage = Lineage::from_bytes(&cluster.state(0).lineage.to_bytes()).unwrap();
-    assert_eq!(
-        versions.map(|version| lineage.descent(version)),
-        [Descent::Part, Descent::Unknown, Descent::Part]
-    );
+    assert_eq!(versions.map(|version| lineage.descent(version)), [Descent::Part, Descent::Unknown, Descent::Part]);
     assert_eq!(lineage.blind_root(), Some(versions[2]));
 }
 
@@ -111,11 +104,7 @@ fn a_prepare_is_repeated_once_for_each_floor_although_each_round_has_another_quo
     cluster.fate = Box::new(move |rank, _| {
         round.update(|round| round + usize::from(rank == 0));
         assert!(round.get() <= 4, "three prepares and an accept suffice");
-        if rank == round.get() % HOMES {
-            Fate::Lost
-        } else {
-            Fate::Arrives
-        }
+        if rank == round.get() % HOMES { Fate::Lost } else { Fate::Arrives }
     });
     let outcome = cluster.run(&mut one, cas(serde_json::Value::Null, "1"), never(1));
     assert!(answer(outcome).reports_change());

@@ -13,10 +13,7 @@ const HOME: usize = 1;
 const THIRD: usize = 2;
 
 fn ballot(time: u64) -> Ballot {
-    Ballot {
-        time: HlcTime::from_unix_ms(time),
-        incarnation: 1,
-    }
+    Ballot { time: HlcTime::from_unix_ms(time), incarnation: 1 }
 }
 
 fn state(time: u64, value: Option<&str>) -> State {
@@ -50,11 +47,7 @@ struct Cluster {
 impl Cluster {
     /// The homes hold "old".
     fn new(homes: usize) -> Self {
-        let mut cluster = Self {
-            nodes: Default::default(),
-            homes,
-            floor: 0,
-        };
+        let mut cluster = Self { nodes: Default::default(), homes, floor: 0 };
         for node in &mut cluster.nodes {
             node.status.standing = Standing::Voting;
         }
@@ -72,9 +65,7 @@ impl Cluster {
     }
 
     fn send(&mut self, rank: usize, request: &Request) -> Reply {
-        let Node {
-            status, bar, record, ..
-        } = &self.nodes[rank];
+        let Node { status, bar, record, .. } = &self.nodes[rank];
         let decision =
             with_bar(RingRules::default(), *bar).decide(status.standing, record.as_ref(), status.floor, request);
         self.apply(rank, decision.change);
@@ -101,10 +92,7 @@ impl Cluster {
         let ballot = ballot(time);
         for request in [Request::Retire { ballot }, Request::Collect { ballot }] {
             for rank in [LOST, HOME, THIRD] {
-                assert!(matches!(
-                    self.send(rank, &request),
-                    Reply::Retired(_) | Reply::Forgotten
-                ));
+                assert!(matches!(self.send(rank, &request), Reply::Retired(_) | Reply::Forgotten));
             }
         }
     }
@@ -114,8 +102,7 @@ impl Cluster {
         let decision = membership::decide(&node.status, request, self.floor, Epoch(0));
         assert!(decision.done);
         node.status = decision.status.unwrap_or_else(|| node.status.clone());
-        node.record
-            .take_if(|record| decision.drop.drops(record.accepted, record.promised));
+        node.record.take_if(|record| decision.drop.drops(record.accepted, record.promised));
     }
 
     /// Starts a refill, with the next hundred as its floor and its incarnation.
@@ -123,15 +110,7 @@ impl Cluster {
         self.floor += 100;
         let (incarnation, generation, above) = (disk.status.incarnation, self.floor, ballot(self.floor));
         self.nodes[LOST] = disk;
-        self.tell(
-            LOST,
-            &NodeRequest::Refill {
-                incarnation,
-                if_commit_below: None,
-                generation,
-                above,
-            },
-        );
+        self.tell(LOST, &NodeRequest::Refill { incarnation, if_commit_below: None, generation, above });
         for rank in [HOME, THIRD] {
             self.tell(rank, &NodeRequest::Raise { floor: above });
             self.nodes[rank].bar = above;
@@ -145,15 +124,9 @@ impl Cluster {
             if !found.is_empty() {
                 between(self);
             }
-            for rank in [HOME, THIRD]
-                .into_iter()
-                .filter(|rank| (*rank < self.homes) == (role == Role::Home))
-            {
+            for rank in [HOME, THIRD].into_iter().filter(|rank| (*rank < self.homes) == (role == Role::Home)) {
                 let Node { record, is_damaged, .. } = self.nodes[rank].clone();
-                let holding = record
-                    .as_ref()
-                    .and_then(Record::digest)
-                    .map_or(Holding::Nothing, Holding::State);
+                let holding = record.as_ref().and_then(Record::digest).map_or(Holding::Nothing, Holding::State);
                 found.push((role, if is_damaged { Holding::Damaged } else { holding }));
                 copy = copy.or(record.filter(|_| rank == HOME && !is_damaged));
             }
@@ -168,13 +141,7 @@ impl Cluster {
     fn deliver(&mut self, (incarnation, copy): Sent) -> bool {
         let Some(copy) = copy else { return true };
         let Node { status, record, .. } = &self.nodes[LOST];
-        let change = decide_copy(
-            status,
-            record.as_ref(),
-            incarnation,
-            copy.accepted,
-            &copy.state.unwrap(),
-        );
+        let change = decide_copy(status, record.as_ref(), incarnation, copy.accepted, &copy.state.unwrap());
         change.map(|change| self.apply(LOST, change)).is_some()
     }
 
@@ -185,13 +152,7 @@ impl Cluster {
         {
             self.write(&[LOST, HOME], self.floor + 50, Some(&value));
         }
-        self.tell(
-            LOST,
-            &NodeRequest::Vote {
-                incarnation: self.floor,
-                above: ballot(self.floor),
-            },
-        );
+        self.tell(LOST, &NodeRequest::Vote { incarnation: self.floor, above: ballot(self.floor) });
     }
 
     fn refill(&mut self, disk: Node) {
@@ -218,11 +179,7 @@ fn assert_exposes(mutant: ScriptedMutant, homes: usize, history: fn(&mut Cluster
         inject_scripted(injected);
         let mut cluster = Cluster::new(homes);
         let acknowledged = history(&mut cluster);
-        assert_eq!(
-            cluster.every_quorum_has(acknowledged),
-            injected.is_none(),
-            "{injected:?}"
-        );
+        assert_eq!(cluster.every_quorum_has(acknowledged), injected.is_none(), "{injected:?}");
     }
 }
 
@@ -243,20 +200,13 @@ fn a_late_accept_forms_no_quorum_with_the_lost_disk() {
     assert_exposes(ScriptedMutant::BarIgnored, 2, |cluster| {
         cluster.write(&[LOST], 5, Some("new"));
         cluster.refill(Node::default());
-        Some(if cluster.accepts(HOME, 5, Some("new")) {
-            "new"
-        } else {
-            "old"
-        })
+        Some(if cluster.accepts(HOME, 5, Some("new")) { "new" } else { "old" })
     });
 }
 
 #[test]
 fn a_write_that_one_home_missed_survives() {
-    for (mutant, homes) in [
-        (ScriptedMutant::SparesIgnored, 2),
-        (ScriptedMutant::FirstHomeTrusted, 3),
-    ] {
+    for (mutant, homes) in [(ScriptedMutant::SparesIgnored, 2), (ScriptedMutant::FirstHomeTrusted, 3)] {
         assert_exposes(mutant, homes, |cluster| {
             cluster.write(&[LOST, THIRD], 5, Some("new"));
             cluster.refill(Node::default());
@@ -278,19 +228,10 @@ fn a_write_that_one_other_node_has_survives() {
 fn no_chosen_state_is_skipped_with_two_or_three_copies() {
     let is_right = |rf: usize, digits: u64| {
         // Zero is nothing, and a higher number a newer state.
-        let times: Vec<u64> = (0..2 * u32::try_from(rf).unwrap() - 2)
-            .map(|at| digits / 3_u64.pow(at) % 3)
-            .collect();
+        let times: Vec<u64> = (0..2 * u32::try_from(rf).unwrap() - 2).map(|at| digits / 3_u64.pow(at) % 3).collect();
         let others = times.iter().enumerate().map(|(at, &time)| {
             let role = if at + 1 < rf { Role::Home } else { Role::Spare };
-            (
-                role,
-                if time == 0 {
-                    Holding::Nothing
-                } else {
-                    Holding::State(time)
-                },
-            )
+            (role, if time == 0 { Holding::Nothing } else { Holding::State(time) })
         });
         let may_be_chosen = |time: &u64| times.iter().filter(|held| *held >= time).count() + 1 >= rf;
         let newest = (1..3).rfind(may_be_chosen).unwrap_or(0);
