@@ -1,8 +1,7 @@
 //! The setting `AUTO_ASSIGN`.
 
 use clap::{ArgAction, Parser};
-use service::settings::internal::added;
-use service::settings::{SettingError, switch};
+use service::settings::{SettingError, added, switch};
 
 /// The setting, which the single process offers too.
 #[derive(Debug, Parser)]

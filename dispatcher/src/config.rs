@@ -10,8 +10,7 @@ use domain::energy::EnergyModel;
 use domain::keys;
 use service::origin_check::DoorArgs;
 use service::program::Program;
-use service::settings::internal::added;
-use service::settings::{CommonArgs, SettingError, at_least_one, non_negative, percent, positive, switch};
+use service::settings::{CommonArgs, SettingError, added, at_least_one, non_negative, percent, positive, switch};
 use service::traces::TraceArgs;
 
 use crate::auto_assign::{self, AssignmentArgs};

@@ -14,12 +14,9 @@ mod auto_assign;
 mod bus_loops;
 pub mod chargers;
 pub mod clock;
-mod compat;
 pub mod config;
 pub mod engine;
 pub mod fleet;
-#[doc(hidden)]
-pub mod internal;
 pub mod limits;
 mod low_battery;
 pub mod metrics;
@@ -50,6 +47,7 @@ use service::{Heartbeat, Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
+pub use auto_assign::AssignmentArgs;
 pub use config::Config;
 pub use steps::advance::rule as advance;
 pub use steps::charge::rule as charging;
@@ -59,8 +57,6 @@ pub use steps::scale::rule as scale;
 
 use crate::bus_loops::{Source, Topics, consume_orders, consume_updates, publish_status};
 use crate::clock::SystemClock;
-#[doc(hidden)]
-pub use crate::compat::hints;
 use crate::engine::{Engine, Parts};
 use crate::limits::{
     BEAT_EVERY, BODY_MAX_BYTES, DEFERRING_TICK_MAX, OUTBOX_MAX, ROUND_GAP, ROUND_GAP_MAX, ROUND_MAX_SILENCE, ROUND_REST,

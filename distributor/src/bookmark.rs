@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use clock::Timestamp;
-use domain::internal::ORDERS_READ;
-use domain::keys::REMOVED_DELIVERIES;
+use domain::keys::{ORDERS_READ, REMOVED_DELIVERIES};
 use domain::removed::Removed;
 use error::{Error, Result};
 use kv_client::Kv;

@@ -10,10 +10,10 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use city_store::{Follower, Origin};
+use domain::control::stops::{Stop, Stops};
 use domain::drone::{Drone, number_of};
-use domain::internal::STOP_PREFIX;
-use domain::internal::{Stop, Stops};
 use domain::keys;
+use domain::keys::STOP_PREFIX;
 use domain::zones::{DEFAULT_GRID_COLS, DEFAULT_GRID_ROWS, ZonesConfig};
 use kv_api::MAX_BATCH_OPS;
 use kv_client::{Kv, KvError, OpResult, op};

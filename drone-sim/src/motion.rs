@@ -52,7 +52,6 @@ pub struct Course {
 
 /// The result of the mission rule for a simulated drone.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Steering {
     /// Where it flies; `None` if it stays in place.
     pub target: Option<Point>,

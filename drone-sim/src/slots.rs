@@ -79,8 +79,6 @@ pub struct BoardEntry {
 }
 
 // Its name in earlier releases.
-#[doc(hidden)]
-pub use BoardEntry as Standing;
 
 impl BoardEntry {
     /// Whether this is the stay of `drone` that began at `since`.

@@ -24,7 +24,6 @@
 pub mod chaos;
 mod check;
 pub mod cli;
-mod compat;
 mod extras;
 pub mod new_cluster_id;
 pub mod ports;
@@ -121,7 +120,7 @@ pub fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     };
-    service::logging::internal::flush();
+    service::logging::stderr::flush();
     code
 }
 
@@ -136,7 +135,7 @@ fn run_up(args: &UpArgs) -> anyhow::Result<()> {
     allocator::disable_huge_pages();
     let common =
         CommonArgs { worker_threads: None, log: args.log.clone(), log_format: args.log_format, check_health: false };
-    if let Err(error) = service::logging::internal::init_queued(&common, Box::new(status::log_writer())) {
+    if let Err(error) = service::logging::stderr::init_queued(&common, Box::new(status::log_writer())) {
         exit_with(&error.to_string());
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;

@@ -11,8 +11,8 @@ mod jumps;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use kv_api::internal::check_codes::{CLOCK_SET_BACK, OWN_CLOCK_DIFFERS, OWN_CLOCK_SET_BACK};
-use kv_http::internal::SetBack;
+use kv_api::check_codes::{CLOCK_SET_BACK, OWN_CLOCK_DIFFERS, OWN_CLOCK_SET_BACK};
+use kv_http::SetBack;
 use register::HlcTime;
 use register::paxos::ballot::SkewError;
 use register::paxos::proposer::{Action, Coordinator, Event, Limits, Members, Operation};

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kv_api::internal::{MemoryStatus, ZonedStatus};
-use kv_api::{DiskStatus, NodeDamage, RingPhase};
+use kv_api::{DiskStatus, MemoryStatus, NodeDamage, RingPhase, ZonedStatus};
 use register::timing::Bottleneck;
 use schemars::JsonSchema;
 use serde::Serialize;

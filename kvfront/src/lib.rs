@@ -32,7 +32,6 @@ mod api;
 mod background;
 pub mod clocks;
 mod cluster_report;
-mod compat;
 pub mod config;
 #[cfg(feature = "consul")]
 mod consul;
@@ -61,8 +60,6 @@ use service::program::Program;
 use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 
-#[doc(hidden)]
-pub use self::compat::{answers, front, fronts};
 pub use self::config::Config;
 pub use self::config::etcd::EtcdArgs;
 
@@ -85,7 +82,7 @@ async fn coordinate(config: Config, listener: TcpListener, shutdown: Shutdown) -
     let metrics = Metrics::new(Config::NAME);
     let tasks = Tasks::new(shutdown.child());
     let tracer = config.traces.start(Config::NAME, &metrics, &tasks)?;
-    let watchers = WatcherLimit::new(config.max_watchers, service::internal::FileBudget::of_process());
+    let watchers = WatcherLimit::new(config.max_watchers, service::file_budget::FileBudget::of_process());
     #[cfg(feature = "consul")]
     let consul = consul::ConsulPort::open(&config, watchers).await?;
     let ops = Arc::new(Ops {

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use kv_http::internal::SetBack;
+use kv_http::SetBack;
 use register::paxos::ballot::{Clock, SkewError};
 use register::{Ballot, HlcTime};
 use service::clock::WallClock;

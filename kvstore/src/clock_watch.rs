@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use kv_api::internal::check_codes::{CLOCK_AHEAD, CLOCK_BEHIND};
+use kv_api::check_codes::{CLOCK_AHEAD, CLOCK_BEHIND};
 use prometheus_client::metrics::gauge::Gauge;
 use register::HlcTime;
 

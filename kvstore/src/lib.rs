@@ -17,11 +17,8 @@
 
 pub mod clock;
 pub mod clock_watch;
-mod compat;
 pub mod config;
 pub mod http;
-#[doc(hidden)]
-pub mod internal;
 mod node;
 mod serve;
 mod simulated_disk;
@@ -32,3 +29,4 @@ mod test_documents;
 pub use config::Config;
 pub use node::Node;
 pub use serve::{run, run_with_clock};
+pub use simulated_disk::{SIMULATED_DISK, SimulatedDisk};

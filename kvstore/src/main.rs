@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    if service::internal::is_small() {
+    if service::memory::is_small() {
         allocator::return_memory_at_once();
     }
     allocator::disable_huge_pages();

@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use access::{Access, KeySource};
-use kv_http::internal::{SetAside, SetBack};
+use kv_http::{SetAside, SetBack};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use register::duplicates::Deliveries;
 use register::identity::ProcessId;
-use register::internal::refill::messages::Progress;
 use register::paxos::ballot::SkewError;
+use register::repair::refill::messages::Progress;
 use register::{Epoch, HlcTime};
 use service::clock::WallClock;
 use service::metrics::Metrics;

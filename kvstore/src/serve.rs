@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use kv_api::internal::MemoryStatus;
-use kv_api::internal::check_codes::{CLOCK_SET_BACK, DAMAGED, DISK_FAILING, DISK_HANGING};
+use kv_api::MemoryStatus;
+use kv_api::check_codes::{CLOCK_SET_BACK, DAMAGED, DISK_FAILING, DISK_HANGING};
 use service::clock::{WallClock, since_epoch, system_clock};
 use service::http::serve_fast_paths;
-use service::internal::fail_check;
+use service::tasks::fail_check;
 use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 

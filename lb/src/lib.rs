@@ -39,8 +39,7 @@ use std::time::Duration;
 
 use access::{Access, KeySource};
 use anyhow::Context;
-use service::internal::hard_limit_bytes;
-use service::memory::Budget;
+use service::memory::{Budget, hard_limit_bytes};
 use service::metrics::Metrics;
 use service::origin_check::OriginCheck;
 use service::program::Program;
@@ -135,12 +134,12 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
     let tracer = config.traces.start(Config::NAME, &registry, &tasks)?;
     let access = Access::new(Config::NAME, &config.door, KeySource::Optional(config.kv_url.as_deref()))?;
     access.start(&tasks);
-    service::internal::register_health(&registry, &tasks);
+    service::tasks::register_health(&registry, &tasks);
     let entrance = config.entrance(access.tls().clone())?;
     if config.lb_cert.is_some() {
         let (entrance, watched) = (entrance.clone(), entrance.clone());
-        let expiry = Box::new(move || service::tls::internal::public_expiry(&watched));
-        service::internal::watch_expiry(&tasks, "public certificate expiry", expiry);
+        let expiry = Box::new(move || service::tls::public_expiry(&watched));
+        service::tasks::watch_expiry(&tasks, "public certificate expiry", expiry);
         access::watch_files(&tasks, "public certificate", move || entrance.error());
     }
     let backends = Arc::new(Backends::new(BackendSettings::from(&config), parts.seed, Arc::clone(&metrics)));

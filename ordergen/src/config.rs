@@ -10,8 +10,9 @@ use domain::zones::ROME;
 use http_client::{Credentials, Url};
 use service::auth::{ClientArgs, DEFAULT_TENANT, SecretArgs};
 use service::program::Program;
-use service::settings::internal::{non_negative_sec, positive_sec, server_url};
-use service::settings::{CommonArgs, SettingError, non_negative, positive, switch};
+use service::settings::{
+    CommonArgs, SettingError, non_negative, non_negative_sec, positive, positive_sec, server_url, switch,
+};
 
 /// The highest rate of a phase, orders a second: the cycle is for demonstrations.
 const PHASE_RATE_MAX_PER_SEC: f64 = 1_000.0;

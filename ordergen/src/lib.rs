@@ -37,8 +37,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use http_client::internal::same_cluster_client;
-use http_client::{Options, StatusCode, Url};
+use http_client::{Options, StatusCode, Url, same_cluster_client};
 use service::program::Program;
 use service::secrets::hide_passwords;
 use service::{Running, Shutdown};

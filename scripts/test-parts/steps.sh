@@ -28,12 +28,11 @@ packages   | 1800 | cargo docker dpkg-deb objdump strip python3 systemd-analyze 
 api        | 1500 | python3 | the public API against its own document, with generated requests
 deps       |  600 | cargo cargo-deny | licences and sources of crates; advisories from ADVISORY_DB (only when named)
 macos      | 3600 | python3 | everything compiles for macOS; a build for Windows stops with advice (only when named)
-semver     | 7200 | cargo git python3 | the Rust API against the last release, with cargo-semver-checks (only when named)
 kubernetes |  900 | docker python3 strip | the manifests against schemas, and their pods as containers (only when named)
 '
 field() { awk -F' *[|] *' -v step="$1" -v column="$2" '$1 == step { print $column }' <<<"$STEPS"; } # STEP COLUMN
 step_names() { awk 'NF { print $1 }' <<<"$STEPS" | xargs; }
-needs_build() { ! is_in "$1" "shell fmt lint clippy deps macos semver"; }
+needs_build() { ! is_in "$1" "shell fmt lint clippy deps macos"; }
 
 export CARGO_TERM_COLOR=never
 unset PYTHONDONTWRITEBYTECODE # many CI images set it, and every start of pytest would then compile its libraries
@@ -136,7 +135,6 @@ step_kubernetes() {
   kubectl=$(tests/conda tests/kubernetes/conda.txt) # Debian 12's is too old for the overlays
   PATH=$kubectl/bin:$PATH "$(tests/venv tests/kubernetes/requirements.txt)/bin/python" tests/kubernetes/manifests.py
 }
-step_semver() { tests/semver/run; }
 step_macos() { tests/macos/run; }
 step_deps() {
   cargo deny --workspace --locked check licenses bans sources

@@ -158,19 +158,6 @@ def test_no_import_circles(crate: str) -> None:
     assert not circle, " imports ".join(circle)
 
 
-@pytest.mark.parametrize("crate", CRATES)
-def test_a_crate_has_one_internal_module_that_only_re_exports(crate: str) -> None:
-    source = ROOT / crate / "src"
-    for file in source.rglob("*.rs"):
-        code = COMMENT_OR_LITERAL.sub(" ", file.read_text())
-        for declaration in re.findall(r"\bmod internal\b.*", code):
-            assert (file, declaration) == (source / "lib.rs", "mod internal;"), file
-            assert "#[doc(hidden)]\npub mod internal;" in code, file
-        if file.name == "internal.rs":
-            rest = re.sub(r"pub use [^;]*;|pub mod \w+ \{|\}|#\[cfg.*", "", code).strip()
-            assert not rest, f"{file} defines items; move them to a file that is named after their subject"
-
-
 @pytest.mark.parametrize("folder", LAYERED)
 def test_no_import_circles_with_submodules(pytestconfig: pytest.Config, folder: str) -> None:
     crate, _, below = folder.partition("/src")

@@ -164,7 +164,6 @@ impl Engine {
     }
 
     /// The same engine, which assigns orders without a request only if `is_on`: the setting `AUTO_ASSIGN`.
-    #[doc(hidden)]
     #[must_use]
     pub const fn assigning_automatically(mut self, is_on: bool) -> Self {
         self.state.needs_requests = !is_on;

@@ -18,10 +18,10 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use clap::ValueEnum;
 use dispatch_policies::Stopped;
 pub use dispatch_policies::policy::greedy::Score;
+use domain::delivery::assignment::AssignmentRequest;
 use domain::delivery::{Delivery, Leg};
 use domain::drone::Drone;
 use domain::energy::loaded_and_home_km;
-use domain::internal::AssignmentRequest;
 use domain::parcel::ParcelState;
 use domain::zones::{ZoneRank, ZonesConfig};
 

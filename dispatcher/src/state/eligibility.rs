@@ -5,10 +5,10 @@
 
 use std::collections::HashSet;
 
+use domain::control::stops::Permission;
 use domain::delivery::Delivery;
 use domain::drone::{Drone, DroneStatus};
 use domain::energy::FULL_PCT;
-use domain::internal::Permission;
 use domain::mission;
 use domain::mission::Action;
 

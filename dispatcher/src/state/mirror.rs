@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use domain::delivery::assignment::AssignmentRequest;
 use domain::delivery::{Delivery, DeliveryStatus, Leg};
 use domain::drone::{Drone, DroneStatus, DroneType};
 use domain::geo::Point;
-use domain::internal::AssignmentRequest;
 use kv_client::{Version, Versioned};
 
 use crate::notifications::Watch;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use domain::delivery::assignment::{aborted_pickups, with_aborted_pickup};
 use domain::delivery::{Delivery, DeliveryStatus, OpenEntry, REASON_OUT_OF_RANGE};
 use domain::drone::{Drone, DroneStatus};
 use domain::events::DeliveryEvent;
-use domain::internal::{aborted_pickups, with_aborted_pickup};
 use domain::keys;
 use domain::mission::Reason;
 use kv_client::{KvError, OpResult, Swap, op};

@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
+use domain::control::stops::{Stop, Stops};
 use domain::drone::Drone;
-use domain::internal::{Stop, Stops};
 
 use crate::state::timer::Timer;
 

@@ -10,7 +10,7 @@ use serde::Serialize;
 use service::auth::Right;
 use service::http::Json;
 use service::http::route::get;
-use service::internal::CodedReadiness;
+use service::tasks::CodedReadiness;
 use tokio::time::timeout;
 
 use super::app::{AppRoute, AppState};

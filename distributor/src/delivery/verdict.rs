@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use http::StatusCode;
-use jobs::internal::RECOVERY;
 use jobs::queue::{LaneHealth, Outcome};
+use jobs::renewal::RECOVERY;
 use outbound::Reply;
 use outbound::meaning::{Class, Meaning};
 

@@ -142,7 +142,7 @@ pub(crate) fn extend(tx: &mut dyn Transaction, now: Timestamp) -> Result<bool> {
     let has_default_expiry = "(SELECT j.has_own_expiry IS NULL AND s.suspended_at IS NULL
          FROM distribution_deliveries AS d JOIN distribution_jobs AS j ON j.id = d.distribution_id
          LEFT JOIN tenant_settings AS s ON s.tenant = j.owner WHERE d.id = jobs.id)";
-    let ids = jobs::internal::extend(tx, has_default_expiry, now, TIMEOUT_DEFAULT)?;
+    let ids = jobs::renewal::extend(tx, has_default_expiry, now, TIMEOUT_DEFAULT)?;
     for id in &ids {
         tx.send("UPDATE distribution_deliveries SET extended_at = $2 WHERE id = $1", params![id, now])?;
     }
@@ -323,7 +323,7 @@ pub(crate) fn failed_to(
 
 /// Queues failed deliveries again. Returns their ids, without those for which another replay was faster.
 pub(crate) fn replay(tx: &mut dyn Transaction, ids: &[&str], now: Timestamp) -> Result<Vec<String>> {
-    let replayed = jobs::internal::replay_all(tx, ids, now.as_millis(), (now + TIMEOUT_DEFAULT).as_millis())?;
+    let replayed = jobs::renewal::replay_all(tx, ids, now.as_millis(), (now + TIMEOUT_DEFAULT).as_millis())?;
     for id in &replayed {
         let update =
             "UPDATE distribution_deliveries SET status = $2, completed_at = NULL, extended_at = NULL WHERE id = $1";

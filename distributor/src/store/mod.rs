@@ -67,6 +67,6 @@ mod tests {
     #[ignore = "needs PostgreSQL"]
     async fn all_tables_stay_writable_under_a_publication() {
         let (of_0_1_2, tls) = (db::Migrations(&MIGRATIONS.0[..16]), outbound::tls::client_config(None).unwrap());
-        db::internal::check_under_publication("distributor", of_0_1_2, MIGRATIONS, tls).await;
+        db::testing::check_under_publication("distributor", of_0_1_2, MIGRATIONS, tls).await;
     }
 }

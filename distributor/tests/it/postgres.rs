@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use db::internal::Link;
+use db::testing::Link;
 use jobs::testing::Server;
 use reqwest::Method;
 use serde_json::{Value, json};

@@ -71,13 +71,13 @@ impl Control {
     ///
     /// # Errors
     /// Never. The return type matches that of the other services.
-    pub async fn serve(self, switches: impl Into<Switches>, stop: Shutdown) -> anyhow::Result<()> {
+    pub async fn serve(self, switches: Switches, stop: Shutdown) -> anyhow::Result<()> {
         let credentials = BASE64_STANDARD.encode(format!("{USER}:{}", self.password));
         let expected: Arc<str> = format!("Basic {credentials}").into();
         let router = Router::new()
             .route("/chaos", get(list))
             .route("/chaos/{service}/{action}", post(act))
-            .with_state(Arc::new(switches.into()))
+            .with_state(Arc::new(switches))
             .layer(from_fn(move |request, next| admit(Arc::clone(&expected), request, next)));
         serve_router(self.listener, router, Limits::default(), stop).await;
         Ok(())

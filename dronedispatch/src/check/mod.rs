@@ -23,8 +23,8 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow};
-use operator_tools::internal::quoted;
 use operator_tools::screen;
+use operator_tools::shell::quoted;
 use serde::Serialize;
 use service::Shutdown;
 

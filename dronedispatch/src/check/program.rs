@@ -12,7 +12,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use operator_tools::internal::Watchdog;
+use operator_tools::watchdog::Watchdog;
 use service::visible::visible;
 use text::shorten::to_chars;
 use tokio::net::{TcpSocket, TcpStream};

@@ -104,7 +104,7 @@ fn a_name_selects_the_same_steps_at_every_depth() {
     assert_eq!(steps.len(), stages(MAX_DEPTH).count());
     for schedule in (MIN_DEPTH..MAX_DEPTH).flat_map(stages) {
         assert_eq!(steps[&schedule.name], format!("{:?}", schedule.steps), "{}", schedule.name);
-        assert_eq!(operator_tools::internal::quoted(&schedule.name), schedule.name);
+        assert_eq!(operator_tools::shell::quoted(&schedule.name), schedule.name);
     }
 }
 

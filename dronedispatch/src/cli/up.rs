@@ -4,10 +4,9 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args, ValueEnum};
-use dispatcher::internal::AssignmentArgs;
+use dispatcher::AssignmentArgs;
 use service::origin_check::DoorArgs;
-use service::settings::internal::added;
-use service::settings::{LogFormat, switch};
+use service::settings::{LogFormat, added, switch};
 
 /// Who makes orders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -30,7 +30,7 @@ pub(crate) fn simulate(args: &dispatch_bench::Args, matches: &clap::ArgMatches) 
 
 /// Runs `slo`. `matches` are those of the whole command line.
 pub(crate) fn check_slo(args: &slo::Args, matches: &clap::ArgMatches) -> std::process::ExitCode {
-    operator_tools::internal::slo_main(args, matches.subcommand_matches("slo").unwrap_or(matches))
+    operator_tools::slo::many_files::main(args, matches.subcommand_matches("slo").unwrap_or(matches))
 }
 
 /// This build can use any data folder.

@@ -11,7 +11,6 @@ mod help;
 mod lock;
 mod output;
 mod reference;
-mod released_api;
 mod released_flags;
 mod ring;
 mod settings;

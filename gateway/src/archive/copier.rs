@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use kv_client::{Change, Kv};
-use service::internal::scaled;
+use service::memory::scaled;
 use service::{Heartbeat, Shutdown};
 
 use super::record::{PAGE, Record};

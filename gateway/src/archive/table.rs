@@ -318,7 +318,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     #[ignore = "needs PostgreSQL"]
     async fn all_tables_stay_writable_under_a_publication() {
-        db::internal::check_under_publication(SCHEMA, TABLES, TABLES, client_config(None).unwrap()).await;
+        db::testing::check_under_publication(SCHEMA, TABLES, TABLES, client_config(None).unwrap()).await;
     }
 
     #[tokio::test(flavor = "multi_thread")]

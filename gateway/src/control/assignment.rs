@@ -3,8 +3,8 @@
 //! The gateway only stores the request. The dispatcher decides whether the drone may fly the order.
 
 use axum::extract::State;
+use domain::delivery::assignment::{AssignmentRequest, AssignmentState};
 use domain::delivery::{Delivery, OpenEntry, TransitionError};
-use domain::internal::{AssignmentRequest, AssignmentState};
 use domain::keys;
 use http::StatusCode;
 use kv_client::KvError;

@@ -10,10 +10,10 @@ use axum::extract::{Request, State};
 use domain::condition::clear_on_resume;
 use domain::control::OutOfService;
 use domain::control::requests::{FleetService, Note};
+use domain::control::stops::{Permission, Stop, Stops};
 use domain::drone::Drone;
-use domain::internal::STOP_PREFIX;
-use domain::internal::{Permission, Stop, Stops, held_on_ground};
-use domain::keys::{self, FLEET_OUT_OF_SERVICE};
+use domain::keys::{self, FLEET_OUT_OF_SERVICE, STOP_PREFIX};
+use domain::mission::held_on_ground;
 use futures_util::{TryStreamExt, stream};
 use http::StatusCode;
 use kv_client::{KvError, Versioned};
@@ -88,7 +88,7 @@ async fn stop_drone(
     let earlier = keys.stops().own_mark(found.as_ref().map_or(&Fields::new(), |found| &found.value));
     let mark = OutOfService::renewed(earlier.as_ref(), reason, false, control.now());
     // A KV that is short of memory rejects new keys. The mark alone then stops the drone.
-    let key = domain::internal::stop_key(id);
+    let key = domain::keys::stop_key(id);
     let stored = records::retried(|| control.kv.put(&key, &mark)).await;
     let marked = match mark_record(control, id, &mark).await {
         Ok(Some(marked)) => return Ok((StatusCode::OK, control.drones.with_zone(marked))),

@@ -1,7 +1,7 @@
 //! Reads and changes drones' records, which their simulator or autopilot writes at the same time.
 
+use domain::control::stops::{Stops, have_same_marks};
 use domain::drone::Drone;
-use domain::internal::{Stops, have_same_marks};
 use domain::keys;
 use kv_client::{KvError, Swap, Versioned};
 use serde_json::{Value, json};

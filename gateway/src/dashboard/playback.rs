@@ -18,7 +18,7 @@ use serde_json::{Map, Value};
 use service::auth::Right;
 use service::http::route::{Route, get};
 use service::http::{ApiError, Query};
-use service::internal::scaled;
+use service::memory::scaled;
 use service::{Heartbeat, Shutdown};
 
 use crate::api::handler::raw_json;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use service::internal::scaled;
+use service::memory::scaled;
 
 /// Frames kept: a minute's worth at the default interval.
 pub(super) const FRAMES_MAX: usize = 600;

@@ -7,8 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cold::ColdCollect;
-use kv_api::internal::Zones;
-use kv_api::{NodeRole, RawValue};
+use kv_api::{NodeRole, RawValue, Zones};
 use kv_client::Kv;
 use serde::Deserialize;
 use tokio::time::timeout;

@@ -9,7 +9,7 @@
 
 use domain::delivery::Delivery;
 use domain::drone::Drone;
-use domain::internal::end_of;
+use domain::events::end_of;
 use domain::keys;
 use kv_client::{KvError, Swap};
 use serde::de::IgnoredAny;

@@ -10,8 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use domain::internal::ORDERS_READ;
-use domain::keys::{self, REMOVED_DELIVERIES};
+use domain::keys::{self, ORDERS_READ, REMOVED_DELIVERIES};
 use domain::removed::Removed;
 use kv_api::MAX_BATCH_OPS;
 use kv_client::{Kv, KvError, OpResult, RawValue, Swap, Version, op};

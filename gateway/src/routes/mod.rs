@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use access::Access;
 use bus::Bus;
-use http_client::internal::{cluster_at, cluster_headers};
+use http_client::identity::{cluster_at, cluster_headers};
 use service::auth::Right;
 use service::http::openapi::SERVICE_TAG;
 use service::http::route::{Route, get};

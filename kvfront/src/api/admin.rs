@@ -2,8 +2,8 @@
 
 use axum::extract::State;
 use http::HeaderMap;
-use http_client::internal::cluster_headers;
-use kv_api::internal::check_codes::CLOCK_SET_BACK;
+use http_client::identity::cluster_headers;
+use kv_api::check_codes::CLOCK_SET_BACK;
 use register::paxos::quorum::List;
 use register::reconfiguration::Layout;
 use register::timing::Access;

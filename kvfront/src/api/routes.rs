@@ -4,11 +4,10 @@ use access::Access;
 use axum::extract::DefaultBodyLimit;
 use axum::http::Method;
 use axum::middleware::from_fn_with_state;
-use kv_api::internal::ZonedStatus;
 use kv_api::schema::{Attempt, RequestId};
 use kv_api::{
     BatchAnswer, ExportQuery, Item, LockChange, PutAnswer, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, ScanAnswer,
-    WatchChange, WatchGap,
+    WatchChange, WatchGap, ZonedStatus,
 };
 use service::Tasks;
 use service::auth::Right;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use kv_http::internal::SetAside;
+use kv_http::SetAside;
 use register::Standing;
 use register::identity::IdentityReport;
 use register::membership::Peer;

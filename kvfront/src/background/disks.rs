@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use kv_api::DiskState;
-use kv_api::internal::MemoryStatus;
+use kv_api::{DiskState, MemoryStatus};
 use register::membership::NodeRequest;
 use register::state::digest_of;
 use register::{Ballot, Key, Reply, Request, State};

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use register::command::Answer;
-use register::internal::refill::claim_room;
 use register::message::Held;
 use register::paxos::proposer::{Event, Outcome};
 use register::repair::maintenance::{Action, Ended, Maintenance};
 use register::repair::refill::Refill;
+use register::repair::refill::room::claim_room;
 use register::timing::RepairPace;
 use register::{Ballot, Key, Reply, Request, State};
 use tokio::time::{Instant, timeout, timeout_at};

@@ -10,8 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use register::internal::rollback::{Amendment, Plan, counted_refill, plan};
 use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, hide_empty_nodes};
+use register::rollback::old_files::Amendment;
+use register::voting::{Plan, counted_refill, plan_for_ring};
 use register::{Ballot, HlcTime};
 use service::Heartbeat;
 use tokio::sync::watch;
@@ -116,7 +117,7 @@ impl Membership {
     /// Plans the next requests, and reports the refills to the transport.
     fn plan(&mut self, seen: &[ObservedNode]) -> Plan {
         let (transport, document) = (&self.coordinator.transport, self.coordinator.ring.document());
-        let plan = plan(seen, &transport.known_commits(), document, above_all(&self.coordinator));
+        let plan = plan_for_ring(seen, &transport.known_commits(), document, above_all(&self.coordinator));
         for (node, ObservedNode { name, status }) in seen.iter().enumerate() {
             // A voter may only look old, because its response is older than the others'.
             let is_postponed = plan.amendments[node] == Some(Amendment::Suspend) && !votes(status.as_ref());

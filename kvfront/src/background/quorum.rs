@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cold::ColdSort;
-use kv_api::internal::check_codes::{CLOCK_SET_BACK, NO_ROOM, OWN_CLOCK_DIFFERS};
+use kv_api::check_codes::{CLOCK_SET_BACK, NO_ROOM, OWN_CLOCK_DIFFERS};
 use service::Heartbeat;
-use service::internal::{FAILED, fail_check};
+use service::tasks::{FAILED, fail_check};
 use tokio::time::Instant;
 
 use super::poll_backoff::PollBackoff;

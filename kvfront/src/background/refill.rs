@@ -24,12 +24,12 @@ mod sources;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kv_api::internal::check_codes::NO_ROOM;
+use kv_api::check_codes::NO_ROOM;
 use register::membership::{NodeRequest, NodeStatus};
 use register::reconfiguration::Stage;
 use register::{Ballot, Key, Standing};
 use service::Heartbeat;
-use service::internal::fail_check;
+use service::tasks::fail_check;
 use tokio::sync::watch;
 use tokio::time::sleep;
 

@@ -13,7 +13,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use register::internal::set_time_left;
 use register::paxos::proposer::{Action, Event, Limits, Members, Operation, Outcome};
 use register::timing::Comparison;
 use register::{Reply, Request};
@@ -81,7 +80,7 @@ pub(crate) struct Running {
 impl Running {
     /// Limits it, and the time that its messages are queued, to what is left of its command's deadline.
     pub(crate) fn ending_by(mut self: Box<Self>, deadline: Deadline) -> Box<Self> {
-        set_time_left(&mut self.operation, millis(deadline.at().saturating_duration_since(self.started)));
+        self.operation.set_time_left(millis(deadline.at().saturating_duration_since(self.started)));
         self.sender = Sender::Operation(deadline.at());
         self
     }

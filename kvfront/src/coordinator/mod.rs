@@ -23,6 +23,3 @@ pub use self::current::CoordinatorHandle;
 pub(crate) use self::current::follow_successor;
 pub use self::execute::Coordinator;
 pub use crate::model::not_started::NotStarted;
-
-#[doc(hidden)]
-pub use crate::compat::{front::Front, fronts::Fronts};

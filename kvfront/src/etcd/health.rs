@@ -9,8 +9,8 @@ use etcd::Health;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use register::paxos::proposer::Outcome;
-use service::internal::fail_check;
 use service::metrics::Metrics;
+use service::tasks::fail_check;
 use service::{Heartbeat, Shutdown};
 
 use super::EtcdEngine;
@@ -141,7 +141,7 @@ impl EtcdEngine {
     }
 
     pub(crate) fn cluster_id(&self) -> Option<String> {
-        Some(format!("etcd-{:x}", etcd::internal::cluster_id(&self.store.cluster)?))
+        Some(format!("etcd-{:x}", etcd::cluster_id(&self.store.cluster)?))
     }
 
     pub(crate) fn report(&self) -> Cluster {

@@ -16,8 +16,6 @@ use service::metrics::{Metrics, latency_histogram};
 
 pub(crate) use self::read_repairs::ReadRepairs;
 use self::ring::RingMetrics;
-#[doc(hidden)]
-pub use crate::compat::FrontMetrics;
 
 /// Bounds of the envelope size histogram, in messages.
 const ENVELOPE_BOUNDS: [f64; 13] = [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0, 2048.0, 4096.0];

@@ -5,8 +5,7 @@ use std::sync::atomic::AtomicU64;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use register::internal::zone_of;
-use register::reconfiguration::{Document, Stage};
+use register::reconfiguration::{Document, Stage, zone_of};
 use service::metrics::Metrics;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]

@@ -5,6 +5,3 @@ pub(crate) mod deadline;
 pub(crate) mod key_space;
 pub(crate) mod not_started;
 pub mod response;
-
-#[doc(hidden)]
-pub use crate::compat::answers;

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use cold::ColdSort;
 use kv_api::{MAX_RING_NODES, NodeDescription, NodeEntry, RingBody};
-use register::internal::{hashed_seat, split_zone, zone_of};
-use register::reconfiguration::{Document, Layout, Member};
+use register::reconfiguration::{Document, Layout, Member, hashed_seat, split_zone, zone_of};
 
 use super::zone_sizes::{self, ZoneProblem};
 use crate::ring::{Backend, NAME_MAX_CHARS, RingError, is_name};

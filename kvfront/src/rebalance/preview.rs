@@ -1,6 +1,6 @@
 //! Previews the effect of a ring change on the placement of the keys.
 
-use kv_api::internal::{NodePreview, RingPreview, nodes_by_zone};
+use kv_api::{NodePreview, RingPreview, nodes_by_zone};
 use register::reconfiguration::{Document, Layout, Phase};
 
 use crate::ring::{PARTITIONS, Ring, RingError};

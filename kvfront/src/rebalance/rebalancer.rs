@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use register::internal::zone_of;
-use register::reconfiguration::{Layout, Member, Stage};
+use register::reconfiguration::{Layout, Member, Stage, zone_of};
 use service::Heartbeat;
 use tokio::time::{Instant, sleep};
 

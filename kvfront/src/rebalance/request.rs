@@ -2,11 +2,9 @@
 
 use std::sync::Arc;
 
-use kv_api::RingBody;
-use kv_api::internal::RingPreview;
-use register::internal::has_zones;
+use kv_api::{RingBody, RingPreview};
 use register::membership::ObservedNode;
-use register::reconfiguration::{Document, Layout, Obstacle};
+use register::reconfiguration::{Document, Layout, Obstacle, has_zones};
 
 use super::layout::next_ring;
 use super::preview;

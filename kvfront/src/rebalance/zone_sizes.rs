@@ -2,9 +2,8 @@
 //!
 //! A zone is then a minority of the ring and of every list. So the rules that need a majority of the nodes know nothing of zones.
 
-use kv_api::internal::nodes_by_zone;
-use register::internal::zone_of;
-use register::reconfiguration::Member;
+use kv_api::nodes_by_zone;
+use register::reconfiguration::{Member, zone_of};
 
 /// The reason for rejecting these zones, with sizes that would be accepted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -4,8 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use cold::ColdSort;
-use register::internal::split_zone;
-use register::reconfiguration::Member;
+use register::reconfiguration::{Member, split_zone};
 
 /// More nodes than this are a mistake in `BACKENDS`.
 pub const NODES_MAX: usize = 256;

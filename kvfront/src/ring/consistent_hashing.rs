@@ -14,10 +14,9 @@
 use std::sync::Arc;
 
 use register::hash::stable_hash;
-use register::internal::{Zones, hashed_seat};
 use register::partition::{PARTITION_BITS, PARTITIONS};
 use register::paxos::quorum::List;
-use register::reconfiguration::Layout;
+use register::reconfiguration::{Layout, Zones, hashed_seat};
 
 use super::backend::Backend;
 use super::hashring_adapter::{VNode, sort_clockwise};

@@ -21,10 +21,9 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use cold::ColdSort;
-use register::internal::{ZONES_MARK, Zones};
 use register::partition::partition_of;
 use register::paxos::quorum::List;
-use register::reconfiguration::{Adoption, Document, Layout, Member, Stage};
+use register::reconfiguration::{Adoption, Document, Layout, Member, Stage, ZONES_MARK, Zones};
 use register::scan::Partitions;
 use register::{Epoch, Key, Lists};
 

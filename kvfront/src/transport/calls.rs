@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::HeaderMap;
-use kv_api::internal::{HINTS_HEADER, NodeReport};
+use kv_api::{HINTS_HEADER, NodeReport};
 use register::damage::LIST_DAMAGED;
-use register::internal::rollback::Amendment;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{
     HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest, RingReply,
 };
+use register::rollback::old_files::Amendment;
 use register::timing::{Access, Window};
 use register::{Epoch, HlcTime, Key};
 use tokio::sync::{Semaphore, SemaphorePermit};

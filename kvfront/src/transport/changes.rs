@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use kv_api::internal::FeedRun;
+use kv_api::FeedRun;
 use register::HlcTime;
 use register::message::{ChangesReply, ChangesRequest};
 use tokio::time::Instant;

@@ -1,6 +1,6 @@
 //! Reads a node's clocks, even if they are too far off for any other message, and explains the resulting failures.
 
-use kv_http::internal::{SetAside, SetBack};
+use kv_http::{SetAside, SetBack};
 use register::Epoch;
 use register::identity::IdentityReport;
 

@@ -1,7 +1,7 @@
 //! `POST /internal/disk`: a node's disk space and memory.
 
 use bytes::Bytes;
-use kv_api::internal::{Capacity, NodeReport};
+use kv_api::{Capacity, NodeReport};
 
 use super::Transport;
 use super::link::Timeouts;

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::HeaderMap;
-use register::internal::rollback::Files;
 use register::membership::NodeRequest;
 use register::rollback::KnownCommits;
+use register::rollback::old_files::Files;
 use register::timing::Access;
 use register::{Envelope, EnvelopeReply, Epoch, HlcTime, Key, Reply, Request};
 use service::Shutdown;

@@ -13,12 +13,11 @@
 //! The headers that belong to one response are optional where they are read.
 
 use http::{HeaderMap, HeaderValue, StatusCode};
-use kv_api::AllClear;
-use kv_api::internal::{Capacity, NodeReport};
-use kv_http::internal::WALL_CLOCK_HEADER;
+use kv_api::{AllClear, Capacity, NodeReport};
+use kv_http::WALL_CLOCK_HEADER;
 use register::identity::{IDENTITY_HEADER, PROCESS_HEADER};
-use register::internal::refill::messages::Step;
-use register::internal::rollback::START_COMMIT_HEADER;
+use register::repair::refill::messages::Step;
+use register::rollback::old_files::START_COMMIT_HEADER;
 use std::str::FromStr;
 
 use super::Transport;

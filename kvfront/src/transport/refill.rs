@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::HeaderMap;
 use register::HlcTime;
-use register::internal::refill::messages::{RefillRequest, Step};
+use register::repair::refill::messages::{RefillRequest, Step};
 use serde::de::DeserializeOwned;
 
 use super::Transport;

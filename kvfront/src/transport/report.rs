@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use http::HeaderMap;
-use kv_api::internal::NodeReport;
+use kv_api::NodeReport;
 use register::HlcTime;
-use register::internal::rollback::Files;
 use register::message::{NodeEnvelopeReply, RingReply};
 use register::rollback::KnownCommits;
+use register::rollback::old_files::Files;
 use serde::de::DeserializeOwned;
 
 use super::node::Node;

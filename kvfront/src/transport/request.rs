@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
-use http_client::internal::leads_to;
+use http_client::leads_to;
 use hyper::body::Body;
 use register::duplicates::is_rejection_final;
 use register::rollback::KnownCommits;

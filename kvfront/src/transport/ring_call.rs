@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::HeaderMap;
-use kv_api::internal::NodeReport;
+use kv_api::NodeReport;
 use register::identity::{IdentityReport, ProcessId};
 use register::message::{RingReply, RingRequest};
 use register::reconfiguration::Adoption;

@@ -1,7 +1,7 @@
 //! Checks a node's responses for a [rollback](register::rollback).
 
 use http::HeaderMap;
-use register::internal::rollback::Files;
+use register::rollback::old_files::Files;
 use register::rollback::{COMMIT_HEADER, KnownCommits};
 use register::{EnvelopeReply, Standing};
 

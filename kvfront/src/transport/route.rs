@@ -1,7 +1,7 @@
 //! The kinds of requests to a node, and the exceptions to the rules that [`Endpoint::request`](super::Endpoint::request) applies.
 
-use kv_http::internal::SET_ASIDE_PATH;
-use register::internal::refill::messages as refill;
+use kv_http::SET_ASIDE_PATH;
+use register::repair::refill::messages as refill;
 
 use self::Route::{
     Assign, Changes, Disk, Envelope, Expired, Identify, LongMembership, LongPage, Membership, Reach, ReadClock, Refill,

@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kv_http::internal::SetAside;
+use kv_http::SetAside;
 use register::HlcTime;
-use register::internal::refill::messages::Step;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{ChangesReply, List, RingReply};
+use register::repair::refill::messages::Step;
 use register::scan::{Partitions, ScanRange};
 use service::clock::system_clock;
 use tokio::io::AsyncWriteExt;

@@ -6,12 +6,11 @@ mod tests;
 
 use std::time::Duration;
 
-use kv_api::internal::{Capacity, MemoryStatus};
-use kv_api::{DiskState, NodeDamage};
+use kv_api::{Capacity, DiskState, MemoryStatus, NodeDamage};
 use register::damage::DamageStatus;
-use register::internal::rollback::Files;
 use register::reconfiguration::AdoptionError;
 use register::rollback::KnownCommits;
+use register::rollback::old_files::Files;
 use register::timing::Access;
 use register::{Ballot, Epoch, HlcTime, Standing};
 use tokio::time::Instant;
@@ -88,7 +87,7 @@ pub(super) enum Event<'a> {
     /// The membership worker has made a plan.
     Planned {
         is_postponed: bool,
-        /// The incarnation whose replies [count](register::internal::rollback::counted_refill) while it is filling.
+        /// The incarnation whose replies [count](register::voting::counted_refill) while it is filling.
         counted: Option<u64>,
     },
 

@@ -1,6 +1,6 @@
 //! The limit on concurrent watchers: `MAX_WATCHERS`, or fewer if the process may not open that many files.
 
-use service::internal::FileBudget;
+use service::file_budget::FileBudget;
 
 /// The limit in force. Its text is the error for one watcher too many.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -19,7 +19,7 @@ pub(crate) struct Cursor {
     pub(crate) incarnation: u64,
     /// The number of the last reported commit.
     pub(crate) commit: u64,
-    /// The id of the [run](kv_api::internal::FeedRun) that reported it, if that is known.
+    /// The id of the [run](kv_api::FeedRun) that reported it, if that is known.
     #[serde(skip)]
     pub(crate) run: Option<u32>,
 }

@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use register::Ballot;
 use register::hash::stable_hash;
-use register::internal::Zones;
-use register::reconfiguration::{Document, Member, Stage};
+use register::reconfiguration::{Document, Member, Stage, Zones};
 
 use super::position::Cursor;
 

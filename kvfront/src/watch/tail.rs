@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kv_api::internal::FeedRun;
+use kv_api::FeedRun;
 use register::message::AcceptedChange;
 use register::{HlcTime, Key, Standing};
 use service::Shutdown;

@@ -30,7 +30,7 @@ pub(super) fn ring() -> RingView {
     RingView {
         nodes: (0..NODES as u64).map(node).collect(),
         quorum: 2,
-        zones: Arc::new(register::internal::Zones::new([None; NODES], 3)),
+        zones: Arc::new(register::reconfiguration::Zones::new([None; NODES], 3)),
         number: 1,
         stage: register::reconfiguration::Stage::Settled,
         formed_from: 0,

@@ -26,7 +26,6 @@ mod outdated_backends;
 mod poll_backoff;
 mod prefixes;
 mod program;
-mod released_paths;
 mod replication;
 mod request_ids;
 mod ring_changes;

@@ -17,7 +17,7 @@ pub(crate) use on_virtual_time;
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub(crate) fn run(test: impl AsyncFnOnce() + Send + 'static) {
-    use kvstore::internal::{SIMULATED_DISK, SimulatedDisk};
+    use kvstore::{SIMULATED_DISK, SimulatedDisk};
     use virtual_time::disk;
 
     virtual_time::simulate(async || {

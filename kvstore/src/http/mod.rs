@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::Method;
-use kv_http::internal::SET_ASIDE_PATH;
-use register::internal::refill::messages as refill;
+use kv_http::SET_ASIDE_PATH;
+use register::repair::refill::messages as refill;
 use service::Tasks;
 use service::auth::Right;
 use service::http::{FastPath, FastPaths, Routes, Server, health};
@@ -22,8 +22,6 @@ use service::metrics::Metrics;
 
 use crate::node::Node;
 
-#[doc(hidden)]
-pub use crate::compat::MAX_QUESTION_BYTES;
 pub use node_api::limits::{
     MAX_CHANGES, MAX_CHANGES_WAIT, MAX_ENVELOPE_BYTES, MAX_ENVELOPE_REQUESTS, MAX_PAGE_RECORDS, MAX_PEER_NAME_BYTES,
     MAX_QUERY_BYTES, MAX_REPLY_BYTES,

@@ -5,15 +5,14 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use kv_api::DiskStatus;
-use kv_api::internal::MemoryStatus;
-use kv_http::internal::SetAside;
+use kv_api::{DiskStatus, MemoryStatus};
+use kv_http::SetAside;
 use register::command::{Answer, Command};
 use register::identity::{Assignment, Identity};
-use register::internal::rollback::{Amendment, counts_in_quorums};
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Reply, Request};
 use register::reconfiguration::Adoption;
+use register::rollback::old_files::{Amendment, counts_in_quorums};
 use register::{Epoch, Key, RequestId};
 use service::clock::WallClock;
 use tokio::sync::{Notify, mpsc, oneshot, watch};

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::{TryFutureExt as _, join_all};
-use http_client::internal::{CLUSTER_HEADER, cluster_at, confirm};
+use http_client::identity::{CLUSTER_HEADER, cluster_at, confirm};
 use service::tls::{Stream, Tls};
 use service::{Heartbeat, Shutdown};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

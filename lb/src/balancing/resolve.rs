@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use http_client::internal::{Fallback, lookup_with};
+use http_client::{Fallback, lookup_with};
 use service::{Heartbeat, Shutdown};
 
 use crate::balancing::backends::Backends;

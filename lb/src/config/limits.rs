@@ -1,7 +1,7 @@
 //! Settings for sizes and counts.
 
 use clap::Args;
-use service::internal::FileBudget;
+use service::file_budget::FileBudget;
 use service::settings::at_least_one;
 
 use super::Config;
@@ -61,7 +61,7 @@ pub struct LimitArgs {
     #[arg(
         long,
         env = "LB_REPLAY_MEMORY_BYTES",
-        default_value_t = service::internal::scaled(64 << 20),
+        default_value_t = service::memory::scaled(64 << 20),
         value_name = "BYTES",
         help_heading = "Retries"
     )]

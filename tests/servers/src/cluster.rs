@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use clap::Parser;
-use kvstore::internal::{SIMULATED_DISK, SimulatedDisk};
+use kvstore::{SIMULATED_DISK, SimulatedDisk};
 use serde_json::{Value, json};
 use service::Shutdown;
 use virtual_time::kernel::{Pid, kernel};

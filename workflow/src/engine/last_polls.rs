@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clock::Timestamp;
 use db::{DbError, Json, Transaction};
-use jobs::internal::was_missed;
+use jobs::renewal::was_missed;
 use jobs::{Job, NEVER, Outcome, queue};
 use workflow_api::WorkflowId;
 

@@ -6,7 +6,7 @@ use db::{DbError, Transaction};
 use db_service::vault::Vault;
 use expr::Values;
 use lru::LruCache;
-use service::internal::scaled;
+use service::memory::scaled;
 use workflow_api::WorkflowId;
 
 use crate::model::children::messages::ParentLink;

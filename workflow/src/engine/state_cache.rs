@@ -3,7 +3,7 @@
 //! An entry may be outdated or come from a transaction that was rolled back: `store::parts` checks it against the locked row.
 
 use lru::LruCache;
-use service::internal::scaled;
+use service::memory::scaled;
 use workflow_api::WorkflowId;
 
 use crate::store::parts::Loaded;

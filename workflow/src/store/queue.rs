@@ -206,7 +206,7 @@ pub(crate) fn discard(tx: &mut dyn Transaction, id: &str) -> Result<(), DbError>
 
 /// Renews a batch of the notifications that expired during a downtime. True if there were any.
 pub(crate) fn extend_notifications(tx: &mut dyn Transaction, now: Timestamp) -> Result<bool, DbError> {
-    Ok(!jobs::internal::extend(tx, "kind IN ('tell', 'publish')", now, NOTIFY_TIMEOUT)?.is_empty())
+    Ok(!jobs::renewal::extend(tx, "kind IN ('tell', 'publish')", now, NOTIFY_TIMEOUT)?.is_empty())
 }
 
 /// The job with this id, if it is an arrival. The body of another job is not read, because it may be large or damaged.

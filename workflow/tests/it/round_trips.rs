@@ -1,6 +1,6 @@
 //! The cost of a step on a PostgreSQL server that is far away.
 
-use db::internal::Link;
+use db::testing::Link;
 use serde_json::json;
 use workflow_api::WorkflowStatus;
 

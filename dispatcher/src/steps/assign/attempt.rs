@@ -9,10 +9,10 @@
 
 use std::sync::Arc;
 
+use domain::control::stops::{Stop, Stops};
+use domain::delivery::assignment::AssignmentRequest;
 use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::Drone;
-use domain::internal::AssignmentRequest;
-use domain::internal::{Stop, Stops};
 use domain::keys;
 use domain::zones::ZonesConfig;
 use kv_client::{BatchOp, KvError, OpResult, Swap, op};
@@ -123,7 +123,7 @@ impl Context<'_> {
         ops.push(op::get(keys::delivery(&pair.delivery_id)));
         ops.push(op::get(keys::drone(&pair.drone_id)));
         // A stopped drone may have registered again since the plan. This read comes last, because an absent key ends the batch.
-        let stop_key = Some(domain::internal::stop_key(&pair.drone_id)).filter(|key| kv_api::check_key(key).is_ok());
+        let stop_key = Some(domain::keys::stop_key(&pair.drone_id)).filter(|key| kv_api::check_key(key).is_ok());
         ops.extend(stop_key.map(op::get));
         // The batch is ordered, so the reads happen under both locks.
         let mut results = match self.store.batch(ops, true).await {

@@ -6,8 +6,8 @@
 use std::collections::HashMap;
 
 use domain::delivery::Delivery;
+use domain::delivery::assignment::aborted_pickups;
 use domain::drone::{Drone, DroneStatus};
-use domain::internal::aborted_pickups;
 
 use super::on_demand::{HELPED_MAX, Reservation};
 use crate::chargers::Chargers;

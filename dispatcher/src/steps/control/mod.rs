@@ -9,11 +9,11 @@ pub mod rule;
 use std::collections::{BTreeSet, HashMap};
 
 use cold::ColdCollect;
+use domain::control::stops::{Stop, drones_have_same_marks};
 use domain::delivery::Delivery;
 use domain::drone::Drone;
-use domain::internal::STOP_PREFIX;
-use domain::internal::{Stop, drones_have_same_marks};
 use domain::keys;
+use domain::keys::STOP_PREFIX;
 use kv_client::{KvError, OpResult, Version, op};
 use serde_json::Value;
 
@@ -84,7 +84,7 @@ async fn delete_obsolete_keys(state: &State) -> Result<(), KvError> {
         drone.is_some_and(|drone| state.stops.of(drone).is_own_key_obsolete(drone))
     });
     let deletes =
-        obsolete.map(|(id, stop)| op::delete_version(domain::internal::stop_key(id), &Version(stop.version.clone())));
+        obsolete.map(|(id, stop)| op::delete_version(domain::keys::stop_key(id), &Version(stop.version.clone())));
     state.batch(deletes.collect()).await.map(drop)
 }
 

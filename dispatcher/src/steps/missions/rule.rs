@@ -1,8 +1,8 @@
 //! How a drone's record follows the decisions of [`domain::mission`], and what its battery [reaches](domain::reach).
 
+use domain::condition::replace_trouble;
 use domain::control::requests::Note;
 use domain::drone::{Drone, DroneStatus};
-use domain::internal::replace_trouble;
 use domain::mission::Decision;
 use domain::no_fly::LEAD_SEC;
 use domain::zones::ZonesConfig;

@@ -5,10 +5,10 @@ pub mod rule;
 
 use std::collections::HashMap;
 
+use domain::delivery::assignment::AssignmentState;
 use domain::delivery::{Delivery, DeliveryStatus, Outlook};
 use domain::drone::Drone;
 use domain::energy::FULL_PCT;
-use domain::internal::AssignmentState;
 use kv_client::KvError;
 
 use crate::limits::{OUTLOOK_AFTER_SEC, OUTLOOK_EVERY_SEC, OUTLOOK_ORDERS_MAX, OUTLOOK_WRITES_MAX};

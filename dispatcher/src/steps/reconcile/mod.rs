@@ -17,9 +17,9 @@ use std::collections::HashMap;
 
 use cold::ColdSort;
 use domain::delivery::Delivery;
+use domain::delivery::assignment::AssignmentRequest;
 use domain::drone::Drone;
 use domain::events::DeliveryEvent;
-use domain::internal::AssignmentRequest;
 use domain::keys;
 use kv_client::{KvError, OpResult, op};
 

@@ -5,8 +5,8 @@ pub(crate) mod gates;
 use std::collections::{BTreeSet, HashMap};
 
 use domain::delivery::Delivery;
-use domain::internal::RevisedEntry;
-use domain::internal::end_of;
+use domain::delivery::assignment::RevisedEntry;
+use domain::events::end_of;
 use domain::keys;
 use kv_client::{KvError, OpResult, Version, key_of, op};
 

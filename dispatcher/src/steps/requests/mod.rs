@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 
 use cold::ColdCollect;
 use domain::delivery::Delivery;
+use domain::delivery::assignment::{AssignmentRejection, AssignmentRequest, AssignmentState};
 use domain::drone::Drone;
-use domain::internal::{AssignmentRejection, AssignmentRequest, AssignmentState};
 use domain::keys;
 use kv_client::{KvError, OpResult, op};
 

@@ -1,10 +1,10 @@
 //! Which requests are rejected: those that waiting does not help. Customers can read the texts, so they omit operators' reasons.
 
+use domain::condition::has_unreadable_hold;
 use domain::delivery::Delivery;
+use domain::delivery::assignment::AssignmentRejection::{DroneUnavailable, OutOfRange, Timeout, WrongClass};
+use domain::delivery::assignment::{AssignmentRejection, AssignmentRequest};
 use domain::drone::{Drone, DroneStatus};
-use domain::internal::AssignmentRejection::{DroneUnavailable, OutOfRange, Timeout, WrongClass};
-use domain::internal::has_unreadable_hold;
-use domain::internal::{AssignmentRejection, AssignmentRequest};
 
 use crate::policy::forecast::Forecast;
 use crate::state::State;

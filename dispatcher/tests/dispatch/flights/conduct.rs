@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use domain::control::stops::Stops;
 use domain::delivery::{Delivery, REASON_DRONE_LOST};
 use domain::drone::{Drone, DroneStatus};
-use domain::internal::Stops;
 use domain::mission::GoalAction;
 
 use super::breach::{Breach, Violation};

@@ -1,9 +1,9 @@
 //! Requests, changes and withdrawals for one order, which two drones can carry and a third cannot.
 
 use dispatcher::policy::Policy;
+use domain::delivery::assignment::{AssignmentRequest, AssignmentState};
 use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::Drone;
-use domain::internal::{AssignmentRequest, AssignmentState};
 use domain::keys;
 
 use super::{ORDER, Verdict, dispatch, explore, forget_past, require};

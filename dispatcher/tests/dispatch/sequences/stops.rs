@@ -8,12 +8,12 @@ use dispatcher::policy::Policy;
 use dispatcher::silence::Silence;
 use domain::control::OutOfService;
 use domain::control::requests::Ending;
+use domain::control::stops::{Permission, Stop, Stops};
 use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::{Drone, DroneStatus};
 use domain::geo::Point;
-use domain::internal::{Permission, Stop, Stops, depends_on_stops, held_on_ground};
 use domain::keys;
-use domain::mission::{Goal, GoalAction};
+use domain::mission::{Goal, GoalAction, depends_on_stops, held_on_ground};
 use domain::zones::ZonesConfig;
 use drone_sim::motion::{Flight, Model};
 use serde_json::{Map, Value, json};
@@ -341,7 +341,7 @@ impl Runner {
             Some(drone) => kv.set_drone(drone.clone()),
             None => kv.delete(&keys::drone(ID)),
         }
-        let names = [domain::internal::stop_key(ID), keys::FLEET_OUT_OF_SERVICE.to_owned()];
+        let names = [domain::keys::stop_key(ID), keys::FLEET_OUT_OF_SERVICE.to_owned()];
         for (name, key) in names.iter().zip([own_key, fleet_key]) {
             match key {
                 Some(stop) => kv.set_at_version(name, &stop.mark, CURRENT),

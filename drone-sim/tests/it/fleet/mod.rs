@@ -423,7 +423,7 @@ async fn registration_keeps_existing_records_and_indexes_all_drones() {
 #[tokio::test]
 async fn a_drone_that_was_stopped_before_its_removal_is_registered_stopped() {
     let kv = FakeKv::start().await;
-    kv.set(&domain::internal::stop_key("drone-2"), &json!({"since": 1}));
+    kv.set(&domain::keys::stop_key("drone-2"), &json!({"since": 1}));
     fleet::register(&kv.client(), &[1, 2], &zones()).await.unwrap();
     let is_stopped = |key| kv.record::<Drone>(key).unwrap().is_out_by_itself();
     assert_eq!(["drone:drone-1", "drone:drone-2"].map(is_stopped), [false, true]);

@@ -1,4 +1,4 @@
-//! Copies the keys at rest to the node, in key order. [`register::internal::refill`] has the rules.
+//! Copies the keys at rest to the node, in key order. [`register::repair::refill::at_rest`] has the rules.
 //!
 //! The node keeps the progress, so any kvfront can continue. The one that stored it last is the *driver*. The others wait only while the
 //! progress moves, so a driver that has died or is cut off holds nothing up.
@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use register::Key;
-use register::internal::refill::may_copy;
-use register::internal::refill::messages::{Cursor, Listed, Progress, Step};
 use register::membership::NodeRequest;
+use register::repair::refill::at_rest::may_copy;
+use register::repair::refill::messages::{Cursor, Listed, Progress, Step};
 use register::timing::RepairPace;
 use tokio::time::Instant;
 

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use register::Key;
-use register::internal::refill::messages::{Cursor, Listed, Listing, Range, Step};
-use register::internal::refill::{Holding, Role, is_at_rest, read_order, was_never_chosen};
 use register::partition::PARTITIONS;
+use register::repair::refill::at_rest::{Holding, Role, is_at_rest, read_order, was_never_chosen};
+use register::repair::refill::messages::{Cursor, Listed, Listing, Range, Step};
 use register::scan::Partitions;
 use register::timing::RepairPace;
 use tokio::time::Instant;

@@ -3,7 +3,7 @@
 //! The nodes enforce the same rule. But a write that has been sent ends only at its deadline, with an unknown outcome, and completing one
 //! that a minority has accepted uses up the reserves of the others.
 
-use kv_api::internal::consul;
+use kv_api::consul;
 use register::Key;
 use register::command::{Answer, Command};
 use register::paxos::proposer::{Consistency, Outcome};

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use register::internal::Zones;
 use register::message::{AcceptedChange, Held};
 use register::paxos::acceptor::held;
+use register::reconfiguration::Zones;
 use register::{Ballot, HlcTime, Key, Lineage, State};
 
 use super::super::open_key::HOLD_MS;

@@ -26,7 +26,7 @@ fn view(number: u64, stage: Stage, nodes: Range<u64>, members: Range<u64>) -> Ri
     let node = |name_hash| NodeView { name_hash, is_member: members.contains(&name_hash), at_change: Some(START) };
     let is_new = stage == Stage::Settled;
     RingView {
-        zones: Arc::new(register::internal::Zones::new(nodes.clone().map(|_| None), 3)),
+        zones: Arc::new(register::reconfiguration::Zones::new(nodes.clone().map(|_| None), 3)),
         nodes: nodes.map(node).collect(),
         quorum: 2,
         number,

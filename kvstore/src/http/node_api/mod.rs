@@ -28,11 +28,9 @@ use std::time::Duration;
 
 use axum::extract::RawQuery;
 use axum::response::{IntoResponse, Response};
-use kv_api::AllClear;
-use kv_api::internal::{FeedRun, HINTS_HEADER};
+use kv_api::{AllClear, FeedRun, HINTS_HEADER};
 use register::HlcTime;
 use register::damage::LIST_DAMAGED;
-use register::internal::rollback::Amendment;
 use register::membership::NodeRequest;
 use register::message::{
     ChangesReply, ChangesRequest, HashReply, HashRequest, List, NodeEnvelope, NodeEnvelopeReply, PageReply, PageRequest,
@@ -40,6 +38,7 @@ use register::message::{
 use register::partition::PARTITIONS;
 use register::repair::merkle::LEAVES;
 use register::revalidation::{Condition, VALIDATE, VALIDATION_TAG};
+use register::rollback::old_files::Amendment;
 use register::scan::{ScanHead, ScanRequest};
 use service::http::{ApiError, Warnings};
 

@@ -2,12 +2,11 @@
 
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
-use kv_api::AllClear;
-use kv_api::internal::{Capacity, NodeReport};
-use kv_http::internal::WALL_CLOCK_HEADER;
+use kv_api::{AllClear, Capacity, NodeReport};
+use kv_http::WALL_CLOCK_HEADER;
 use register::identity::{IDENTITY_HEADER, PROCESS_HEADER};
-use register::internal::rollback::START_COMMIT_HEADER;
 use register::message::NodeEnvelopeReply;
+use register::rollback::old_files::START_COMMIT_HEADER;
 use service::http::{ApiError, Json};
 
 use super::wire::{encode_before, identity_header};

@@ -1,7 +1,7 @@
 //! `POST /internal/refill`
 
 use axum::response::Response;
-use register::internal::refill::messages::{RefillRequest, Step};
+use register::repair::refill::messages::{RefillRequest, Step};
 use serde::Serialize;
 use service::http::ApiError;
 

@@ -1,7 +1,7 @@
 //! The node's [report](NodeReport) of itself, which comes with the responses of `/internal/node`, `/internal/ring` and `/internal/disk`.
 
 use axum::response::{IntoResponse, Response};
-use kv_api::internal::NodeReport;
+use kv_api::NodeReport;
 use service::http::ApiError;
 
 use super::identity::Addressed;

@@ -1,6 +1,6 @@
 //! What a node says about itself beside its postcard messages.
 
-use kv_api::internal::NodeReport;
+use kv_api::NodeReport;
 use register::damage::DamageRequest;
 use register::expiry::ExpiredRequest;
 use register::message::RingRequest;

@@ -1,6 +1,6 @@
 //! A node whose clock was set back.
 
-use kv_http::internal::{SET_ASIDE_PATH, SetAside};
+use kv_http::{SET_ASIDE_PATH, SetAside};
 
 use super::*;
 

@@ -4,8 +4,8 @@
 //! They take no commit number: peers store each other's commit numbers, so storing one must not produce a new one.
 
 use register::Epoch;
-use register::internal::rollback::{Amendment, counts_in_quorums, decide};
 use register::membership::{NodeRequest, NodeStatus};
+use register::rollback::old_files::{Amendment, counts_in_quorums, decide};
 
 use super::drops_state::Drops;
 use crate::storage::database::node_row;

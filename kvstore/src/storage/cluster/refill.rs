@@ -1,8 +1,8 @@
-//! A node's part in [a refill that copies](register::internal::refill). A source sets the bar and lists its records, and the
+//! A node's part in [a refill that copies](register::repair::refill::at_rest). A source sets the bar and lists its records, and the
 //! refilled node stores the copies.
 
-use register::internal::refill::messages::{Listing, Range};
 use register::membership::NodeStatus;
+use register::repair::refill::messages::{Listing, Range};
 use register::{Ballot, Epoch, Key, Reply, Request, Standing, State};
 
 use crate::storage::Store;

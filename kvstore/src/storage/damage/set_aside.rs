@@ -5,7 +5,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use kv_http::internal::{SetAside, SetBack};
+use kv_http::{SetAside, SetBack};
 use register::identity::Identity;
 use register::membership::Peer;
 

@@ -26,7 +26,7 @@ pub(crate) struct NodeRow {
     pub(crate) epoch: Option<Epoch>,
     /// No dropped record had a ballot above this.
     pub(crate) floor: Ballot,
-    /// The highest [bar](register::internal::refill::with_bar) of another node's refill. The node's own refill replaces it with a
+    /// The highest [bar](register::repair::refill::at_rest::with_bar) of another node's refill. The node's own refill replaces it with a
     /// higher promise for each key, so the two share the column `filling_above`.
     pub(crate) bar: Ballot,
     /// Number of the last change.

@@ -6,8 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kv_api::DiskState;
-use kv_api::internal::FeedRun;
+use kv_api::{DiskState, FeedRun};
 use register::damage::{ABSTAINS, DamageStatus};
 use register::message::{List, Reply, Request};
 use register::revalidation::{Condition, Validation};

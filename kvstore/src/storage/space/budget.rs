@@ -2,7 +2,7 @@
 //!
 //! Rejecting is always safe, because the protocol allows any node to fail any request.
 
-use kv_api::internal::consul;
+use kv_api::consul;
 use register::{Key, Record, Request, Standing};
 
 use super::usage::Usage;

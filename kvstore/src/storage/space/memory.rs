@@ -3,10 +3,10 @@
 //! The index is made of hash tables that all double at about the same number of records. The budget ends before the doubling that would
 //! not fit. New keys stop first, which leaves room for the records that deletes, locks and reads need. Opening the files has no budget.
 
-use kv_api::internal::{MemoryStatus, consul};
-use register::internal::refill::claims_room;
+use kv_api::{MemoryStatus, consul};
+use register::repair::refill::room::claims_room;
 use register::{Key, Record, Request, Standing};
-use service::internal::{hard_limit_bytes, scaled_to};
+use service::memory::{hard_limit_bytes, scaled_to};
 
 use super::budget::{NoRoom, Priority, value_bytes};
 use crate::simulated_disk::SIMULATED_DISK;
@@ -177,8 +177,8 @@ impl RecordBudget {
 
 #[cfg(test)]
 mod tests {
-    use register::internal::refill::claim_room;
     use register::paxos::acceptor::{Change, decide};
+    use register::repair::refill::room::claim_room;
     use register::{Ballot, HlcTime, Lineage, State};
 
     use super::*;

@@ -1,7 +1,7 @@
 //! A node's part in a refill that copies.
 
-use register::internal::refill::messages::{Cursor, Range};
 use register::partition::{PARTITIONS, partition_of};
+use register::repair::refill::messages::{Cursor, Range};
 use register::scan::Partitions;
 
 use super::*;

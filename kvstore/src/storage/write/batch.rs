@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use register::command::{self, Answer, Command};
 use register::failure::Failure;
-use register::internal::refill::{decide_copy, with_bar};
 use register::message::{Reply, Request};
 use register::paxos::acceptor::{self, Decision};
+use register::repair::refill::at_rest::{decide_copy, with_bar};
 use register::{Ballot, Key, Record, RequestId, Standing};
 
 use super::job::Origin;

@@ -2,14 +2,14 @@
 
 use std::sync::Weak;
 
-use kv_http::internal::SetAside;
+use kv_http::SetAside;
 use register::command::{Answer, Command};
 use register::damage::Abstain;
 use register::identity::Assignment;
-use register::internal::rollback::Amendment;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Reply, Request};
 use register::reconfiguration::Adoption;
+use register::rollback::old_files::Amendment;
 use register::{Ballot, Epoch, Key, RequestId};
 use tokio::sync::oneshot;
 

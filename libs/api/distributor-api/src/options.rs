@@ -31,7 +31,6 @@ pub struct RateLimit {
 /// The fields of a rate limit to change. A new limit needs `requests`.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct RateLimitChange {
     #[serde(default, deserialize_with = "not_null", skip_serializing_if = "Option::is_none")]
     #[schemars(with = "u32", range(min = *REQUESTS.start(), max = *REQUESTS.end()))]

@@ -165,7 +165,6 @@ pub trait Bus: Send + Sync + 'static {
     fn connected(&self) -> bool;
 
     /// One round trip to the broker that sends no message. A hung broker stays connected, so the caller needs a timeout.
-    #[doc(hidden)]
     async fn ping(&self) -> Result<(), PublishError> {
         let absent = || PublishError::Unavailable("not connected".to_owned());
         self.connected().then_some(()).ok_or_else(absent)

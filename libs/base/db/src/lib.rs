@@ -34,8 +34,6 @@ mod error;
 #[cfg(feature = "testing")]
 pub mod faults;
 mod hold;
-#[doc(hidden)]
-pub mod internal;
 mod json;
 mod migrations;
 mod postgres;
@@ -57,6 +55,7 @@ pub use crate::hold::Hold;
 pub use crate::json::Json;
 pub use crate::migrations::{MigrationError, Migrations};
 pub use crate::postgres::{LIFT_SERVER_TIMEOUTS, URL_FORM, check_url};
+pub use crate::replica_identity::provide_replica_identities;
 pub use crate::sql::columns;
 pub use crate::transaction::{CommitAction, Transaction};
 pub use crate::under_way::UnderWay;

@@ -36,7 +36,6 @@ pub trait Transaction {
 
     /// Announces a [`query`](Self::query) with the same arguments, so that it can share the round trip of an earlier statement.
     /// PostgreSQL runs it here and SQLite there, so the work must be correct either way.
-    #[doc(hidden)]
     fn prefetch(&mut self, _sql: &str, _values: &[Value]) -> Result<(), DbError> {
         Ok(())
     }
@@ -61,7 +60,6 @@ pub trait Transaction {
     }
 
     /// The actions that `on_commit` has collected. `None` if the transaction cannot run any.
-    #[doc(hidden)]
     fn commit_actions(&mut self) -> Option<&mut Vec<CommitAction>> {
         None
     }
@@ -95,7 +93,6 @@ impl dyn Transaction + '_ {
     }
 
     /// Like `lock`, for rows that are not needed. It costs no round trip.
-    #[doc(hidden)]
     pub fn send_lock(&mut self, select: &str, values: &[Value]) -> Result<(), DbError> {
         match self.for_update() {
             "" => Ok(()),
@@ -104,7 +101,6 @@ impl dyn Transaction + '_ {
     }
 
     /// Like `query_as` for each list of values, in shared round trips.
-    #[doc(hidden)]
     pub fn query_each<T: DeserializeOwned>(
         &mut self,
         sql: &str,

@@ -5,7 +5,6 @@ use crate::Path;
 /// One access to data. An absent value is listed only if the expression does not provide for that, as with `|default`, `or`, `if`
 /// or `is defined`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Read {
     /// The constant beginning of the access.
     pub path: Path,

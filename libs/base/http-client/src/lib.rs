@@ -15,9 +15,7 @@ mod check;
 mod connect;
 mod connector;
 mod error;
-mod identity;
-#[doc(hidden)]
-pub mod internal;
+pub mod identity;
 mod lookup;
 mod policy;
 mod request;
@@ -43,10 +41,11 @@ pub use crate::check::{ConnectionCheck, NewConnection, Pending};
 pub use crate::connect::connect;
 use crate::connector::{Connector, Peers};
 pub use crate::error::{Error, with_causes};
-pub use crate::lookup::lookup;
+pub use crate::lookup::{ALL_NAMESERVERS_TIMEOUT, Fallback, leads_to, lookup, lookup_with};
 pub use crate::policy::Rules;
 pub use crate::request::Request;
 pub use crate::response::Response;
+pub use crate::same_cluster::same_cluster_client;
 
 /// Idle connections are closed after this time, so that those to a replaced server disappear.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);

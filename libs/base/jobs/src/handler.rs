@@ -55,7 +55,6 @@ pub trait Handler: Send + Sync + 'static {
     }
 
     /// Extends a batch of the jobs that a downtime must not expire. Nothing is claimed until it returns false.
-    #[doc(hidden)]
     fn after_downtime(&self, _tx: &mut dyn Transaction, _now: Timestamp) -> Result<bool, DbError> {
         Ok(false)
     }

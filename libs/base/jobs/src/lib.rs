@@ -17,15 +17,13 @@
 pub mod claim;
 mod figures;
 mod handler;
-#[doc(hidden)]
-pub mod internal;
 mod isolation;
 mod job;
 pub mod lanes;
 pub mod limits;
 mod pauses;
 pub mod queue;
-mod renewal;
+pub mod renewal;
 mod run;
 mod settle;
 mod takeover;

@@ -87,7 +87,6 @@ pub trait TaskHandler: Send + Sync + 'static {
     ) -> Result<(Settled, Next), SettleError>;
 
     /// See [`Handler::after_downtime`].
-    #[doc(hidden)]
     fn after_downtime(&self, _tx: &mut dyn Transaction, _now: Timestamp) -> Result<bool, DbError> {
         Ok(false)
     }

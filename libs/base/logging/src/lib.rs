@@ -11,11 +11,11 @@
 #[cfg(windows)]
 compile_error!("DroneDispatch does not run natively on Windows. Use WSL 2 or Docker; see README.md");
 
-#[doc(hidden)]
-pub mod internal;
 mod queue;
-mod stderr;
+pub mod stderr;
 pub mod visible;
+
+pub use queue::Queue;
 
 use std::fmt;
 use std::io::IsTerminal;

@@ -50,7 +50,6 @@ pub enum Class {
 
 /// One row of the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Meaning {
     /// Decides whether there is something to undo.
     pub effect: Effect,

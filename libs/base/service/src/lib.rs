@@ -24,12 +24,9 @@
 
 pub mod auth;
 pub mod bucket;
-mod compat;
-mod file_budget;
+pub mod file_budget;
 pub mod files;
 pub mod http;
-#[doc(hidden)]
-pub mod internal;
 pub mod memory;
 pub mod metrics;
 pub mod net;
@@ -42,8 +39,6 @@ pub mod tasks;
 pub mod testing;
 pub mod traces;
 
-#[doc(hidden)]
-pub use compat::{Allocator, door};
 pub use logging::visible;
 pub use program::Running;
 pub use settings::{secrets, wrap};

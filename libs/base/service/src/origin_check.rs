@@ -19,7 +19,7 @@ use http::StatusCode;
 
 use crate::auth::SecurityArgs;
 use crate::memory::MemoryArgs;
-use crate::settings::internal::added;
+use crate::settings::added;
 
 /// Default port of HTTP.
 const HTTP_PORT: u16 = 80;

@@ -97,7 +97,6 @@ where
 }
 
 /// [`work`] with settings that are already parsed.
-#[doc(hidden)]
 pub fn start<C, F, Fut>(config: C, run: F) -> ExitCode
 where
     C: Program,
@@ -108,7 +107,7 @@ where
     if let Err(error) = security
         .and_then(|()| config.validate())
         .and_then(|()| memory::configured_limit().map(drop))
-        .and_then(|()| logging::internal::init_queued(config.common(), Box::new(io::stderr())))
+        .and_then(|()| logging::stderr::init_queued(config.common(), Box::new(io::stderr())))
     {
         settings::exit_with(&error.to_string());
     }
@@ -139,7 +138,7 @@ where
     runtime.shutdown_timeout(Duration::from_millis(500));
     match result {
         Ok(()) => {
-            logging::internal::flush();
+            logging::stderr::flush();
             ExitCode::SUCCESS
         }
         Err(error) => fail(&format!("{error:#}")),
@@ -149,13 +148,13 @@ where
 /// Prints the address, whatever the log level. With port 0 the system chooses a port, and the caller must learn it.
 pub fn announce(service: &str, listener: &TcpListener) {
     if let Ok(addr) = listener.local_addr() {
-        logging::internal::print(&format!("[{service}] listening on http://{addr}"));
+        logging::stderr::print(&format!("[{service}] listening on http://{addr}"));
     }
 }
 
 fn fail(message: &str) -> ExitCode {
-    logging::internal::print(&wrap::for_stderr(&format!("error: {}", hide_passwords(message))));
-    logging::internal::flush();
+    logging::stderr::print(&wrap::for_stderr(&format!("error: {}", hide_passwords(message))));
+    logging::stderr::flush();
     ExitCode::FAILURE
 }
 

@@ -3,7 +3,7 @@
 //! A service is *ready* while every required check has succeeded recently enough. Loops report through a [`Heartbeat`]. `/ready`
 //! and `/metrics` show the last success and the last error, and the log says when a loop starts and stops failing.
 
-pub(crate) mod expiry;
+mod expiry;
 mod failure_log;
 pub(crate) mod metrics;
 pub(crate) mod readiness;
@@ -17,8 +17,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
-pub use self::readiness::{CheckReport, Readiness};
-use self::readiness::{CodedReadiness, FAILED, fail_check};
+pub use self::expiry::watch_expiry;
+pub use self::metrics::register_health;
+pub use self::readiness::{
+    BROKER_BLOCKED, CheckReport, CodedReadiness, FAILED, RESTORE_ONLY_HEADER, Readiness, fail_check,
+};
 use crate::shutdown::Shutdown;
 
 /// How long [`Tasks::stop`] waits for loops to end before it abandons them.

@@ -5,8 +5,7 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use test_support::eventually;
+use test_support::eventually;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 

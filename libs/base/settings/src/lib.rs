@@ -8,13 +8,13 @@
 //! - Secret settings are declared with `hide_env_values = true`, see [`crate::secrets`].
 //! - `-h` is a short overview and `--help` is complete, see [`help`].
 
-mod added;
+pub mod added;
 pub mod help;
-#[doc(hidden)]
-pub mod internal;
 mod parsers;
 pub mod secrets;
 pub mod wrap;
+
+pub use parsers::{non_negative_sec, positive_sec, server_url};
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write as _};

@@ -6,7 +6,6 @@ use memchr::memchr;
 
 /// The fields of one event. A keep-alive comment has none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Event<'a> {
     /// The id after which a later stream can resume.
     pub id: Option<&'a str>,

@@ -9,8 +9,6 @@
 mod configs;
 mod entrance;
 mod expiry;
-#[doc(hidden)]
-pub mod internal;
 mod mutual;
 mod pem;
 mod reloading;
@@ -22,10 +20,12 @@ use std::time::Duration;
 
 pub use configs::client_config;
 pub use entrance::Entrance;
+pub use expiry::{expiry, public_expiry};
 pub use mutual::{ClientCertificate, Files, Tls};
 pub use pem::{FileError, PemFile};
 pub use reloading::RELOAD_EVERY;
 pub use stream::Stream;
+pub use validity::{Expiry, overdue_at};
 
 /// Longest time for a handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);

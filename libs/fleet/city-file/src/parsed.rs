@@ -14,7 +14,6 @@ use crate::report::{NoteKind, Notes};
 
 /// The purpose of a feature, or of a whole file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Role {
     /// The area, or a part of it.
     #[serde(rename = "area")]

@@ -18,7 +18,6 @@ const TRIED_MAX: usize = 32;
 
 /// The share of the area to which a drone can fly from an open charger, and back, on one battery. It is estimated from sample points.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Reach {
     /// While all zones apply.
     pub reachable_percent: f64,

@@ -58,7 +58,6 @@ pub struct Note {
 
 /// A finding that an operator should act on. Its note has the details, and comes before the others.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Warning {
     /// The kind of its note.
     pub kind: NoteKind,

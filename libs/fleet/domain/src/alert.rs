@@ -109,7 +109,6 @@ impl AlertKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "AlertSeverity")]
-#[non_exhaustive]
 pub enum Severity {
     /// Somebody must act now.
     Critical,

@@ -12,6 +12,8 @@
 
 pub(crate) mod unreadable_hold;
 
+pub use unreadable_hold::{has_unreadable_hold, replace_trouble};
+
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -59,7 +61,6 @@ fn is_known(name: &str, members: &[Member]) -> bool {
 
 /// A drone's `trouble`, `faults` and `landed`.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub struct Condition<'a>(&'a Map<String, Value>);
 
 impl<'a> Condition<'a> {

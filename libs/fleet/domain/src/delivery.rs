@@ -10,7 +10,7 @@
 //!    └─ drone_lost, take_back (before pick-up) ───────┘     cancel (before pick-up) ─▶ cancelled     fail ─▶ failed
 //! ```
 
-pub(crate) mod assignment;
+pub mod assignment;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

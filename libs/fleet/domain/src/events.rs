@@ -5,6 +5,8 @@
 
 pub(crate) mod delivery_end;
 
+pub use delivery_end::end_of;
+
 use std::fmt;
 
 use schemars::JsonSchema;

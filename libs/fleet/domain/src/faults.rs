@@ -14,7 +14,6 @@ pub const FAULTS_FIELD: &str = "faults";
 /// The faults of one drone.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "DroneFaults")]
-#[non_exhaustive]
 pub struct Faults {
     /// It kept reporting the same place although it had to fly, and has not moved since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -46,7 +45,6 @@ impl Faults {
 
 /// One entry of [`Faults`].
 #[derive(Debug, Clone, Copy, PartialEq)]
-#[non_exhaustive]
 pub enum Fault<'a> {
     /// See [`Faults::old_parcel`].
     OldParcel(&'a str),

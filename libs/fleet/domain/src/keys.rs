@@ -1,8 +1,5 @@
 //! The names of the keys, locks and queues that the fleet's programs share.
 
-pub(crate) mod bookmark;
-pub(crate) mod stops;
-
 use crate::geo::Point;
 
 /// Key of the zone configuration ([`crate::zones::ZonesConfig`]).
@@ -30,6 +27,9 @@ pub const DISPATCHER_ALIVE: &str = "dispatcher_alive";
 /// Key that exists while the whole fleet is out of service ([`crate::control::OutOfService`]).
 pub const FLEET_OUT_OF_SERVICE: &str = "fleet_out_of_service";
 
+/// Prefix of the stops of single drones. It is outside [`DRONE_PREFIX`], so no drone may write there.
+pub const STOP_PREFIX: &str = "out_of_service:";
+
 /// Prefix of the record of each dispatcher ([`crate::presence::DispatcherPresence`]). Its host and address follow.
 pub const DISPATCHER_PREFIX: &str = "dispatcher:";
 
@@ -39,6 +39,9 @@ pub const REMOVED_DELIVERIES: &str = "stats:deliveries:removed";
 /// Key that exists while a backup runs. No order is removed meanwhile: the backup would have both its record and its count. Nor
 /// are the chunks of a former city.
 pub const BACKUP_RUNNING: &str = "backup:running";
+
+/// Key of the time up to which the distributor has read the orders, in Unix seconds. Gateways keep the later ones.
+pub const ORDERS_READ: &str = "distributor:orders_read";
 
 /// Prefix of the delivery records; ids are UUIDv7, so key order is age order.
 pub const DELIVERY_PREFIX: &str = "delivery:";
@@ -101,6 +104,12 @@ pub fn open(id: &str) -> String {
 #[must_use]
 pub fn drone(id: &str) -> String {
     format!("{DRONE_PREFIX}{id}")
+}
+
+/// Key that exists while the drone `id` is out of service by itself.
+#[must_use]
+pub fn stop_key(id: &str) -> String {
+    format!("{STOP_PREFIX}{id}")
 }
 
 /// Key of the list of slot holders at the charge point `at`.

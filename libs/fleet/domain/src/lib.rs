@@ -20,8 +20,6 @@ pub mod energy;
 pub mod events;
 pub mod faults;
 pub mod geo;
-#[doc(hidden)]
-pub mod internal;
 pub mod jump;
 pub mod keys;
 pub mod mission;

@@ -17,7 +17,6 @@ pub struct Statuses(BTreeMap<u16, u64>);
 
 /// Input that did not count for a verdict.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Ignored {
     /// Requests rejected by a rate limit.
     pub limited: u64,
@@ -33,7 +32,6 @@ pub struct Ignored {
 
 /// The basis of a verdict.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Basis {
     /// The selected requests, including rate-limited ones.
     pub statuses: Statuses,

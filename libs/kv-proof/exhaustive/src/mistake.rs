@@ -6,7 +6,7 @@ use register::mutants::Mutant;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mistake {
     /// A mistake in the state machines.
-    Tooth(Mutant),
+    Mutant(Mutant),
     /// An operation goes on with its old list under a newer ring document.
     OperationCrossesRings,
     /// A node takes messages that were sent under an older ring document than its own.
@@ -15,6 +15,6 @@ pub enum Mistake {
 
 impl From<Mutant> for Mistake {
     fn from(mutant: Mutant) -> Self {
-        Self::Tooth(mutant)
+        Self::Mutant(mutant)
     }
 }

@@ -58,7 +58,7 @@ pub struct Report {
 /// If the parts of the plan do not fit together; see [`Configuration::validate`].
 #[must_use]
 pub fn explore(plan: &Configuration, mutant: Option<Mutant>, most_states: u64) -> Report {
-    explore_with(plan, mutant.map(Mistake::Tooth), most_states)
+    explore_with(plan, mutant.map(Mistake::Mutant), most_states)
 }
 
 /// Like [`explore`], for any kind of mistake.
@@ -71,7 +71,7 @@ pub fn explore_with(plan: &Configuration, mistake: Option<Mistake>, most_states:
         panic!("{plan}: {error}");
     }
     inject(match mistake {
-        Some(Mistake::Tooth(mutant)) => Some(mutant),
+        Some(Mistake::Mutant(mutant)) => Some(mutant),
         _ => None,
     });
     set_invariant_checks(mistake.is_none());

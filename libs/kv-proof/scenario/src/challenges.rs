@@ -20,7 +20,6 @@ const SCRIPTS: &[(&str, &str)] = embed!("challenges":
 /// A task that is solved by playing the network.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[schemars(rename = "ScenarioChallenge")]
-#[non_exhaustive]
 pub struct Challenge {
     /// Its id.
     pub name: String,

@@ -33,7 +33,6 @@ const INTRO: Text = Text::new(
 /// The built-in lessons and the protocol's rules.
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "ScenarioCatalog")]
-#[non_exhaustive]
 pub struct Catalog {
     /// An explanation of the participants and the notation.
     pub intro: Text,
@@ -50,7 +49,6 @@ pub struct Catalog {
 /// A built-in scenario.
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "ScenarioLesson")]
-#[non_exhaustive]
 pub struct Lesson {
     /// Its id.
     pub name: &'static str,
@@ -67,7 +65,6 @@ pub struct Lesson {
 /// The limits of one run.
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "ScenarioLimits")]
-#[non_exhaustive]
 pub struct Limits {
     /// The largest script.
     pub script_bytes: usize,

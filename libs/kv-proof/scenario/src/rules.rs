@@ -8,7 +8,6 @@ use crate::text::Text;
 /// A rule of the protocol.
 #[derive(Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(rename = "ScenarioRule")]
-#[non_exhaustive]
 pub struct Rule {
     /// Its id.
     pub name: &'static str,

@@ -10,7 +10,6 @@ use crate::text::Text;
 /// Everything that happened in one run. Step numbers are indices into `steps`.
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "ScenarioTrace")]
-#[non_exhaustive]
 pub struct Trace {
     /// The script's `title`.
     pub title: Option<Text>,
@@ -37,7 +36,6 @@ pub struct Trace {
 /// Whether a run solves its challenge, and why not.
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "ScenarioAssessment")]
-#[non_exhaustive]
 pub struct Assessment {
     /// The challenge's id.
     pub name: String,
@@ -56,7 +54,6 @@ pub struct Assessment {
 /// A goal or a constraint of a challenge.
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "ScenarioCondition")]
-#[non_exhaustive]
 pub struct Condition {
     /// Whether the run meets it.
     pub met: bool,
@@ -67,7 +64,6 @@ pub struct Condition {
 /// An unfinished request or repair job.
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "ScenarioWait")]
-#[non_exhaustive]
 pub struct Wait {
     /// The client's name, or `repair`.
     pub client: &'static str,
@@ -90,7 +86,6 @@ impl fmt::Display for Wait {
 /// One event, and the cluster after it.
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "ScenarioStep")]
-#[non_exhaustive]
 pub struct Step {
     /// The kind of event.
     pub kind: StepKind,
@@ -127,7 +122,6 @@ pub struct Step {
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 #[expect(missing_docs, reason = "named after the script's instructions")]
-#[non_exhaustive]
 pub enum StepKind {
     Start,
     Request,
@@ -145,7 +139,6 @@ pub enum StepKind {
 /// A node and the contents of its disk.
 #[derive(Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(rename = "ScenarioNode")]
-#[non_exhaustive]
 pub struct NodeState {
     /// `n1`, `n2` or `n3`.
     pub name: &'static str,
@@ -172,7 +165,6 @@ pub enum Role {
 /// A node's record of one key.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(rename = "ScenarioRecord")]
-#[non_exhaustive]
 pub struct RecordState {
     /// A lock's name begins with `lock:`.
     pub key: String,
@@ -193,7 +185,6 @@ pub struct RecordState {
 /// A request to a node, or its reply.
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "ScenarioMessage")]
-#[non_exhaustive]
 pub struct Message {
     /// Counted from 1. Scripts write `m1`.
     pub id: usize,
@@ -216,7 +207,6 @@ pub struct Message {
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 #[expect(missing_docs, reason = "a description would repeat the name")]
-#[non_exhaustive]
 pub enum Fate {
     InFlight,
     Delivered,
@@ -227,7 +217,6 @@ pub enum Fate {
 /// A client's request and its response.
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "ScenarioOperation")]
-#[non_exhaustive]
 pub struct Operation {
     /// The client's name.
     pub client: &'static str,
@@ -244,7 +233,6 @@ pub struct Operation {
 /// The result of the linearizability check.
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "ScenarioVerdict")]
-#[non_exhaustive]
 pub struct Verdict {
     /// `undecided` if no request has a result, or the checker reached its limit.
     pub kind: VerdictKind,

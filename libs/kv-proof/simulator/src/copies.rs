@@ -2,9 +2,9 @@
 
 pub(crate) mod survey;
 
-use register::internal::refill::{decide_copy, may_copy};
 use register::paxos::acceptor::Change;
 use register::repair::refill::Refill;
+use register::repair::refill::at_rest::{decide_copy, may_copy};
 
 use self::survey::{SentCopy, Survey};
 use crate::event::SimEvent;

@@ -2,9 +2,9 @@
 //! a coordinator's index, and `start` is a restart count that identifies events from before a crash.
 
 use register::duplicates::MessageId;
-use register::internal::rollback::Amendment;
 use register::membership::{NodeRequest, NodeStatus};
 use register::rollback::KnownCommits;
+use register::rollback::old_files::Amendment;
 use register::timing::Access;
 use register::{Ballot, HlcTime, Reply, Request};
 

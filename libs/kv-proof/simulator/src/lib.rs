@@ -7,7 +7,6 @@
 mod background;
 mod catalog;
 mod client;
-mod compat;
 mod convergence;
 mod coordinator;
 mod copies;
@@ -44,8 +43,6 @@ mod workload;
 mod world;
 
 pub use catalog::{MUTANTS, pinned};
-#[doc(hidden)]
-pub use compat::*;
 pub use kind::Kind;
 pub use measure::{Effort, Found, Measured, TABLE_HEAD, measure, repin};
 pub use mutants::{Catalogued, ShellMutant, Wrong};

@@ -51,10 +51,10 @@ struct Options {
     #[arg(long, help_heading = "When to stop")]
     keep_going: bool,
     /// Inject this deliberate bug (see --list).
-    #[arg(long, alias = "tooth", value_parser = Wrong::named, help_heading = "Mutation testing")]
+    #[arg(long, value_parser = Wrong::named, help_heading = "Mutation testing")]
     mutant: Option<Wrong>,
     /// Measure how quickly each mutant (or only --mutant) is detected, in --seeds searches of up to --operations each.
-    #[arg(long, alias = "teeth", help_heading = "Mutation testing")]
+    #[arg(long, help_heading = "Mutation testing")]
     mutants: bool,
     /// Update libs/kv-proof/simulator/pins.txt after a protocol change; run it from the repository root.
     #[arg(long, help_heading = "Mutation testing")]

@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 
 use register::duplicates::Deliveries;
-use register::internal::refill::with_bar;
 use register::membership::{DropRecords, NodeStatus};
 use register::paxos::acceptor::{Change, Decision, decide, decide_as};
 use register::paxos::ballot::{Clock, SkewError};
 use register::reconfiguration::{NodeRingState, RingRules};
+use register::repair::refill::at_rest::with_bar;
 use register::revalidation::ChangeLog;
 use register::{Ballot, HlcTime, Record, Reply, Request, Standing};
 

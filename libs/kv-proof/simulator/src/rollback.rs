@@ -1,8 +1,8 @@
 //! Faults that only a running coordinator can notice: nodes that resume a snapshot, and nodes that all start without their disks.
 
 use register::Standing;
-use register::internal::rollback::Files;
 use register::rollback::KnownCommits;
+use register::rollback::old_files::Files;
 
 use crate::event::{Message, Progress, SimEvent};
 use crate::ids::small;

@@ -15,12 +15,3 @@ fn a_reader_that_stops_early_is_no_error() {
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success() && errors.is_empty(), "{}: {errors}", output.status);
 }
-
-#[test]
-fn the_released_flags_are_still_accepted() {
-    let output = Command::new(env!("CARGO_BIN_EXE_simulate-kv"))
-        .args(["--teeth", "--tooth", "SmallQuorum", "--list"])
-        .output()
-        .expect("the program starts");
-    assert!(output.status.success(), "{output:?}");
-}

@@ -29,7 +29,6 @@ pub struct ScenarioRequest {
 /// A field of the request is invalid.
 #[derive(Debug, thiserror::Error)]
 #[error("{field}: {issue}")]
-#[non_exhaustive]
 pub struct InvalidField {
     /// The field's name.
     pub field: &'static str,

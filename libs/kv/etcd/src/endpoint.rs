@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use http_client::internal::leads_to;
+use http_client::leads_to;
 use tokio::time::timeout;
 
 use crate::connection::CONNECT_TIMEOUT;

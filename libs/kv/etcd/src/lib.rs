@@ -11,8 +11,6 @@ mod connection;
 mod endpoint;
 mod error;
 mod identity;
-#[doc(hidden)]
-pub mod internal;
 mod member;
 pub mod messages;
 mod pages;
@@ -23,7 +21,7 @@ pub mod testing;
 mod tests;
 
 pub use backoff::Backoff;
-pub use cluster::{Cluster, Watch};
+pub use cluster::{Cluster, Watch, cluster_id};
 pub use connection::{Connection, Security};
 pub use error::Error;
 pub use member::Health;

@@ -7,7 +7,6 @@ use crate::disk::DiskStatus;
 /// Reports that a node has enough disk space, and no damage, hints, stale partitions or proposal of a ring document. It follows the
 /// postcard reply of `POST /internal/node` as JSON, with the statistics that change even then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct AllClear {
     /// `None` if its file system reports no size.
     pub disk: Option<DiskStatus>,

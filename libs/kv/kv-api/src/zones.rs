@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
-use register::internal::zone_of;
-use register::reconfiguration::Member;
+use register::reconfiguration::{Member, zone_of};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 
 use http_client::addressee::SERVICE_HEADER;
-use http_client::internal::confirm_connection;
+use http_client::identity::confirm_connection;
 use http_client::{Client, ConnectionCheck, Credentials, Error, NewConnection, Options, Pending, StatusCode, Url};
 use kv_api::KEY_NOT_FOUND;
 use serde_json::Value;

@@ -42,7 +42,6 @@ pub struct Page {
 
 /// A failed operation, with a message for the client.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum StoreError {
     /// Nothing was changed.
     #[error("{0}")]

@@ -5,8 +5,6 @@
 
 mod body;
 mod checks;
-#[doc(hidden)]
-pub mod internal;
 mod limits;
 mod preconditions;
 mod set_back;
@@ -16,4 +14,5 @@ pub use body::{LockOptions, NoBody, QueryOrBody};
 pub use checks::Checks;
 pub use limits::Call;
 pub use preconditions::{VERSION_AND_PRECONDITION, etag, precondition_failed};
+pub use set_back::{SET_ASIDE_PATH, SetAside, SetBack, WALL_CLOCK_HEADER};
 pub use wrappers::{ChangeBody, CheckedJson};

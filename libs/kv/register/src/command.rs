@@ -28,5 +28,3 @@ pub use self::holder::LockHolder;
 pub use self::lww::blind_state;
 pub use self::precondition::{Precondition, VersionSet};
 pub use self::request::{Command, Expect};
-#[doc(hidden)]
-pub use crate::compat::renamed::timeless_refusal;

@@ -7,7 +7,6 @@ use crate::paxos::message::Reply;
 
 /// A known cause of a [`Reply::Failed`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Failure {
     /// The node cannot read its record of the key, and [abstains](crate::damage).
     Damaged,

@@ -19,8 +19,6 @@ pub use self::assignment::Assignment;
 pub use self::id::{ClusterId, Identity, ParseError};
 pub use self::report::{IdentityReport, ProcessId};
 pub use self::survey::{Mismatch, Reached, Survey, Verdict, identify};
-#[doc(hidden)]
-pub use crate::compat::renamed::Card;
 use crate::mutants::IdentityMutant;
 
 /// In a request: the [`Identity`] that it is meant for. In the response to a ring call: the node's own.

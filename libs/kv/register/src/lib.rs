@@ -104,7 +104,6 @@
 //! ```
 
 pub mod command;
-mod compat;
 pub mod damage;
 pub mod display;
 pub mod duplicates;
@@ -112,8 +111,6 @@ pub mod expiry;
 pub mod failure;
 pub mod hash;
 pub mod identity;
-#[doc(hidden)]
-pub mod internal;
 pub mod invariant;
 pub mod membership;
 pub mod message;
@@ -127,10 +124,8 @@ pub mod rollback;
 pub mod scan;
 pub mod state;
 pub mod timing;
-mod voting;
+pub mod voting;
 
-#[doc(hidden)]
-pub use compat::*;
 pub use membership::{Epoch, Standing};
 pub use message::{Envelope, EnvelopeReply, Reply, Request};
 pub use paxos::ballot::{Ballot, HlcTime};

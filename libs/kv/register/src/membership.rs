@@ -27,8 +27,6 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use crate::compat::renamed::Seen;
 use crate::mutants::{Mutant, ScriptedMutant};
 use crate::paxos::ballot::Ballot;
 pub use crate::voting::plan;

@@ -239,7 +239,6 @@ impl Mutant {
 
 /// A bug in the rules of [`crate::identity`]. These show only when addresses are wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum IdentityMutant {
     /// A node serves requests for another name.
     AnyNameServed,

@@ -30,11 +30,11 @@ mod tests;
 mod verification;
 pub(crate) mod zones;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::Place;
 pub use adoption::{Adopted, Adoption, AdoptionError, NodeRingState, adopt};
 pub use copy::CopyKey;
-pub use document::{Document, Layout, Member, Phase};
+pub use document::{Document, Layout, Member, Phase, list_len_of};
 pub use proposal::Obstacle;
 pub use rules::{RingRules, Stage};
+pub use stored_layout::ZONES_MARK;
 pub use verification::Verification;
+pub use zones::{Zones, has_zones, hashed_seat, split_zone, zone_of};

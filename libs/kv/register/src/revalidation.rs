@@ -29,7 +29,6 @@ pub struct Mark {
 
 /// A node's statement about a page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Validation {
     /// The page includes all changes up to here.
     pub mark: Mark,

@@ -3,7 +3,7 @@
 //! Such a node has not restarted, so it still votes. But a commit number never decreases within an *incarnation*, one database of a node.
 //! Responses can overtake each other, so each is compared with what was known when its request was sent.
 
-pub(crate) mod old_files;
+pub mod old_files;
 
 use crate::mutants::Mutant;
 pub use crate::voting::plan_refills;

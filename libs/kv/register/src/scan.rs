@@ -127,9 +127,6 @@ pub struct ScanValue<'a> {
     pub expires_at_ms: Option<u64>,
 }
 
-/// The former name of [`ScanValue`].
-pub type Told<'a> = ScanValue<'a>;
-
 /// A ballot as [`Ballot::to_bytes`] gives it, or nothing for zero: ordered like ballots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BallotBytes<'a>(&'a [u8]);

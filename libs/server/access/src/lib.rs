@@ -36,14 +36,13 @@ use http::HeaderValue;
 use http_client::{Credentials, Tls};
 use kv_client::{Kv, KvError, Options};
 use service::Tasks;
-use service::auth::{DEFAULT_TENANT, Guard, Right};
+use service::auth::{DEFAULT_TENANT, Guard, Right, issuer_tls};
 use service::clock::{WallClock, system_clock};
 use service::http::{ApiError, Limits, Routes};
-use service::internal::{issuer_tls, watch_expiry};
 use service::origin_check::DoorArgs;
 use service::settings::SettingError;
-use service::tls::internal::expiry;
-use service::tls::{FileError, RELOAD_EVERY};
+use service::tasks::watch_expiry;
+use service::tls::{FileError, RELOAD_EVERY, expiry};
 
 pub use crate::api::TAG;
 use crate::authenticator::Authenticator;

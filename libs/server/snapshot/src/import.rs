@@ -67,7 +67,7 @@ pub(crate) fn begin(tx: &mut dyn Transaction, schema: Schema, begin: &Begin) -> 
     let columns =
         "backup TEXT NOT NULL, is_finished BIGINT NOT NULL, version BIGINT NOT NULL, loaded_rows BIGINT NOT NULL";
     tx.execute(&format!("CREATE TABLE IF NOT EXISTS {PROGRESS} ({columns})"), &[])?;
-    db::internal::provide_replica_identities(tx)?;
+    db::provide_replica_identities(tx)?;
     tx.execute(&format!("DELETE FROM {PROGRESS}"), &[])?;
     tx.execute(&format!("INSERT INTO {PROGRESS} SELECT $1, 0, version, 0 FROM schema_version"), params![begin.backup])?;
     Ok(())

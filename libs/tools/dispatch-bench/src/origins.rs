@@ -15,7 +15,6 @@ const DEPOTS_MAX: i64 = 1_000;
 
 /// The distribution of the origins of random orders.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Origins {
     /// Anywhere in the square.
     #[default]

@@ -30,8 +30,6 @@ mod connection;
 pub mod doctor;
 pub mod fleet;
 pub mod gateway;
-#[doc(hidden)]
-pub mod internal;
 pub mod keys;
 pub mod kv;
 #[cfg(feature = "full")]
@@ -47,14 +45,14 @@ pub mod ring;
 pub mod screen;
 mod seconds;
 mod secret;
-mod shell;
+pub mod shell;
 #[cfg(feature = "full")]
 pub mod slo;
 #[cfg(feature = "full")]
 pub mod slo_watch;
 #[cfg(feature = "full")]
 pub mod top;
-mod watchdog;
+pub mod watchdog;
 #[cfg(feature = "full")]
 pub mod webhooks;
 #[cfg(feature = "full")]

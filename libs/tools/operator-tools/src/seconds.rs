@@ -1,6 +1,6 @@
 //! The value parser for flags that count whole seconds.
 
-use service::settings::internal::non_negative_sec;
+use service::settings::non_negative_sec;
 
 /// Whole seconds from `MIN` to `MAX`, as a number or as a duration such as `2m`.
 pub(crate) fn whole_sec<const MIN: u64, const MAX: u64>(text: &str) -> Result<u64, String> {

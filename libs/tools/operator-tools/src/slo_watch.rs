@@ -11,7 +11,7 @@ use serde::Serialize;
 use service::Shutdown;
 use service::auth::ClientArgs;
 use service::clock::system_clock;
-use service::settings::internal::non_negative_sec;
+use service::settings::non_negative_sec;
 use slo::intervals::{Intervals, PathFilter, Row, Thresholds};
 use slo::spec::Of;
 use slo::statuses::{Basis, MAX_REJECTED_PERCENT};

@@ -11,10 +11,10 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use kv_api::internal::FeedRun;
+use kv_api::FeedRun;
 use register::Key;
 use register::message::AcceptedChange;
-use service::internal::scaled;
+use service::memory::scaled;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 
 use self::block::Block;

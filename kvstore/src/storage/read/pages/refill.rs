@@ -3,9 +3,9 @@
 use std::ops::ControlFlow;
 
 use register::Standing;
-use register::internal::refill::Holding;
-use register::internal::refill::messages::{Cursor, Listed, Listing, Range};
 use register::partition::partition_of_text;
+use register::repair::refill::at_rest::Holding;
+use register::repair::refill::messages::{Cursor, Listed, Listing, Range};
 
 use super::key_range::KeyRange;
 use super::{ListedKey, ListedRecord, RecordSnapshot, Selection};

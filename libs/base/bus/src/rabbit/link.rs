@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use async_compat::Compat;
 use futures_util::StreamExt;
-use http_client::internal::confirm;
+use http_client::identity::confirm;
 use lapin::options::{BasicPublishOptions, BasicQosOptions, ConfirmSelectOptions};
 use lapin::tcp::AsyncTcpStream;
 use lapin::types::FieldTable;

@@ -2,8 +2,11 @@
 
 #![expect(clippy::unwrap_used, reason = "a panic here is a test's report")]
 
-pub(crate) mod link;
-pub(crate) mod publication;
+mod link;
+mod publication;
+
+pub use link::{Counts, Link};
+pub use publication::{PUBLISH, check_under_publication};
 
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};

@@ -13,7 +13,6 @@ const READ_ONLY: char = '\0';
 
 /// The kind of access to the KV's keys and locks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum KvAccess {
     /// Get, list or watch them.
     Read,

@@ -7,8 +7,7 @@ use http_client::{Credentials, Url, bearer};
 use tls::{Files, PemFile, Tls};
 
 use crate::secrets::{Hidden, RANDOM_BYTES_MIN};
-use crate::settings::internal::added;
-use crate::settings::{SettingError, switch};
+use crate::settings::{SettingError, added, switch};
 
 /// The part of `--help` with these settings.
 const HEADING: &str = "Security";

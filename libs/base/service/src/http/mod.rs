@@ -20,8 +20,6 @@ mod upgrade;
 mod warnings;
 mod write_timeout;
 
-#[doc(hidden)]
-pub use self::{FastPath as ShortCut, FastPaths as ShortCuts, serve_fast_paths as serve_short_cuts};
 pub use crate::auth::Answer;
 pub use admission::{ResponseBudget, ResponseFull, release_admission};
 pub use api_common::{nearest, restriction};

@@ -6,12 +6,14 @@
 //! A nearly empty pool admits anything. So the largest valid request still passes, and a process that is full of other data keeps serving.
 
 pub(crate) mod process;
-pub(crate) mod scale;
+mod scale;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+pub use process::hard_limit_bytes;
 pub(crate) use process::{MemoryArgs, configured_limit};
+pub use scale::{is_small, scaled, scaled_to};
 
 /// Marks a 503 that was caused by load and not by a fault, so that lb does not eject its sender.
 pub const OVERLOADED_HEADER: &str = "x-overloaded";
@@ -72,7 +74,6 @@ impl Gauge {
 
 /// The pools of one server. They are separate, so that slow uploads and downloads cannot block small requests.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Budget {
     /// For requests in progress.
     pub requests: Arc<Pool>,

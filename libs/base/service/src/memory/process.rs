@@ -7,8 +7,7 @@ use std::time::Instant;
 
 use clap::Parser;
 
-use crate::settings::SettingError;
-use crate::settings::internal::added;
+use crate::settings::{SettingError, added};
 
 /// Docker's lowest limit. A smaller number has probably lost its unit.
 const LIMIT_MIN_BYTES: usize = 6 << 20;

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use tls::RELOAD_EVERY;
-use tls::internal::Expiry;
+use tls::{Expiry, RELOAD_EVERY};
 
 use super::Tasks;
 

@@ -37,6 +37,6 @@ impl Collector for Health {
         )?;
         let help = "Log lines of this process that could not be queued or written.";
         let dropped = encoder.encode_descriptor("log_lines_dropped", help, None, MetricType::Counter)?;
-        ConstCounter::new(logging::internal::dropped_lines()).encode(dropped)
+        ConstCounter::new(logging::stderr::dropped_lines()).encode(dropped)
     }
 }

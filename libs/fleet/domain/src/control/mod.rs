@@ -7,7 +7,7 @@
 pub(crate) mod marks;
 mod note;
 pub mod requests;
-pub(crate) mod stops;
+pub mod stops;
 
 pub use self::marks::{OutOfService, Recall};
 use self::requests::{Ending, Note};

@@ -1,7 +1,7 @@
 //! The rule for stops: whether a drone may take off or get an order.
 //!
 //! A gateway writes each stop into a key, [`FLEET_OUT_OF_SERVICE`](crate::keys::FLEET_OUT_OF_SERVICE) or
-//! [the drone's own](crate::keys::stops::stop_key). No report races with that write, and the key outlives the drone's record. Any program
+//! [the drone's own](crate::keys::stop_key). No report races with that write, and the key outlives the drone's record. Any program
 //! then copies the stop into the record as a mark, which is all that drone-sim and older releases read.
 //!
 //! The record notes which version of each key it has seen. That orders stops and recalls without a clock:
@@ -16,7 +16,7 @@ use serde_json::{Map, Value, json};
 
 use super::marks::{OutOfService, Recall};
 use crate::drone::Drone;
-use crate::keys::stops::STOP_PREFIX;
+use crate::keys::STOP_PREFIX;
 
 const STOP_FIELD: &str = "out_of_service";
 const RECALL_FIELD: &str = "recall";
@@ -25,7 +25,6 @@ const SEEN_FLEET_FIELD: &str = "seen_fleet_stop";
 
 /// A key that holds a stop. Any value counts, because flying on is the greater risk.
 #[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
 pub struct Stop {
     /// The mark that it puts on a record.
     pub mark: OutOfService,

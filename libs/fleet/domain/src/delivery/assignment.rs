@@ -30,7 +30,6 @@ pub fn with_aborted_pickup(mut order: Delivery) -> Delivery {
 
 /// An operator's latest request for a certain drone, and its outcome.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct AssignmentRequest {
     /// The requested drone.
     pub drone_id: String,
@@ -69,7 +68,6 @@ pub struct AssignmentRequest {
 /// The state of a request for a drone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum AssignmentState {
     /// The order waits for this drone, and gets no other.
     Waiting,
@@ -84,7 +82,6 @@ pub enum AssignmentState {
 /// Why a request for a drone was not carried out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum AssignmentRejection {
     /// The drone's class does not carry the parcel.
     WrongClass,
@@ -104,7 +101,6 @@ pub enum AssignmentRejection {
 
 /// The value of an `open:` key after a request. Sweeps read these keys anyway, so every dispatcher learns of it without the bus.
 #[derive(Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RevisedEntry {
     /// The entry as older programs read it.
     #[serde(flatten)]

@@ -28,7 +28,6 @@ pub enum GoalAction {
 
 /// A drone's task, and its route.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
-#[non_exhaustive]
 pub struct Goal {
     /// What it is to do.
     pub action: GoalAction,

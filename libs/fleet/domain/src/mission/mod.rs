@@ -31,6 +31,8 @@ mod waiting;
 
 pub use self::decision::Decision;
 pub use self::goal::{Goal, GoalAction};
+pub use self::ground::depends_on_stops;
+pub use self::rule::stop::held_on_ground;
 pub use self::rule::{Rule, is_in_closed_airspace};
 pub use self::trouble::{Action, Reason, Trouble};
 

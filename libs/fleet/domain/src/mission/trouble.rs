@@ -11,7 +11,6 @@ pub(crate) const DIVERSIONS_FIELD: &str = "diversions";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "TroubleAction")]
-#[non_exhaustive]
 pub enum Action {
     /// It stays in place, after leaving any no-fly zone.
     Hold,
@@ -40,7 +39,6 @@ impl Action {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "HoldReason")]
-#[non_exhaustive]
 pub enum Reason {
     /// The drone, its goal, its charger or its order's destination lies in a no-fly zone that is in force.
     NoFlyZone,
@@ -70,7 +68,6 @@ impl Reason {
 
 /// What a drone does instead of going on, and why.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct Trouble {
     /// What it does.
     pub action: Action,

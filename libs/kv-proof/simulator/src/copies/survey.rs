@@ -1,8 +1,8 @@
 //! The reads that show whether a key is at rest. kvfront makes them for whole pages of keys.
 
-use register::internal::refill::{Holding, Role, is_at_rest, read_order, was_never_chosen};
 use register::paxos::proposer::Event;
 use register::repair::maintenance::{Action, Ended, Maintenance};
+use register::repair::refill::at_rest::{Holding, Role, is_at_rest, read_order, was_never_chosen};
 use register::state::digest_of;
 use register::{Ballot, Lists, Reply, Request, State};
 

@@ -15,9 +15,9 @@ use crate::error::{Error, Result};
 /// The prefix of everything that the adapter stores.
 pub(crate) const ROOT_PREFIX: &str = "consul:";
 /// The store's key for a Consul key is this prefix and its name.
-pub const KEY_PREFIX: &str = kv_api::internal::consul::KEY_PREFIX;
+pub const KEY_PREFIX: &str = kv_api::consul::KEY_PREFIX;
 /// The store's key for a session is this prefix and its id.
-pub const SESSION_PREFIX: &str = kv_api::internal::consul::SESSION_PREFIX;
+pub const SESSION_PREFIX: &str = kv_api::consul::SESSION_PREFIX;
 
 /// Parses the stored value of `key`.
 pub(crate) fn decode<T: DeserializeOwned>(key: &str, json: &str) -> Result<T> {

@@ -214,7 +214,7 @@ async fn a_full_node_recognises_sessions_and_held_keys() {
         [(&*id.stored(), true), ("consul:kv/held", true), ("consul:kv/plain", false), ("consul:kv/large", false)]
     {
         let json = fast.keys.store.get(key).await.unwrap().unwrap().json;
-        assert_eq!(kv_api::internal::consul::is_lock_record(key, &json), is_lock, "{key}");
-        assert!(!kv_api::internal::consul::is_lock_record("other", &json));
+        assert_eq!(kv_api::consul::is_lock_record(key, &json), is_lock, "{key}");
+        assert!(!kv_api::consul::is_lock_record("other", &json));
     }
 }

@@ -39,7 +39,6 @@ mod round;
 mod send;
 #[cfg(test)]
 mod tests;
-pub(crate) mod time_left;
 
 use std::sync::Arc;
 
@@ -51,8 +50,6 @@ use crate::paxos::quorum::Lists;
 use memory::{Memory, MemoryLimits};
 use random::SplitMix64;
 
-#[doc(hidden)]
-pub use crate::compat::renamed::{DEFERENCE, turns};
 pub use operation::Operation;
 pub use retry::Retry;
 

@@ -8,9 +8,9 @@
 //!
 //! While a ring is copying, this covers the keys of the node's future lists too: the lost disk may have voted for them while joint.
 
-pub(crate) mod at_rest;
-pub(crate) mod messages;
-pub(crate) mod room;
+pub mod at_rest;
+pub mod messages;
+pub mod room;
 
 use crate::damage;
 use crate::failure::Failure;

@@ -24,7 +24,6 @@ const LAG_LASTS_MS: u64 = 5_000;
 
 /// Whether a request waits for the node's disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Access {
     /// It does not wait for a commit.
     Read,
@@ -42,7 +41,6 @@ impl Access {
 
 /// The part that makes a node slow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Bottleneck {
     /// Its commits are slow, or hang.
     Disk,

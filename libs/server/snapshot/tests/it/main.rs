@@ -75,7 +75,7 @@ impl Running {
             Engine::Postgres(server) => {
                 // Under a publication, PostgreSQL rejects changes to a table that has no replica identity.
                 let url = server.new_database();
-                server.administer(&url, jobs::db::internal::PUBLISH);
+                server.administer(&url, jobs::db::testing::PUBLISH);
                 Database::postgres(&url, "shop", tables, client_config(None).unwrap()).await
             }
         };

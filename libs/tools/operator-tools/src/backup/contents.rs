@@ -24,11 +24,11 @@ const OWN_KEYS: [&str; 8] = [
     keys::DISPATCHER_ALIVE,
     keys::BACKUP_RUNNING,
     keys::FLEET_OUT_OF_SERVICE,
-    domain::internal::ORDERS_READ,
+    domain::keys::ORDERS_READ,
 ];
 const OWN_PREFIXES: [&str; 5] = [
     keys::DRONE_PREFIX,
-    domain::internal::STOP_PREFIX,
+    domain::keys::STOP_PREFIX,
     keys::CHARGER_PREFIX,
     keys::DISPATCHER_PREFIX,
     keys::ZONES_GEOMETRY_PREFIX,

@@ -61,7 +61,7 @@ impl Args {
             Service::Workflow => ports::WORKFLOW,
         });
         match &self.lb_url {
-            Some(url) => urls.push(service::settings::internal::server_url(url).to_owned()),
+            Some(url) => urls.push(service::settings::server_url(url).to_owned()),
             None => urls.extend(self.beside_kv(ports::LB)),
         }
         urls

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
 use futures_util::future::join_all;
-use http_client::internal::ALL_NAMESERVERS_TIMEOUT;
-use http_client::{Url, lookup};
+use http_client::{ALL_NAMESERVERS_TIMEOUT, Url, lookup};
 
 /// Waits once for each name in a list of URLs. The HTTP client keeps the addresses, and its requests report any error.
 pub(super) fn resolve(urls: &str) {

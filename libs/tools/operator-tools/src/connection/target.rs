@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use http_client::{Credentials, Url};
 use service::origin_check::leads_here;
 use service::secrets::hide_passwords;
-use service::settings::internal::server_url;
+use service::settings::server_url;
 
 use super::lookup::{Endpoint, Lookup, VARIABLES, value_of};
 use super::question::{self, Declined};

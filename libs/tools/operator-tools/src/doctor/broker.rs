@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use http_client::Credentials;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use service::internal::BROKER_BLOCKED;
+use service::tasks::BROKER_BLOCKED;
 
 use super::finding::Finding;
 use super::location::Location;

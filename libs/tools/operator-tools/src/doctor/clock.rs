@@ -1,6 +1,6 @@
 //! The remedies for a clock that has jumped.
 
-use kv_api::internal::check_codes::{CLOCK_SET_BACK, OWN_CLOCK_DIFFERS, OWN_CLOCK_SET_BACK};
+use kv_api::check_codes::{CLOCK_SET_BACK, OWN_CLOCK_DIFFERS, OWN_CLOCK_SET_BACK};
 
 const NODE_SET_BACK: &str = "nothing is lost, so wipe no node. If the clock is wrong now, correct it. Otherwise a single node is \
     refilled while all others vote; with more, or the only one, wait until that time, or set the clock forward again by that much and \

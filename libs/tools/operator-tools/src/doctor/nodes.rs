@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use http_client::Url;
-use kv_api::internal::{MemoryStatus, NodesByZone, ZonedStatus, zone_in};
-use kv_api::{DiskState, DiskStatus, NodeDamage, NodeRole, RingPhase};
+use kv_api::{DiskState, DiskStatus, MemoryStatus, NodeDamage, NodeRole, NodesByZone, RingPhase, ZonedStatus, zone_in};
 use serde::Deserialize as _;
 use serde_json::Value;
 use service::origin_check::leads_here;

@@ -1,8 +1,8 @@
 //! Servers up to 0.1.2 report some faults only in the error text, without a code. Nothing else in `doctor` decides by the text of our
 //! errors.
 
-use kv_api::internal::check_codes::{CLOCK_AHEAD, CLOCK_SET_BACK, DISK_HANGING, OWN_CLOCK_DIFFERS, OWN_CLOCK_SET_BACK};
-use service::internal::{BROKER_BLOCKED, FAILED};
+use kv_api::check_codes::{CLOCK_AHEAD, CLOCK_SET_BACK, DISK_HANGING, OWN_CLOCK_DIFFERS, OWN_CLOCK_SET_BACK};
+use service::tasks::{BROKER_BLOCKED, FAILED};
 
 // These are the texts of those releases, whatever today's messages say. The first match counts.
 

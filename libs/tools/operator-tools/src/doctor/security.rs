@@ -8,8 +8,7 @@ use std::time::Duration;
 use http_client::Credentials;
 use service::auth::TlsArgs;
 use service::origin_check::leads_here;
-use service::tls::PemFile;
-use service::tls::internal::overdue_at;
+use service::tls::{PemFile, overdue_at};
 use x509_cert::Certificate;
 use x509_cert::der::Decode as _;
 

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use cold::ColdCollect;
 use http_client::{Credentials, Error};
-use kv_api::internal::check_codes::{CLOCK_AHEAD, DISK_HANGING};
+use kv_api::check_codes::{CLOCK_AHEAD, DISK_HANGING};
 use serde::Deserialize;
 use serde_json::Value;
-use service::internal::RESTORE_ONLY_HEADER;
+use service::tasks::RESTORE_ONLY_HEADER;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 

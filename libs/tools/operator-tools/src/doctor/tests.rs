@@ -207,7 +207,7 @@ fn a_rollback_is_reported_after_its_refill() {
 }
 
 /// The findings other than `Ok`, if the ring is as given and the nodes `down` do not run.
-fn ring_problems(change: &kv_api::internal::ZonedStatus, down: &[&'static str]) -> Vec<(State, String)> {
+fn ring_problems(change: &kv_api::ZonedStatus, down: &[&'static str]) -> Vec<(State, String)> {
     let node =
         |node: &kv_api::RingNode| json!({"name": node.name, "up": !down.contains(&&*node.name), "error": "refused"});
     let cluster = json!({"nodes": change.nodes.iter().map(node).collect::<Vec<_>>(), "change": change});

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Args as ClapArgs;
 use kv_client::{Holder, Kv};
 use service::Shutdown;
-use service::settings::internal::{non_negative_sec, positive_sec};
+use service::settings::{non_negative_sec, positive_sec};
 
 use super::supervisor::{self, Format, MisplacedCommand, Policy, Terms};
 use super::{INTERRUPTED, lock};

@@ -9,7 +9,7 @@ use clap::Args as ClapArgs;
 use kv_client::{Acquisition, Holder, Kv, KvError, LockGuard, LockRequest};
 use serde_json::json;
 use service::Shutdown;
-use service::settings::internal::{non_negative_sec, positive_sec};
+use service::settings::{non_negative_sec, positive_sec};
 
 use super::INTERRUPTED;
 use super::supervisor::{self, Format, Lease, MisplacedCommand, OnLost, Policy, Renewal, TAKEN, Terms};

@@ -30,7 +30,7 @@ use kv_client::{Kv, KvError, Options};
 use serde::Serialize;
 use service::Shutdown;
 use service::auth::ClientArgs;
-use service::settings::internal::positive_sec;
+use service::settings::positive_sec;
 
 pub use key::Expected;
 pub use value::NewValue;

@@ -9,7 +9,7 @@ use clap::Args as ClapArgs;
 use kv_client::{Kv, KvError, RawValue, Refreshed, Registration};
 use serde_json::json;
 use service::Shutdown;
-use service::settings::internal::{non_negative_sec, positive_sec};
+use service::settings::{non_negative_sec, positive_sec};
 use text::shorten;
 
 use super::supervisor::{self, Format, Lease, MisplacedCommand, OnLost, Policy, Renewal, TAKEN, Terms};

@@ -23,8 +23,7 @@ use serde_json::Value;
 use service::Shutdown;
 use service::auth::ClientArgs;
 use service::http::{Limits, serve_router};
-use service::settings::internal::non_negative_sec;
-use service::settings::{Share, share};
+use service::settings::{Share, non_negative_sec, share};
 use tokio::net::TcpListener;
 
 use crate::connection::{Lookup, Target};

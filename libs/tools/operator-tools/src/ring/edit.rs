@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use http_client::Url;
-use kv_api::internal::{NodesByZone, ZonedStatus, split_zone, zone_in};
-use kv_api::{NodeDescription, NodeEntry, NodeRole, NodeStanding, RingBody, RingNode, RingPhase};
+use kv_api::{
+    NodeDescription, NodeEntry, NodeRole, NodeStanding, NodesByZone, RingBody, RingNode, RingPhase, ZonedStatus,
+    split_zone, zone_in,
+};
 
 use super::failure::Failure;
 use super::progress;

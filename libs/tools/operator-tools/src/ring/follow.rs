@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use kv_api::internal::ZonedStatus;
-use kv_api::{ChangeEnd, NodeRole, RingPhase};
+use kv_api::{ChangeEnd, NodeRole, RingPhase, ZonedStatus};
 use tokio::time::{Instant, sleep};
 
 use super::failure::Failure;

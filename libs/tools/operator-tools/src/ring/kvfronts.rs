@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use http_client::{Client, Credentials, Error, Method, Options, Request, StatusCode};
-use kv_api::internal::{RingPreview, ZonedStatus};
-use kv_api::{DamageReport, ErrorBody, RescueAnswer, RescueBody, RingBody};
+use kv_api::{DamageReport, ErrorBody, RescueAnswer, RescueBody, RingBody, RingPreview, ZonedStatus};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 

@@ -3,8 +3,7 @@
 use std::io::{IsTerminal as _, Write as _, stderr};
 use std::time::{Duration, Instant};
 
-use kv_api::RingPhase;
-use kv_api::internal::ZonedStatus;
+use kv_api::{RingPhase, ZonedStatus};
 use service::visible::visible_in_line;
 
 use super::progress;

@@ -23,8 +23,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args as ClapArgs, Subcommand};
-use kv_api::RingPhase;
-use kv_api::internal::ZonedStatus;
+use kv_api::{RingPhase, ZonedStatus};
 use serde::Serialize;
 use service::Shutdown;
 use service::auth::ClientArgs;

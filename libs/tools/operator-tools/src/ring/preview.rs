@@ -1,6 +1,6 @@
 //! What a change would do, in words.
 
-use kv_api::internal::{NodePreview, NodesByZone, RingPreview, ZonedStatus};
+use kv_api::{NodePreview, NodesByZone, RingPreview, ZonedStatus};
 
 use super::tolerance::{Tolerance, is_absent};
 

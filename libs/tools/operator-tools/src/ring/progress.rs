@@ -1,7 +1,6 @@
 //! A change of the ring in words, for `ring`, `doctor` and `top`.
 
-use kv_api::internal::{ZonedStatus, zone_in};
-use kv_api::{NodeRole, RingNode, RingPhase};
+use kv_api::{NodeRole, RingNode, RingPhase, ZonedStatus, zone_in};
 
 use super::preview::describe_zones;
 

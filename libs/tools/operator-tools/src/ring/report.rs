@@ -1,8 +1,7 @@
 //! What the command prints at its end: the ring, and what to do next.
 
 use cold::ColdSort;
-use kv_api::internal::{RingPreview, ZonedStatus, zone_in};
-use kv_api::{ChangeEnd, DiskState, NodeRole, RingNode, RingPhase};
+use kv_api::{ChangeEnd, DiskState, NodeRole, RingNode, RingPhase, RingPreview, ZonedStatus, zone_in};
 use serde::Serialize;
 use serde_json::json;
 

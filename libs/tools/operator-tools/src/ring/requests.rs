@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use kv_api::internal::{RingPreview, ZonedStatus};
-use kv_api::{ChangeEnd, RingBody, RingPhase};
+use kv_api::{ChangeEnd, RingBody, RingPhase, RingPreview, ZonedStatus};
 use tokio::time::{Instant, sleep};
 
 use super::edit::Wanted;

@@ -1,7 +1,6 @@
 //! Statuses of a ring for tests.
 
-use kv_api::internal::{NodesByZone, ZonedStatus};
-use kv_api::{ChangeEnd, NodeRole, NodeStanding, RingNode, RingPhase, RingStatus};
+use kv_api::{ChangeEnd, NodeRole, NodeStanding, NodesByZone, RingNode, RingPhase, RingStatus, ZonedStatus};
 
 /// A ring of these nodes with two copies. `+d` joins, `-c` leaves, and either makes the phase `copying`. `east/a` has a zone.
 pub(crate) fn ring(number: u64, nodes: &str) -> ZonedStatus {

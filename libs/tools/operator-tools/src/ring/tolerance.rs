@@ -1,7 +1,6 @@
 //! Which nodes may fail, and what to tell the operator when that is less than expected.
 
-use kv_api::internal::{NodesByZone, ZonedStatus, Zones, list_len_of, zone_in};
-use kv_api::{NodeRole, NodeStanding, RingNode};
+use kv_api::{NodeRole, NodeStanding, NodesByZone, RingNode, ZonedStatus, Zones, list_len_of, zone_in};
 
 /// What a ring survives.
 pub(crate) struct Tolerance<'a> {

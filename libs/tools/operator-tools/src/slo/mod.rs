@@ -1,7 +1,7 @@
 //! `dronedispatch slo`: checks service level objectives.
 
 mod files;
-pub(crate) mod many_files;
+pub mod many_files;
 #[cfg(test)]
 mod tests;
 
@@ -15,8 +15,7 @@ use http_client::StatusCode;
 use service::Shutdown;
 use service::auth::ClientArgs;
 use service::clock::{WallClock, system_clock};
-use service::settings::internal::positive_sec;
-use service::settings::non_negative;
+use service::settings::{non_negative, positive_sec};
 use slo::report::asks_for_orders;
 use slo::spec::Of;
 use slo::statuses::MAX_REJECTED_PERCENT;
@@ -88,7 +87,6 @@ pub struct Args {
 
 /// The end of `--window`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
 pub enum WindowEnd {
     /// For the log of a running lb
     Now,

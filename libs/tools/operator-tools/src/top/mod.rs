@@ -23,7 +23,7 @@ use clap::Args as ClapArgs;
 use crossterm::event::Event;
 use service::Shutdown;
 use service::auth::ClientArgs;
-use service::settings::internal::positive_sec;
+use service::settings::positive_sec;
 use tokio::time::Instant;
 
 use self::collect::{Collector, Snapshot};

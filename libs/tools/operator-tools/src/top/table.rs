@@ -150,7 +150,6 @@ fn notes(drone: &Drone, trouble: Option<&Trouble>, alerts: &[Alert]) -> Vec<(Str
             Action::ChargeFirst => ("charges", warning),
             Action::ReturnParcel => ("returns", warning),
             Action::StayOnGround => ("grounded", warning),
-            other => (other.name(), warning),
         };
         (format!("{action}: {}", trouble.reason.name()), severity)
     });

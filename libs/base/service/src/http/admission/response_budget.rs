@@ -7,7 +7,6 @@ use super::ticket::{SMALL_BODY_BYTES, Ticket};
 /// A part of a response does not fit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the response has no room for this value within the memory limit (SERVICE_MEMORY); retry only this operation")]
-#[non_exhaustive]
 pub struct ResponseFull;
 
 /// The memory of a response whose size the request does not show, such as that of a batch. The default has no limit.

@@ -11,7 +11,6 @@ const UNMISTAKABLE_CONDITIONS: [&str; 6] =
 
 /// What a route does. It decides whether a parameter, field, body or condition that the route does not know is rejected.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Effect {
     /// It changes nothing, and only warns. The default for `GET`.
     #[default]

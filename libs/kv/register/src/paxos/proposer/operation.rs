@@ -257,6 +257,11 @@ impl Operation {
         Self { concurrent: true, ..self }
     }
 
+    /// Gives an operation that has not started `left_ms` instead of the usual deadline, such as after a wait in a queue.
+    pub const fn set_time_left(&mut self, left_ms: u64) {
+        self.time_left_ms = Some(left_ms);
+    }
+
     pub(super) fn request(&self) -> RequestId {
         self.retry.request()
     }

@@ -247,7 +247,7 @@ fn an_operation_ends_when_the_time_left_of_its_request_is_over() {
     cluster.fate = Box::new(|_, _| Fate::Fails);
     let (began_ms, command) = (cluster.now_ms, cas(serde_json::Value::Null, "1"));
     let mut operation = Operation::new(key(), command, never(1), Consistency::Quorum, Cluster::members(), true);
-    super::time_left::set_time_left(&mut operation, 600);
+    operation.set_time_left(600);
     let actions = operation.handle(&mut one, began_ms, Event::Start);
     let outcome = cluster.carry_on(&mut one, &mut operation, actions);
     assert!(matches!(outcome, Outcome::Unavailable { .. }), "{outcome:?}");

@@ -1,9 +1,9 @@
 //! The weight of nodes, and the stored form of a ring with zones.
 
 use super::{ORIGIN, layout, seen, voting};
-use crate::internal::{Zones, split_zone};
 use crate::mutants::{ScriptedMutant, inject_scripted};
 use crate::reconfiguration::{Document, Layout, Member, Obstacle, Phase};
+use crate::reconfiguration::{Zones, split_zone};
 
 /// Each word is a zone, named by its first letter. Each letter is a node.
 fn zoned(zones: &str, rf: usize) -> Layout {

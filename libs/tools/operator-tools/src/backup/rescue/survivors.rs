@@ -7,9 +7,8 @@ use anyhow::{bail, ensure};
 use cold::ColdCollect;
 use register::damage::DamageStatus;
 use register::identity::Identity;
-use register::internal::{Zones, has_zones};
 use register::membership::NodeStatus;
-use register::reconfiguration::Document;
+use register::reconfiguration::{Document, Zones, has_zones};
 use register::{Epoch, Standing};
 
 use super::node_url::NodeUrl;

@@ -1,7 +1,6 @@
 //! Warnings, advice, and a repeated command.
 
-use kv_api::NodeStanding;
-use kv_api::internal::{NodesByZone, ZonedStatus};
+use kv_api::{NodeStanding, NodesByZone, ZonedStatus};
 
 use super::mock::{DELETE, GET, Mock, PUT, fails, shows};
 use super::{abandoned, assert_fails, command};

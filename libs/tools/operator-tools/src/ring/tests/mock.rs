@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use axum::http::{Method, StatusCode, Uri};
 use axum::{Json, Router};
-use kv_api::internal::ZonedStatus;
+use kv_api::ZonedStatus;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 

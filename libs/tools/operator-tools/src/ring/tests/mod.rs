@@ -3,8 +3,7 @@ mod mock;
 mod zones;
 
 use clap::Parser;
-use kv_api::internal::ZonedStatus;
-use kv_api::{ChangeEnd, NodeStanding, RingPhase};
+use kv_api::{ChangeEnd, NodeStanding, RingPhase, ZonedStatus};
 use serde_json::json;
 use service::Shutdown;
 

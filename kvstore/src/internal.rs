@@ -1,3 +1,0 @@
-//! Re-exports for this workspace's own crates. They are not a stable API, and may change in any release.
-
-pub use crate::simulated_disk::{SIMULATED_DISK, SimulatedDisk};

@@ -1,3 +1,0 @@
-//! The released name of `register-with-mutants`.
-
-pub use register_with_mutants::*;
