@@ -10,10 +10,9 @@ use domain::energy::EnergyModel;
 use domain::keys;
 use service::origin_check::DoorArgs;
 use service::program::Program;
-use service::settings::{CommonArgs, SettingError, added, at_least_one, non_negative, percent, positive, switch};
+use service::settings::{CommonArgs, SettingError, at_least_one, non_negative, percent, positive, switch};
 use service::traces::TraceArgs;
 
-use crate::auto_assign::{self, AssignmentArgs};
 use crate::policy::Policy;
 use crate::rules::{Autoscale, Pace, Rules};
 
@@ -22,7 +21,7 @@ const LOST_TICKS_MIN: f64 = 3.0;
 
 /// Assigns drones to deliveries, tracks their progress, and manages charging and fleet size.
 #[derive(Debug, Clone, Parser)]
-#[command(name = "dispatcher", version, args = added::flags::<AssignmentArgs>())]
+#[command(name = "dispatcher", version)]
 pub struct Config {
     /// Address to listen on for /health, /ready and /metrics
     #[arg(long, env = "LISTEN", default_value = "0.0.0.0:8100", value_name = "ADDRESS:PORT")]
@@ -84,6 +83,12 @@ pub struct Config {
     #[arg(long, env = "ASSIGN_LOCKS", default_value = "1", value_parser = switch, action = clap::ArgAction::Set,
         help_heading = "Assignment")]
     pub assign_locks: bool,
+
+    /// 0 gives an order a drone only on request; charging and missions go on. Must be the same for all dispatchers. See
+    /// docs/fleet/your-own-policy.md
+    #[arg(long, env = "AUTO_ASSIGN", default_value = "1", value_parser = switch, action = clap::ArgAction::Set, value_name = "1|0",
+        help_heading = "Assignment")]
+    pub auto_assign: bool,
 
     /// Battery consumption, percent per km
     #[arg(long, env = "BATTERY_PER_KM", default_value = "2", value_parser = non_negative, help_heading = "Batteries")]
@@ -262,7 +267,6 @@ impl Program for Config {
 
     fn validate(&self) -> Result<(), SettingError> {
         self.traces.validate()?;
-        auto_assign::is_on()?;
         if self.reposition && self.policy != Policy::Optimal {
             return Err(SettingError::new("REPOSITION (--reposition)", 1, "0 unless POLICY is optimal"));
         }
@@ -378,5 +382,14 @@ mod tests {
         assert!(error.contains("CHARGER_SLOTS"), "{error}");
         let error = try_parse_from::<Config>(["dispatcher", "--near-eps-km", "0"]).unwrap_err().to_string();
         assert!(error.contains("NEAR_EPS_KM") && error.contains("above 0"), "{error}");
+    }
+
+    #[test]
+    fn assignment_is_automatic_unless_turned_off() {
+        let parse = |flags: &[&str]| service::settings::try_parse_from::<Config>([&["dispatcher"], flags].concat());
+        assert!(parse(&[]).unwrap().auto_assign);
+        assert!(!parse(&["--auto-assign=0"]).unwrap().auto_assign);
+        let error = parse(&["--auto-assign=manual"]).unwrap_err().to_string();
+        assert!(error.starts_with("AUTO_ASSIGN (--auto-assign): got \"manual\": 1 or 0"), "{error}");
     }
 }

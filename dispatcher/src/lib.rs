@@ -10,7 +10,6 @@
 //! the pure rules of a round's steps. Each step has a folder in `steps/`, and `state/` holds what they share. [`Engine::round`] runs the
 //! steps, and this file connects it to the network.
 
-mod auto_assign;
 mod bus_loops;
 pub mod chargers;
 pub mod clock;
@@ -47,7 +46,6 @@ use service::{Heartbeat, Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
-pub use auto_assign::AssignmentArgs;
 pub use config::Config;
 pub use steps::advance::rule as advance;
 pub use steps::charge::rule as charging;
@@ -85,8 +83,7 @@ pub fn run(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdown: S
 async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdown: Shutdown) -> anyhow::Result<()> {
     let access = Access::new(Config::NAME, &config.door, KeySource::Optional(Some(&config.kv_url)))?;
     let kv = access.kv(&config.kv_url, Options::default())?;
-    let auto_assign = auto_assign::is_on()?;
-    if !auto_assign {
+    if !config.auto_assign {
         tracing::info!("automatic assignment is off; orders wait for PUT /deliveries/ID/assignment");
     }
     let metrics = Metrics::new("dispatcher");
@@ -109,7 +106,7 @@ async fn serve(config: Config, listener: TcpListener, bus: Arc<dyn Bus>, shutdow
     })
     .repositioning(config.reposition)
     .locking(config.assign_locks)
-    .assigning_automatically(auto_assign)
+    .assigning_automatically(config.auto_assign)
     .gated(&kv)
     .traced(tracer.clone());
     let tick = Duration::from_millis(config.assigner_tick_ms);

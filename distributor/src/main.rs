@@ -4,5 +4,5 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     allocator::disable_huge_pages();
-    service::program::serve::<distributor::Config, _, _>(distributor::run)
+    service::program::serve(service::settings::parse(), distributor::run)
 }

@@ -4,5 +4,5 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     allocator::disable_huge_pages();
-    service::program::serve::<drone_sim::Config, _, _>(drone_sim::run_with_rabbit)
+    service::program::serve(service::settings::parse(), drone_sim::run_with_rabbit)
 }

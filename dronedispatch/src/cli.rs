@@ -2,13 +2,11 @@
 
 pub(crate) mod up;
 
-use clap::{CommandFactory as _, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 use service::settings::help::CommandGroup;
 
 pub use self::up::{Orders, UpArgs};
 use crate::{check, extras};
-
-const ORDERGEN_ABOUT: &str = "Send synthetic orders, like the program of that name";
 
 /// How the help groups long lists of commands.
 pub const COMMAND_GROUPS: &[CommandGroup] = &[
@@ -51,8 +49,6 @@ pub const COMMAND_GROUPS: &[CommandGroup] = &[
 /// list.
 #[derive(Debug, Parser)]
 #[command(name = "dronedispatch", version, args_conflicts_with_subcommands = true, after_help = extras::NOTICE)]
-// The released `Command` cannot gain a variant, so `main` looks for these subcommands itself.
-#[command(subcommands = [check::Args::command(), ordergen::Config::command().about(ORDERGEN_ABOUT)])]
 pub struct Cli {
     /// The command to run; `up` by default.
     #[command(subcommand)]
@@ -65,16 +61,14 @@ pub struct Cli {
 /// What the command can do.
 #[derive(Debug, Subcommand)]
 #[expect(clippy::large_enum_variant, reason = "a program has only one")]
+#[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
 pub enum Command {
     /// Run the whole system in this process (the default)
     Up(UpArgs),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
-    #[cfg_attr(feature = "full", command(arg = extras::dispatch_bench::Origins::flag()))]
     Simulate(Box<extras::dispatch_bench::Args>),
     /// Save the KV, webhooks and workflows of a running installation to a file
     #[cfg_attr(not(feature = "full"), command(about = "Not in this demo build"))]
-    #[cfg_attr(feature = "full", command(arg = extras::backup::from_nodes_flag()))]
-    Backup(Box<extras::backup::Args>),
+    Backup(Box<extras::backup::SaveArgs>),
     /// Restore a backup into an empty installation
     #[cfg_attr(not(feature = "full"), command(about = "Not in this demo build"))]
     Restore(Box<extras::backup::Args>),
@@ -82,50 +76,36 @@ pub enum Command {
     #[command(subcommand)]
     #[cfg_attr(not(feature = "full"), command(about = "Not in this demo build"))]
     Bench(Bench),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Key(Box<operator_tools::keys::Args>),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Audit(Box<extras::audit::Args>),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Alerts(Box<operator_tools::alerts::Args>),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Certs(Box<extras::certs::Args>),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     City(Box<operator_tools::city::Args>),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Doctor(Box<extras::doctor::Args>),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Fleet(Box<operator_tools::fleet::Args>),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Kv(Box<operator_tools::kv::Args>),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     NewClusterId(crate::new_cluster_id::Args),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Receive(Box<extras::receive::Args>),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Ring(Box<operator_tools::ring::Args>),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Slo(Box<extras::slo::Args>),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     SloWatch(Box<extras::slo_watch::Args>),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
-    Steps(crate::steps::Args),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
+    Steps(steps::Args),
     Top(Box<extras::top::Args>),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Webhooks(Box<extras::webhooks::Args>),
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Workflow(Box<extras::workflow::Args>),
     /// Print a shell completion script
     Completions {
         /// Target shell
         shell: clap_complete::Shell,
     },
+    Check(check::Args),
+    #[command(about = "Send synthetic orders, like the program of that name")]
+    Ordergen(Box<ordergen::Config>),
 }
 
 /// What can be measured.
 #[derive(Debug, Subcommand)]
+#[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
 pub enum Bench {
-    #[expect(missing_docs, reason = "the settings' own docs are what --help shows")]
     Kv(Box<extras::kv_bench::Args>),
 }

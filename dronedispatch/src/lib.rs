@@ -13,7 +13,7 @@
 //! - [`system`]: starts every service, and stops them in an order that loses nothing
 //! - [`ports`]: the listeners of all services
 //! - [`ring`]: reads and changes the ring of the process's own KV
-//! - [`new_cluster_id`], [`steps`]: the commands of those names
+//! - [`new_cluster_id`]: the command of that name
 //! - `check`: judges a student's coordinator
 //! - [`cli`]: the settings
 //! - `extras`: what the demo build lacks
@@ -30,65 +30,25 @@ pub mod ports;
 pub mod ring;
 mod security;
 pub mod status;
-pub mod steps;
 pub mod system;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
+use clap::CommandFactory as _;
 use service::Shutdown;
-use service::program::Program as _;
 use service::settings::{CommonArgs, exit_with};
 
 use crate::cli::up::UpArgs;
 use crate::cli::{Bench, Cli, Command};
 
-/// The command line.
-enum Invocation {
-    /// A command of [`Cli`]. The matches also hold the flags that have no field there.
-    Cli(Box<Cli>, ArgMatches),
-    Check(check::Args),
-    Ordergen(Box<ordergen::Config>),
-}
-
-impl Parser for Invocation {}
-
-impl CommandFactory for Invocation {
-    fn command() -> clap::Command {
-        Cli::command()
-    }
-
-    fn command_for_update() -> clap::Command {
-        Cli::command_for_update()
-    }
-}
-
-impl FromArgMatches for Invocation {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        match matches.subcommand() {
-            Some((check::NAME, matches)) => check::Args::from_arg_matches(matches).map(Self::Check),
-            Some((ordergen::Config::NAME, matches)) => FromArgMatches::from_arg_matches(matches).map(Self::Ordergen),
-            _ => Ok(Self::Cli(Box::new(Cli::from_arg_matches(matches)?), matches.clone())),
-        }
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        Self::from_arg_matches(matches).map(|parsed| *self = parsed)
-    }
-}
-
 /// The program.
 pub fn main() -> ExitCode {
-    let (Cli { command, up }, matches) = match service::settings::parse_with_groups(cli::COMMAND_GROUPS) {
-        Invocation::Cli(cli, matches) => (*cli, matches),
-        Invocation::Check(args) => return check::main(&args),
-        Invocation::Ordergen(config) => return service::program::start(*config, ordergen::run_and_report),
-    };
+    let Cli { command, up } = service::settings::parse_with_groups(cli::COMMAND_GROUPS);
     let result = match command.unwrap_or(Command::Up(up)) {
         Command::Up(args) => run_up(&args),
         Command::NewClusterId(args) => new_cluster_id::main(&args),
-        Command::Simulate(args) => extras::simulate(&args, &matches),
+        Command::Simulate(args) => extras::dispatch_bench::main(&args),
         Command::Bench(Bench::Kv(args)) => extras::kv_bench::main(&args),
         Command::Backup(args) => return extras::backup::backup(&args),
         Command::Restore(args) => return extras::backup::restore(&args),
@@ -104,10 +64,12 @@ pub fn main() -> ExitCode {
         Command::Ring(args) => return operator_tools::ring::main(&args),
         Command::Webhooks(args) => return extras::webhooks::main(&args),
         Command::Workflow(args) => return extras::workflow::main(&args),
-        Command::Slo(args) => return extras::check_slo(&args, &matches),
+        Command::Slo(args) => return extras::slo::main(&args),
         Command::SloWatch(args) => return extras::slo_watch::main(&args),
         Command::Steps(args) => return steps::main(&args),
         Command::Top(args) => return extras::top::main(&args),
+        Command::Check(args) => return check::main(&args),
+        Command::Ordergen(config) => return service::program::work(*config, ordergen::run_and_report),
         Command::Completions { shell } => {
             let written = std::io::Write::write_all(&mut std::io::stdout(), &completions(shell));
             return operator_tools::ended(written.map(|()| 0).map_err(anyhow::Error::from), 1);
@@ -133,6 +95,7 @@ fn completions(shell: clap_complete::Shell) -> Vec<u8> {
 
 fn run_up(args: &UpArgs) -> anyhow::Result<()> {
     allocator::disable_huge_pages();
+    service::memory::set_limit(args.door.service_memory);
     let common =
         CommonArgs { worker_threads: None, log: args.log.clone(), log_format: args.log_format, check_health: false };
     if let Err(error) = service::logging::stderr::init_queued(&common, Box::new(status::log_writer())) {
@@ -151,6 +114,8 @@ fn run_up(args: &UpArgs) -> anyhow::Result<()> {
 /// Checks that the flags of the two spellings (`dronedispatch --x` and `dronedispatch up --x`) are the same.
 #[cfg(all(test, feature = "full"))]
 mod tests {
+    use clap::FromArgMatches as _;
+
     use super::*;
 
     #[test]
@@ -167,6 +132,10 @@ mod tests {
         assert!(matches!(bench, Some(Command::Bench(Bench::Kv(args))) if args.url.is_some()));
         let simulate = parse(&["dronedispatch", "simulate", "--drones", "7", "--json"]).command;
         assert!(matches!(simulate, Some(Command::Simulate(args)) if args.drones == Some(7) && args.json));
+        let from_nodes = |command| Cli::command().try_get_matches_from(["dronedispatch", command, "-", "--from-nodes", "http://a:1,http://b:1"]);
+        let backup = from_nodes("backup").unwrap();
+        assert_eq!(backup.subcommand_matches("backup").unwrap().get_raw("from_nodes").unwrap().len(), 2);
+        assert!(from_nodes("restore").is_err());
         let shells = parse(&["dronedispatch", "completions", "zsh"]).command;
         assert!(matches!(shells, Some(Command::Completions { .. })));
         let slo = parse(&["dronedispatch", "slo", "-", "--follow", "--window", "15m"]).command;

@@ -253,7 +253,8 @@ impl Services<'_> {
         let names = ("dispatcher".to_owned(), "dispatcher");
         let switch_of = switch(&mut board, names, &listeners.dispatcher, chaos::SERVICE_ACTIONS, None)?;
         let (flag, kv_url, bus) = self.connections(board.as_deref(), switch_of.as_ref()).await?;
-        let mut config: dispatcher::Config = settings("dispatcher", [(flag, kv_url), drones()])?;
+        let auto_assign = ("--auto-assign", OsString::from(u8::from(args.auto_assign).to_string()));
+        let mut config: dispatcher::Config = settings("dispatcher", [(flag, kv_url), drones(), auto_assign])?;
         config.door = door(args, switch_of.as_ref());
         let lost_sec = config.drone_lost_sec;
         workers.start_switched("dispatcher", listeners.dispatcher, switch_of, move |listener, stop| {

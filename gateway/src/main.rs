@@ -4,5 +4,5 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     allocator::disable_huge_pages();
-    service::program::serve::<gateway::Config, _, _>(gateway::run_with_rabbit)
+    service::program::serve(service::settings::parse(), gateway::run_with_rabbit)
 }

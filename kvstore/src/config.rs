@@ -33,14 +33,9 @@ pub struct Config {
     pub max_cache_items: usize,
 
     /// Maximum cache size in bytes, including keys and overhead; 0 disables the cache. The default is at most an eighth
-    /// of SERVICE_MEMORY
-    #[arg(
-        long,
-        env = "MAX_CACHE_SIZE_BYTES",
-        default_value_t = scaled(FULL_CACHE_BYTES),
-        value_name = "BYTES"
-    )]
-    pub max_cache_size_bytes: usize,
+    /// of SERVICE_MEMORY [default: 33554432]
+    #[arg(long, env = "MAX_CACHE_SIZE_BYTES", value_name = "BYTES")]
+    pub max_cache_size_bytes: Option<usize>,
 
     /// Disk space reserved so that a full disk still serves reads, deletes and locks, bytes; at least 1048576, capped
     /// at an eighth of the file system; 0 disables the reserve
@@ -91,6 +86,13 @@ pub struct Config {
     pub common: CommonArgs,
 }
 
+impl Config {
+    /// `MAX_CACHE_SIZE_BYTES`, or its default for the memory of this process.
+    pub(crate) fn cache_bytes(&self) -> usize {
+        self.max_cache_size_bytes.unwrap_or_else(|| scaled(FULL_CACHE_BYTES))
+    }
+}
+
 impl Program for Config {
     const NAME: &'static str = "kvstore";
 
@@ -139,7 +141,7 @@ mod tests {
     fn defaults_are_the_documented_ones() {
         let config: Config = try_parse_from(["kvstore"]).unwrap();
         assert_eq!(config.db_file, PathBuf::from("/data/kv_store.db"));
-        assert_eq!((config.max_cache_items, config.max_cache_size_bytes), (10_000, 33_554_432));
+        assert_eq!((config.max_cache_items, config.cache_bytes()), (10_000, 33_554_432));
         assert_eq!((config.max_value_bytes, config.max_clock_skew_ms), (1_048_576, 500));
         assert_eq!(config.disk_reserve_bytes, 33_554_432);
         assert_eq!(config.listen.to_string(), "0.0.0.0:9000");

@@ -51,7 +51,7 @@ impl Node {
         let access = Access::new("kvstore", &config.door, KeySource::Optional(config.kv_url.as_deref()))?;
         let metrics = Metrics::new("kvstore");
         let options = StoreOptions {
-            cache: CacheLimits { items: config.max_cache_items, bytes: config.max_cache_size_bytes },
+            cache: CacheLimits { items: config.max_cache_items, bytes: config.cache_bytes() },
             max_clock_skew_ms: config.max_clock_skew_ms,
             wall,
             new_incarnation: rand::random(),

@@ -189,10 +189,10 @@ impl Config {
                 format!("bytes that are, with LB_MAX_URI_BYTES, at most {HEAD_AND_URI_MAX_BYTES} (it is {head_bytes})"),
             ));
         }
-        if limits.lb_replay_memory_bytes < limits.lb_replay_body_bytes {
+        if limits.replay_memory_bytes() < limits.lb_replay_body_bytes {
             return Err(SettingError::new(
                 "LB_REPLAY_MEMORY_BYTES (--lb-replay-memory-bytes)",
-                limits.lb_replay_memory_bytes,
+                limits.replay_memory_bytes(),
                 format!("at least LB_REPLAY_BODY_BYTES, which is {}", limits.lb_replay_body_bytes),
             ));
         }

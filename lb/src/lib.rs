@@ -122,7 +122,7 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
             "LB_MAX_CONNECTIONS is {setting}, but the limit on open files (ulimit -Hn) allows only {allowed}"
         );
     }
-    let replay_bytes = config.limits.lb_replay_memory_bytes;
+    let replay_bytes = config.limits.replay_memory_bytes();
     if replay_bytes > hard_limit_bytes() / 2 {
         tracing::warn!("LB_REPLAY_MEMORY_BYTES is {replay_bytes}, more than half of the memory (SERVICE_MEMORY)");
     }
@@ -185,7 +185,7 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
         access,
         entrance,
         budget: Budget::of_process(),
-        replay_memory: Arc::new(ReplayMemory::new(config.limits.lb_replay_memory_bytes)),
+        replay_memory: Arc::new(ReplayMemory::new(config.limits.replay_memory_bytes())),
         log: log.clone(),
         tracer,
         metrics: Arc::clone(&metrics),

@@ -3,5 +3,5 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    service::program::serve(lb::run)
+    service::program::serve(service::settings::parse(), lb::run)
 }

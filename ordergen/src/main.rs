@@ -4,5 +4,5 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     allocator::disable_huge_pages();
-    service::program::work(ordergen::run_and_report)
+    service::program::work(service::settings::parse(), ordergen::run_and_report)
 }

@@ -4,5 +4,5 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     allocator::disable_huge_pages();
-    service::program::serve::<workflow::Config, _, _>(workflow::run)
+    service::program::serve(service::settings::parse(), workflow::run)
 }

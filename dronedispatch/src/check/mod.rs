@@ -33,16 +33,13 @@ use self::report::Failure;
 use self::schedules::{MAX_DEPTH, STAGES, Schedule, of_stage};
 use self::stages::{Examiner, Passed, Stop};
 
-pub(crate) const NAME: &str = "check";
-
 /// Judge your own coordinator, in any language, on three real kvstores
 ///
 /// Starts two copies of the command with the variables LISTEN and BACKENDS, and sends them operations while their requests to the
 /// nodes are lost and delayed. The assignment is docs/learn/coordinator.md. Exit code: 0 for a pass, 1 for a wrong result or missing
 /// progress, 2 for no verdict.
-#[derive(Debug, clap::Parser)]
-#[command(name = NAME)]
-pub(crate) struct Args {
+#[derive(Debug, clap::Args)]
+pub struct Args {
     /// Stop after this stage, from 1 to 5; by default, all run until one fails
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=STAGES.len() as i64))]
     stage: Option<u8>,
@@ -103,7 +100,7 @@ pub(crate) fn main(args: &Args) -> ExitCode {
             });
             let choice =
                 if is_repeatable { format!("--schedule {}", failure.schedule) } else { format!("--stage {stage}") };
-            failure.repeat = format!("{own} {NAME} {choice} -- {command}");
+            failure.repeat = format!("{own} check {choice} -- {command}");
             let Failure { lesson, repeat, .. } = &*failure;
             let title = STAGES[stage - 1];
             args.print(&format!(

@@ -4,9 +4,8 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args, ValueEnum};
-use dispatcher::AssignmentArgs;
 use service::origin_check::DoorArgs;
-use service::settings::{LogFormat, added, switch};
+use service::settings::{LogFormat, switch};
 
 /// Who makes orders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -19,7 +18,6 @@ pub enum Orders {
 
 /// The settings of `up`.
 #[derive(Debug, Clone, Args)]
-#[command(args = added::flags::<AssignmentArgs>().into_iter().map(|flag| flag.help_heading("Services")))]
 pub struct UpArgs {
     /// Folder for persistent data; it is created readable only by its owner
     #[arg(long, env = "DATA_DIR", default_value = "./data", value_name = "FOLDER")]
@@ -54,6 +52,12 @@ pub struct UpArgs {
     #[arg(long, env = "GATEWAYS", default_value = "3", value_parser = gateways, value_name = "N",
         help_heading = "Services")]
     pub gateways: usize,
+
+    /// 0 gives an order a drone only on request; charging and missions go on. Must be the same for all dispatchers. See
+    /// docs/fleet/your-own-policy.md
+    #[arg(long, env = "AUTO_ASSIGN", default_value = "1", value_parser = switch, action = ArgAction::Set, value_name = "1|0",
+        help_heading = "Services")]
+    pub auto_assign: bool,
 
     /// Use RabbitMQ instead of the in-process bus: comma-separated URLs, amqp://host:port/vhost
     #[arg(long, env = "RABBIT_URL", value_name = "URL", hide_env_values = true, help_heading = "Message bus")]

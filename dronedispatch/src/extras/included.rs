@@ -22,17 +22,6 @@ const WORKFLOW_PATHS: [&str; 5] =
 /// What this build lacks.
 pub(crate) const NOTICE: Option<&str> = None;
 
-/// Runs `simulate`. `matches` are those of the whole command line.
-pub(crate) fn simulate(args: &dispatch_bench::Args, matches: &clap::ArgMatches) -> anyhow::Result<()> {
-    let origins = matches.subcommand_matches("simulate").map(dispatch_bench::Origins::from_matches);
-    dispatch_bench::main_with_origins(args, origins.unwrap_or_default())
-}
-
-/// Runs `slo`. `matches` are those of the whole command line.
-pub(crate) fn check_slo(args: &slo::Args, matches: &clap::ArgMatches) -> std::process::ExitCode {
-    operator_tools::slo::many_files::main(args, matches.subcommand_matches("slo").unwrap_or(matches))
-}
-
 /// This build can use any data folder.
 pub(crate) fn check_data_dir(_: &Path) -> anyhow::Result<()> {
     Ok(())

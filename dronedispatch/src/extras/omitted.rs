@@ -36,38 +36,30 @@ pub struct AnyArgs {
 
 /// Declares a module for each tool, whose entry points only print an error.
 macro_rules! omitted {
-    ($($tool:ident { $($entry:ident: $command:literal),+ } -> $result:ty;)+) => {$(
-        pub(crate) mod $tool {
-            pub(crate) use super::AnyArgs as Args;
+    ($($tool:ident { $($entry:ident($args:ident): $command:literal),+ } -> $result:ty;)+) => {$(
+        pub(crate) mod $tool {$(
+            pub(crate) use super::AnyArgs as $args;
 
-            $(pub(crate) fn $entry(_: &Args) -> $result {
+            pub(crate) fn $entry(_: &$args) -> $result {
                 super::exit_with(&super::lacks(concat!("command `", $command, "`")))
-            })+
-        }
+            }
+        )+}
     )+};
 }
 
 omitted! {
-    audit { main: "audit" } -> super::ExitCode;
-    backup { backup: "backup", restore: "restore" } -> super::ExitCode;
-    certs { main: "certs" } -> super::ExitCode;
-    dispatch_bench { main: "simulate" } -> anyhow::Result<()>;
-    doctor { main: "doctor" } -> super::ExitCode;
-    kv_bench { main: "bench" } -> anyhow::Result<()>;
-    receive { main: "receive" } -> super::ExitCode;
-    slo { main: "slo" } -> super::ExitCode;
-    slo_watch { main: "slo-watch" } -> super::ExitCode;
-    top { main: "top" } -> super::ExitCode;
-    webhooks { main: "webhooks" } -> super::ExitCode;
-    workflow { main: "workflow" } -> super::ExitCode;
-}
-
-pub(crate) fn simulate(args: &AnyArgs, _: &clap::ArgMatches) -> anyhow::Result<()> {
-    dispatch_bench::main(args)
-}
-
-pub(crate) fn check_slo(args: &AnyArgs, _: &clap::ArgMatches) -> ExitCode {
-    slo::main(args)
+    audit { main(Args): "audit" } -> super::ExitCode;
+    backup { backup(SaveArgs): "backup", restore(Args): "restore" } -> super::ExitCode;
+    certs { main(Args): "certs" } -> super::ExitCode;
+    dispatch_bench { main(Args): "simulate" } -> anyhow::Result<()>;
+    doctor { main(Args): "doctor" } -> super::ExitCode;
+    kv_bench { main(Args): "bench" } -> anyhow::Result<()>;
+    receive { main(Args): "receive" } -> super::ExitCode;
+    slo { main(Args): "slo" } -> super::ExitCode;
+    slo_watch { main(Args): "slo-watch" } -> super::ExitCode;
+    top { main(Args): "top" } -> super::ExitCode;
+    webhooks { main(Args): "webhooks" } -> super::ExitCode;
+    workflow { main(Args): "workflow" } -> super::ExitCode;
 }
 
 /// Rejects the folder of a full installation. Its orders would go on without their webhooks and workflows, and a backup of the

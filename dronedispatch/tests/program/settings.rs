@@ -46,7 +46,7 @@ fn a_service_in_one_process_is_not_told_of_flags_that_are_not_there() {
 }
 
 #[test]
-fn settings_without_a_field_are_checked_like_the_others() {
+fn settings_that_are_passed_on_to_the_services_are_checked_at_once() {
     let folder = tempfile::tempdir().unwrap();
     let up = ["up", "--port-base", "0", "--data-dir", folder.path().to_str().unwrap()];
     for (variable, flag) in [("AUTO_ASSIGN", "--auto-assign"), ("SERVICE_MEMORY", "--service-memory")] {

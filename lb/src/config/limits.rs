@@ -7,6 +7,9 @@ use service::settings::at_least_one;
 use super::Config;
 use crate::limits::Limits;
 
+/// The default of `LB_REPLAY_MEMORY_BYTES` in a process with enough memory.
+const FULL_REPLAY_MEMORY_BYTES: usize = 64 << 20;
+
 /// Limits on the number and size of connections and requests.
 #[derive(Debug, Clone, Args)]
 pub struct LimitArgs {
@@ -57,20 +60,21 @@ pub struct LimitArgs {
     pub lb_replay_body_bytes: usize,
 
     /// Total memory for buffered request bodies, bytes; when it is exhausted, bodies are streamed. The default is at
-    /// most a quarter of SERVICE_MEMORY
-    #[arg(
-        long,
-        env = "LB_REPLAY_MEMORY_BYTES",
-        default_value_t = service::memory::scaled(64 << 20),
-        value_name = "BYTES",
-        help_heading = "Retries"
-    )]
-    pub lb_replay_memory_bytes: usize,
+    /// most a quarter of SERVICE_MEMORY [default: 67108864]
+    #[arg(long, env = "LB_REPLAY_MEMORY_BYTES", value_name = "BYTES", help_heading = "Retries")]
+    pub lb_replay_memory_bytes: Option<usize>,
 
     /// Idle connections that each worker keeps to each gateway
     #[arg(long, env = "LB_IDLE_PER_GATEWAY", default_value = "512", value_parser = at_least_one, value_name = "N",
         help_heading = "Limits")]
     pub lb_idle_per_gateway: usize,
+}
+
+impl LimitArgs {
+    /// `LB_REPLAY_MEMORY_BYTES`, or its default for the memory of this process.
+    pub(crate) fn replay_memory_bytes(&self) -> usize {
+        self.lb_replay_memory_bytes.unwrap_or_else(|| service::memory::scaled(FULL_REPLAY_MEMORY_BYTES))
+    }
 }
 
 impl From<&Config> for Limits {

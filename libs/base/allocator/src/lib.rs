@@ -18,7 +18,7 @@ pub fn disable_huge_pages() {
 
 /// Makes the allocator return free memory at once, instead of after a second in which it can take as much again as the live data.
 ///
-/// mimalloc reads this option before `main`, and has no safe way to set it later, so the program replaces itself. Call it first in `main`.
+/// mimalloc reads this option before `main`, and has no safe way to set it later, so the program replaces itself. Call it early in `main`.
 #[cfg(unix)]
 pub fn return_memory_at_once() {
     use std::os::unix::process::CommandExt as _;

@@ -18,8 +18,7 @@ use clap::Args;
 use http::StatusCode;
 
 use crate::auth::SecurityArgs;
-use crate::memory::MemoryArgs;
-use crate::settings::added;
+use crate::memory::parse_limit;
 
 /// Default port of HTTP.
 const HTTP_PORT: u16 = 80;
@@ -37,10 +36,8 @@ const METHODS: &str = "GET, HEAD, POST, PUT, PATCH, DELETE";
 /// How long a browser may cache the permission, in seconds.
 const PREFLIGHT_KEPT_SEC: &str = "600";
 
-/// The access settings of every server: allowed hosts and origins, keys and certificates.
+/// The settings of every server: allowed hosts and origins, keys and certificates, and the memory that it may use.
 #[derive(Debug, Clone, Default, Args)]
-// Only servers have a memory limit, and these are the settings that all servers share.
-#[command(args = added::flags::<MemoryArgs>())]
 pub struct DoorArgs {
     /// Comma-separated public host names of this server, and origins allowed to call it: `fleet.example`,
     /// `https://app.example`. Pages served from localhost are always allowed
@@ -56,6 +53,12 @@ pub struct DoorArgs {
     /// Keys and certificates.
     #[command(flatten)]
     pub security: SecurityArgs,
+
+    /// Memory limit of this process, at least 6m, such as 256m or 2g; it bounds admitted requests, caches and a kvstore's
+    /// records. 0 detects it from the cgroup or the machine
+    #[arg(long, env = "SERVICE_MEMORY", default_value = "0", value_parser = parse_limit, value_name = "SIZE",
+        help_heading = "Logging and runtime")]
+    pub service_memory: usize,
 }
 
 impl DoorArgs {

@@ -60,14 +60,13 @@ pub trait Program: Parser {
     }
 }
 
-/// The `main` of a server: reads settings, opens the port, runs until SIGINT or SIGTERM, and explains errors.
-pub fn serve<C, F, Fut>(run: F) -> ExitCode
+/// The `main` of a server: opens the port, runs until SIGINT or SIGTERM, and explains errors.
+pub fn serve<C, F, Fut>(config: C, run: F) -> ExitCode
 where
     C: Program,
     F: FnOnce(C, TcpListener, Shutdown) -> Fut,
     Fut: Future<Output = anyhow::Result<()>>,
 {
-    let config: C = settings::parse();
     let Some(addr) = config.listen() else { settings::exit_with("this program does not listen") };
     if config.common().check_health {
         return match check_health(addr, config.door()) {
@@ -75,7 +74,7 @@ where
             Err(error) => fail(&format!("{} on {addr} is not ready: {error:#}", C::NAME)),
         };
     }
-    start(config, |config, shutdown| async move {
+    work(config, |config, shutdown| async move {
         let listener = net::bind(C::NAME, addr, "choose another with LISTEN (--listen ADDRESS:PORT)").await?;
         announce(C::NAME, &listener);
         if let Some(door) = config.door() {
@@ -86,27 +85,18 @@ where
 }
 
 /// The `main` of a program that does not listen.
-pub fn work<C, F, Fut>(run: F) -> ExitCode
+pub fn work<C, F, Fut>(config: C, run: F) -> ExitCode
 where
     C: Program,
     F: FnOnce(C, Shutdown) -> Fut,
     Fut: Future<Output = anyhow::Result<()>>,
 {
-    let config: C = settings::parse();
-    start(config, run)
-}
-
-/// [`work`] with settings that are already parsed.
-pub fn start<C, F, Fut>(config: C, run: F) -> ExitCode
-where
-    C: Program,
-    F: FnOnce(C, Shutdown) -> Fut,
-    Fut: Future<Output = anyhow::Result<()>>,
-{
+    if let Some(door) = config.door() {
+        memory::set_limit(door.service_memory);
+    }
     let security = config.door().map_or(Ok(()), |door| door.security.validate());
     if let Err(error) = security
         .and_then(|()| config.validate())
-        .and_then(|()| memory::configured_limit().map(drop))
         .and_then(|()| logging::stderr::init_queued(config.common(), Box::new(io::stderr())))
     {
         settings::exit_with(&error.to_string());

@@ -8,7 +8,6 @@
 //! - Secret settings are declared with `hide_env_values = true`, see [`crate::secrets`].
 //! - `-h` is a short overview and `--help` is complete, see [`help`].
 
-pub mod added;
 pub mod help;
 mod parsers;
 pub mod secrets;
@@ -400,14 +399,6 @@ mod tests {
     use super::*;
 
     #[derive(Debug, Parser)]
-    struct Added {
-        /// Doors to open
-        #[arg(long, env = "TEST_DOORS", default_value = "1", value_parser = at_least_one)]
-        doors: usize,
-    }
-
-    #[derive(Debug, Parser)]
-    #[command(args = added::flags::<Added>())]
     struct Config {
         /// Farthest pick-up, km
         #[arg(long, env = "TEST_MAX_PICKUP_KM", default_value = "20", value_parser = positive)]
@@ -439,42 +430,6 @@ mod tests {
             let args: Vec<OsString> = line.split(' ').map(Into::into).collect();
             assert_eq!(called(&command, &args).get_name(), "show", "{line}");
         }
-    }
-
-    fn doors(line: &str) -> usize {
-        added::read_from::<Added>(line.split(' ')).unwrap().doors
-    }
-
-    #[test]
-    fn an_added_flag_is_found_among_the_others() {
-        assert_eq!(doors("test --url 2"), 1);
-        assert_eq!(doors("test --check-health --doors 2 --url 3"), 2);
-        assert_eq!(doors("test up --url=a --doors=2 3"), 2);
-        assert_eq!(doors("test --doors-max 2 --url=--doors=2 doors 2"), 1);
-        assert_eq!(doors("test lock -- other --doors 2"), 1);
-    }
-
-    #[test]
-    fn the_program_checks_and_documents_an_added_setting() {
-        let line = ["test", "--url", "a", "--doors", "0"];
-        let error = try_parse_from::<Config>(line).unwrap_err().to_string();
-        assert!(error.starts_with("TEST_DOORS (--doors): got \"0\""), "{error}");
-        assert_eq!(added::read_from::<Added>(line).unwrap_err().to_string(), error);
-        let help = try_parse_from::<Config>(["test", "--help"]).unwrap_err().to_string();
-        assert!(help.find("Doors to open") > help.find("Where the door is"), "{help}");
-    }
-
-    #[test]
-    fn an_added_setting_has_a_variable() {
-        passes_with("an_added_flag_is_found_among_the_others", &[("TEST_DOORS", "")]);
-        passes_with("an_added_flag_overrides_its_variable", &[("TEST_DOORS", "5")]);
-    }
-
-    #[test]
-    #[ignore = "another test runs it, in an environment of its own"]
-    fn an_added_flag_overrides_its_variable() {
-        assert_eq!(added::read::<Added>().unwrap().doors, 5);
-        assert_eq!(doors("test --doors 2"), 2);
     }
 
     #[test]

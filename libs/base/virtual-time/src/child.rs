@@ -77,8 +77,6 @@ impl Runner {
             .envs([FOLDER_VARIABLE, "TMPDIR"].map(|name| (name, folder.path())))
             // Virtual time is the same on every machine.
             .env("JUDGE_SPEED", "1")
-            // The memory of the real process must not influence the run.
-            .env("SERVICE_MEMORY", "64g")
             .envs(env::vars().filter(|(name, _)| name == "LLVM_PROFILE_FILE"))
             .envs(log.map(|filter| ("LOG", filter)))
             .output()

@@ -36,7 +36,7 @@ use http::HeaderValue;
 use http_client::{Credentials, Tls};
 use kv_client::{Kv, KvError, Options};
 use service::Tasks;
-use service::auth::{DEFAULT_TENANT, Guard, Right, issuer_tls};
+use service::auth::{DEFAULT_TENANT, Guard, Right};
 use service::clock::{WallClock, system_clock};
 use service::http::{ApiError, Limits, Routes};
 use service::origin_check::DoorArgs;
@@ -97,7 +97,7 @@ impl Access {
             credentials.authorization = Some(secret.authorization(name, DEFAULT_TENANT));
             let kv = source.client(credentials.clone())?;
             let for_issuer =
-                Credentials { authorization: None, tls: issuer_tls()?.unwrap_or_else(|| credentials.tls.clone()) };
+                Credentials { authorization: None, tls: settings.issuer_tls()?.unwrap_or_else(|| credentials.tls.clone()) };
             authenticator = Some(Arc::new(Authenticator::new(name, settings, secret, kv, &for_issuer, clock)));
         }
         Ok(Self {

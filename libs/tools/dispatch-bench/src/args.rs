@@ -1,11 +1,15 @@
 //! The settings of `dronedispatch simulate`.
 
+use std::num::NonZero;
 use std::path::PathBuf;
 
 use anyhow::bail;
+use clap::builder::TypedValueParser as _;
 use clap::{Args as ClapArgs, ValueEnum};
 use dispatch_sim::{Arrivals, Reference};
 use domain::no_fly::NoFlyArgs;
+
+use crate::origins::Origins;
 
 /// Most drones.
 const DRONES_MAX: usize = 10_000;
@@ -27,6 +31,9 @@ pub(crate) const TOP_UP_BELOW_PCT: u8 = 80;
 
 /// Most seeds in one run.
 const SEEDS_MAX: u64 = 1_000;
+
+/// Most depots. More are as good as uniform origins.
+const DEPOTS_MAX: i64 = 1_000;
 
 /// Longest simulated time: a year.
 const HOURS_MAX: f64 = 8_760.0;
@@ -129,6 +136,10 @@ pub struct Args {
     #[arg(long, default_value = "poisson", value_parser = orders, value_name = "poisson|bursty|burst|N|FILE")]
     pub orders: Orders,
 
+    /// Number of depots at which random orders start, 1 to 1000 [default: orders start anywhere]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=DEPOTS_MAX).try_map(NonZero::<u16>::try_from), value_name = "N")]
+    pub depots: Option<NonZero<u16>>,
+
     /// Hours during which orders are placed, at most 8760 [default: 12000 orders, or the whole file]
     #[arg(long, value_parser = hours, value_name = "H")]
     pub hours: Option<f64>,
@@ -194,6 +205,11 @@ pub enum Battery {
 }
 
 impl Args {
+    /// Where random orders start.
+    pub(crate) fn origins(&self) -> Origins {
+        self.depots.map_or(Origins::Uniform, Origins::Depots)
+    }
+
     /// The world that the settings describe, with random orders.
     #[must_use]
     pub fn reference(&self, seed: u64) -> Reference {

@@ -55,24 +55,18 @@ const DRAW_EVERY: Duration = Duration::from_millis(200);
 /// that is a terminal.
 ///
 /// # Errors
-/// If a policy made an infeasible plan or never served an order, or if a file cannot be read or written.
+/// If a policy made an infeasible plan or never served an order, if a file cannot be read or written, or if depots are combined with
+/// an order file.
 pub fn main(args: &Args) -> anyhow::Result<()> {
-    main_with_origins(args, Origins::Uniform)
-}
-
-/// Like [`main`], with random orders that start at `origins`.
-///
-/// # Errors
-/// Like [`main`]. Also if depots are combined with an order file.
-pub fn main_with_origins(args: &Args, origins: Origins) -> anyhow::Result<()> {
-    let text = output(args, origins)?;
+    let text = output(args)?;
     // The reader of a pipe may stop early, which is no error.
     let _ = std::io::stdout().write_all(text.as_bytes());
     Ok(())
 }
 
 /// Runs the command and returns what it prints.
-fn output(args: &Args, origins: Origins) -> anyhow::Result<String> {
+fn output(args: &Args) -> anyhow::Result<String> {
+    let origins = args.origins();
     let listed = match &args.orders {
         Orders::Random(..) => None,
         Orders::File(path) if origins != Origins::Uniform => {

@@ -2,16 +2,9 @@
 
 use std::num::NonZero;
 
-use clap::builder::TypedValueParser as _;
-use clap::{Arg, ArgMatches, value_parser};
 use dispatch_sim::orders::{MEAN_DISTANCE_IN_UNIT_SQUARE, TRIES};
 use dispatch_sim::policy::coverage::LATTICE;
 use dispatch_sim::{Demand, Point};
-
-const FLAG: &str = "depots";
-
-/// Most depots. More are as good as uniform origins.
-const DEPOTS_MAX: i64 = 1_000;
 
 /// The distribution of the origins of random orders.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -24,23 +17,6 @@ pub enum Origins {
 }
 
 impl Origins {
-    /// The flag `--depots`. It is not in [`Args`](crate::Args), where a new field would break struct literals.
-    #[must_use]
-    pub fn flag() -> Arg {
-        Arg::new(FLAG)
-            .long(FLAG)
-            .value_name("N")
-            .value_parser(value_parser!(u16).range(1..=DEPOTS_MAX).try_map(NonZero::<u16>::try_from))
-            .help_heading(None)
-            .help("Number of depots at which random orders start, 1 to 1000 [default: orders start anywhere]")
-    }
-
-    /// Reads the value from a command that has [`Self::flag`].
-    #[must_use]
-    pub fn from_matches(matches: &ArgMatches) -> Self {
-        matches.get_one(FLAG).copied().map_or(Self::Uniform, Self::Depots)
-    }
-
     /// The depots' positions; `None` if too few positions are free. They follow the Halton sequence, which spreads any number of
     /// points evenly. They do not depend on the seed, so that all seeds measure the same city.
     pub(crate) fn depots(self, square_km: f64, is_free: impl Fn(&Point) -> bool) -> Option<Vec<Point>> {

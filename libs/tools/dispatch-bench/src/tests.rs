@@ -10,7 +10,7 @@ use dispatch_sim::{Arrivals, Bounds, world};
 use super::report::about;
 
 use super::{
-    Args, OrderSource, Orders, Origins, PolicyChoice, Run, Scenario, Summary, benchmark, files, input, policies,
+    Args, OrderSource, Orders, Origins, PolicyChoice, Run, Scenario, Summary, benchmark, files, input, output, policies,
     summaries, svg, table,
 };
 
@@ -35,13 +35,8 @@ fn run(args: &Args) -> Vec<Run> {
     super::run(args, UNIFORM, &policies(args), |_| {}).unwrap()
 }
 
-fn output(args: &Args) -> anyhow::Result<String> {
-    super::output(args, Origins::Uniform)
-}
-
-fn depots(count: &str) -> Result<Origins, clap::Error> {
-    let command = clap::Command::new("simulate").arg(Origins::flag());
-    Ok(Origins::from_matches(&command.try_get_matches_from(["simulate", "--depots", count])?))
+fn depots(count: &str) -> Result<Origins, impl std::fmt::Debug + std::fmt::Display> {
+    parse(&["--depots", count]).map(|args| args.origins())
 }
 
 fn file(text: &str) -> tempfile::NamedTempFile {
@@ -465,7 +460,7 @@ fn depots_need_a_valid_count_and_random_orders() {
         assert!(depots(count).unwrap_err().to_string().contains("1..=1000"));
     }
     let orders = file("");
-    let args = parse(&["--orders", orders.path().to_str().unwrap()]).unwrap();
-    let error = super::output(&args, depots("3").unwrap()).unwrap_err();
+    let args = parse(&["--orders", orders.path().to_str().unwrap(), "--depots", "3"]).unwrap();
+    let error = output(&args).unwrap_err();
     assert!(error.to_string().starts_with("--depots: "), "{error}");
 }

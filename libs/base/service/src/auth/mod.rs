@@ -21,7 +21,7 @@ use axum::response::Response;
 pub use closed::{closed_marker_in, keep_closed};
 pub use principal::{Identity, Principal};
 pub use roles::{KvAccess, Right, Role};
-pub use settings::{ClientArgs, SecretArgs, SecurityArgs, TlsArgs, issuer_tls};
+pub use settings::{ClientArgs, SecretArgs, SecurityArgs, TlsArgs};
 pub use tenant::{DEFAULT_TENANT, TENANT_FIELD, belongs_to, check_tenant, tenant_of};
 
 /// The only service that may use [`Right::Replicate`]: the name in its key and in its certificate.

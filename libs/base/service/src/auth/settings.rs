@@ -2,19 +2,18 @@
 
 use std::path::PathBuf;
 
-use clap::{Arg, ArgAction, Args, Parser};
+use clap::{Arg, ArgAction, Args};
 use http_client::{Credentials, Url, bearer};
 use tls::{Files, PemFile, Tls};
 
 use crate::secrets::{Hidden, RANDOM_BYTES_MIN};
-use crate::settings::{SettingError, added, switch};
+use crate::settings::{SettingError, switch};
 
 /// The part of `--help` with these settings.
 const HEADING: &str = "Security";
 
 /// For every server.
 #[derive(Debug, Clone, Default, Args)]
-#[command(args = added::flags::<IssuerArgs>())]
 pub struct SecurityArgs {
     /// 1 requires a key for every request, 0 disables authentication. Unset is like 0, but logs a warning if other
     /// machines can reach the server, and secured data stays secured
@@ -43,6 +42,10 @@ pub struct SecurityArgs {
     #[arg(long, env = "JWT_TENANT_CLAIM", value_name = "CLAIM", help_heading = HEADING)]
     pub jwt_tenant_claim: Option<String>,
 
+    /// The private certificate authority of JWT_ISSUER (PEM); replaces the TLS settings for requests to the issuer
+    #[arg(long, env = "JWT_CA_FILE", value_name = "FILE", help_heading = HEADING)]
+    pub jwt_ca_file: Option<PathBuf>,
+
     /// Days to keep new audit log entries, 1 to 3650
     #[arg(long, env = "AUDIT_KEEP_DAYS", default_value_t = 90, value_parser = clap::value_parser!(u16).range(1..=3650),
         value_name = "DAYS", help_heading = HEADING)]
@@ -70,7 +73,7 @@ impl SecurityArgs {
             return Ok(());
         }
         self.secret.required()?;
-        issuer_tls()?;
+        self.issuer_tls()?;
         let is_url = |text| Url::parse(text).is_ok_and(|url| matches!(url.scheme(), "http" | "https"));
         match (&self.jwt_issuer, &self.jwt_audience) {
             (Some(issuer), _) if !is_url(issuer) => {
@@ -83,9 +86,18 @@ impl SecurityArgs {
         }
     }
 
+    /// The authorities of `JWT_CA_FILE`, if that is set. Unlike those in `TLS_CA`, they cannot vouch for a client or a service.
+    ///
+    /// # Errors
+    /// The file cannot be used.
+    pub fn issuer_tls(&self) -> Result<Option<Tls>, SettingError> {
+        let Some(path) = &self.jwt_ca_file else { return Ok(None) };
+        Ok(Some(Tls::trusting(PemFile::new("JWT_CA_FILE", path), None)?))
+    }
+
     /// Warns of a setting that needs another one. An error would stop installations that earlier releases have started.
     pub(crate) fn warn_if_unused(&self) {
-        let has_ca_file = added::read::<IssuerArgs>().is_ok_and(|issuer| issuer.jwt_ca_file.is_some());
+        let has_ca_file = self.jwt_ca_file.is_some();
         let need_secure = [
             ("JWT_ISSUER", self.jwt_issuer.is_some()),
             ("JWT_AUDIENCE", self.jwt_audience.is_some()),
@@ -122,23 +134,6 @@ impl SecurityArgs {
         }
         Ok(())
     }
-}
-
-/// How a server verifies the JWT issuer.
-#[derive(Debug, Parser)]
-struct IssuerArgs {
-    /// The private certificate authority of JWT_ISSUER (PEM); replaces the TLS settings for requests to the issuer
-    #[arg(long, env = "JWT_CA_FILE", value_name = "FILE", help_heading = HEADING)]
-    jwt_ca_file: Option<PathBuf>,
-}
-
-/// The authorities of `JWT_CA_FILE`, if that is set. Unlike those in `TLS_CA`, they cannot vouch for a client or a service.
-///
-/// # Errors
-/// The file cannot be used.
-pub fn issuer_tls() -> Result<Option<Tls>, SettingError> {
-    let path = added::read::<IssuerArgs>()?.jwt_ca_file;
-    Ok(path.map(|path| Tls::trusting(PemFile::new("JWT_CA_FILE", &path), None)).transpose()?)
 }
 
 /// For programs that derive their keys.

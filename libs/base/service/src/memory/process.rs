@@ -5,10 +5,6 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
-use clap::Parser;
-
-use crate::settings::{SettingError, added};
-
 /// Docker's lowest limit. A smaller number has probably lost its unit.
 const LIMIT_MIN_BYTES: usize = 6 << 20;
 /// Without a limit, a process assumes that it shares the machine with so many others, itself included.
@@ -18,23 +14,16 @@ const ASSUMED_MACHINE_KIB: usize = 8 << 20;
 /// Age at which the memory use is measured again.
 const SAMPLE_EVERY_MS: u64 = 5;
 
-/// The memory that a server may use.
-#[derive(Debug, Parser)]
-pub(crate) struct MemoryArgs {
-    /// Memory limit of this process, at least 6m, such as 256m or 2g; it bounds admitted requests, caches and a kvstore's
-    /// records. 0 detects it from the cgroup or the machine
-    #[arg(long, env = "SERVICE_MEMORY", default_value = "0", value_parser = parse_limit, value_name = "SIZE",
-        help_heading = "Logging and runtime")]
-    service_memory: usize,
+/// The value of `SERVICE_MEMORY`. It belongs to the process, because all servers in it share its memory.
+static CONFIGURED_BYTES: AtomicUsize = AtomicUsize::new(0);
+
+/// Sets the memory limit of this process; 0 detects it. Call it before any server starts, since they size their caches only once.
+pub fn set_limit(bytes: usize) {
+    CONFIGURED_BYTES.store(bytes, Ordering::Relaxed);
 }
 
-/// The limit in `SERVICE_MEMORY`, unless that is unset or 0.
-pub(crate) fn configured_limit() -> Result<Option<usize>, SettingError> {
-    let bytes = added::read::<MemoryArgs>()?.service_memory;
-    Ok((bytes > 0).then_some(bytes))
-}
-
-fn parse_limit(text: &str) -> Result<usize, &'static str> {
+/// Value parser of `SERVICE_MEMORY`.
+pub(crate) fn parse_limit(text: &str) -> Result<usize, &'static str> {
     match parse_size(text) {
         Some(bytes @ (0 | LIMIT_MIN_BYTES..)) => Ok(bytes),
         _ => Err("a size of at least 6m is expected, with a unit such as m or g"),
@@ -58,22 +47,22 @@ fn parse_size(text: &str) -> Option<usize> {
 }
 
 pub(super) fn limit_bytes() -> usize {
-    static LIMIT: LazyLock<usize> = LazyLock::new(|| limit_among(PROCESSES_PER_MACHINE));
-    *LIMIT
+    static DETECTED: LazyLock<usize> = LazyLock::new(|| system_limit(read, PROCESSES_PER_MACHINE));
+    configured_or(&DETECTED)
 }
 
 /// The memory beyond which this process would be killed: `SERVICE_MEMORY`, or else that of its cgroup, or else of the machine.
 #[must_use]
 pub fn hard_limit_bytes() -> usize {
-    static LIMIT: LazyLock<usize> = LazyLock::new(|| limit_among(1));
-    *LIMIT
+    static DETECTED: LazyLock<usize> = LazyLock::new(|| system_limit(read, 1));
+    configured_or(&DETECTED)
 }
 
-/// The configured limit, or else the [`system_limit`].
-fn limit_among(processes: usize) -> usize {
-    let configured =
-        configured_limit().inspect_err(|error| tracing::warn!(%error, "ignoring the configured memory limit"));
-    configured.ok().flatten().unwrap_or_else(|| system_limit(read, processes))
+fn configured_or(detected: &LazyLock<usize>) -> usize {
+    match CONFIGURED_BYTES.load(Ordering::Relaxed) {
+        0 => **detected,
+        bytes => bytes,
+    }
 }
 
 fn read(path: &Path) -> Option<String> {
@@ -139,7 +128,12 @@ mod tests {
 
     #[test]
     fn a_limit_is_detected_or_at_least_dockers_minimum() {
-        let parse = |line: &str| crate::settings::try_parse_from::<MemoryArgs>(line.split(' '));
+        #[derive(Debug, clap::Parser)]
+        struct Config {
+            #[command(flatten)]
+            door: crate::origin_check::DoorArgs,
+        }
+        let parse = |line: &str| crate::settings::try_parse_from::<Config>(line.split(' ')).map(|config| config.door);
         assert_eq!(parse("lb --service-memory 0").unwrap().service_memory, 0);
         assert_eq!(parse("lb --service-memory 6m").unwrap().service_memory, 6 << 20);
         let error = parse("lb --service-memory 256").unwrap_err().to_string();

@@ -7,7 +7,6 @@
 mod city;
 mod contents;
 mod file;
-mod from_nodes;
 mod keys;
 mod pace;
 mod rescue;
@@ -28,8 +27,7 @@ use kv_client::{Kv, KvError, Options};
 use service::auth::ClientArgs;
 use snapshot::Service;
 
-use self::from_nodes::FromNodes;
-pub use self::from_nodes::from_nodes_flag;
+use self::rescue::NodeUrl;
 use self::scope::{Prefix, Scope};
 use crate::connection::{Lookup, Target};
 use crate::ports::PortBase;
@@ -79,9 +77,6 @@ pub struct Args {
     prefix: Option<Prefix>,
 
     #[command(flatten)]
-    from_nodes: FromNodes,
-
-    #[command(flatten)]
     port_base: PortBase,
 
     #[command(flatten)]
@@ -89,6 +84,18 @@ pub struct Args {
 
     #[command(flatten)]
     client: ClientArgs,
+}
+
+/// The settings of `backup`.
+#[derive(Debug, clap::Args)]
+pub struct SaveArgs {
+    #[command(flatten)]
+    common: Args,
+
+    /// After a permanent loss of quorum: read these comma-separated kvstores instead of a kvfront. Keys may be missing,
+    /// stale or undeleted
+    #[arg(long, value_name = "URL", value_delimiter = ',', help_heading = None)]
+    from_nodes: Vec<NodeUrl>,
 }
 
 /// A part of an installation that stores something.
@@ -166,11 +173,11 @@ impl Args {
 }
 
 /// The command `backup`.
-pub fn backup(args: &Args) -> ExitCode {
+pub fn backup(args: &SaveArgs) -> ExitCode {
     const INTERRUPTED: &str = "interrupted; no backup was written";
-    match args.from_nodes.0.as_slice() {
-        [] => interruptible(save::run(args), INTERRUPTED),
-        nodes => interruptible(rescue::run(args, nodes), INTERRUPTED),
+    match args.from_nodes.as_slice() {
+        [] => interruptible(save::run(&args.common), INTERRUPTED),
+        nodes => interruptible(rescue::run(&args.common, nodes), INTERRUPTED),
     }
 }
 

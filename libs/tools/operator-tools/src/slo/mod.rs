@@ -1,7 +1,6 @@
 //! `dronedispatch slo`: checks service level objectives.
 
 mod files;
-pub mod many_files;
 #[cfg(test)]
 mod tests;
 
@@ -10,7 +9,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use clap::{ArgMatches, Args as ClapArgs, ValueEnum};
+use clap::{Args as ClapArgs, ValueEnum};
 use http_client::StatusCode;
 use service::Shutdown;
 use service::auth::ClientArgs;
@@ -37,11 +36,14 @@ const BACKLOG_MS: u64 = 1_000;
 /// Reads all log formats, plain or gzipped, with or without the prefixes of `docker compose logs` and other collectors.
 /// Exit codes: 0 kept, 1 at risk, 2 broken, 3 not enough data, 4 error.
 #[derive(Debug, Clone, ClapArgs)]
-#[command(arg = files::more_argument())]
 pub struct Args {
     /// The access log: a file, or - for standard input; by default the output of `docker compose logs lb`
     #[arg(value_name = "FILE")]
     pub file: Option<String>,
+
+    /// Additional files, such as rotated logs; all count as one log, and --follow follows the newest
+    #[arg(value_name = "MORE")]
+    pub more: Vec<String>,
 
     /// The key and certificate for a closed installation.
     #[command(flatten)]
@@ -96,11 +98,13 @@ pub enum WindowEnd {
 
 /// The command.
 pub fn main(args: &Args) -> ExitCode {
-    ended(run(|shutdown| watch(args, &[], shutdown)), COULD_NOT_RUN)
+    ended(run(|shutdown| watch(args, shutdown)), COULD_NOT_RUN)
 }
 
-/// Reads the `older` files and then that of `args`, counts and reports. Returns the exit code of the last report.
-async fn watch(args: &Args, older: &[String], shutdown: Shutdown) -> anyhow::Result<u8> {
+/// Reads the files, the newest last, counts and reports. Returns the exit code of the last report.
+async fn watch(args: &Args, shutdown: Shutdown) -> anyhow::Result<u8> {
+    let mut older = files::oldest_first(args.file.iter().chain(&args.more).cloned().collect());
+    let args = &Args { file: older.pop(), ..args.clone() };
     let connect = |url| {
         let target = Target::choose(&Lookup::LB, Some(url), PortBase::DEFAULT)?;
         target.announce();
@@ -130,7 +134,7 @@ async fn watch(args: &Args, older: &[String], shutdown: Shutdown) -> anyhow::Res
         first_file_len,
         unread: Vec::new(),
     };
-    for name in older {
+    for name in &older {
         watcher.read_older(name, &shutdown).await?;
     }
     if args.follow { watcher.follow(pieces, shutdown).await } else { watcher.once(pieces, shutdown).await }

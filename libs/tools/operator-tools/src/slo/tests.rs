@@ -3,10 +3,9 @@ use std::io::Write as _;
 use axum::extract::Query;
 use axum::routing::get;
 use axum::{Json, Router};
-use clap::{CommandFactory as _, Parser};
+use clap::Parser;
 use serde_json::{Value, json};
 
-use super::many_files::watch_all;
 use super::{Args, Watcher, files, watch, window};
 use crate::gateway::Gateway;
 use service::Shutdown;
@@ -29,7 +28,7 @@ fn log(good: usize, bad: usize) -> String {
 async fn exit_code(file: &std::path::Path, flags: &[&str]) -> u8 {
     let mut all = vec![file.to_str().unwrap()];
     all.extend(flags);
-    watch(&args(&all), &[], Shutdown::new()).await.unwrap()
+    watch(&args(&all), Shutdown::new()).await.unwrap()
 }
 
 #[tokio::test]
@@ -63,7 +62,6 @@ async fn rotated_files_count_as_one_log() {
     let few = &write("access.log.1", log(0, 8).trim_end().as_bytes(), 2);
     let many = &write("access.log.2.gz", &packer.finish().unwrap(), 1);
     let (empty, other) = (&write("empty.log", b"", 4), &write("other.log", b"hello\n", 0));
-    let matches = |names: &[&str]| Cli::command().get_matches_from([&["slo"], names].concat());
     for (names, code) in [
         (&[good.as_str(), empty][..], 0),
         (&[good, few], 1),
@@ -71,21 +69,21 @@ async fn rotated_files_count_as_one_log() {
         (&[good, few, many], 2),
         (&[good, other], 3),
     ] {
-        let found = watch_all(&args(names), &matches(names), Shutdown::new()).await;
+        let found = watch(&args(names), Shutdown::new()).await;
         assert_eq!(found.unwrap(), code, "{names:?}");
     }
-    let order = files::oldest_first(Some(few), &matches(&[few, "-", good, many]));
+    let order = files::oldest_first([few, "-", good, many].map(str::to_owned).into());
     assert_eq!(order, [many, few, good, "-"]);
 }
 
 #[tokio::test]
 async fn what_cannot_be_read_is_named() {
-    let missing = watch(&args(&["/nonexistent/access.log"]), &[], Shutdown::new()).await.unwrap_err();
+    let missing = watch(&args(&["/nonexistent/access.log"]), Shutdown::new()).await.unwrap_err();
     assert!(format!("{missing:#}").contains("/nonexistent/access.log"), "{missing:#}");
     let folder = tempfile::tempdir().unwrap();
     let spec = folder.path().join("slo.json");
     std::fs::write(&spec, r#"{"min_events":0}"#).unwrap();
-    let bad = watch(&args(&["--slo", spec.to_str().unwrap(), "-"]), &[], Shutdown::new()).await.unwrap_err();
+    let bad = watch(&args(&["--slo", spec.to_str().unwrap(), "-"]), Shutdown::new()).await.unwrap_err();
     let text = format!("{bad:#}");
     assert!(text.contains("slo.json") && text.contains("min_events: got 0"), "{text}");
 }
@@ -133,7 +131,7 @@ async fn a_log_of_which_nothing_can_be_read_says_why() {
         (b"\x28\xb5\x2f\xfd\x04\x00", ["cannot be read", "zstd"]),
     ] {
         std::fs::write(&file, bytes).unwrap();
-        let error = watch(&args(&[file.to_str().unwrap()]), &[], Shutdown::new()).await.unwrap_err();
+        let error = watch(&args(&[file.to_str().unwrap()]), Shutdown::new()).await.unwrap_err();
         let text = format!("{error:#}");
         assert!(parts.iter().all(|part| text.contains(part)), "{text}");
     }
