@@ -177,7 +177,11 @@ impl Telemetry {
                         again.extend(bodies.into_iter().map(|body| (body, scope.clone())));
                     }
                     // The event may have arrived, and a newer one follows in any case.
-                    Err(error @ (PublishError::NotConfirmed { .. } | PublishError::TooLarge { .. })) => {
+                    Err(
+                        error @ (PublishError::NotConfirmed { .. }
+                        | PublishError::Blocked { .. }
+                        | PublishError::TooLarge { .. }),
+                    ) => {
                         tracing::debug!(%error, events, "events were dropped");
                         self.metrics.events_dropped.inc_by(events);
                     }

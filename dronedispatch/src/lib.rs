@@ -132,7 +132,15 @@ mod tests {
         assert!(matches!(bench, Some(Command::Bench(Bench::Kv(args))) if args.url.is_some()));
         let simulate = parse(&["dronedispatch", "simulate", "--drones", "7", "--json"]).command;
         assert!(matches!(simulate, Some(Command::Simulate(args)) if args.drones == Some(7) && args.json));
-        let from_nodes = |command| Cli::command().try_get_matches_from(["dronedispatch", command, "-", "--from-nodes", "http://a:1,http://b:1"]);
+        let from_nodes = |command| {
+            Cli::command().try_get_matches_from([
+                "dronedispatch",
+                command,
+                "-",
+                "--from-nodes",
+                "http://a:1,http://b:1",
+            ])
+        };
         let backup = from_nodes("backup").unwrap();
         assert_eq!(backup.subcommand_matches("backup").unwrap().get_raw("from_nodes").unwrap().len(), 2);
         assert!(from_nodes("restore").is_err());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kv_api::{DiskStatus, MemoryStatus, NodeDamage, RingPhase, ZonedStatus};
+use kv_api::{DiskStatus, MemoryStatus, NodeDamage, RingPhase, RingStatus};
 use register::timing::Bottleneck;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -57,7 +57,7 @@ pub(crate) struct OwnEngine {
     pub(crate) ring: RingSize,
     /// How far a change of the ring has come.
     pub(crate) phase: RingPhase,
-    pub(crate) change: ZonedStatus,
+    pub(crate) change: RingStatus,
     /// During a change: `quorum` in the next ring.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "usize")]

@@ -10,7 +10,7 @@ use kv_api::ExportPage;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use register::Key;
-use register::paxos::proposer::{Limits, Outcome, Retry};
+use register::paxos::proposer::{Limits, Retry};
 use service::Tasks;
 use service::clock::system_clock;
 use service::metrics::Metrics;
@@ -73,7 +73,7 @@ impl Engine {
         let own = OwnCluster::new([config.nodes()?, config.later_nodes()?].concat(), credentials, clocks);
         let newest = bootstrap::find(config, &own).await?;
         let metrics = Arc::new(CoordinatorMetrics::new(registry));
-        let transport = Transport::start_for(own, newest, &metrics);
+        let transport = Transport::start(own, newest, &metrics);
         let coordinator = Coordinator::new(transport, metrics, limits, config.read_repair, config.max_concurrent_ops);
         let coordinators = CoordinatorHandle::new(Arc::new(coordinator), config.has_tls());
         Ok(Self::Nodes {
@@ -242,18 +242,6 @@ impl Engine {
             self.memory().learn(estimate, result);
         }
         results
-    }
-
-    /// Converts an outcome to a response. An error names the unresponsive nodes by their ranks in the newest ring.
-    pub(crate) fn response_of(&self, outcome: Outcome, key: &Key) -> Result<CommandResponse, OpError> {
-        match self {
-            Self::Nodes { coordinators, .. } => {
-                let coordinator = coordinators.current();
-                let names = &coordinator.ring.preference(key).names;
-                CommandResponse::from_outcome(outcome, |rank| names.get(rank).map(ToString::to_string))
-            }
-            Self::Etcd(etcd) => etcd.response_of(outcome),
-        }
     }
 
     /// One page of items: a [`kv_api::ScanAnswer`] as JSON.

@@ -12,10 +12,11 @@ fn main() -> ExitCode {
     // Most of a watcher's connection buffers is never written. Huge pages would keep it resident nevertheless.
     allocator::disable_huge_pages();
     let is_setting = Cell::new(false);
-    let code = service::program::serve(service::settings::parse(), |config: kvfront::Config, listener, shutdown| async {
-        let result = kvfront::run(config, listener, shutdown).await;
-        // Whether `RF` fits is known only after the nodes were contacted. It ends the program like any other wrong setting.
-        result.inspect_err(|error| is_setting.set(error.is::<SettingError>()))
-    });
+    let code =
+        service::program::serve(service::settings::parse(), |config: kvfront::Config, listener, shutdown| async {
+            let result = kvfront::run(config, listener, shutdown).await;
+            // Whether `RF` fits is known only after the nodes were contacted. It ends the program like any other wrong setting.
+            result.inspect_err(|error| is_setting.set(error.is::<SettingError>()))
+        });
     if is_setting.get() { USAGE.into() } else { code }
 }

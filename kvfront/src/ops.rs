@@ -10,7 +10,7 @@ use kv_api::{
     RequestName, Version,
 };
 use register::command::{Command, ExactJson, Expect, Precondition};
-use register::paxos::proposer::{Consistency, Outcome};
+use register::paxos::proposer::Consistency;
 use register::{Ballot, Key};
 
 use crate::engine::Engine;
@@ -187,14 +187,6 @@ impl Ops {
             Operation::Unlock(_, query) => release_command(query.token.as_deref()),
         };
         Ok(linearizable(key, change?, attempt))
-    }
-
-    /// The response to an operation of a batch, as its own call would give it.
-    ///
-    /// # Errors
-    /// Those of its own call.
-    pub fn response_in_batch(&self, op: &Operation, key: &Key, outcome: Outcome) -> Result<OpResponse, OpError> {
-        self.engine.response_of(outcome, key)?.for_op(op, self.engine.rf())
     }
 
     /// Runs one operation of a batch by itself.

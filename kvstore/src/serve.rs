@@ -8,7 +8,6 @@ use kv_api::MemoryStatus;
 use kv_api::check_codes::{CLOCK_SET_BACK, DAMAGED, DISK_FAILING, DISK_HANGING};
 use service::clock::{WallClock, since_epoch, system_clock};
 use service::http::serve_fast_paths;
-use service::tasks::fail_check;
 use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
 
@@ -75,13 +74,13 @@ impl Node {
                         heartbeat.ok();
                         let damage = store.damage();
                         if damage.salvaged {
-                            fail_check(&heartbeat, DAMAGED, SALVAGED.to_owned());
+                            heartbeat.failed_as(DAMAGED, SALVAGED.to_owned());
                         } else if damage.keys > 0 {
                             let message = format!("damaged keys that are not restored yet: {}", damage.keys);
-                            fail_check(&heartbeat, DAMAGED, message);
+                            heartbeat.failed_as(DAMAGED, message);
                         }
                     }
-                    Err((code, message)) => fail_check(&heartbeat, code, message),
+                    Err((code, message)) => heartbeat.failed_as(code, message),
                 }
                 if !shutdown.sleep(until_next_check()).await {
                     return;
@@ -96,12 +95,12 @@ impl Node {
             loop {
                 match (clock.set_back(), watch.evaluate(Instant::now())) {
                     (None, None) => heartbeat.ok(),
-                    (None, Some(trouble)) => fail_check(&heartbeat, trouble.code(), trouble.to_string()),
+                    (None, Some(trouble)) => heartbeat.failed_as(trouble.code(), trouble.to_string()),
                     // The wall clock may be what is wrong, which the watch is about to report.
                     (Some(_), None) if watch.is_disputed() => heartbeat.ok(),
-                    (Some(set_back), None) => fail_check(&heartbeat, CLOCK_SET_BACK, set_back.to_string()),
+                    (Some(set_back), None) => heartbeat.failed_as(CLOCK_SET_BACK, set_back.to_string()),
                     (Some(set_back), Some(trouble)) => {
-                        fail_check(&heartbeat, CLOCK_SET_BACK, format!("{set_back}; {trouble}"))
+                        heartbeat.failed_as(CLOCK_SET_BACK, format!("{set_back}; {trouble}"))
                     }
                 }
                 if !shutdown.sleep(until_next_check()).await {

@@ -138,7 +138,7 @@ async fn balance(config: Config, listener: TcpListener, shutdown: Shutdown, part
     let entrance = config.entrance(access.tls().clone())?;
     if config.lb_cert.is_some() {
         let (entrance, watched) = (entrance.clone(), entrance.clone());
-        let expiry = Box::new(move || service::tls::public_expiry(&watched));
+        let expiry = Box::new(move || watched.public_expiry());
         service::tasks::watch_expiry(&tasks, "public certificate expiry", expiry);
         access::watch_files(&tasks, "public certificate", move || entrance.error());
     }

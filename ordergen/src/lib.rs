@@ -37,7 +37,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use http_client::{Options, StatusCode, Url, same_cluster_client};
+use http_client::{Client, Options, StatusCode, Url};
 use service::program::Program;
 use service::secrets::hide_passwords;
 use service::{Running, Shutdown};
@@ -146,7 +146,7 @@ async fn send_and_survey(
         max_idle_connections: config.concurrency,
         ..Options::new(CONNECT_TIMEOUT, REQUEST_TIMEOUT).with_redirects()
     };
-    let client = same_cluster_client(&config.credentials()?, options).meant_for("gateway");
+    let client = Client::of_same_cluster(&config.credentials()?, options).meant_for("gateway");
     // Dropping the set ends its task.
     let mut following = JoinSet::new();
     if config.replay.is_none() {

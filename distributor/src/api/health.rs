@@ -10,7 +10,7 @@ use serde::Serialize;
 use service::auth::Right;
 use service::http::Json;
 use service::http::route::get;
-use service::tasks::CodedReadiness;
+use service::tasks::Readiness;
 use tokio::time::timeout;
 
 use super::app::{AppRoute, AppState};
@@ -22,7 +22,7 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug, Serialize, JsonSchema)]
 struct Details {
     #[serde(flatten)]
-    readiness: CodedReadiness,
+    readiness: Readiness,
     version: &'static str,
     waiting_jobs: Option<i64>,
     paused_receivers: Option<i64>,
@@ -36,7 +36,7 @@ pub(super) fn route() -> AppRoute {
 }
 
 async fn details(State(app): AppState) -> (StatusCode, Json<Details>) {
-    let readiness = CodedReadiness::of(&app.tasks);
+    let readiness = app.tasks.readiness();
     let load = timeout(LOAD_TIMEOUT, app.storage.read(|cx| Ok(queue::load(cx.tx, cx.now)?))).await;
     let load = load.ok().and_then(Result::ok);
     let details = Details {

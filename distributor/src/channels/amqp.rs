@@ -41,6 +41,7 @@ impl Broker {
             Ok(()) => Ok(done(StatusCode::OK, "stored in a queue", begun.elapsed())),
             // The receiver may still declare its queue, or make room in it.
             Err(PublishError::NotConfirmed { reason, .. }) => Err(Failure::Deferred(reason)),
+            Err(PublishError::Blocked { .. }) => Err(Failure::Deferred(bus::BLOCKED_REASON.to_owned())),
             Err(error @ PublishError::TooLarge { .. }) => Err(Failure::Permanent(error.to_string())),
             Err(error @ PublishError::Unavailable(_)) => Err(Failure::Outage(error.to_string())),
         }

@@ -152,7 +152,7 @@ mod tests {
         for (cause, outcome) in [
             (Error::Timeout, Some("unknown")),
             (Error::Broken("reset".to_owned()), Some("unknown")),
-            (Error::Connect("refused".to_owned()), None),
+            (Error::Connect(http_client::ConnectFailure::Unreachable("refused".to_owned())), None),
         ] {
             let host = "control:1".to_owned();
             let error = FetchError::Transport { host, cause }.for_write();

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bus::{BLOCKED_REASON, Bus, PublishError, Topic};
+use bus::{Bus, PublishError, Topic};
 use bytes::Bytes;
 use domain::events::{DeliveryRequest, DeliveryStatusChanged};
 use futures_util::StreamExt;
@@ -15,7 +15,7 @@ use futures_util::stream::poll_fn;
 use serde::Serialize;
 use service::metrics::Metrics;
 use service::metrics::prometheus_client::metrics::counter::Counter;
-use service::tasks::{BROKER_BLOCKED, FAILED, fail_check};
+use service::tasks::{BROKER_BLOCKED, FAILED};
 use service::{Heartbeat, Shutdown};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -109,7 +109,7 @@ pub(crate) async fn run(
                     Err(_) => (FAILED, format!("no confirmation within {} s", PUBLISH_TIMEOUT.as_secs())),
                 };
                 dropped.inc();
-                fail_check(beat, code, failure.clone());
+                beat.failed_as(code, failure.clone());
                 if !failing.swap(true, Ordering::Relaxed) {
                     tracing::warn!(
                         error = failure,
@@ -121,10 +121,10 @@ pub(crate) async fn run(
         .await;
 }
 
-/// The code in `/ready`. The released error has no variant for an alarm, so the bus offers its reason as a constant.
+/// The code in `/ready`.
 fn code_of(error: &PublishError) -> &'static str {
     match error {
-        PublishError::NotConfirmed { reason, .. } if reason == BLOCKED_REASON => BROKER_BLOCKED,
+        PublishError::Blocked { .. } => BROKER_BLOCKED,
         _ => FAILED,
     }
 }

@@ -24,7 +24,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use domain::keys;
 use http::{HeaderMap, StatusCode};
-use service::auth::{Principal, Right, Role};
+use service::auth::{KvAccess, Principal, Right, Role};
 use service::http::route::{delete, post};
 use service::http::{ApiError, Json, Path, Routes, Warnings, body_text, packed};
 
@@ -81,7 +81,8 @@ async fn remove(State(reports): State<Arc<Reports>>, Path(Id(id)): Path<Id>) -> 
 
 /// A report needs the same right as writing the drone's record in the KV.
 fn check_sender(principal: &Principal, id: &str) -> Result<(), ApiError> {
-    let covers = |role: &Role| matches!(role, Role::Kv(prefix) if keys::drone(id).starts_with(prefix));
+    let covers =
+        |role: &Role| role.kv_prefix(KvAccess::Write).is_some_and(|prefix| keys::drone(id).starts_with(prefix));
     if principal.is_drone(id) || principal.may(Right::Admin) || principal.roles.iter().any(covers) {
         return Ok(());
     }

@@ -87,7 +87,7 @@ pub(super) fn check(principal: &Principal, key: &str, action: Action<'_>) -> Res
 fn allows(role: &Role, key: &str, action: Action<'_>) -> bool {
     match role {
         Role::Admin | Role::Service => true,
-        Role::Kv(_) => {
+        Role::Kv(_) | Role::KvRead(_) => {
             role.kv_prefix(action.access()).is_some_and(|prefix| key.starts_with(prefix) && !is_reserved(key, action))
         }
         Role::Drone(id) => {

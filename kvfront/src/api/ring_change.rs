@@ -6,8 +6,8 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::http::StatusCode;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use kv_api::{ChangeEnd, RingBody, RingNode, RingPreview, RingStatus, ZonedStatus, nodes_by_zone};
-use register::reconfiguration::{Obstacle, Stage, hashed_seat};
+use kv_api::{ChangeEnd, RingBody, RingNode, RingPreview, RingStatus, nodes_by_zone};
+use register::reconfiguration::{Member, Obstacle, Stage};
 use service::http::{ApiError, Json, Warnings, detached};
 use tokio::time::Instant;
 use tokio::time::timeout;
@@ -31,9 +31,9 @@ const NOT_STORED: &str = "most members have not stored the new ring yet; keep th
 const USE_IF_NUMBER: &str = "; for a conditional change, put if_number in the body of PUT /ring";
 const MEMORY_FULL: &str = "its memory is full, so it rejects new keys";
 
-type Accepted = (StatusCode, Json<ZonedStatus>);
+type Accepted = (StatusCode, Json<RingStatus>);
 
-pub(super) async fn show(State(api): State<Api>) -> Result<Json<ZonedStatus>, ApiError> {
+pub(super) async fn show(State(api): State<Api>) -> Result<Json<RingStatus>, ApiError> {
     Ok(Json(current_status(&api).await?))
 }
 
@@ -104,7 +104,7 @@ impl From<Rejection> for ApiError {
     }
 }
 
-async fn current_status(api: &Api) -> Result<ZonedStatus, ApiError> {
+async fn current_status(api: &Api) -> Result<RingStatus, ApiError> {
     let (coordinators, workers) = api.nodes()?;
     let coordinator = coordinators.current();
     if needs_left_nodes(&coordinator) {
@@ -125,14 +125,14 @@ fn needs_left_nodes(coordinator: &Coordinator) -> bool {
 }
 
 /// The ring of this coordinator, and the progress under its document.
-pub(super) fn status(coordinator: &Coordinator, progress: Progress) -> ZonedStatus {
+pub(super) fn status(coordinator: &Coordinator, progress: Progress) -> RingStatus {
     let (ring, document) = (&coordinator.ring, coordinator.ring.document());
     let (homes, next_homes) = (ring.home_partitions(), ring.next_home_partitions());
     let next = document.next_ring();
     let node = |(node, backend): (usize, &Backend)| {
-        let seat = next.and_then(|next| next.member(&backend.name)).map(hashed_seat);
+        let seat = next.and_then(|next| next.member(&backend.name)).map(Member::hashed_seat);
         let mut holders = document.ring.nodes.iter();
-        let replaced = holders.find(|holder| holder.name != backend.name && Some(hashed_seat(holder)) == seat);
+        let replaced = holders.find(|holder| holder.name != backend.name && Some(holder.hashed_seat()) == seat);
         let state = coordinator.transport.state(node);
         let health = state.status(Instant::now(), coordinator.clocks.is_confirmed());
         RingNode {
@@ -156,7 +156,7 @@ pub(super) fn status(coordinator: &Coordinator, progress: Progress) -> ZonedStat
         }
     };
     let needs_left = needs_left_nodes(coordinator);
-    let status = RingStatus {
+    RingStatus {
         number: document.number,
         phase: document.stage().into(),
         rf: document.ring.rf,
@@ -174,9 +174,6 @@ pub(super) fn status(coordinator: &Coordinator, progress: Progress) -> ZonedStat
             _ => None,
         },
         began_at_ms: (document.number > 1).then_some(document.began_unix_ms),
-    };
-    ZonedStatus {
-        status,
         zones: Some(nodes_by_zone(&document.ring.nodes)),
         next_zones: next.map(|next| nodes_by_zone(&next.nodes)),
     }

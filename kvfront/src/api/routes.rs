@@ -6,8 +6,8 @@ use axum::http::Method;
 use axum::middleware::from_fn_with_state;
 use kv_api::schema::{Attempt, RequestId};
 use kv_api::{
-    BatchAnswer, ExportQuery, Item, LockChange, PutAnswer, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, ScanAnswer,
-    WatchChange, WatchGap, ZonedStatus,
+    BatchAnswer, ExportQuery, Item, LockChange, PutAnswer, REQUEST_ATTEMPT_HEADER, REQUEST_ID_HEADER, RingStatus,
+    ScanAnswer, WatchChange, WatchGap,
 };
 use service::Tasks;
 use service::auth::Right;
@@ -215,7 +215,7 @@ fn cluster() -> [Route<Api>; 9] {
                 "Add, remove or replace nodes, or change their availability zones or the number of copies",
             )
             .description("A node that `nodes` does not list leaves. A rejected request changes nothing.")
-            .response::<ZonedStatus>(202, "The change has begun, or was under way already")
+            .response::<RingStatus>(202, "The change has begun, or was under way already")
             .errors(&[404, 409]),
         post("/ring/preview", Right::Admin, ring_change::preview)
             .effect(Effect::Read)
@@ -229,7 +229,7 @@ fn cluster() -> [Route<Api>; 9] {
             .effect(Effect::Bulk)
             .checked_by_handler()
             .doc("abandonRingChange", "Abandon the change that is under way")
-            .response::<ZonedStatus>(202, "The old ring stays")
+            .response::<RingStatus>(202, "The old ring stays")
             .errors(&[404, 409, 422]),
         get("/damage", Right::Admin, damage::list)
             .doc("listDamage", "List the keys that a node cannot read")

@@ -304,10 +304,14 @@ pub(crate) mod tests {
     use service::metrics::Metrics;
     use service::{Shutdown, Tasks};
 
+    use http_client::Credentials;
+
     use super::*;
     use crate::clocks::Clocks;
     use crate::metrics::CoordinatorMetrics;
     use crate::ring::{Backend, Ring};
+    use crate::ring::{EmbeddedSettings, NewestRing};
+    use crate::transport::OwnCluster;
     use crate::transport::Transport;
     use crate::transport::tests::empty_node;
 
@@ -317,7 +321,8 @@ pub(crate) mod tests {
         let ring = Ring::new(backends.collect(), 2).unwrap();
         let metrics = Arc::new(CoordinatorMetrics::new(&Metrics::new("test")));
         let clocks = Arc::new(Clocks::new(500, Limits::default(), system_clock()));
-        let transport = Transport::start(ring, clocks, &metrics);
+        let own = OwnCluster::new(Vec::new(), &Credentials::default(), clocks);
+        let transport = Transport::start(own, NewestRing::first(ring, &EmbeddedSettings::default()), &metrics);
         let responding = || (0..nodes.len()).filter(|&node| !transport.is_suspected(node)).count();
         let mut updates = transport.updates();
         let all = tokio::time::timeout(Duration::from_secs(10), updates.wait_for(|()| responding() == running));

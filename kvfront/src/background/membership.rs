@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, hide_empty_nodes};
 use register::rollback::old_files::Amendment;
-use register::voting::{Plan, counted_refill, plan_for_ring};
+use register::voting::{Plan, counted_refill, plan};
 use register::{Ballot, HlcTime};
 use service::Heartbeat;
 use tokio::sync::watch;
@@ -117,7 +117,7 @@ impl Membership {
     /// Plans the next requests, and reports the refills to the transport.
     fn plan(&mut self, seen: &[ObservedNode]) -> Plan {
         let (transport, document) = (&self.coordinator.transport, self.coordinator.ring.document());
-        let plan = plan_for_ring(seen, &transport.known_commits(), document, above_all(&self.coordinator));
+        let plan = plan(seen, &transport.known_commits(), document, above_all(&self.coordinator));
         for (node, ObservedNode { name, status }) in seen.iter().enumerate() {
             // A voter may only look old, because its response is older than the others'.
             let is_postponed = plan.amendments[node] == Some(Amendment::Suspend) && !votes(status.as_ref());
@@ -277,7 +277,8 @@ impl LastProgress {
 #[cfg(test)]
 mod tests {
     use register::Standing;
-    use register::rollback::plan_refills;
+    use register::reconfiguration::{Document, Layout, Member};
+    use register::rollback::KnownCommits;
 
     use super::*;
 
@@ -296,29 +297,38 @@ mod tests {
         Peer { name: format!("n{index}").into(), generation: 1, incarnation, commit }
     }
 
+    /// The requests to the first of three nodes, after the coordinator has found this incarnation of it at commit 5 instead of 8.
+    fn after_rollback(incarnation: u64, first: NodeStatus, records: Vec<Peer>, above: Ballot) -> Vec<NodeRequest> {
+        let second = NodeStatus { peers: records, ..status(20, 8, Standing::Voting) };
+        let seen = seen(vec![Some(first), Some(second), Some(status(30, 8, Standing::Voting))]);
+        let member =
+            |node: &ObservedNode| Member { name: node.name.clone(), url: node.name.clone(), seat: node.name.clone() };
+        let document = Document::first(Layout { nodes: seen.iter().map(member).collect(), rf: 2 }, register::Epoch(1));
+        let mut known = KnownCommits::default();
+        known.record(incarnation, 8);
+        let at_send = known;
+        known.compare(&at_send, incarnation, 5);
+        let requests = plan(&seen, &[known], &document, above).requests;
+        requests.into_iter().filter(|(to, _)| *to == 0).map(|(_, request)| request).collect()
+    }
+
     #[test]
     fn a_node_whose_commit_number_went_back_is_refilled() {
         let above = Ballot { time: HlcTime::from_unix_ms(9), incarnation: u64::MAX };
         let standings = [Standing::Blank, Standing::Voting, Standing::Returned];
         for standing in standings.into_iter().chain([Standing::Filling { above }]) {
-            let mut known = status(20, 8, Standing::Voting);
-            known.peers = vec![Peer { generation: 4, ..peer(0, 10, 3) }];
-            let seen = seen(vec![Some(status(10, 5, standing)), Some(known), None]);
-            let admit = (0, NodeRequest::Admit { incarnation: 10, commit: 5 });
-            let remember = (1, NodeRequest::Remember { peers: vec![peer(0, 10, 5)] });
-            let mut planned = vec![admit, remember.clone()];
-            plan_refills(&mut planned, &seen, above, |node| (node == 0).then_some(10));
-            let refill = NodeRequest::Refill { incarnation: 10, if_commit_below: None, generation: 5, above };
-            assert_eq!(planned, [remember, (0, refill)]);
+            let first = status(10, 5, standing);
+            // Files with data are spared if the newest ones are back when the request arrives.
+            let if_commit_below = first.has_data().then_some(8);
+            let requests = after_rollback(10, first, vec![Peer { generation: 4, ..peer(0, 10, 3) }], above);
+            assert_eq!(requests, [NodeRequest::Refill { incarnation: 10, if_commit_below, generation: 5, above }]);
         }
     }
 
     #[test]
     fn a_node_with_a_new_incarnation_is_left_alone() {
-        let seen = seen(vec![Some(status(10, 5, Standing::Voting))]);
-        let mut planned = Vec::new();
-        plan_refills(&mut planned, &seen, Ballot::ZERO, |_| Some(9));
-        assert!(planned.is_empty());
+        let requests = after_rollback(9, status(10, 5, Standing::Voting), Vec::new(), Ballot::ZERO);
+        assert!(requests.iter().all(|request| matches!(request, NodeRequest::Remember { .. })), "{requests:?}");
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::time::Duration;
 use cold::ColdSort;
 use kv_api::check_codes::{CLOCK_SET_BACK, NO_ROOM, OWN_CLOCK_DIFFERS};
 use service::Heartbeat;
-use service::tasks::{FAILED, fail_check};
+use service::tasks::FAILED;
 use tokio::time::Instant;
 
 use super::poll_backoff::PollBackoff;
@@ -55,7 +55,7 @@ impl Worker for QuorumWatch {
 
     async fn work(&mut self) -> WorkerState {
         match self.coordinator.transport.lack_of_room() {
-            Some(error) => fail_check(&self.room, NO_ROOM, error),
+            Some(error) => self.room.failed_as(NO_ROOM, error),
             None => self.room.ok(),
         }
         let (is_serving, missing) = check(&self.coordinator);
@@ -75,7 +75,7 @@ impl Worker for QuorumWatch {
                     tracing::warn!(missing, "no quorum of nodes");
                     self.is_logged = true;
                 }
-                fail_check(&self.beat, code, missing);
+                self.beat.failed_as(code, missing);
             }
         }
         WorkerState::Idle(CHECK_EVERY)

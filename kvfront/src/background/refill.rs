@@ -29,7 +29,6 @@ use register::membership::{NodeRequest, NodeStatus};
 use register::reconfiguration::Stage;
 use register::{Ballot, Key, Standing};
 use service::Heartbeat;
-use service::tasks::fail_check;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -91,7 +90,7 @@ impl Worker for RefillWorker {
         };
         let message = format!("filling {backend}: {error}");
         if matches!(error, RefillError::NoRoom(_)) {
-            fail_check(&self.beat, NO_ROOM, message);
+            self.beat.failed_as(NO_ROOM, message);
         } else {
             // Other failures pass by themselves, or fail another check. The health line still says what the refill waits for.
             self.beat.ok();

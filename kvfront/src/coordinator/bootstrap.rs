@@ -39,7 +39,7 @@ pub(crate) async fn find(config: &Config, own: &OwnCluster) -> anyhow::Result<Ar
     let extras = EmbeddedSettings { later_nodes: config.later_nodes()?, are_fixed: config.has_own_nodes };
     let (rf, nodes) = match Ring::new(backends.clone(), config.rf) {
         Err(RingError::BadRf { rf, nodes }) => (rf, nodes),
-        ring => return Ok(NewestRing::first_with(ring?, &extras)),
+        ring => return Ok(NewestRing::first(ring?, &extras)),
     };
     match stored(&backends, own).await {
         Ok(document) => Ok(NewestRing::stored(document, &backends, rf, &extras)?),

@@ -10,7 +10,6 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use register::paxos::proposer::Outcome;
 use service::metrics::Metrics;
-use service::tasks::fail_check;
 use service::{Heartbeat, Shutdown};
 
 use super::EtcdEngine;
@@ -60,7 +59,7 @@ impl EtcdEngine {
                     self.store.mark_if_requested().await;
                     match self.check_clock() {
                         Ok(()) => beat.ok(),
-                        Err(error) => fail_check(&beat, error.code(), error.to_string()),
+                        Err(error) => beat.failed_as(error.code(), error.to_string()),
                     }
                 }
                 self.set_gauges(&gauges);
@@ -141,7 +140,7 @@ impl EtcdEngine {
     }
 
     pub(crate) fn cluster_id(&self) -> Option<String> {
-        Some(format!("etcd-{:x}", etcd::cluster_id(&self.store.cluster)?))
+        Some(format!("etcd-{:x}", self.store.cluster.id()?))
     }
 
     pub(crate) fn report(&self) -> Cluster {

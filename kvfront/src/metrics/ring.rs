@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use register::reconfiguration::{Document, Stage, zone_of};
+use register::reconfiguration::{Document, Stage};
 use service::metrics::Metrics;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -78,7 +78,7 @@ impl RingMetrics {
         set(&self.may_be_missing, document.ring.may_be_missing() as u64);
         self.node_zone.clear();
         for node in &document.ring.nodes {
-            if let Some(zone) = zone_of(node) {
+            if let Some(zone) = node.zone() {
                 let (node, zone) = (node.name.to_string(), zone.to_owned());
                 self.node_zone.get_or_create(&ZoneLabels { node, zone }).set(1);
             }

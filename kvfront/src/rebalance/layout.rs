@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cold::ColdSort;
 use kv_api::{MAX_RING_NODES, NodeDescription, NodeEntry, RingBody};
-use register::reconfiguration::{Document, Layout, Member, hashed_seat, split_zone, zone_of};
+use register::reconfiguration::{Document, Layout, Member, split_zone};
 
 use super::zone_sizes::{self, ZoneProblem};
 use crate::ring::{Backend, NAME_MAX_CHARS, RingError, is_name};
@@ -255,7 +255,7 @@ fn check_replacement(ring: &Layout, wanted: &[RequestedNode], index: usize) -> R
 /// earlier replacement still holds that seat. The zone goes with the seat, unless the entry has its own.
 fn assign_seats(ring: &Layout, wanted: Vec<RequestedNode>) -> Vec<Member> {
     let holder = |node: &RequestedNode| ring.member(node.replaces.as_deref().unwrap_or(&node.name));
-    let inherited = |node: &RequestedNode| holder(node).map(|holder| Arc::from(hashed_seat(holder)));
+    let inherited = |node: &RequestedNode| holder(node).map(|holder| Arc::from(holder.hashed_seat()));
     let taken: Vec<Arc<str>> = wanted.iter().filter_map(inherited).collect();
     // No name ends like `~2`, so free seats of different names differ.
     let free = |name: &Arc<str>| {
@@ -268,7 +268,7 @@ fn assign_seats(ring: &Layout, wanted: Vec<RequestedNode>) -> Vec<Member> {
     };
     let member = |node: RequestedNode| {
         let seat = inherited(&node).unwrap_or_else(|| free(&node.name));
-        let seat = match node.zone.as_deref().or_else(|| zone_of(holder(&node)?)) {
+        let seat = match node.zone.as_deref().or_else(|| holder(&node)?.zone()) {
             None | Some("") => seat,
             Some(zone) => format!("{zone}/{seat}").into(),
         };

@@ -102,8 +102,7 @@ impl Source {
             self.page_records = (2 * self.page_records).min(MAX_PAGE_RECORDS);
         }
         if let Err(error) = check_voting(page.standing) {
-            let reason = error.to_string();
-            return Err(CallError { node, reason });
+            return Err(CallError { node, reason: error.into() });
         }
         self.after = after;
         self.has_ended = page.end;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use register::reconfiguration::{Layout, Member, Stage, zone_of};
+use register::reconfiguration::{Layout, Member, Stage};
 use service::Heartbeat;
 use tokio::time::{Instant, sleep};
 
@@ -162,7 +162,7 @@ fn announce(coordinator: &Coordinator) {
 
     let describe = |layout: &Layout| {
         let zoned =
-            |node: &Member| zone_of(node).map_or_else(|| node.name.to_string(), |zone| format!("{zone}/{}", node.name));
+            |node: &Member| node.zone().map_or_else(|| node.name.to_string(), |zone| format!("{zone}/{}", node.name));
         let names: Vec<String> = layout.nodes.iter().map(zoned).collect();
         format!("{} with rf {}", names.join(","), layout.rf)
     };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kv_api::{RingBody, RingPreview};
 use register::membership::ObservedNode;
-use register::reconfiguration::{Document, Layout, Obstacle, has_zones};
+use register::reconfiguration::{Document, Layout, Obstacle};
 
 use super::layout::next_ring;
 use super::preview;
@@ -39,7 +39,7 @@ pub(crate) async fn begin(coordinators: &CoordinatorHandle, body: &RingBody) -> 
     let checked = async {
         let ProbeResult { seen, not_empty } = members.probe(&coordinator, &next).await?;
         let proposal = match document.begin_change(next.clone(), &seen, now_unix_ms) {
-            Err(Obstacle::TooManyAway { names, .. }) if has_zones(&document.ring) => Err(Rejection::ZonesAway(names)),
+            Err(Obstacle::TooManyAway { names, .. }) if document.ring.has_zones() => Err(Rejection::ZonesAway(names)),
             result => result.map_err(Rejection::from),
         }?;
         if let Some((node, records)) = not_empty {

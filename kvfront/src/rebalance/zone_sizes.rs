@@ -3,7 +3,7 @@
 //! A zone is then a minority of the ring and of every list. So the rules that need a majority of the nodes know nothing of zones.
 
 use kv_api::nodes_by_zone;
-use register::reconfiguration::{Member, zone_of};
+use register::reconfiguration::Member;
 
 /// The reason for rejecting these zones, with sizes that would be accepted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -31,7 +31,7 @@ pub(super) fn check(nodes: &[Member]) -> Result<(), ZoneProblem> {
     let Some(largest) = zones.values().map(Vec::len).max() else {
         return Ok(());
     };
-    let without = nodes.iter().filter(|node| zone_of(node).is_none());
+    let without = nodes.iter().filter(|node| node.zone().is_none());
     let without: Vec<String> = without.map(|node| node.name.to_string()).collect();
     if !without.is_empty() {
         return Err(ZoneProblem::Missing(without));

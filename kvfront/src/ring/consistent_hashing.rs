@@ -16,7 +16,7 @@ use std::sync::Arc;
 use register::hash::stable_hash;
 use register::partition::{PARTITION_BITS, PARTITIONS};
 use register::paxos::quorum::List;
-use register::reconfiguration::{Layout, Zones, hashed_seat};
+use register::reconfiguration::{Layout, Zones};
 
 use super::backend::Backend;
 use super::hashring_adapter::{VNode, sort_clockwise};
@@ -37,7 +37,7 @@ pub(super) struct Circle {
 impl Circle {
     /// `backends` has every node of `layout`, which has at least one.
     pub(super) fn of(layout: &Layout, backends: &[Backend]) -> Self {
-        let seat_of = |(node, backend): (usize, &Backend)| Some((node, hashed_seat(layout.member(&backend.name)?)));
+        let seat_of = |(node, backend): (usize, &Backend)| Some((node, layout.member(&backend.name)?.hashed_seat()));
         let seats: Vec<(usize, &str)> = backends.iter().enumerate().filter_map(seat_of).collect();
         let vnodes = clockwise(&seats);
         let zones = Zones::of_ring(layout, backends.iter().map(|backend| &*backend.name));

@@ -34,7 +34,7 @@ pub use self::backend::{Backend, NODES_MAX, RingError};
 pub(crate) use self::backend::{NAME_MAX_CHARS, is_name};
 use self::consistent_hashing::Circle;
 pub use self::consistent_hashing::VNODES_PER_NODE;
-pub(crate) use self::newest::EmbeddedSettings;
+pub use self::newest::EmbeddedSettings;
 pub use self::newest::NewestRing;
 
 // Earlier releases reject a ring with zones only because it seems to have more copies than nodes.

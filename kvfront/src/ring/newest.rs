@@ -35,7 +35,7 @@ struct Settings {
 
 /// The settings of a kvfront that runs in one process with its nodes.
 #[derive(Debug, Default)]
-pub(crate) struct EmbeddedSettings {
+pub struct EmbeddedSettings {
     /// The URLs of nodes that `BACKENDS` does not name.
     pub(crate) later_nodes: Vec<Backend>,
     /// No user can change the settings, so the log does not say which values they should have.
@@ -45,11 +45,7 @@ pub(crate) struct EmbeddedSettings {
 impl NewestRing {
     /// Begins at document 1, the initial configuration given by `BACKENDS` and `RF`.
     #[must_use]
-    pub fn first(ring: Ring) -> Arc<Self> {
-        Self::first_with(ring, &EmbeddedSettings::default())
-    }
-
-    pub(crate) fn first_with(ring: Ring, extras: &EmbeddedSettings) -> Arc<Self> {
+    pub fn first(ring: Ring, extras: &EmbeddedSettings) -> Arc<Self> {
         let settings = Settings::new(ring.backends(), ring.rf(), extras);
         Self::new(ring, settings)
     }

@@ -241,7 +241,7 @@ fn a_newcomer_votes_only_while_joint_and_never_on_the_next_document() {
 
 #[test]
 fn the_newest_ring_goes_neither_back_nor_to_another_cluster() {
-    let newest = NewestRing::first(ring(NAMED, 2));
+    let newest = NewestRing::first(ring(NAMED, 2), &super::EmbeddedSettings::default());
     let (first, second) = (newest.get(), copying(add_d));
     let third = second.join().unwrap();
     newest.offer(&Document { origin: Epoch(9), ..second.clone() });
@@ -255,7 +255,10 @@ fn the_newest_ring_goes_neither_back_nor_to_another_cluster() {
 
 #[test]
 fn a_url_set_by_a_ring_change_replaces_an_override() {
-    let newest = NewestRing::first(ring("a=http://proxy:1,b=http://proxy:2,c=http://d:1", 2));
+    let newest = NewestRing::first(
+        ring("a=http://proxy:1,b=http://proxy:2,c=http://d:1", 2),
+        &super::EmbeddedSettings::default(),
+    );
     let urls = || newest.get().backends().iter().map(|node| node.url.to_string()).collect::<Vec<_>>();
     let document = copying(|next| {
         next.nodes[0] = member("a", "http://moved:1", "a");

@@ -48,18 +48,18 @@ pub struct CallError {
     /// Number of the node.
     pub node: usize,
     /// The cause.
-    pub reason: String,
+    pub(crate) reason: NodeError,
 }
 
 impl CallError {
     pub(super) fn of(node: usize) -> impl FnOnce(PostError) -> Self {
-        move |error| Self { node, reason: error.to_string() }
+        move |error| Self { node, reason: error.into() }
     }
 }
 
 impl From<CallError> for NodeError {
     fn from(CallError { reason, .. }: CallError) -> Self {
-        Self::Failed { reason }
+        reason
     }
 }
 
@@ -157,8 +157,7 @@ impl Transport {
         let page = page.map_err(CallError::of(node))?;
         // No records, but not at the end either: the listing would never get any further.
         if page.reply.continues_after().is_none() && !page.reply.readable.end {
-            let reason = "the node sent an empty page".to_owned();
-            return Err(CallError { node, reason });
+            return Err(CallError { node, reason: PostError::sent("the node sent an empty page").into() });
         }
         Ok(page)
     }

@@ -8,7 +8,9 @@ use super::view::{NodeView, NotVoting};
 /// A request to one node failed, or was not sent. The message leaves naming the node to the caller.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum NodeError {
-    /// The node or its connection reported a failure. [`CallError`](super::CallError) and `register`'s events carry that only as text.
+    #[error(transparent)]
+    Post(#[from] PostError),
+    /// A failure that `register`'s events carry as text.
     #[error("{reason}")]
     Failed { reason: String },
     #[error("no answer within {} s", .0.as_secs())]
@@ -36,11 +38,5 @@ pub(crate) fn check_source(view: NodeView) -> Result<(), NodeError> {
         _ if view.is_source() => Ok(()),
         Some(reason) if view.responds() => Err(reason.into()),
         _ => Err(NodeError::Suspected),
-    }
-}
-
-impl From<PostError> for NodeError {
-    fn from(error: PostError) -> Self {
-        Self::Failed { reason: error.to_string() }
     }
 }

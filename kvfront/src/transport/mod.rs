@@ -58,7 +58,6 @@ mod view;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use http_client::Credentials;
 use register::message::RingReply;
 use register::paxos::proposer::Limits;
 use register::reconfiguration::Adoption;
@@ -74,7 +73,8 @@ pub(crate) use self::calls::KeyPage;
 pub(crate) use self::congestion::{LinkPermit, Traffic};
 pub(crate) use self::endpoint::Endpoint;
 pub(crate) use self::error::{NodeError, check_source};
-pub(crate) use self::identity::cluster::{ForeignNode, OwnCluster};
+pub(crate) use self::identity::cluster::ForeignNode;
+pub use self::identity::cluster::OwnCluster;
 pub use self::link::REQUEST_TIMEOUT;
 pub(crate) use self::link::{BULK_BYTES, SUSPECT_AFTER};
 pub use self::ring_results::{RingCallError, RingReport};
@@ -110,29 +110,9 @@ pub struct Transport {
 }
 
 impl Transport {
-    /// Starts the lanes and the probe of each node of the first ring. They run until [`Self::stop`].
+    /// Starts the lanes and the probe of each node of the newest ring. They run until [`Self::stop`].
     #[must_use]
-    pub fn start(ring: Ring, clocks: Arc<Clocks>, metrics: &Arc<CoordinatorMetrics>) -> Arc<Self> {
-        Self::start_with(NewestRing::first(ring), clocks, metrics, &Credentials::default())
-    }
-
-    /// Like [`Self::start`], at any document, and for nodes that require a key or a certificate.
-    #[must_use]
-    pub fn start_with(
-        newest: Arc<NewestRing>,
-        clocks: Arc<Clocks>,
-        metrics: &Arc<CoordinatorMetrics>,
-        credentials: &Credentials,
-    ) -> Arc<Self> {
-        Self::start_for(OwnCluster::new(Vec::new(), credentials, clocks), newest, metrics)
-    }
-
-    /// Like [`Self::start_with`], but a node is used only once a background worker has identified it.
-    pub(crate) fn start_for(
-        own: Arc<OwnCluster>,
-        newest: Arc<NewestRing>,
-        metrics: &Arc<CoordinatorMetrics>,
-    ) -> Arc<Self> {
+    pub fn start(own: Arc<OwnCluster>, newest: Arc<NewestRing>, metrics: &Arc<CoordinatorMetrics>) -> Arc<Self> {
         let pool = Pool {
             newest,
             own,
@@ -342,12 +322,6 @@ impl Transport {
 
     pub(crate) fn set_all_clear(&self, is_clear: bool) {
         self.all_clear.send_if_modified(|known| std::mem::replace(known, is_clear) != is_clear);
-    }
-
-    /// The highest commit number that a node has reported under this incarnation while it voted, since this kvfront started.
-    #[must_use]
-    pub fn commit_shown(&self, node: usize, incarnation: u64) -> Option<u64> {
-        self.nodes[node].state().commits.highest(incarnation)
     }
 
     /// Stops lanes and probes. Messages in flight fail as possibly delivered.

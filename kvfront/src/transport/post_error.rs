@@ -14,7 +14,7 @@ pub(super) type DecodeError = postcard::DeserializerError<postcard::UnexpectedEn
 
 /// The failure of a request. A rejection `is_final` if it [holds for every copy](register::duplicates) of the request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum PostError {
+pub(crate) enum PostError {
     /// Nothing was sent.
     #[error("{0}")]
     Unsent(String),

@@ -23,7 +23,7 @@ pub(super) enum Cause {
 /// The status, and the fields of the JSON body. They are empty if it is no such body.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub(super) struct ErrorResponse {
+pub(crate) struct ErrorResponse {
     #[serde(skip)]
     pub(super) status: StatusCode,
     pub(super) detail: String,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
+use http_client::Credentials;
 use register::membership::{NodeRequest, NodeStatus};
 use register::message::{Held, List, NodeEnvelopeReply, PageReply};
 use register::paxos::proposer::{Event, Limits};
@@ -22,19 +23,18 @@ use super::send_queue::{
     ENVELOPE_MAX_BYTES, ENVELOPE_MAX_REQUESTS, EXTRA_LANE_REQUESTS, LaneRole, Pending, QUEUE_MAX_REQUESTS, Queue,
     Ticket,
 };
-use super::{CallError, Mailbox, REQUEST_TIMEOUT, SUSPECT_AFTER, Transport};
+use super::{CallError, Mailbox, OwnCluster, REQUEST_TIMEOUT, SUSPECT_AFTER, Transport};
 use crate::clocks::Clocks;
 use crate::metrics::CoordinatorMetrics;
-use crate::ring::{Backend, Ring};
+use crate::ring::{Backend, EmbeddedSettings, NewestRing, Ring};
 
 pub(super) fn transport_to(addr: SocketAddr) -> Arc<Transport> {
     let backend = Backend::parse(&format!("http://{addr}")).unwrap();
     let clocks = Arc::new(Clocks::new(500, Limits::default(), system_clock()));
-    Transport::start(
-        Ring::new(vec![backend], 1).unwrap(),
-        clocks,
-        &Arc::new(CoordinatorMetrics::new(&Metrics::new("test"))),
-    )
+    let ring = Ring::new(vec![backend], 1).unwrap();
+    let metrics = Arc::new(CoordinatorMetrics::new(&Metrics::new("test")));
+    let own = OwnCluster::new(Vec::new(), &Credentials::default(), clocks);
+    Transport::start(own, NewestRing::first(ring, &EmbeddedSettings::default()), &metrics)
 }
 
 pub(super) async fn listener() -> (TcpListener, SocketAddr) {
@@ -335,7 +335,7 @@ async fn queued_calls_do_not_make_their_node_suspected() {
     background_call.expect("background work does not wait for the scans of clients");
     let rejected: Vec<_> = pages.iter().filter_map(|page| page.as_ref().err()).collect();
     assert!((in_time..2 * in_time).contains(&rejected.len()), "{} of {}", rejected.len(), pages.len());
-    let waited = |error: &&&CallError| error.reason.contains("too many requests are queued");
+    let waited = |error: &&&CallError| error.reason.to_string().contains("too many requests are queued");
     assert!(rejected.iter().any(|error| waited(&error)), "{rejected:?}");
     assert!(!transport.is_suspected(0), "{rejected:?}");
     transport.stop().await;

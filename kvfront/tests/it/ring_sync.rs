@@ -4,12 +4,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use http_client::Credentials;
 use kvfront::clocks::Clocks;
 use kvfront::coordinator::{Coordinator, CoordinatorHandle};
 use kvfront::metrics::CoordinatorMetrics;
 use kvfront::model::command::KeyCommand;
-use kvfront::ring::{Backend, Ring};
-use kvfront::transport::{RingCallError, Transport};
+use kvfront::ring::{Backend, EmbeddedSettings, NewestRing, Ring};
+use kvfront::transport::{OwnCluster, RingCallError, Transport};
 use register::command::{Answer, apply};
 use register::membership::ObservedNode;
 use register::paxos::proposer::{Limits, Outcome};
@@ -44,7 +45,8 @@ fn start_coordinators(nodes: &[SocketAddr]) -> Arc<CoordinatorHandle> {
     let ring = Ring::new(backends.collect(), 2).unwrap();
     let metrics = Arc::new(CoordinatorMetrics::new(&Metrics::new("test")));
     let clocks = Arc::new(Clocks::new(500, Limits::default(), system_clock()));
-    let transport = Transport::start(ring, clocks, &metrics);
+    let own = OwnCluster::new(Vec::new(), &Credentials::default(), clocks);
+    let transport = Transport::start(own, NewestRing::first(ring, &EmbeddedSettings::default()), &metrics);
     CoordinatorHandle::new(Arc::new(Coordinator::new(transport, metrics, Limits::default(), true, 16)), false)
 }
 

@@ -21,8 +21,8 @@ pub(crate) fn run(test: impl AsyncFnOnce() + Send + 'static) {
     use virtual_time::disk;
 
     virtual_time::simulate(async || {
-// The memory of the real process must not influence the run.
-service::memory::set_limit(64 << 30);
+        // The memory of the real process must not influence the run.
+        service::memory::set_limit(64 << 30);
         SIMULATED_DISK.get_or_init(|| SimulatedDisk {
             reads_end: disk::reads_end,
             writes_end: disk::writes_end,

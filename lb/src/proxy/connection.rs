@@ -244,7 +244,7 @@ impl Connection {
         let allowed = shared.access.check(self.entry.credential.text(), Right::Metrics).await;
         let (status, kind, body) = match allowed {
             _ if path == "/ready" => {
-                let readiness = service::tasks::CodedReadiness::of(&shared.tasks);
+                let readiness = shared.tasks.readiness();
                 (readiness.status_code(), "application/json", readiness.json(allowed.is_ok()))
             }
             Ok(()) => {

@@ -121,7 +121,7 @@ async fn read(sent: Duration, head: Result<http_client::Response, Error>) -> Res
         Ok((status, bytes)) => {
             (status, serde_json::from_slice(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into()))
         }
-        Err(Error::Connect(reason)) => (NOT_SENT, reason.into()),
+        Err(Error::Connect(reason)) => (NOT_SENT, reason.to_string().into()),
         Err(error @ (Error::Timeout | Error::Broken(_))) => (NO_RESPONSE, error.to_string().into()),
         Err(error) => panic!("{error}"),
     };

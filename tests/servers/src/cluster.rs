@@ -63,8 +63,8 @@ impl Files {
 impl Server {
     /// Starts a new server.
     pub fn new(program: Program, name: &str, machine: Machine, flags: &str) -> Rc<Self> {
-// The memory of the real process must not influence the run.
-service::memory::set_limit(64 << 30);
+        // The memory of the real process must not influence the run.
+        service::memory::set_limit(64 << 30);
         SIMULATED_DISK.get_or_init(|| SimulatedDisk {
             reads_end: disk::reads_end,
             writes_end: disk::writes_end,

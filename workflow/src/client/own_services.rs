@@ -40,7 +40,7 @@ impl InternalClient {
         }
         let failed = |error| match error {
             Error::Invalid(why) => SendError::Unusable(why),
-            Error::Connect(why) => SendError::NoConnection(why),
+            Error::Connect(why) => SendError::NoConnection(why.to_string()),
             error => SendError::NoAnswer(error.to_string()),
         };
         let (begun, call) = (Instant::now(), self.client.request(request.method, request.url));

@@ -40,7 +40,7 @@ pub(crate) enum ForeignNode {
 
 /// One per kvfront.
 #[derive(Debug)]
-pub(crate) struct OwnCluster {
+pub struct OwnCluster {
     /// `BACKENDS`.
     seeds: Vec<Backend>,
     pub(crate) credentials: Credentials,
@@ -56,7 +56,9 @@ pub(crate) struct OwnCluster {
 }
 
 impl OwnCluster {
-    pub(crate) fn new(seeds: Vec<Backend>, credentials: &Credentials, clocks: Arc<Clocks>) -> Arc<Self> {
+    /// The cluster of these nodes, which the settings name.
+    #[must_use]
+    pub fn new(seeds: Vec<Backend>, credentials: &Credentials, clocks: Arc<Clocks>) -> Arc<Self> {
         Arc::new(Self {
             seeds,
             credentials: credentials.clone(),

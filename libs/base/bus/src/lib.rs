@@ -20,7 +20,7 @@
 //!   it never loses it.
 
 pub use in_process::InProcess;
-pub use rabbit::{ConfigError, DEFAULT_PASSWORDS, DEFAULT_URL, Rabbit, serve_with_rabbit, with_rabbit};
+pub use rabbit::{ConfigError, DEFAULT_PASSWORDS, DEFAULT_URL, Rabbit, serve_with_rabbit};
 pub use settings::{BrokerArgs, QueueType};
 
 use std::fmt;
@@ -107,7 +107,7 @@ impl Letter<'_> {
     }
 }
 
-/// The reason in [`PublishError::NotConfirmed`] during a broker's alarm.
+/// Why a broker takes no messages during an alarm.
 pub const BLOCKED_REASON: &str = "the broker has blocked publishers (its memory or disk is short)";
 
 /// Why a message was not published.
@@ -123,6 +123,12 @@ pub enum PublishError {
         topic: String,
         /// What the broker said.
         reason: String,
+    },
+    /// The broker takes no messages during an alarm. This one was not sent.
+    #[error("the message for {topic} was not confirmed: {BLOCKED_REASON}")]
+    Blocked {
+        /// Topic it was meant for.
+        topic: String,
     },
     /// Larger than the bus's message limit, [`limits::MESSAGE_MAX_BYTES`].
     #[error("the message for {topic} has {size} bytes; at most {limit} are allowed")]

@@ -120,7 +120,8 @@ impl Connector {
             (false, false) => timeout(self.timeout, tls.connect_internal(socket, host)).await,
         };
         let stream = stream.unwrap_or_else(|late| Err(late.into()));
-        let stream = stream.map_err(|error| io::Error::other(ConnectFailure::Handshake.error(&error)))?;
+        let stream = stream
+            .map_err(|error| io::Error::other(crate::Error::Connect(ConnectFailure::Handshake(error.to_string()))))?;
         Ok(Watched::new(stream, true))
     }
 

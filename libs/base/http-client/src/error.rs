@@ -1,6 +1,6 @@
 //! Why a request has no complete response.
 
-use std::{fmt, io};
+use std::io;
 
 /// Why a request has no complete response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -13,7 +13,7 @@ pub enum Error {
     Forbidden(String),
     /// There was no connection to the service that was meant. Nothing was sent to it.
     #[error("{0}")]
-    Connect(String),
+    Connect(ConnectFailure),
     /// The time ran out. The request may have arrived.
     #[error("no answer in time")]
     Timeout,
@@ -22,57 +22,42 @@ pub enum Error {
     Broken(String),
 }
 
-/// The kinds of [`Error::Connect`] that callers distinguish.
-///
-/// That released variant holds only text, and callers rely on it for every failure to connect. So the kind is a prefix of the text,
-/// which only this type writes and parses.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ConnectFailure {
-    WrongPeer,
-    Handshake,
-}
-
-impl ConnectFailure {
-    const fn prefix(self) -> &'static str {
-        match self {
-            Self::WrongPeer => "wrong peer",
-            Self::Handshake => "no TLS handshake",
-        }
-    }
-
-    pub(crate) fn error(self, detail: &dyn fmt::Display) -> Error {
-        Error::Connect(format!("{self}: {detail}"))
-    }
-
-    fn of(error: &Error) -> Option<Self> {
-        let Error::Connect(text) = error else { return None };
-        [Self::WrongPeer, Self::Handshake].into_iter().find(|kind| text.starts_with(kind.prefix()))
-    }
-}
-
-impl fmt::Display for ConnectFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.prefix())
-    }
+/// Why there was no connection.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ConnectFailure {
+    /// The address leads to another service.
+    #[error("wrong peer: it is a {found:.32}; expected a {expected}")]
+    WrongPeer {
+        /// The service that has responded.
+        found: String,
+        /// The service that was meant.
+        expected: String,
+    },
+    /// The server accepted the connection, but the TLS handshake failed.
+    #[error("no TLS handshake: {0}")]
+    Handshake(String),
+    /// The name is unknown, or nothing accepted the connection.
+    #[error("{0}")]
+    Unreachable(String),
 }
 
 impl Error {
     /// The error for an address that leads to the service `found`.
     #[must_use]
     pub fn wrong_peer(found: &str, expected: &str) -> Self {
-        ConnectFailure::WrongPeer.error(&format_args!("it is a {found:.32}; expected a {expected}"))
+        Self::Connect(ConnectFailure::WrongPeer { found: found.to_owned(), expected: expected.to_owned() })
     }
 
     /// Whether the address leads to another service, which has done nothing with the request.
     #[must_use]
     pub fn is_wrong_peer(&self) -> bool {
-        ConnectFailure::of(self) == Some(ConnectFailure::WrongPeer)
+        matches!(self, Self::Connect(ConnectFailure::WrongPeer { .. }))
     }
 
     /// Whether the server accepted the connection, but the TLS handshake failed.
     #[must_use]
     pub fn is_handshake(&self) -> bool {
-        ConnectFailure::of(self) == Some(ConnectFailure::Handshake)
+        matches!(self, Self::Connect(ConnectFailure::Handshake(_)))
     }
 }
 
@@ -106,8 +91,12 @@ mod tests {
         let kinds = |error: &Error| (error.is_wrong_peer(), error.is_handshake());
         for (error, sentence, expected) in [
             (Error::wrong_peer("gateway", "kvfront"), "wrong peer: it is a gateway; expected a kvfront", (true, false)),
-            (ConnectFailure::Handshake.error(&"wrong peer"), "no TLS handshake: wrong peer", (false, true)),
-            (Error::Connect("refused".to_owned()), "refused", (false, false)),
+            (
+                Error::Connect(ConnectFailure::Handshake("wrong peer".to_owned())),
+                "no TLS handshake: wrong peer",
+                (false, true),
+            ),
+            (Error::Connect(ConnectFailure::Unreachable("refused".to_owned())), "refused", (false, false)),
         ] {
             assert_eq!((error.to_string().as_str(), kinds(&error)), (sentence, expected));
             assert_eq!(kinds(&Error::Broken(sentence.to_owned())), (false, false));

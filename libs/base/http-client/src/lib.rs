@@ -20,7 +20,6 @@ mod lookup;
 mod policy;
 mod request;
 mod response;
-mod same_cluster;
 mod watched;
 
 use std::sync::Arc;
@@ -40,12 +39,11 @@ pub use url::Url;
 pub use crate::check::{ConnectionCheck, NewConnection, Pending};
 pub use crate::connect::connect;
 use crate::connector::{Connector, Peers};
-pub use crate::error::{Error, with_causes};
+pub use crate::error::{ConnectFailure, Error, with_causes};
 pub use crate::lookup::{ALL_NAMESERVERS_TIMEOUT, Fallback, leads_to, lookup, lookup_with};
 pub use crate::policy::Rules;
 pub use crate::request::Request;
 pub use crate::response::Response;
-pub use crate::same_cluster::same_cluster_client;
 
 /// Idle connections are closed after this time, so that those to a replaced server disappear.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -142,6 +140,12 @@ impl Client {
     #[must_use]
     pub fn meant_for(self, services: &'static str) -> Self {
         Self { addressees: Some(services), ..self }
+    }
+
+    /// A client of lb or a gateway, which does not use another installation at their old address.
+    #[must_use]
+    pub fn of_same_cluster(credentials: &Credentials, options: Options) -> Self {
+        Self::configured(credentials, options, Some(Arc::new(identity::SameCluster)))
     }
 
     fn configured(credentials: &Credentials, options: Options, check: Option<Arc<dyn ConnectionCheck>>) -> Self {

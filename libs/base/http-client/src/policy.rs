@@ -10,7 +10,7 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use tokio::sync::Semaphore;
 use url::{Host, Url};
 
-use crate::error::{Error, behind};
+use crate::error::{ConnectFailure, Error, behind};
 
 /// Limits concurrent DNS lookups. Each takes a blocking thread, and other work needs those too.
 static LOOKUPS: Semaphore = Semaphore::const_new(64);
@@ -101,8 +101,11 @@ impl Rules {
         match url.host() {
             Some(Host::Ipv4(address)) => Ok(vec![(address, port).into()]),
             Some(Host::Ipv6(address)) => Ok(vec![(address, port).into()]),
-            _ => (self.resolve(reach, host, port).await)
-                .map_err(|error| behind(&error).cloned().unwrap_or_else(|| Error::Connect(error.to_string()))),
+            _ => (self.resolve(reach, host, port).await).map_err(|error| {
+                behind(&error)
+                    .cloned()
+                    .unwrap_or_else(|| Error::Connect(ConnectFailure::Unreachable(error.to_string())))
+            }),
         }
     }
 

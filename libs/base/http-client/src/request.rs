@@ -20,7 +20,7 @@ use url::{Position, Url};
 use crate::Client;
 use crate::addressee::{FOR_HEADER, SERVICE_HEADER, wrong_peer};
 use crate::connector::OpenedAt;
-use crate::error::{Error, behind, with_causes};
+use crate::error::{ConnectFailure, Error, behind, with_causes};
 use crate::response::Response;
 use crate::watched::TlsRejection;
 
@@ -160,9 +160,9 @@ impl<'a> Request<'a> {
                 if let Some(own) = behind::<Error>(&error) {
                     own.clone()
                 } else if let Some(rejection) = behind::<TlsRejection>(&error) {
-                    Error::Connect(rejection.to_string())
+                    Error::Connect(ConnectFailure::Handshake(rejection.to_string()))
                 } else if error.is_connect() {
-                    Error::Connect(cause)
+                    Error::Connect(ConnectFailure::Unreachable(cause))
                 } else {
                     Error::Broken(cause)
                 }

@@ -10,17 +10,15 @@ use std::task::{Context, Poll, ready};
 use tls::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::error::ConnectFailure::Handshake;
-
 /// The first bytes of a TLS alert: the record's type, and the protocol's major version.
 const ALERT: [u8; 2] = [21, 3];
 
 /// The server has closed the connection without reading a request.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TlsRejection {
-    #[error("{Handshake}: the server needs TLS and a client certificate; set TLS_CERT, TLS_KEY and TLS_CA")]
+    #[error("the server needs TLS and a client certificate; set TLS_CERT, TLS_KEY and TLS_CA")]
     Plain,
-    #[error("{Handshake}: {0}; check TLS_CERT, TLS_KEY and TLS_CA")]
+    #[error("{0}; check TLS_CERT, TLS_KEY and TLS_CA")]
     Certificate(io::Error),
 }
 

@@ -167,5 +167,10 @@ async fn tls_needs_trust_and_failed_handshakes_are_recognised() {
         assert!(error.is_handshake() && error.to_string().contains(reason), "{error:?}");
     }
     let untrusted = text(&with_policy(public, None), format!("https://{public}/")).await;
-    assert_eq!(untrusted, Err(Error::Connect("invalid peer certificate: UnknownIssuer".to_owned())));
+    assert_eq!(
+        untrusted,
+        Err(Error::Connect(http_client::ConnectFailure::Unreachable(
+            "invalid peer certificate: UnknownIssuer".to_owned()
+        )))
+    );
 }

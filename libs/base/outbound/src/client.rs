@@ -86,7 +86,7 @@ impl From<Error> for SendError {
     fn from(error: Error) -> Self {
         match error {
             Error::Invalid(_) | Error::Forbidden(_) => Self::Unusable(error.to_string()),
-            Error::Connect(why) => Self::NoConnection(why),
+            Error::Connect(why) => Self::NoConnection(why.to_string()),
             Error::Timeout | Error::Broken(_) => Self::NoAnswer(error.to_string()),
         }
     }

@@ -410,6 +410,7 @@ mod tests {
     fn door(hosts: &str) -> OriginCheck {
         let hosts = hosts.split(',').filter(|host| !host.is_empty());
         let args = DoorArgs {
+            service_memory: 0,
             security: Default::default(),
             hosts: hosts.map(|host| Known::parse(host).unwrap()).collect(),
             published: None,
@@ -586,6 +587,7 @@ mod tests {
         assert_eq!(default_gateway(""), None);
         let with = |published: &str| {
             let args = DoorArgs {
+                service_memory: 0,
                 security: Default::default(),
                 hosts: Vec::new(),
                 published: Some(Published::parse(published).unwrap()),

@@ -19,9 +19,7 @@ use tokio_util::task::TaskTracker;
 
 pub use self::expiry::watch_expiry;
 pub use self::metrics::register_health;
-pub use self::readiness::{
-    BROKER_BLOCKED, CheckReport, CodedReadiness, FAILED, RESTORE_ONLY_HEADER, Readiness, fail_check,
-};
+pub use self::readiness::{BROKER_BLOCKED, CheckReport, FAILED, RESTORE_ONLY_HEADER, Readiness};
 use crate::shutdown::Shutdown;
 
 /// How long [`Tasks::stop`] waits for loops to end before it abandons them.
@@ -115,12 +113,6 @@ impl Tasks {
         });
     }
 
-    /// The state of every check.
-    #[must_use]
-    pub fn readiness(&self) -> Readiness {
-        CodedReadiness::of(self).without_codes()
-    }
-
     /// Signals the loops to stop and waits for them, at most [`STOP_TIMEOUT`].
     pub async fn stop(&self) {
         self.shutdown.stop();
@@ -142,7 +134,12 @@ impl Heartbeat {
 
     /// Reports a failed round. The check stays ready until its allowed silence has passed.
     pub fn failed(&self, error: impl std::fmt::Display) {
-        fail_check(self, FAILED, error.to_string());
+        self.failed_as(FAILED, error.to_string());
+    }
+
+    /// Like [`Self::failed`], with a more specific code than `failed`.
+    pub fn failed_as(&self, code: &'static str, message: String) {
+        self.update(|check| check.last_error = Some(CheckError { code, message }));
     }
 
     /// Keeps the service ready while this loop lags. Its check still shows that, and a panic still makes the service unready.
@@ -192,20 +189,20 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn each_problem_has_a_code() {
         let tasks = Tasks::new(Shutdown::new());
-        let code = || serde_json::json!(CodedReadiness::of(&tasks))["checks"]["kv"]["code"].clone();
+        let code = || serde_json::json!(tasks.readiness())["checks"]["kv"]["code"].clone();
         let beat = tasks.check("kv", Duration::from_secs(5));
         assert_eq!(code(), "starting");
         beat.ok();
-        assert_eq!(CodedReadiness::of(&tasks).json(true), tasks.readiness().json(true), "no code");
+        assert_eq!(tasks.readiness().json(true), tasks.readiness().json(true), "no code");
         tokio::time::advance(Duration::from_secs(6)).await;
         assert_eq!(code(), "stalled");
-        fail_check(&beat, "disk_hanging", String::new());
+        beat.failed_as("disk_hanging", String::new());
         assert_eq!(code(), "disk_hanging");
         beat.failed("connection refused");
         assert_eq!(code(), "failed");
         beat.died();
         assert_eq!(code(), "panicked");
-        assert_eq!(CodedReadiness::of(&tasks).json(false), r#"{"status":"not ready"}"#);
+        assert_eq!(tasks.readiness().json(false), r#"{"status":"not ready"}"#);
     }
 
     #[tokio::test]

@@ -11,8 +11,10 @@ use tokio_rustls::LazyConfigAcceptor;
 use crate::configs::OpenServer;
 use crate::mutual::Tls;
 use crate::pem::{FileError, PemFile};
+use crate::reloading::Reloadable as _;
 use crate::reloading::Reloading;
 use crate::stream::Stream;
+use crate::validity::Expiry;
 use crate::{Handshake, INTERNAL_PROTOCOL, handshake};
 
 /// The type of a TLS record with a handshake. No HTTP request begins with this byte.
@@ -79,5 +81,11 @@ impl Entrance {
         // Clients send no SNI when their URL has an IP address.
         let name = hello.server_name().and_then(|name| ServerName::try_from(name).ok()).unwrap_or(own_address);
         Some(if is_ours || internal.is_valid_for(&name) && !public.is_valid_for(&name) { internal } else { public })
+    }
+
+    /// The expiry of the public certificate.
+    #[must_use]
+    pub fn public_expiry(&self) -> Option<Expiry> {
+        self.public.as_ref()?.current().validity()?.expiry()
     }
 }

@@ -8,7 +8,6 @@
 
 mod configs;
 mod entrance;
-mod expiry;
 mod mutual;
 mod pem;
 mod reloading;
@@ -20,7 +19,6 @@ use std::time::Duration;
 
 pub use configs::client_config;
 pub use entrance::Entrance;
-pub use expiry::{expiry, public_expiry};
 pub use mutual::{ClientCertificate, Files, Tls};
 pub use pem::{FileError, PemFile};
 pub use reloading::RELOAD_EVERY;

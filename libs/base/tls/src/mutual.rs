@@ -11,8 +11,10 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::configs::{Member, OpenServer, checking_client, client_config};
 use crate::pem::{FileError, PemFile};
+use crate::reloading::Reloadable as _;
 use crate::reloading::{RELOAD_EVERY, Reloading};
 use crate::stream::Stream;
+use crate::validity::Expiry;
 use crate::{Handshake, handshake};
 
 /// How often the certificate of an open connection is checked for its expiry.
@@ -170,6 +172,12 @@ impl Tls {
             verified_by,
         };
         Ok((stream, Some(certificate)))
+    }
+
+    /// The expiry of the program's own certificate.
+    #[must_use]
+    pub fn expiry(&self) -> Option<Expiry> {
+        self.member.as_ref()?.current().validity()?.expiry()
     }
 }
 

@@ -6,7 +6,7 @@ use register::membership::{NodeRequest, NodeStatus, ObservedNode, Peer, hide_emp
 use register::reconfiguration::Stage;
 use register::rollback::KnownCommits;
 use register::rollback::old_files::{Amendment, Files, decide};
-use register::voting::plan_for_ring;
+use register::voting::plan;
 use register::{Ballot, HlcTime, Standing};
 
 use crate::coordinator::state::Filling;
@@ -255,7 +255,7 @@ impl World<'_> {
         hide_empty_nodes(&mut seen, shell.has_seen_voter || view.document.number > 1);
         let known = |node: &usize| shell.commits.get(*node).copied().unwrap_or_default();
         let known: Vec<_> = members.iter().map(known).collect();
-        let plan = plan_for_ring(&seen, &known, &view.document, above);
+        let plan = plan(&seen, &known, &view.document, above);
         let all_vote =
             seen.iter().all(|seen| seen.status.as_ref().is_some_and(|status| status.standing == Standing::Voting));
         for (position, request) in plan.requests {

@@ -143,7 +143,7 @@ impl World {
             Some(reports[to]?.status.clone())
         };
         let seen: Vec<_> = (0..self.size).map(|to| ObservedNode { name: name(to), status: status(to) }).collect();
-        for (to, request) in membership::plan(&seen, self.ring.ring.may_be_missing(), Ballot::ZERO) {
+        for (to, request) in register::voting::plan(&seen, &[], &self.ring, Ballot::ZERO).requests {
             let addressee = front.granted[to].clone().expect("it has responded");
             self.in_flight.push((sender, to, Message::Request(addressee, request)));
         }

@@ -159,6 +159,12 @@ impl Cluster {
             _ = health.wait_for(must_abort) => Err(Error::Lost("the member is down".to_owned())),
         }
     }
+
+    /// The id of the cluster that calls go to, once it is known.
+    #[must_use]
+    pub fn id(&self) -> Option<u64> {
+        self.identity.ours()
+    }
 }
 
 fn best(all: &[Health]) -> usize {
@@ -192,10 +198,4 @@ impl Watch<'_> {
         checked.map_err(|rejection| Error::Lost(rejection.to_string()))?;
         Ok(response)
     }
-}
-
-/// The id of the cluster that calls go to, once it is known.
-#[must_use]
-pub fn cluster_id(cluster: &Cluster) -> Option<u64> {
-    cluster.identity.ours()
 }

@@ -21,7 +21,7 @@ pub mod testing;
 mod tests;
 
 pub use backoff::Backoff;
-pub use cluster::{Cluster, Watch, cluster_id};
+pub use cluster::{Cluster, Watch};
 pub use connection::{Connection, Security};
 pub use error::Error;
 pub use member::Health;

@@ -15,18 +15,8 @@ use crate::{AcquireQuery, CasBody, IncrRequest, MAX_BATCH_OPS, PutBody, REQUEST_
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct BatchBody {
     /// At most [`MAX_BATCH_OPS`]. Operations on one key run in their order, others in parallel.
-    pub ops: Vec<BatchOp>,
-    /// Runs all operations one after the other, and stops at the first that fails or is rejected: the rest return 424 and were not run.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub ordered: bool,
-}
-
-/// Body of `POST /kv/batch` as a coordinator accepts it: [`BatchBody`], with request ids.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct NamedBatchBody {
-    /// As in [`BatchBody`].
     pub ops: Vec<NamedOp>,
-    /// As in [`BatchBody`].
+    /// Runs all operations one after the other, and stops at the first that fails or is rejected: the rest return 424 and were not run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ordered: bool,
 }

@@ -31,7 +31,7 @@ pub use serde_json::value::RawValue;
 
 pub use all_clear::AllClear;
 pub use answers::{AnswerError, stored_value};
-pub use batch_op::{BatchAnswer, BatchBody, BatchOp, NamedBatchBody, NamedOp};
+pub use batch_op::{BatchAnswer, BatchBody, BatchOp, NamedOp};
 pub use bodies::*;
 pub use capacity::{Capacity, MemoryStatus};
 pub use counter::{DEFAULT_INCREMENT, IncrAnswer, IncrRequest};
@@ -53,4 +53,4 @@ pub use ring::{
 };
 pub use rules::*;
 pub use token::Token;
-pub use zones::{NodePreview, NodesByZone, RingPreview, ZonedStatus, nodes_by_zone, zone_in};
+pub use zones::{NodePreview, NodesByZone, RingPreview, nodes_by_zone, zone_in};

@@ -20,7 +20,7 @@ use crate::{KeyRange, KvError, Options, Put, Swap, Versioned, op};
 /// Smallest page size for a range. A range rarely has more keys than expected, and one request should be enough for them.
 const RANGE_PAGE_MIN: usize = 16;
 
-/// Like [`kv_api::NamedBatchBody`], with the expiry that a [`BatchOp::Cas`] cannot hold.
+/// Like [`kv_api::BatchBody`], with the expiry that a [`BatchOp::Cas`] cannot hold.
 #[derive(Serialize)]
 struct SentBatch {
     ops: Vec<SentOp>,

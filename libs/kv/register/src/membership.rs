@@ -17,7 +17,7 @@
 //! are not compared, though it counts for the keys that it has already been given. So a node that starts with such a disk is blank again,
 //! and is filled from the beginning.
 //!
-//! [`plan`] is the coordinator's part: a pure function of the nodes' statuses, run repeatedly until it returns no requests. Every request
+//! [`plan`](crate::voting::plan) is the coordinator's part: a pure function of the nodes' statuses, run repeatedly until it returns no requests. Every request
 //! may be lost, duplicated, late, or sent by several coordinators.
 
 #[cfg(test)]
@@ -29,7 +29,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::mutants::{Mutant, ScriptedMutant};
 use crate::paxos::ballot::Ballot;
-pub use crate::voting::plan;
 
 /// Identifies a ring configuration: nodes, replication factor and key placement. Messages with another epoch are rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
@@ -314,7 +313,7 @@ pub fn may_set_up<'a>(
         || Mutant::EmptyClusterFounded.is_active()
 }
 
-/// Hides the nodes that [may not be set up](may_set_up) from [`plan`]. Returns whether there are any.
+/// Hides the nodes that [may not be set up](may_set_up) from [`plan`](crate::voting::plan). Returns whether there are any.
 pub fn hide_empty_nodes(nodes: &mut [ObservedNode], knows_cluster: bool) -> bool {
     let members: Vec<NodeStatus> = nodes.iter().filter_map(|node| node.status.clone()).collect();
     let hide = |node: &mut ObservedNode| node.status.take_if(|own| !may_set_up(own, knows_cluster, members.iter()));

@@ -37,4 +37,4 @@ pub use proposal::Obstacle;
 pub use rules::{RingRules, Stage};
 pub use stored_layout::ZONES_MARK;
 pub use verification::Verification;
-pub use zones::{Zones, has_zones, hashed_seat, split_zone, zone_of};
+pub use zones::{Zones, split_zone};

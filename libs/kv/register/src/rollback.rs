@@ -6,7 +6,6 @@
 pub mod old_files;
 
 use crate::mutants::Mutant;
-pub use crate::voting::plan_refills;
 
 /// The response header `INCARNATION/COMMIT`, both decimal, from *before* the node handled the request. The bodies of pages have no commit
 /// number, and that of a write includes its own changes. Older nodes do not send it.

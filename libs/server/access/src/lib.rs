@@ -42,7 +42,7 @@ use service::http::{ApiError, Limits, Routes};
 use service::origin_check::DoorArgs;
 use service::settings::SettingError;
 use service::tasks::watch_expiry;
-use service::tls::{FileError, RELOAD_EVERY, expiry};
+use service::tls::{FileError, RELOAD_EVERY};
 
 pub use crate::api::TAG;
 use crate::authenticator::Authenticator;
@@ -96,8 +96,10 @@ impl Access {
             let secret = Secret::new(settings.secret.required()?);
             credentials.authorization = Some(secret.authorization(name, DEFAULT_TENANT));
             let kv = source.client(credentials.clone())?;
-            let for_issuer =
-                Credentials { authorization: None, tls: settings.issuer_tls()?.unwrap_or_else(|| credentials.tls.clone()) };
+            let for_issuer = Credentials {
+                authorization: None,
+                tls: settings.issuer_tls()?.unwrap_or_else(|| credentials.tls.clone()),
+            };
             authenticator = Some(Arc::new(Authenticator::new(name, settings, secret, kv, &for_issuer, clock)));
         }
         Ok(Self {
@@ -113,7 +115,7 @@ impl Access {
     pub fn start(&self, tasks: &Tasks) {
         if self.tls().has_files() {
             let (tls, watched) = (self.tls().clone(), self.tls().clone());
-            watch_expiry(tasks, "certificate expiry", Box::new(move || expiry(&watched)));
+            watch_expiry(tasks, "certificate expiry", Box::new(move || watched.expiry()));
             watch_files(tasks, "certificates", move || tls.error());
         }
         if let Some(authenticator) = &self.authenticator {

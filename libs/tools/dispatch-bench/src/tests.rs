@@ -10,8 +10,8 @@ use dispatch_sim::{Arrivals, Bounds, world};
 use super::report::about;
 
 use super::{
-    Args, OrderSource, Orders, Origins, PolicyChoice, Run, Scenario, Summary, benchmark, files, input, output, policies,
-    summaries, svg, table,
+    Args, OrderSource, Orders, Origins, PolicyChoice, Run, Scenario, Summary, benchmark, files, input, output,
+    policies, summaries, svg, table,
 };
 
 const UNIFORM: OrderSource<'_> = OrderSource::Random(Origins::Uniform);

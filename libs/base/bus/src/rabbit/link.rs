@@ -265,7 +265,7 @@ impl Link {
     /// A broker that has blocked publishers would not answer at all.
     fn check_unblocked(&self, topic: &str) -> Result<(), PublishError> {
         if self.connection.status().blocked() {
-            return Err(self.failed(topic, Unsent::Refused(crate::BLOCKED_REASON.to_owned())));
+            return Err(PublishError::Blocked { topic: topic.to_owned() });
         }
         Ok(())
     }

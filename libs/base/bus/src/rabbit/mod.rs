@@ -43,18 +43,7 @@ use outage::{Outage, OutageNotice};
 /// The default URL: a broker on the same machine, as Debian's package installs it, with its user `guest`.
 pub const DEFAULT_URL: &str = "amqp://127.0.0.1:5672/%2f";
 
-/// Runs `work` with a bus over the broker at `url`, then closes the connection. The bus continues after a stop signal,
-/// so that `work` can publish its last messages.
-///
-/// # Errors
-/// If the URL cannot be used. `work` has not run then.
-pub async fn with_rabbit<T, Fut>(url: &str, work: impl FnOnce(Arc<dyn Bus>) -> Fut) -> Result<T, ConfigError>
-where
-    Fut: Future<Output = T>,
-{
-    Ok(close_after(Rabbit::connect(url, CancellationToken::new())?, work).await)
-}
-
+/// Runs `work`, then closes the connection. The bus continues after a stop signal, so that `work` can publish its last messages.
 async fn close_after<Fut: Future>(rabbit: Arc<Rabbit>, work: impl FnOnce(Arc<dyn Bus>) -> Fut) -> Fut::Output {
     let result = work(Arc::<Rabbit>::clone(&rabbit)).await;
     rabbit.shared.shutdown.cancel();

@@ -7,9 +7,6 @@ use serde::{Deserialize, Serialize};
 
 /// Longest role, in bytes.
 const ROLE_MAX_BYTES: usize = 256;
-/// Precedes the prefix in the [`Role::Kv`] of a `kv-read:PREFIX`, because a new variant would break users' exhaustive matches. No role's
-/// text has a control character, and code that is unaware of this marker grants nothing under the prefix.
-const READ_ONLY: char = '\0';
 
 /// The kind of access to the KV's keys and locks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,8 +58,10 @@ pub enum Role {
     Operator,
     /// The drone with this id.
     Drone(String),
-    /// Uses the KV's keys and locks under a prefix, or only reads them. Check it with [`Self::kv_prefix`].
+    /// Uses the KV's keys and locks under a prefix.
     Kv(String),
+    /// Only reads them.
+    KvRead(String),
     /// A monitoring system.
     Metrics,
     /// May do everything.
@@ -82,7 +81,7 @@ impl Role {
             Self::Viewer => matches!(right, ReadOne | ReadOwn | View),
             Self::Operator => matches!(right, ReadOne | ReadOwn | View | ChangeOwn | Operate),
             Self::Drone(_) => matches!(right, ReadOne | Kv),
-            Self::Kv(_) => right == Kv,
+            Self::Kv(_) | Self::KvRead(_) => right == Kv,
             Self::Metrics => right == Metrics,
             Self::Admin => right != Replicate,
             Self::Service => matches!(right, ReadOne | View | Kv | Metrics),
@@ -92,21 +91,25 @@ impl Role {
     /// The prefix under which a `kv:PREFIX` or `kv-read:PREFIX` allows this access.
     #[must_use]
     pub fn kv_prefix(&self, access: KvAccess) -> Option<&str> {
-        let Self::Kv(text) = self else { return None };
-        match text.strip_prefix(READ_ONLY) {
-            Some(prefix) => (access == KvAccess::Read).then_some(prefix),
-            None => Some(text),
+        match (self, access) {
+            (Self::Kv(prefix), _) | (Self::KvRead(prefix), KvAccess::Read) => Some(prefix),
+            _ => None,
         }
-    }
-
-    fn kv_read(prefix: &str) -> Self {
-        Self::Kv(format!("{READ_ONLY}{prefix}"))
     }
 
     /// The roles that users can give, with placeholders.
     fn all() -> [Self; 8] {
         let (drone, kv) = (Self::Drone("ID".to_owned()), Self::Kv("PREFIX".to_owned()));
-        [Self::Customer, Self::Viewer, Self::Operator, drone, kv, Self::kv_read("PREFIX"), Self::Metrics, Self::Admin]
+        [
+            Self::Customer,
+            Self::Viewer,
+            Self::Operator,
+            drone,
+            kv,
+            Self::KvRead("PREFIX".to_owned()),
+            Self::Metrics,
+            Self::Admin,
+        ]
     }
 
     /// The names of roles, for a message.
@@ -132,10 +135,8 @@ impl fmt::Display for Role {
             Self::Viewer => f.write_str("viewer"),
             Self::Operator => f.write_str("operator"),
             Self::Drone(id) => write!(f, "drone:{id}"),
-            Self::Kv(text) => match text.strip_prefix(READ_ONLY) {
-                Some(prefix) => write!(f, "kv-read:{prefix}"),
-                None => write!(f, "kv:{text}"),
-            },
+            Self::Kv(prefix) => write!(f, "kv:{prefix}"),
+            Self::KvRead(prefix) => write!(f, "kv-read:{prefix}"),
             Self::Metrics => f.write_str("metrics"),
             Self::Admin => f.write_str("admin"),
             Self::Service => f.write_str("service"),
@@ -153,7 +154,7 @@ impl FromStr for Role {
         let role = match text.split_once(':') {
             Some(("drone", id)) if !id.is_empty() => Some(Self::Drone(id.to_owned())),
             Some(("kv", prefix)) => Some(Self::Kv(prefix.to_owned())),
-            Some(("kv-read", prefix)) => Some(Self::kv_read(prefix)),
+            Some(("kv-read", prefix)) => Some(Self::KvRead(prefix.to_owned())),
             _ => Self::all().into_iter().find(|role| role.to_string() == text),
         };
         role.ok_or_else(|| format!("{text:?} is not a role; expected one of {}", Self::list(&Self::all())))

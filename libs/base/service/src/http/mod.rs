@@ -32,7 +32,7 @@ pub use http_client::addressee;
 pub use measured::RequestMetrics;
 pub use route::common::{Health, readiness, rendered};
 pub use route::{Accepted, Created};
-pub use routes::{Server, detached, health, with_common_routes, with_measured_routes};
+pub use routes::{Server, detached, health};
 pub use serve::{Limits, RequestHandler, serve, serve_fast_paths, serve_handler, serve_router};
 pub use table::{Routes, Table};
 pub use traced::Traced;

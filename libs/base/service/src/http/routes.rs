@@ -165,31 +165,6 @@ impl Checks {
     }
 }
 
-/// What [`Server`] adds, for a plain router that everybody may use.
-pub fn with_common_routes(router: Router, tasks: Tasks, metrics: Metrics, body_limit_bytes: usize) -> Router {
-    let requests = RequestMetrics::register(&metrics);
-    with_measured_routes(router, tasks, metrics, requests, body_limit_bytes)
-}
-
-/// Like [`with_common_routes`], with request metrics that are registered already.
-pub fn with_measured_routes(
-    router: Router,
-    tasks: Tasks,
-    metrics: Metrics,
-    requests: RequestMetrics,
-    body_limit_bytes: usize,
-) -> Router {
-    let server = Server {
-        admission: Admission::new(Gauge::of_process(), &metrics),
-        tasks,
-        metrics,
-        requests,
-        body_limit_bytes,
-        guard: None,
-    };
-    server.router(Routes::new().layered(|_| router))
-}
-
 /// What `/health` answers, unless a service has more to say.
 pub async fn health() -> Response {
     super::Json(Health::OK).into_response()

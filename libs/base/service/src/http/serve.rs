@@ -218,9 +218,14 @@ mod tests {
 
     use super::*;
     use crate::Tasks;
-    use crate::http::{ApiError, Json, detached, with_common_routes};
+    use crate::http::{ApiError, Json, Routes, Server, detached};
     use crate::metrics::Metrics;
     use crate::origin_check::Known;
+
+    /// These routes in a server without a guard, which takes bodies of 64 bytes.
+    fn in_server(router: Router, tasks: Tasks) -> Router {
+        Server::new(tasks, Metrics::new("test"), 64, None).router(Routes::new().layered(|_| router))
+    }
 
     #[tokio::test]
     async fn a_client_that_never_reads_is_given_up() {
@@ -263,12 +268,7 @@ mod tests {
                 panic!("on purpose");
             }
         });
-        let router = with_common_routes(
-            Router::new().route("/boom", boom),
-            Tasks::new(shutdown.child()),
-            Metrics::new("test"),
-            64,
-        );
+        let router = in_server(Router::new().route("/boom", boom), Tasks::new(shutdown.child()));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let base = format!("http://{}", listener.local_addr().unwrap());
         tokio::spawn(serve_router(listener, router, Limits::default(), shutdown.clone()));
@@ -285,7 +285,7 @@ mod tests {
         let tasks = Tasks::new(shutdown.child());
         let beat = tasks.check("kv", Duration::from_secs(60));
         let echo = post(|Json(body): Json<serde_json::Value>| detached(async move { Ok::<_, ApiError>(Json(body)) }));
-        let router = with_common_routes(Router::new().route("/echo", echo), tasks, Metrics::new("test"), 64);
+        let router = in_server(Router::new().route("/echo", echo), tasks);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let base = format!("http://{}", listener.local_addr().unwrap());
         let server = tokio::spawn(serve_router(listener, router, Limits::default(), shutdown.clone()));
@@ -353,7 +353,7 @@ mod tests {
     #[tokio::test]
     async fn a_surplus_connection_gets_a_health_check_or_a_rejection() {
         let shutdown = Shutdown::new();
-        let router = with_common_routes(Router::new(), Tasks::new(shutdown.child()), Metrics::new("test"), 64);
+        let router = in_server(Router::new(), Tasks::new(shutdown.child()));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let limits = Limits { max_connections: 1, ..Limits::default() };
@@ -405,6 +405,7 @@ mod tests {
     async fn every_server_checks_origins() {
         let shutdown = Shutdown::new();
         let door = DoorArgs {
+            service_memory: 0,
             security: Default::default(),
             hosts: vec![Known::parse("https://app.example").unwrap()],
             published: None,

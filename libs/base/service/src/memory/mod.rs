@@ -11,8 +11,8 @@ mod scale;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-pub use process::{hard_limit_bytes, set_limit};
 pub(crate) use process::parse_limit;
+pub use process::{hard_limit_bytes, set_limit};
 pub use scale::{is_small, scaled, scaled_to};
 
 /// Marks a 503 that was caused by load and not by a fault, so that lb does not eject its sender.

@@ -6,7 +6,7 @@ use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::{Check, CheckError, Heartbeat, Tasks, lock};
+use super::{Check, Tasks, lock};
 
 /// The code of a failed check that has no more specific one.
 pub const FAILED: &str = "failed";
@@ -25,9 +25,32 @@ pub struct CheckReport {
     pub last_success_sec_ago: Option<f64>,
     /// The last error, until the next success.
     pub error: Option<String>,
+    /// The kind of problem, if there is one: `starting`, `stalled`, `panicked`, `failed`, or a more specific code of the check.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub code: Option<&'static str>,
 }
 
-/// The body of `/ready`, without the codes of its checks.
+impl CheckReport {
+    fn of(check: &Check) -> Self {
+        let silent_for = check.last_success.map(|at| at.elapsed());
+        let ok = silent_for.is_some_and(|silent| silent <= check.max_silence);
+        let code = match &check.last_error {
+            Some(error) => Some(error.code),
+            None if ok => None,
+            None if silent_for.is_none() => Some("starting"),
+            None => Some("stalled"),
+        };
+        Self {
+            ok,
+            last_success_sec_ago: silent_for.map(|silent| silent.as_secs_f64()),
+            error: check.last_error.as_ref().map(|error| error.message.clone()),
+            code,
+        }
+    }
+}
+
+/// The body of `/ready`.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct Readiness {
     /// `ready`, `not ready` or `stopping`.
@@ -48,107 +71,35 @@ impl Readiness {
     /// The JSON text. The checks are included only if `with_checks` is set, because their errors name addresses and files.
     #[must_use]
     pub fn json(&self, with_checks: bool) -> String {
-        json(self.status, with_checks.then_some(self))
+        if with_checks {
+            serde_json::to_string(self).unwrap_or_default()
+        } else {
+            serde_json::json!({ "status": self.status }).to_string()
+        }
     }
 
     /// The HTTP status: 200 if ready, otherwise 503.
     #[must_use]
     pub fn status_code(&self) -> StatusCode {
-        status_code(self.status)
+        if self.is_ready() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
     }
 }
 
-/// The state of one check in `/ready`.
-#[derive(Debug, Serialize, JsonSchema)]
-#[schemars(inline)]
-struct CodedCheck {
-    #[serde(flatten)]
-    report: CheckReport,
-    /// The kind of problem, if there is one: `starting`, `stalled`, `panicked`, `failed`, or a more specific code of the check.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "String")]
-    code: Option<&'static str>,
-}
-
-impl CodedCheck {
-    fn of(check: &Check) -> Self {
-        let silent_for = check.last_success.map(|at| at.elapsed());
-        let report = CheckReport {
-            ok: silent_for.is_some_and(|silent| silent <= check.max_silence),
-            last_success_sec_ago: silent_for.map(|silent| silent.as_secs_f64()),
-            error: check.last_error.as_ref().map(|error| error.message.clone()),
-        };
-        let code = match &check.last_error {
-            Some(error) => Some(error.code),
-            None if report.ok => None,
-            None if silent_for.is_none() => Some("starting"),
-            None => Some("stalled"),
-        };
-        Self { report, code }
-    }
-}
-
-// A type of its own, because the released `Readiness` and `CheckReport` cannot gain a field.
-/// The body of `/ready`.
-#[derive(Debug, Serialize, JsonSchema)]
-#[schemars(rename = "Readiness")]
-pub struct CodedReadiness {
-    /// `ready`, `not ready` or `stopping`.
-    #[schemars(extend("enum" = ["ready", "not ready", "stopping"]))]
-    status: &'static str,
-    /// The checks by name. With `SECURE=1`, only the roles `metrics` and `admin` get them.
-    #[schemars(skip_serializing_if = "BTreeMap::is_empty")]
-    checks: BTreeMap<&'static str, CodedCheck>,
-}
-
-impl CodedReadiness {
+impl Tasks {
     /// The state of every check.
     #[must_use]
-    pub fn of(tasks: &Tasks) -> Self {
+    pub fn readiness(&self) -> Readiness {
         let (mut checks, mut is_ready) = (BTreeMap::new(), true);
-        for (&name, check) in lock(&tasks.checks).iter() {
-            let coded = CodedCheck::of(check);
-            is_ready &= coded.report.ok || !check.is_required;
-            checks.insert(name, coded);
+        for (&name, check) in lock(&self.checks).iter() {
+            let report = CheckReport::of(check);
+            is_ready &= report.ok || !check.is_required;
+            checks.insert(name, report);
         }
-        let status = match (tasks.shutdown.is_stopping(), is_ready) {
+        let status = match (self.shutdown.is_stopping(), is_ready) {
             (true, _) => "stopping",
             (false, true) => "ready",
             (false, false) => "not ready",
         };
-        Self { status, checks }
+        Readiness { status, checks }
     }
-
-    /// As [`Readiness::json`].
-    #[must_use]
-    pub fn json(&self, with_checks: bool) -> String {
-        json(self.status, with_checks.then_some(self))
-    }
-
-    /// As [`Readiness::status_code`].
-    #[must_use]
-    pub fn status_code(&self) -> StatusCode {
-        status_code(self.status)
-    }
-
-    pub(super) fn without_codes(self) -> Readiness {
-        let checks = self.checks.into_iter().map(|(name, check)| (name, check.report));
-        Readiness { status: self.status, checks: checks.collect() }
-    }
-}
-
-/// Like [`Heartbeat::failed`], with a more specific code than `failed`.
-pub fn fail_check(beat: &Heartbeat, code: &'static str, message: String) {
-    beat.update(|check| check.last_error = Some(CheckError { code, message }));
-}
-
-fn json(status: &str, whole: Option<&impl Serialize>) -> String {
-    match whole {
-        Some(whole) => serde_json::to_string(whole).unwrap_or_default(),
-        None => serde_json::json!({ "status": status }).to_string(),
-    }
-}
-
-fn status_code(status: &str) -> StatusCode {
-    if status == "ready" { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }

@@ -13,7 +13,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use http_client::addressee::{ANY, FOR_HEADER, SERVICE_HEADER};
-use kv_api::{MAX_VALUE_BYTES, NamedBatchBody, REQUEST_ID_HEADER};
+use kv_api::{BatchBody, MAX_VALUE_BYTES, REQUEST_ID_HEADER};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -258,7 +258,7 @@ fn run(store: &mut Store, call: Call, key: &str, uri: &Uri, body: &[u8], ops_max
         Call::Delete => store.delete(key, None),
         Call::Cas => store.cas(json(body)?),
         Call::Batch => {
-            let mut batch: NamedBatchBody = json(body)?;
+            let mut batch: BatchBody = json(body)?;
             batch.ops.truncate(ops_max);
             store.batch(batch)
         }

@@ -5,8 +5,8 @@ use std::ops::Bound;
 use std::time::{Duration, Instant};
 
 use kv_api::{
-    AcquireQuery, BatchOp, CasAnswer, CasBody, CasRequest, DEFAULT_SCAN_LIMIT, IncrRequest, Item, KEY_NOT_FOUND,
-    LockChange, MAX_SCAN_LIMIT, NamedBatchBody, PutAnswer, PutBody, RawValue, ReleaseQuery, ScanAnswer, ScanQuery,
+    AcquireQuery, BatchBody, BatchOp, CasAnswer, CasBody, CasRequest, DEFAULT_SCAN_LIMIT, IncrRequest, Item,
+    KEY_NOT_FOUND, LockChange, MAX_SCAN_LIMIT, PutAnswer, PutBody, RawValue, ReleaseQuery, ScanAnswer, ScanQuery,
     Token, Version, WatchChange,
 };
 use register::Ballot;
@@ -292,7 +292,7 @@ impl Store {
         ok(&ScanAnswer { items: all.into_iter().map(|(key, entry)| item(key, entry)).collect(), next })
     }
 
-    pub(super) fn batch(&mut self, body: NamedBatchBody) -> Reply {
+    pub(super) fn batch(&mut self, body: BatchBody) -> Reply {
         let mut results = Vec::with_capacity(body.ops.len());
         let mut stopped = false;
         for named in body.ops {

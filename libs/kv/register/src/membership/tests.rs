@@ -1,5 +1,6 @@
 use super::*;
 use crate::paxos::ballot::HlcTime;
+use crate::reconfiguration::{Document, Layout, Member};
 
 const EPOCH: Epoch = Epoch(7);
 
@@ -37,10 +38,19 @@ impl Cluster {
         self.nodes.iter().enumerate().map(seen).collect()
     }
 
+    /// The coordinator's requests, in a ring whose lists have all nodes.
+    fn plan(&self) -> Vec<(usize, NodeRequest)> {
+        let seen = self.seen();
+        let member =
+            |node: &ObservedNode| Member { name: node.name.clone(), url: node.name.clone(), seat: node.name.clone() };
+        let ring = Layout { nodes: seen.iter().map(member).collect(), rf: seen.len().div_ceil(2) };
+        crate::voting::plan(&seen, &[], &Document::first(ring, EPOCH), above()).requests
+    }
+
     /// Plans and does until there is nothing to do; `lost` of the messages are lost.
     fn settle(&mut self, lost: impl Fn(usize) -> bool) {
         for round in 0..20 {
-            let plan = plan(&self.seen(), 1, above());
+            let plan = self.plan();
             if plan.is_empty() {
                 return;
             }
@@ -97,15 +107,13 @@ fn a_first_start_does_not_wait_for_one_node_of_three_but_for_two() {
 #[test]
 fn a_node_is_remembered_before_it_votes() {
     let mut cluster = Cluster::new(3);
-    let first = plan(&cluster.seen(), 1, above());
+    let first = cluster.plan();
     assert!(first.iter().all(|(_, request)| matches!(request, NodeRequest::Remember { .. })));
     // Only one node learns of node 0; that is enough for it, and for nobody else.
     let (to, of_zero) = first.into_iter().find(|(to, _)| *to != 0).unwrap();
     cluster.say(to, &of_zero);
-    let admitted: Vec<_> = plan(&cluster.seen(), 1, above())
-        .into_iter()
-        .filter(|(_, request)| matches!(request, NodeRequest::Admit { .. }))
-        .collect();
+    let admitted: Vec<_> =
+        cluster.plan().into_iter().filter(|(_, request)| matches!(request, NodeRequest::Admit { .. })).collect();
     assert_eq!(admitted, [(0, NodeRequest::Admit { incarnation: 1, commit: 0 })]);
 }
 
@@ -114,19 +122,18 @@ fn a_node_is_remembered_before_it_votes() {
 fn a_new_node_is_admitted_once_as_many_remember_it_as_may_be_lost() {
     let mut cluster = Cluster::new(5);
     (cluster.up[3], cluster.up[4]) = (false, false);
-    let plan = |cluster: &Cluster| plan(&cluster.seen(), 2, above());
     let of_first = |requests: &(usize, NodeRequest)| match &requests.1 {
         NodeRequest::Admit { .. } => requests.0 == 0,
         NodeRequest::Remember { peers } => &*peers[0].name == "n0",
         _ => false,
     };
     for witness in 1..=2 {
-        let requests: Vec<_> = plan(&cluster).into_iter().filter(of_first).collect();
+        let requests: Vec<_> = cluster.plan().into_iter().filter(of_first).collect();
         assert_eq!(requests.len(), 3 - witness, "whoever does not know of it is told: {requests:?}");
         assert!(requests.iter().all(|(place, _)| *place >= witness));
         assert!(cluster.say(requests[0].0, &requests[0].1));
     }
-    let requests: Vec<_> = plan(&cluster).into_iter().filter(of_first).collect();
+    let requests: Vec<_> = cluster.plan().into_iter().filter(of_first).collect();
     assert!(matches!(requests[..], [(0, NodeRequest::Admit { .. })]), "{requests:?}");
 }
 
@@ -176,7 +183,7 @@ fn a_disk_that_went_back_in_time_is_filled_unless_it_has_got_on_meanwhile() {
     cluster.settle(|_| false);
     assert!(cluster.nodes[1].peers.iter().any(|peer| peer.commit == 100));
     cluster.nodes[0].commit = 60;
-    let plan = plan(&cluster.seen(), 1, above());
+    let plan = cluster.plan();
     let (place, refill) = plan.first().cloned().unwrap();
     assert_eq!(place, 0);
     cluster.nodes[0].commit = 100;

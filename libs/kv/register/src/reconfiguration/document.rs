@@ -8,7 +8,7 @@ use super::rules::{RingRules, Stage};
 use super::verification::Verification;
 use crate::command::{Command, Expect};
 use crate::hash::stable_hash;
-use crate::membership::{Epoch, NodeStatus, ObservedNode, Peer};
+use crate::membership::{Epoch, Peer};
 use crate::paxos::ballot::Ballot;
 use crate::paxos::quorum::Lists;
 use crate::state::Key;
@@ -171,12 +171,6 @@ impl Document {
     #[must_use]
     pub fn has_member(&self, name: &str) -> bool {
         self.ring.member(name).is_some() || self.next_ring().is_some_and(|next| next.member(name).is_some())
-    }
-
-    /// Whether a changed ring consists of one node, and that is empty. It [may not be set up](crate::membership::may_set_up).
-    #[must_use]
-    pub fn has_lost_its_only_node(&self, members: &[ObservedNode]) -> bool {
-        self.number > 1 && matches!(members, [only] if only.status.as_ref().is_some_and(NodeStatus::is_unused))
     }
 
     /// Whether the ring is settled because its last change was abandoned.

@@ -4,7 +4,6 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::document::{Layout, Member};
-use super::zones::has_zones;
 use crate::mutants::ScriptedMutant;
 
 /// More copies than a ring can have nodes.
@@ -22,7 +21,7 @@ struct StoredLayout {
 ///
 /// It would hash the zones as part of the seats. Earlier kvstores only pass the number on.
 fn mark_of(ring: &Layout) -> usize {
-    if has_zones(ring) && !ScriptedMutant::ZonesUnmarked.is_active() { ZONES_MARK } else { 0 }
+    if ring.has_zones() && !ScriptedMutant::ZonesUnmarked.is_active() { ZONES_MARK } else { 0 }
 }
 
 impl Serialize for Layout {

@@ -17,22 +17,26 @@ pub fn split_zone(text: &str) -> (Option<&str>, &str) {
     }
 }
 
-/// The node's zone, if its ring has zones.
-#[must_use]
-pub fn zone_of(node: &Member) -> Option<&str> {
-    split_zone(&node.seat).0
+impl Member {
+    /// Its zone, if its ring has zones.
+    #[must_use]
+    pub fn zone(&self) -> Option<&str> {
+        split_zone(&self.seat).0
+    }
+
+    /// The text from which its ring positions are hashed. Its zone is left out, so that renaming a zone moves no key.
+    #[must_use]
+    pub fn hashed_seat(&self) -> &str {
+        split_zone(&self.seat).1
+    }
 }
 
-/// The text from which the node's ring positions are hashed. Its zone is left out, so that renaming a zone moves no key.
-#[must_use]
-pub fn hashed_seat(node: &Member) -> &str {
-    split_zone(&node.seat).1
-}
-
-/// Whether the ring's nodes have zones. Either all have one, or none has.
-#[must_use]
-pub fn has_zones(ring: &Layout) -> bool {
-    ring.nodes.iter().any(|node| zone_of(node).is_some())
+impl Layout {
+    /// Whether its nodes have zones. Either all have one, or none has.
+    #[must_use]
+    pub fn has_zones(&self) -> bool {
+        self.nodes.iter().any(|node| node.zone().is_some())
+    }
 }
 
 /// Which sets of nodes a ring can do without. Nodes are numbered in the order in which the constructor got them.
@@ -59,7 +63,7 @@ impl Zones {
     /// The nodes of these names in one ring. Any other node is a zone of its own.
     #[must_use]
     pub fn of_ring<'a>(ring: &Layout, names: impl IntoIterator<Item = &'a str>) -> Self {
-        let node = |name| ring.member(name).map_or((None, false), |node| (zone_of(node), true));
+        let node = |name| ring.member(name).map_or((None, false), |node| (node.zone(), true));
         Self::group(&Vec::from_iter(names.into_iter().map(node)), ring.list_len())
     }
 
@@ -67,15 +71,10 @@ impl Zones {
     #[must_use]
     pub fn of_document<'a>(document: &Document, names: impl IntoIterator<Item = &'a str>) -> Self {
         let node = |name| match document.ring.member(name) {
-            Some(member) => (zone_of(member), true),
+            Some(member) => (member.zone(), true),
             None => (zone_of_newcomer(document, name), false),
         };
         Self::group(&Vec::from_iter(names.into_iter().map(node)), document.ring.list_len())
-    }
-
-    /// So many nodes without zones, of which any `may_be_missing` may fail.
-    pub(crate) fn counted(nodes: usize, may_be_missing: usize) -> Self {
-        Self { may_be_missing, ..Self::group(&vec![(None, false); nodes], 0) }
     }
 
     /// `nodes` has each node's zone, and whether it is in the ring.
@@ -174,8 +173,8 @@ impl Zones {
 /// The same change may rename the zone, so this is its name in the settled ring, if it has a node there.
 fn zone_of_newcomer<'a>(document: &'a Document, name: &str) -> Option<&'a str> {
     let next = document.next_ring()?;
-    let zone = zone_of(next.member(name)?)?;
-    let mut neighbours = next.nodes.iter().filter(|node| zone_of(node) == Some(zone));
+    let zone = next.member(name)?.zone()?;
+    let mut neighbours = next.nodes.iter().filter(|node| node.zone() == Some(zone));
     let member = neighbours.find_map(|node| document.ring.member(&node.name));
-    member.map_or(Some(zone), zone_of)
+    member.map_or(Some(zone), Member::zone)
 }

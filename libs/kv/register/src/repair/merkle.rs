@@ -42,10 +42,10 @@ impl MerkleTree {
         let hash = stable_hash(key.as_text().as_bytes());
         let leaf = &mut self.0[high_bits(hash, PARTITION_BITS + LEAF_BITS)];
         if !before.is_zero() {
-            *leaf = leaf.wrapping_sub(record_hash_of(hash, before));
+            *leaf = leaf.wrapping_sub(record_hash(hash, before));
         }
         if !after.is_zero() {
-            *leaf = leaf.wrapping_add(record_hash_of(hash, after));
+            *leaf = leaf.wrapping_add(record_hash(hash, after));
         }
     }
 
@@ -85,12 +85,7 @@ pub fn leaf_of_text(key: &str) -> usize {
 }
 
 /// The hash of one record: its key and the ballot of what it holds.
-#[must_use]
-pub fn record_hash(key: &Key, accepted: Ballot) -> u64 {
-    record_hash_of(stable_hash(key.as_text().as_bytes()), accepted)
-}
-
-fn record_hash_of(key_hash: u64, accepted: Ballot) -> u64 {
+fn record_hash(key_hash: u64, accepted: Ballot) -> u64 {
     let time = finalise(key_hash ^ accepted.time.to_bits());
     finalise(time.rotate_left(32) ^ accepted.incarnation)
 }
@@ -145,7 +140,8 @@ mod tests {
         assert_ne!(tree, one);
         tree.change(&a, ballot(2), Ballot::ZERO);
         assert_eq!(tree, MerkleTree::default());
-        assert_ne!(record_hash(&a, ballot(1)), record_hash(&b, ballot(1)));
+        let hash = |key: &Key| record_hash(stable_hash(key.as_text().as_bytes()), ballot(1));
+        assert_ne!(hash(&a), hash(&b));
         assert!(tree.leaves(PARTITIONS).is_empty());
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http_client::Url;
-use kv_api::{DiskState, DiskStatus, MemoryStatus, NodeDamage, NodeRole, NodesByZone, RingPhase, ZonedStatus, zone_in};
+use kv_api::{DiskState, DiskStatus, MemoryStatus, NodeDamage, NodeRole, NodesByZone, RingPhase, RingStatus, zone_in};
 use serde::Deserialize as _;
 use serde_json::Value;
 use service::origin_check::leads_here;
@@ -102,12 +102,12 @@ pub(super) fn examine(cluster: &Value) -> Vec<Finding> {
 }
 
 /// Whether the ring has availability zones, and serves every key without the nodes that do not vote.
-fn tolerates_by_zones(ring: &ZonedStatus) -> bool {
+fn tolerates_by_zones(ring: &RingStatus) -> bool {
     !ring.settled_zones().is_empty() && Tolerance::of(ring).tolerates(|name| is_absent(ring, name))
 }
 
 /// The zones that are down, except those with a node that is leaving, which gets other advice.
-fn staying_down_zones(ring: &ZonedStatus) -> NodesByZone {
+fn staying_down_zones(ring: &RingStatus) -> NodesByZone {
     let mut down = down_zones(ring);
     let leaving = ring.nodes.iter().filter(|node| node.role == NodeRole::Leaving);
     down.retain(|_, names| !leaving.clone().any(|node| names.contains(&node.name)));
@@ -124,7 +124,7 @@ fn zone_outage(zone: &str, names: &[String], nodes: &[Value]) -> Finding {
     Finding::ill("cluster", found, advice)
 }
 
-fn zones(ring: &ZonedStatus) -> Option<Finding> {
+fn zones(ring: &RingStatus) -> Option<Finding> {
     let (zones, tolerated) = (describe_zones(ring.settled_zones()), Tolerance::of(ring).describe());
     let found = format!("availability zones {zones}; with all nodes up, it tolerates {tolerated}");
     (!zones.is_empty()).then(|| Finding::ok("ring", found))
@@ -157,8 +157,8 @@ pub(super) fn has_local(cluster: &Value, service: &str, port: u16) -> bool {
 }
 
 /// `None` for a kvfront of an older release.
-fn ring_of(cluster: &Value) -> Option<ZonedStatus> {
-    ZonedStatus::deserialize(&cluster["change"]).ok()
+fn ring_of(cluster: &Value) -> Option<RingStatus> {
+    RingStatus::deserialize(&cluster["change"]).ok()
 }
 
 fn state(node: &Value, name: &str, role: NodeRole, is_tolerated: bool, has_full_nodes: bool) -> Option<Finding> {
@@ -288,7 +288,7 @@ fn damage(node: &Value, name: &str) -> Vec<Finding> {
     problems(name, &damage).into_iter().map(finding).collect()
 }
 
-fn change(ring: &ZonedStatus) -> Option<Finding> {
+fn change(ring: &RingStatus) -> Option<Finding> {
     let in_progress = format!("{}; {}", progress::plan(ring), progress::line(ring));
     Some(match (ring.phase, &ring.waiting_for) {
         (RingPhase::Settled, Some(reason)) => Finding::hint(
@@ -353,7 +353,7 @@ mod tests {
     fn a_zone_that_is_down_is_one_tolerated_fault() {
         let faults = |down: &str| {
             let mut ring = crate::ring::testing::ring(4, "x/a y/b z/c x/d y/e z/f");
-            let nodes = ring.status.nodes.iter_mut();
+            let nodes = ring.nodes.iter_mut();
             nodes.for_each(|node| node.up = !down.contains(&node.name));
             let node =
                 |node: &kv_api::RingNode| json!({"name": node.name, "up": node.up, "zone": ring.zone_of(&node.name)});
@@ -372,8 +372,8 @@ mod tests {
     fn two_zones_are_tolerated_where_the_ring_says_so() {
         for (rf, advice) in [(3, "all keys are served"), (2, "wipe or replace none")] {
             let mut ring = crate::ring::testing::ring(4, "v/a v/b w/c x/d x/e y/f z/g");
-            ring.status.rf = rf;
-            ring.status.nodes[..3].iter_mut().for_each(|node| node.up = false);
+            ring.rf = rf;
+            ring.nodes[..3].iter_mut().for_each(|node| node.up = false);
             let node = |node: &kv_api::RingNode| json!({"name": node.name, "up": node.up});
             let findings = examine(&json!({"nodes": Value::from_iter(ring.nodes.iter().map(node)), "change": ring}));
             assert!(findings[1..3].iter().all(|fault| fault.advice.contains(advice)), "{findings:?}");

@@ -207,7 +207,7 @@ fn a_rollback_is_reported_after_its_refill() {
 }
 
 /// The findings other than `Ok`, if the ring is as given and the nodes `down` do not run.
-fn ring_problems(change: &kv_api::ZonedStatus, down: &[&'static str]) -> Vec<(State, String)> {
+fn ring_problems(change: &kv_api::RingStatus, down: &[&'static str]) -> Vec<(State, String)> {
     let node =
         |node: &kv_api::RingNode| json!({"name": node.name, "up": !down.contains(&&*node.name), "error": "refused"});
     let cluster = json!({"nodes": change.nodes.iter().map(node).collect::<Vec<_>>(), "change": change});
@@ -270,8 +270,7 @@ async fn probes_classify_ready_unready_and_other_programs() {
 
 #[tokio::test]
 async fn any_ready_gateway_reveals_a_broker_failure() {
-    let blocked =
-        bus::PublishError::NotConfirmed { topic: "orders".to_owned(), reason: bus::BLOCKED_REASON.to_owned() };
+    let blocked = bus::PublishError::Blocked { topic: "orders".to_owned() };
     let unavailable = bus::PublishError::Unavailable("refused".to_owned());
     let reworded = bus::PublishError::Unavailable("new words".to_owned());
     for (error, code, expected) in [

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use http_client::Url;
 use kv_api::{
-    NodeDescription, NodeEntry, NodeRole, NodeStanding, NodesByZone, RingBody, RingNode, RingPhase, ZonedStatus,
+    NodeDescription, NodeEntry, NodeRole, NodeStanding, NodesByZone, RingBody, RingNode, RingPhase, RingStatus,
     split_zone, zone_in,
 };
 
@@ -124,7 +124,7 @@ impl Edit {
     }
 
     /// Whether it only sets the zones that the ring has. That is no error, so that a script can repeat it.
-    pub(super) fn is_in_place(&self, ring: &ZonedStatus, wanted: &Wanted) -> bool {
+    pub(super) fn is_in_place(&self, ring: &RingStatus, wanted: &Wanted) -> bool {
         self.names_zones() && self.added.is_empty() && self.removed.is_empty() && wanted.has_zones_of(ring)
     }
 
@@ -149,10 +149,10 @@ impl Edit {
     }
 
     /// Whether `ring` shows the change that this edit would have begun.
-    pub(super) fn is_under_way(&self, ring: &ZonedStatus) -> bool {
+    pub(super) fn is_under_way(&self, ring: &RingStatus) -> bool {
         let mut settled = ring.clone();
-        (settled.status.number, settled.status.phase) = (0, RingPhase::Settled);
-        settled.status.nodes.retain(|node| node.role != NodeRole::Joining);
+        (settled.number, settled.phase) = (0, RingPhase::Settled);
+        settled.nodes.retain(|node| node.role != NodeRole::Joining);
         let is_joining = |new: &NewNode| {
             let mut nodes = ring.nodes.iter();
             nodes.any(|node| new.is(node) && address(&new.url) == address(&node.url) && new.replaces == node.replaces)
@@ -162,7 +162,7 @@ impl Edit {
     }
 
     /// The ring that this edit makes of `ring`.
-    pub(super) fn applied_to(&self, ring: &ZonedStatus) -> Result<Wanted, Failure> {
+    pub(super) fn applied_to(&self, ring: &RingStatus) -> Result<Wanted, Failure> {
         if ring.phase != RingPhase::Settled {
             return Err(Failure::Rejected(format!(
                 "another change is under way ({}); `dronedispatch ring status --watch` follows it, and `dronedispatch ring abandon` ends it",
@@ -220,7 +220,7 @@ fn named_twice(name: &str) -> Failure {
 }
 
 /// The node with this name, with this URL, or with this entry of `BACKENDS`. Its zone may stand before it.
-fn find<'a>(ring: &'a ZonedStatus, word: &str) -> Result<&'a RingNode, Failure> {
+fn find<'a>(ring: &'a RingStatus, word: &str) -> Result<&'a RingNode, Failure> {
     let ((zone, name), entry) = (split_zone(word.trim()), NewNode::parse(word).ok());
     let is_meant = |node: &&RingNode| {
         let fits = |entry: &NewNode| entry.is(node) && address(&entry.url) == address(&node.url);
@@ -242,7 +242,7 @@ fn find<'a>(ring: &'a ZonedStatus, word: &str) -> Result<&'a RingNode, Failure> 
 }
 
 /// kvfront would take a present name for that node at another address, and not for a new node.
-fn check_is_new(ring: &ZonedStatus, new: &NewNode) -> Result<(), Failure> {
+fn check_is_new(ring: &RingStatus, new: &NewNode) -> Result<(), Failure> {
     let is_zone = |name: &str| ring.settled_zones().contains_key(name);
     if let (Some(zone), Some(name)) = (&new.zone, &new.name)
         && is_zone(name)
@@ -265,12 +265,12 @@ fn check_is_new(ring: &ZonedStatus, new: &NewNode) -> Result<(), Failure> {
 }
 
 /// Before the first change, a kvfront shows its own settings as the ring. Only a node that votes confirms them.
-fn is_unconfirmed(ring: &ZonedStatus) -> bool {
+fn is_unconfirmed(ring: &RingStatus) -> bool {
     let votes = |node: &RingNode| node.up && node.standing == Some(NodeStanding::Voting);
     ring.number == 1 && !ring.nodes.iter().any(votes)
 }
 
-fn unconfirmed(ring: &ZonedStatus, subject: &str) -> Failure {
+fn unconfirmed(ring: &RingStatus, subject: &str) -> Failure {
     let error = |node: &RingNode| Some(format!("\n{}: {}", node.name, node.error.as_ref()?));
     Failure::Rejected(format!(
         "{subject} in this kvfront's BACKENDS, but no node confirms that ring. Editing BACKENDS does not change the ring: restart the \
@@ -330,12 +330,12 @@ impl Wanted {
     }
 
     /// Whether each node that stays has its zone in the ring that `status` leads to.
-    fn has_zones_of(&self, status: &ZonedStatus) -> bool {
+    fn has_zones_of(&self, status: &RingStatus) -> bool {
         (self.kept.iter()).all(|node| node.zone.as_deref() == zone_in(status.goal_zones(), &node.name))
     }
 
     /// Whether a later status shows this ring, or a change that leads to it.
-    pub(super) fn is_goal_of(&self, status: &ZonedStatus) -> bool {
+    pub(super) fn is_goal_of(&self, status: &RingStatus) -> bool {
         let goal: Vec<_> = status.nodes.iter().filter(|node| node.role != NodeRole::Leaving).collect();
         let is_wanted = |node: &&RingNode| {
             let is_it = |new: &NewNode| new.is(node) && new.zone.as_deref() == zone_in(status.goal_zones(), &node.name);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kv_api::{ChangeEnd, NodeRole, RingPhase, ZonedStatus};
+use kv_api::{ChangeEnd, NodeRole, RingPhase, RingStatus};
 use tokio::time::{Instant, sleep};
 
 use super::failure::Failure;
@@ -19,10 +19,10 @@ const SETTLING_MAX: Duration = Duration::from_secs(2);
 /// Returns how the change of `begun` ended, and the status then. Fails if no kvfront reports it for `patience`.
 pub(super) async fn to_end(
     kvfronts: &mut Kvfronts,
-    begun: &ZonedStatus,
+    begun: &RingStatus,
     patience: Duration,
     meter: &mut Meter,
-) -> Result<(Outcome, ZonedStatus), Failure> {
+) -> Result<(Outcome, RingStatus), Failure> {
     let (mut last, mut advanced_at) = (begun.clone(), Instant::now());
     let mut ended_at = None;
     loop {
@@ -49,7 +49,7 @@ async fn next_status(
     number: u64,
     patience: Duration,
     meter: &mut Meter,
-) -> Result<ZonedStatus, Failure> {
+) -> Result<RingStatus, Failure> {
     let (heard_at, mut misses) = (Instant::now(), 0);
     loop {
         sleep(POLL_EVERY).await;
@@ -76,7 +76,7 @@ async fn next_status(
 }
 
 /// How the change of `begun` has ended by the time of `now`, if it has.
-fn outcome(begun: &ZonedStatus, now: &ZonedStatus) -> Option<Outcome> {
+fn outcome(begun: &RingStatus, now: &RingStatus) -> Option<Outcome> {
     if now.began_at_ms != begun.began_at_ms {
         // Between two polls another change has begun, so only the ring itself tells what became of this one.
         let is_reached = names_without(now, NodeRole::Joining) == names_without(begun, NodeRole::Leaving)
@@ -91,7 +91,7 @@ fn outcome(begun: &ZonedStatus, now: &ZonedStatus) -> Option<Outcome> {
     }
 }
 
-fn names_without(status: &ZonedStatus, role: NodeRole) -> Vec<&str> {
+fn names_without(status: &RingStatus, role: NodeRole) -> Vec<&str> {
     let nodes = status.nodes.iter().filter(|node| node.role != role);
     nodes.map(|node| node.name.as_str()).collect()
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use http_client::{Client, Credentials, Error, Method, Options, Request, StatusCode};
-use kv_api::{DamageReport, ErrorBody, RescueAnswer, RescueBody, RingBody, RingPreview, ZonedStatus};
+use kv_api::{DamageReport, ErrorBody, RescueAnswer, RescueBody, RingBody, RingPreview, RingStatus};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -38,7 +38,7 @@ pub(super) enum Miss {
 /// What all kvfronts say.
 pub(super) struct Survey {
     /// The newest status.
-    pub(super) status: ZonedStatus,
+    pub(super) status: RingStatus,
     /// Why one of them cannot take part in a change.
     pub(super) unable: Option<String>,
     /// The URL of one whose release has no availability zones.
@@ -75,9 +75,9 @@ impl Kvfronts {
     /// Asks all kvfronts, and continues with the first one that has the newest status.
     pub(super) async fn survey(&mut self) -> Result<Survey, Failure> {
         let results = join_all(self.urls.iter().map(|url| self.status_at(url))).await;
-        let is_older = |result: &Result<ZonedStatus, Miss>| result.as_ref().is_ok_and(|status| status.zones.is_none());
+        let is_older = |result: &Result<RingStatus, Miss>| result.as_ref().is_ok_and(|status| status.zones.is_none());
         let without_zones = results.iter().position(is_older).map(|index| self.urls[index].clone());
-        let (mut newest, mut misses) = (None::<ZonedStatus>, Vec::new());
+        let (mut newest, mut misses) = (None::<RingStatus>, Vec::new());
         for (index, result) in results.into_iter().enumerate() {
             match result {
                 Ok(status) if newest.as_ref().is_some_and(|newest| newest.number >= status.number) => {}
@@ -98,13 +98,13 @@ impl Kvfronts {
     }
 
     /// `GET /ring/change`
-    pub(super) async fn status(&mut self) -> Result<ZonedStatus, Miss> {
+    pub(super) async fn status(&mut self) -> Result<RingStatus, Miss> {
         let result = self.status_at(&self.urls[self.current]).await;
         result.inspect_err(|_| self.move_on())
     }
 
     /// `PUT /ring`
-    pub(super) async fn put(&mut self, body: &RingBody) -> Result<ZonedStatus, Miss> {
+    pub(super) async fn put(&mut self, body: &RingBody) -> Result<RingStatus, Miss> {
         let url = &self.urls[self.current];
         let request = self.client.request(Method::PUT, format!("{url}/ring")).json(body);
         let result = self.exchange(url, request.timeout(WRITE_TIMEOUT)).await;
@@ -120,7 +120,7 @@ impl Kvfronts {
     }
 
     /// `DELETE /ring/change`
-    pub(super) async fn delete(&mut self) -> Result<ZonedStatus, Miss> {
+    pub(super) async fn delete(&mut self) -> Result<RingStatus, Miss> {
         let url = &self.urls[self.current];
         let request = self.client.request(Method::DELETE, format!("{url}/ring/change"));
         let result = self.exchange(url, request.timeout(WRITE_TIMEOUT)).await;
@@ -140,7 +140,7 @@ impl Kvfronts {
         self.exchange(url, request.timeout(WRITE_TIMEOUT)).await
     }
 
-    async fn status_at(&self, url: &str) -> Result<ZonedStatus, Miss> {
+    async fn status_at(&self, url: &str) -> Result<RingStatus, Miss> {
         self.exchange(url, self.client.get(format!("{url}/ring/change"))).await
     }
 

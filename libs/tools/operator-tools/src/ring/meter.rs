@@ -3,7 +3,7 @@
 use std::io::{IsTerminal as _, Write as _, stderr};
 use std::time::{Duration, Instant};
 
-use kv_api::{RingPhase, ZonedStatus};
+use kv_api::{RingPhase, RingStatus};
 use service::visible::visible_in_line;
 
 use super::progress;
@@ -48,7 +48,7 @@ impl Meter {
         screen::complain(line);
     }
 
-    pub(super) fn show(&mut self, status: &ZonedStatus) {
+    pub(super) fn show(&mut self, status: &RingStatus) {
         let line = progress::line(status);
         if self.is_due(status, &line) {
             self.say(&line);
@@ -68,7 +68,7 @@ impl Meter {
     }
 
     /// On a terminal only a reason to wait gets its own line, because the bar would cut it off.
-    fn is_due(&self, status: &ZonedStatus, line: &str) -> bool {
+    fn is_due(&self, status: &RingStatus, line: &str) -> bool {
         if self.is_terminal && status.waiting_for.is_none() {
             return false;
         }
@@ -93,7 +93,7 @@ impl Drop for Meter {
 }
 
 /// One line that leaves the last column free, so that the terminal does not wrap it.
-pub(super) fn bar(status: &ZonedStatus, columns: usize) -> String {
+pub(super) fn bar(status: &RingStatus, columns: usize) -> String {
     let mut line = progress::line(status);
     if columns >= BAR_NEEDS_COLUMNS {
         let filled = "#".repeat(progress::percent(status).unwrap_or(0) * BAR_CELLS / 100);

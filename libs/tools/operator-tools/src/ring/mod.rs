@@ -23,7 +23,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args as ClapArgs, Subcommand};
-use kv_api::{RingPhase, ZonedStatus};
+use kv_api::{RingPhase, RingStatus};
 use serde::Serialize;
 use service::Shutdown;
 use service::auth::ClientArgs;
@@ -325,7 +325,7 @@ impl Session<'_> {
     }
 
     /// Follows the change of `begun` to its end. `before` names the nodes that it may leave outside.
-    async fn follow(&mut self, before: &ZonedStatus, begun: ZonedStatus) -> Result<Report, Failure> {
+    async fn follow(&mut self, before: &RingStatus, begun: RingStatus) -> Result<Report, Failure> {
         let mut meter = Meter::on_stderr();
         meter.say(&progress::plan(&begun));
         let following = follow::to_end(&mut self.kvfronts, &begun, self.patience, &mut meter);

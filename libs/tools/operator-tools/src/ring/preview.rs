@@ -1,6 +1,6 @@
 //! What a change would do, in words.
 
-use kv_api::{NodePreview, NodesByZone, RingPreview, ZonedStatus};
+use kv_api::{NodePreview, NodesByZone, RingPreview, RingStatus};
 
 use super::tolerance::{Tolerance, is_absent};
 
@@ -16,7 +16,7 @@ pub(crate) fn describe_zones(zones: &NodesByZone) -> String {
 }
 
 /// What moves, the fullest node, what the next ring tolerates, and warnings.
-pub(super) fn text(before: &ZonedStatus, preview: &RingPreview) -> String {
+pub(super) fn text(before: &RingStatus, preview: &RingPreview) -> String {
     [summary(preview), warnings(before, preview)].concat().join("\n")
 }
 
@@ -45,7 +45,7 @@ fn fullest(nodes: &[NodePreview]) -> Option<(&NodePreview, f64)> {
 }
 
 /// What the operator should check before the change.
-pub(super) fn warnings(before: &ZonedStatus, preview: &RingPreview) -> Vec<String> {
+pub(super) fn warnings(before: &RingStatus, preview: &RingPreview) -> Vec<String> {
     let RingPreview { zones, nodes, .. } = preview;
     let mut lines = Vec::new();
     if let Some((node, _)) = fullest(nodes).filter(|(_, times)| *times > UNEVEN_ABOVE) {
@@ -70,7 +70,7 @@ pub(super) fn warnings(before: &ZonedStatus, preview: &RingPreview) -> Vec<Strin
 
 /// A misspelt zone is a valid one, and its nodes would get copies of the same keys as those beside them. The names cannot show that, because
 /// real zones differ in one letter too. So this names the zones that are new and either small or added to others.
-fn possible_typos(before: &ZonedStatus, zones: &NodesByZone) -> Option<String> {
+fn possible_typos(before: &RingStatus, zones: &NodesByZone) -> Option<String> {
     let (present, largest) = (before.settled_zones(), zones.values().map(Vec::len).max()?);
     let is_suspect = |(zone, nodes): &(&String, &Vec<String>)| {
         !present.contains_key(*zone) && (!present.is_empty() || nodes.len() < largest)

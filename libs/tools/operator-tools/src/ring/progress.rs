@@ -1,11 +1,11 @@
 //! A change of the ring in words, for `ring`, `doctor` and `top`.
 
-use kv_api::{NodeRole, RingNode, RingPhase, ZonedStatus, zone_in};
+use kv_api::{NodeRole, RingNode, RingPhase, RingStatus, zone_in};
 
 use super::preview::describe_zones;
 
 /// What the change does, such as `d joins, c leaves, RF 2 to 3`.
-pub(crate) fn plan(status: &ZonedStatus) -> String {
+pub(crate) fn plan(status: &RingStatus) -> String {
     let is_replaced = |name: &str| status.nodes.iter().any(|node| node.replaces.as_deref() == Some(name));
     let steps = status.nodes.iter().filter_map(|node| match (node.role, &node.replaces) {
         (NodeRole::Joining, Some(old)) => Some(format!("{} replaces {old}", node.name)),
@@ -26,7 +26,7 @@ pub(crate) fn plan(status: &ZonedStatus) -> String {
 }
 
 /// How much is copied, from 0 to 100. `None` until the keys are counted.
-pub(crate) fn percent(status: &ZonedStatus) -> Option<usize> {
+pub(crate) fn percent(status: &RingStatus) -> Option<usize> {
     if status.phase == RingPhase::Joint {
         return Some(100);
     }
@@ -35,7 +35,7 @@ pub(crate) fn percent(status: &ZonedStatus) -> Option<usize> {
 }
 
 /// The phase with its percentage, such as `copying 40 %`.
-pub(crate) fn phase(status: &ZonedStatus) -> String {
+pub(crate) fn phase(status: &RingStatus) -> String {
     match percent(status) {
         Some(percent) if status.phase == RingPhase::Copying => format!("copying {percent} %"),
         _ => status.phase.as_str().to_owned(),
@@ -43,7 +43,7 @@ pub(crate) fn phase(status: &ZonedStatus) -> String {
 }
 
 /// The phase and the figures, without what the change waits for.
-pub(crate) fn figures(status: &ZonedStatus) -> String {
+pub(crate) fn figures(status: &RingStatus) -> String {
     let details = match (status.phase, status.keys_copied, status.keys_left) {
         (RingPhase::Settled, ..) => return phase(status),
         (RingPhase::Joint, ..) => "both rings vote while the last keys are compared".to_owned(),
@@ -59,7 +59,7 @@ pub(crate) fn figures(status: &ZonedStatus) -> String {
 }
 
 /// [`figures`], and what the change waits for.
-pub(crate) fn line(status: &ZonedStatus) -> String {
+pub(crate) fn line(status: &RingStatus) -> String {
     match &status.waiting_for {
         Some(reason) => format!("{}; waiting: {reason}", figures(status)),
         None => figures(status),

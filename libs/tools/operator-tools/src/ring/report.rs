@@ -1,7 +1,7 @@
 //! What the command prints at its end: the ring, and what to do next.
 
 use cold::ColdSort;
-use kv_api::{ChangeEnd, DiskState, NodeRole, RingNode, RingPhase, RingPreview, ZonedStatus, zone_in};
+use kv_api::{ChangeEnd, DiskState, NodeRole, RingNode, RingPhase, RingPreview, RingStatus, zone_in};
 use serde::Serialize;
 use serde_json::json;
 
@@ -68,11 +68,11 @@ pub(super) struct Report {
     #[serde(flatten)]
     dry_run: Option<DryRun>,
     #[serde(flatten)]
-    status: ZonedStatus,
+    status: RingStatus,
 }
 
 impl Report {
-    pub(super) fn of(status: ZonedStatus) -> Self {
+    pub(super) fn of(status: RingStatus) -> Self {
         Self {
             outcome: None,
             switch_off: Vec::new(),
@@ -84,7 +84,7 @@ impl Report {
         }
     }
 
-    pub(super) fn previewed(status: ZonedStatus, preview: RingPreview, lowered: Option<String>) -> Self {
+    pub(super) fn previewed(status: RingStatus, preview: RingPreview, lowered: Option<String>) -> Self {
         let blocked = tolerance::exceeded(&status).map(|why| format!("Warning: no change can begin now: {why}."));
         let is_blocked = blocked.is_some();
         let mut warnings = preview::warnings(&status, &preview);
@@ -96,7 +96,7 @@ impl Report {
         }
     }
 
-    pub(super) fn after(outcome: Outcome, before: &ZonedStatus, status: ZonedStatus) -> Self {
+    pub(super) fn after(outcome: Outcome, before: &RingStatus, status: RingStatus) -> Self {
         let outcome = Some(outcome);
         let keeps_settings = before.settled_zones() != status.settled_zones()
             && (backends(before), before.rf) == (backends(&status), status.rf);
@@ -104,7 +104,7 @@ impl Report {
     }
 
     /// Notes the nodes of an earlier status that are in no ring any more.
-    pub(super) fn and_nodes_of(mut self, earlier: &ZonedStatus) -> Self {
+    pub(super) fn and_nodes_of(mut self, earlier: &RingStatus) -> Self {
         let is_gone = |node: &&RingNode| !self.status.nodes.iter().any(|present| present.name == node.name);
         let gone = earlier.nodes.iter().filter(is_gone);
         let names = if self.status.phase == RingPhase::Settled && self.status.waiting_for.is_some() {
@@ -282,7 +282,7 @@ fn damage_warnings(nodes: &[RingNode]) -> Vec<String> {
 }
 
 /// The value of `BACKENDS` for the settled ring.
-fn backends(status: &ZonedStatus) -> String {
+fn backends(status: &RingStatus) -> String {
     let settled = status.nodes.iter().filter(|node| node.role != NodeRole::Joining);
     settled.map(backends_entry).collect::<Vec<_>>().join(",")
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kv_api::{ChangeEnd, RingBody, RingPhase, RingPreview, ZonedStatus};
+use kv_api::{ChangeEnd, RingBody, RingPhase, RingPreview, RingStatus};
 use tokio::time::{Instant, sleep};
 
 use super::edit::Wanted;
@@ -66,11 +66,7 @@ pub(super) async fn preview(
 }
 
 /// Begins the change, and returns its status. Because of `if_number`, at most one attempt takes effect.
-pub(super) async fn begin(
-    kvfronts: &mut Kvfronts,
-    wanted: &Wanted,
-    patience: Duration,
-) -> Result<ZonedStatus, Failure> {
+pub(super) async fn begin(kvfronts: &mut Kvfronts, wanted: &Wanted, patience: Duration) -> Result<RingStatus, Failure> {
     let (body, mut attempts) = (wanted.body(), Attempts::new(kvfronts, patience));
     loop {
         let miss = match kvfronts.put(&body).await {
@@ -104,9 +100,9 @@ async fn why_not_begun(kvfronts: &mut Kvfronts, why: String) -> Failure {
 /// Abandons the change that `before` shows, and returns the status after it.
 pub(super) async fn abandon(
     kvfronts: &mut Kvfronts,
-    before: &ZonedStatus,
+    before: &RingStatus,
     patience: Duration,
-) -> Result<ZonedStatus, Failure> {
+) -> Result<RingStatus, Failure> {
     if before.phase == RingPhase::Settled {
         return Err(Failure::Rejected("no change is under way".to_owned()));
     }

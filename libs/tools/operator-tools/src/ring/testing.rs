@@ -1,9 +1,9 @@
 //! Statuses of a ring for tests.
 
-use kv_api::{ChangeEnd, NodeRole, NodeStanding, NodesByZone, RingNode, RingPhase, RingStatus, ZonedStatus};
+use kv_api::{ChangeEnd, NodeRole, NodeStanding, NodesByZone, RingNode, RingPhase, RingStatus};
 
 /// A ring of these nodes with two copies. `+d` joins, `-c` leaves, and either makes the phase `copying`. `east/a` has a zone.
-pub(crate) fn ring(number: u64, nodes: &str) -> ZonedStatus {
+pub(crate) fn ring(number: u64, nodes: &str) -> RingStatus {
     let is_changing = nodes.contains(['+', '-']);
     let node = |word: &str| {
         let name = word.rsplit(['+', '-', '/']).next().unwrap();
@@ -35,7 +35,7 @@ pub(crate) fn ring(number: u64, nodes: &str) -> ZonedStatus {
         }
         zones
     };
-    let status = RingStatus {
+    RingStatus {
         number,
         phase: if is_changing { RingPhase::Copying } else { RingPhase::Settled },
         rf: 2,
@@ -49,15 +49,16 @@ pub(crate) fn ring(number: u64, nodes: &str) -> ZonedStatus {
         last_change: (number > 1 && !is_changing).then_some(ChangeEnd::Completed),
         began_at_ms: (number > 1).then_some(1_000),
         phases: Vec::new(),
-    };
-    ZonedStatus { status, zones: Some(zones_without('+')), next_zones: is_changing.then(|| zones_without('-')) }
+        zones: Some(zones_without('+')),
+        next_zones: is_changing.then(|| zones_without('-')),
+    }
 }
 
-pub(crate) fn with(mut ring: ZonedStatus, change: impl FnOnce(&mut RingStatus)) -> ZonedStatus {
-    change(&mut ring.status);
+pub(crate) fn with(mut ring: RingStatus, change: impl FnOnce(&mut RingStatus)) -> RingStatus {
+    change(&mut ring);
     ring
 }
 
-pub(crate) fn waiting(ring: ZonedStatus, reason: &str) -> ZonedStatus {
+pub(crate) fn waiting(ring: RingStatus, reason: &str) -> RingStatus {
     with(ring, |status| status.waiting_for = Some(reason.to_owned()))
 }

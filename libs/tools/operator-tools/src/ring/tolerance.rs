@@ -1,6 +1,6 @@
 //! Which nodes may fail, and what to tell the operator when that is less than expected.
 
-use kv_api::{NodeRole, NodeStanding, NodesByZone, RingNode, ZonedStatus, Zones, list_len_of, zone_in};
+use kv_api::{NodeRole, NodeStanding, NodesByZone, RingNode, RingStatus, Zones, list_len_of, zone_in};
 
 /// What a ring survives.
 pub(crate) struct Tolerance<'a> {
@@ -20,7 +20,7 @@ impl<'a> Tolerance<'a> {
     }
 
     /// That of the settled ring.
-    pub(crate) fn of(status: &'a ZonedStatus) -> Self {
+    pub(crate) fn of(status: &'a RingStatus) -> Self {
         let names = members(status).map(|node| node.name.as_str());
         Self::new(names.collect(), status.settled_zones(), status.rf)
     }
@@ -44,7 +44,7 @@ impl<'a> Tolerance<'a> {
     }
 }
 
-fn members(status: &ZonedStatus) -> impl Iterator<Item = &RingNode> {
+fn members(status: &RingStatus) -> impl Iterator<Item = &RingNode> {
     status.nodes.iter().filter(|node| node.role != NodeRole::Joining)
 }
 
@@ -54,12 +54,12 @@ pub(super) fn standing_unless_voting(node: &RingNode) -> Option<NodeStanding> {
 }
 
 /// Whether this is a node of the settled ring that does not count.
-pub(crate) fn is_absent(status: &ZonedStatus, name: &str) -> bool {
+pub(crate) fn is_absent(status: &RingStatus, name: &str) -> bool {
     members(status).any(|node| node.name == name && (!node.up || standing_unless_voting(node).is_some()))
 }
 
 /// Those nodes, such as `a is down`. A zone whose nodes are all down is named once.
-fn absent(status: &ZonedStatus) -> Vec<String> {
+fn absent(status: &RingStatus) -> Vec<String> {
     let down = down_zones(status);
     let zones = down.iter().map(|(zone, nodes)| format!("the availability zone {zone} ({}) is down", nodes.join(", ")));
     let describe = |node: &RingNode| match standing_unless_voting(node) {
@@ -70,14 +70,14 @@ fn absent(status: &ZonedStatus) -> Vec<String> {
 }
 
 /// The zones of the settled ring whose nodes are all down.
-pub(crate) fn down_zones(status: &ZonedStatus) -> NodesByZone {
+pub(crate) fn down_zones(status: &RingStatus) -> NodesByZone {
     let mut zones = status.settled_zones().clone();
     zones.retain(|_, names| members(status).all(|node| !node.up || !names.contains(&node.name)));
     zones
 }
 
 /// The warning before a change to a ring that tolerates less.
-pub(super) fn lowered(before: &ZonedStatus, then: &Tolerance<'_>) -> Option<String> {
+pub(super) fn lowered(before: &RingStatus, then: &Tolerance<'_>) -> Option<String> {
     let now = Tolerance::of(before);
     // Zones of one node each protect no more than a ring without zones.
     let gains_by_zones = now.zones.most_missing() > now.zones.may_be_missing();
@@ -89,7 +89,7 @@ pub(super) fn lowered(before: &ZonedStatus, then: &Tolerance<'_>) -> Option<Stri
 }
 
 /// The warning about a settled ring whose nodes do not all vote.
-pub(super) fn used_up(status: &ZonedStatus) -> Option<String> {
+pub(super) fn used_up(status: &RingStatus) -> Option<String> {
     let (absent, ring) = (absent(status), Tolerance::of(status));
     let is_absent = |name: &str| is_absent(status, name);
     let weight = ring.zones.weight(|node| is_absent(ring.names[node]));
@@ -104,7 +104,7 @@ pub(super) fn used_up(status: &ZonedStatus) -> Option<String> {
 }
 
 /// What to do if too many nodes are absent for a change to begin.
-pub(super) fn exceeded(status: &ZonedStatus) -> Option<String> {
+pub(super) fn exceeded(status: &RingStatus) -> Option<String> {
     let lost_disk = if status.rf == 1 {
         "With RF 1, the keys of a lost disk are gone: restore a backup, or start that node empty"
     } else {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use anyhow::Context as _;
 use domain::control::OutOfService;
 use http_client::Credentials;
-use kv_api::{RingPhase, ZonedStatus};
+use kv_api::{RingPhase, RingStatus};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use tokio::time::Instant;
@@ -96,7 +96,7 @@ pub(super) struct Cluster {
     pub(super) nodes: Vec<Node>,
     /// Absent on etcd, and in older releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) change: Option<ZonedStatus>,
+    pub(super) change: Option<RingStatus>,
 }
 
 #[derive(Debug, Clone, Deserialize, serde::Serialize)]
@@ -174,7 +174,7 @@ impl Collector {
 
 impl Cluster {
     /// The ring's status while it changes.
-    pub(super) fn changing(&self) -> Option<&ZonedStatus> {
+    pub(super) fn changing(&self) -> Option<&RingStatus> {
         self.change.as_ref().filter(|ring| ring.phase != RingPhase::Settled)
     }
 }

@@ -13,7 +13,7 @@ use crate::http::extract::Json;
 use crate::http::warnings::FixedBody;
 use crate::metrics::Metrics;
 use crate::tasks::Tasks;
-use crate::tasks::readiness::CodedReadiness;
+use crate::tasks::readiness::Readiness;
 
 /// The process is alive.
 #[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
@@ -38,8 +38,8 @@ pub fn health<S: Clone + Send + Sync + 'static>(path: &str) -> Route<S> {
 pub fn ready<S: Clone + Send + Sync + 'static>(path: &str, tasks: Tasks) -> Route<S> {
     get(path, Right::Public, move |principal| readiness(tasks, principal))
         .doc("getReady", "Check that the service is ready")
-        .response::<CodedReadiness>(200, "It is ready")
-        .response::<CodedReadiness>(503, "It is not ready")
+        .response::<Readiness>(200, "It is ready")
+        .response::<Readiness>(503, "It is not ready")
 }
 
 /// The metrics. [`Server`](crate::http::Server) serves them at `/metrics`.
@@ -60,7 +60,7 @@ pub fn document<S: Clone + Send + Sync + 'static>(path: &str, text: &'static str
 
 /// The response to `GET /ready`: the state of each check, with 503 unless all of them succeed.
 pub async fn readiness(tasks: Tasks, principal: Principal) -> Response {
-    let readiness = CodedReadiness::of(&tasks);
+    let readiness = tasks.readiness();
     let body = readiness.json(principal.may(Right::Metrics));
     (readiness.status_code(), [(CONTENT_TYPE, "application/json")], body).into_response()
 }

@@ -134,14 +134,6 @@ impl Warnings {
         trail.into_unfinished_path()
     }
 
-    /// [`deserialize`](Self::deserialize) for parsed JSON.
-    ///
-    /// # Errors
-    /// The value has another shape.
-    pub fn from_value<'de, T: Deserialize<'de>>(&self, path: &str, value: &'de Value) -> serde_json::Result<T> {
-        self.deserialize(path, value)
-    }
-
     /// [`deserialize`](Self::deserialize) for JSON text.
     ///
     /// # Errors

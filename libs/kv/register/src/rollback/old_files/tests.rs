@@ -3,7 +3,7 @@ use crate::membership::{ObservedNode, Peer};
 use crate::mutants::{ScriptedMutant, inject_scripted};
 use crate::paxos::ballot::Ballot;
 use crate::reconfiguration::{Document, Layout, Member};
-use crate::voting::{counted_refill, plan_for_ring as plan};
+use crate::voting::{counted_refill, plan};
 use Standing::{Blank, Returned, Voting};
 
 const FILLING: Standing = Standing::Filling { above: Ballot::ZERO };

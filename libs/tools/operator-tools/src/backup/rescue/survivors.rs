@@ -8,7 +8,7 @@ use cold::ColdCollect;
 use register::damage::DamageStatus;
 use register::identity::Identity;
 use register::membership::NodeStatus;
-use register::reconfiguration::{Document, Zones, has_zones};
+use register::reconfiguration::{Document, Zones};
 use register::{Epoch, Standing};
 
 use super::node_url::NodeUrl;
@@ -183,7 +183,7 @@ fn has_copy_of_every_key(nodes: &[Survivor], newest: &Document) -> bool {
     };
     let ring = &newest.ring;
     let zones = Zones::of_ring(ring, ring.nodes.iter().map(|node| &*node.name));
-    has_zones(ring) && zones.weight(|node| !is_intact(&ring.nodes[node].name)) < ring.rf
+    ring.has_zones() && zones.weight(|node| !is_intact(&ring.nodes[node].name)) < ring.rf
 }
 
 /// What makes a loss more likely with these nodes.

@@ -1,6 +1,6 @@
 //! Warnings, advice, and a repeated command.
 
-use kv_api::{NodeStanding, NodesByZone, ZonedStatus};
+use kv_api::{NodeStanding, NodesByZone, RingStatus};
 
 use super::mock::{DELETE, GET, Mock, PUT, fails, shows};
 use super::{abandoned, assert_fails, command};
@@ -10,16 +10,16 @@ use crate::ring::tolerance::{self, Tolerance};
 
 #[test]
 fn a_member_that_does_not_vote_is_shown_and_warned_about() {
-    let text = |status: &ZonedStatus| Report::after(Outcome::Completed, status, status.clone()).text();
+    let text = |status: &RingStatus| Report::after(Outcome::Completed, status, status.clone()).text();
     let mut status = ring(4, "a b c d e");
     assert!(!text(&status).contains("Warning"));
-    status.status.nodes[0].standing = Some(NodeStanding::Filling);
+    status.nodes[0].standing = Some(NodeStanding::Filling);
     assert!(text(&status).contains("member  filling"));
     assert!(text(&status).contains("a does not vote yet (filling). Until all nodes vote, no further node may fail"));
-    status.status.nodes[0].up = false;
-    status.status.rf = 3;
+    status.nodes[0].up = false;
+    status.rf = 3;
     assert!(text(&status).contains("a is down. Until all nodes vote, only 1 further"));
-    status.status.rf = 1;
+    status.rf = 1;
     assert!(text(&status).contains("some keys may be unavailable"));
 }
 
@@ -42,7 +42,7 @@ fn only_a_change_that_lowers_the_tolerance_is_warned_about() {
 async fn too_many_dead_nodes_are_a_rejection_with_advice() {
     for (rf, code, part) in [(1, 1, "restore a backup, or start that node empty"), (2, 4, "the reason")] {
         let mut status = with(ring(1, "a b c"), |status| status.rf = rf);
-        status.status.nodes[2].up = false;
+        status.nodes[2].up = false;
         let mock = Mock::start([shows(GET, &status), fails(PUT, 503, "the reason"), shows(GET, &status)]).await;
         assert_fails(&mock.url, "remove c", code, part).await;
     }

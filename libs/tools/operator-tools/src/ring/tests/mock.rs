@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use axum::http::{Method, StatusCode, Uri};
 use axum::{Json, Router};
-use kv_api::ZonedStatus;
+use kv_api::RingStatus;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
@@ -17,7 +17,7 @@ pub(super) const PUT: &str = "PUT /ring";
 pub(super) const PREVIEW: &str = "POST /ring/preview";
 pub(super) const DELETE: &str = "DELETE /ring/change";
 
-pub(super) fn shows(request: &'static str, status: &ZonedStatus) -> Step {
+pub(super) fn shows(request: &'static str, status: &RingStatus) -> Step {
     (request, if request == PUT { 202 } else { 200 }, json!(status))
 }
 

@@ -3,7 +3,7 @@ mod mock;
 mod zones;
 
 use clap::Parser;
-use kv_api::{ChangeEnd, NodeStanding, RingPhase, ZonedStatus};
+use kv_api::{ChangeEnd, NodeStanding, RingPhase, RingStatus};
 use serde_json::json;
 use service::Shutdown;
 
@@ -33,7 +33,7 @@ async fn assert_fails(urls: &str, words: &str, code: u8, part: &str) {
     assert!(failure.exit_code() == code && failure.to_string().contains(part), "{words}: {failure:?}");
 }
 
-fn abandoned(number: u64, nodes: &str) -> ZonedStatus {
+fn abandoned(number: u64, nodes: &str) -> RingStatus {
     let last_change = Some(ChangeEnd::Abandoned);
     with(ring(number, nodes), |status| status.last_change = last_change)
 }
@@ -93,10 +93,10 @@ async fn an_edit_that_does_not_fit_the_ring_is_not_sent() {
 #[tokio::test]
 async fn edited_backends_are_not_taken_for_the_ring() {
     let mut edited = ring(1, "a b d");
-    for node in &mut edited.status.nodes[..2] {
+    for node in &mut edited.nodes[..2] {
         (node.up, node.standing, node.error) = (false, None, Some("another ring".to_owned()));
     }
-    edited.status.nodes[2].standing = Some(NodeStanding::Blank);
+    edited.nodes[2].standing = Some(NodeStanding::Blank);
     let mock = Mock::start([shows(GET, &edited)]).await;
     for (words, part) in [
         ("add d=http://d:9000", "d is in this kvfront's BACKENDS, but no node"),
@@ -158,7 +158,7 @@ async fn the_newest_status_counts() {
 
 #[tokio::test]
 async fn a_lost_response_does_not_lose_the_change() {
-    let lost = |then: &ZonedStatus| {
+    let lost = |then: &RingStatus| {
         Mock::start([shows(GET, &ring(1, "a b c")), loses(PUT), fails(PUT, 409, "the ring is 2"), shows(GET, then)])
     };
     let ours = lost(&ring(2, "a b c +d")).await;
@@ -172,7 +172,7 @@ async fn a_lost_response_does_not_lose_the_change() {
 
 #[tokio::test]
 async fn what_others_do_to_the_change_decides_the_exit_code() {
-    let later = |status: ZonedStatus| with(status, |status| status.began_at_ms = Some(2_000));
+    let later = |status: RingStatus| with(status, |status| status.began_at_ms = Some(2_000));
     for (end, outcome, code, switch_off) in [
         (abandoned(3, "a b c"), Outcome::Abandoned, 1, vec!["d"]),
         (later(ring(4, "a b c +e")), Outcome::Superseded, 1, vec!["d"]),
