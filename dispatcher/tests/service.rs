@@ -35,7 +35,7 @@ fn store_order(kv: &FakeKv, id: &str) -> Delivery {
         not_before: None,
     };
     let record = Delivery::new(id.to_owned(), &order, &ZonesConfig::rome(2, 2).unwrap(), 0.0);
-    kv.set(&keys::open(id), &OpenEntry { id: id.to_owned(), timestamp: 0.0 });
+    kv.set(&keys::open(id), &OpenEntry::new(id.to_owned(), 0.0));
     kv.set(&keys::delivery(id), &record);
     record
 }

@@ -64,9 +64,6 @@ const BUSY_REPEAT_SEC: f64 = 1.0;
 /// A drone that rests without an order is checked this often, seconds, because time alone can end a freeze or close a zone.
 const IDLE_CHECK_SEC: f64 = 1.0;
 
-/// The field of a record that tells the dashboard the report interval.
-const REPORT_SEC_FIELD: &str = "report_sec";
-
 /// The statistics of one tick.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct TickReport {
@@ -588,12 +585,9 @@ impl Simulator {
     }
 
     /// The record as it is written at `now`.
-    fn with_report_times(&self, mut drone: Drone, now: Now) -> Drone {
-        match self.report_sec {
-            Some(sec) => drone.extra.insert(REPORT_SEC_FIELD.to_owned(), sec.into()),
-            None => drone.extra.remove(REPORT_SEC_FIELD),
-        };
+    fn with_report_times(&self, drone: Drone, now: Now) -> Drone {
         Drone {
+            report_sec: self.report_sec.into(),
             seen_at: Some(now.unix_sec),
             next_report_at: self.pulse.as_ref().map(|pulse| pulse.next_report_at(now)),
             ..drone

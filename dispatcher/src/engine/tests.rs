@@ -104,7 +104,7 @@ async fn after_a_failure_no_scan_is_skipped() {
 async fn an_unreadable_value_is_logged_and_counted_once_per_version() {
     let mut world = World::at_rest().await;
     let mut drone = testing::drone(1, PLACE, 100.0);
-    drone.extra.insert("landed".to_owned(), json!("yes"));
+    drone.landed = domain::lenient::Lenient::from_json(json!("yes"));
     for versions in 1..=2 {
         drone.battery -= 1.0;
         world.kv.set(&keys::drone(&drone.id), &drone);
@@ -115,7 +115,7 @@ async fn an_unreadable_value_is_logged_and_counted_once_per_version() {
         assert_eq!(world.engine.state.parts.metrics.unreadable_drone_values.get(), versions);
     }
     let state = &mut world.engine.state;
-    assert_eq!(state.mirror.drones[&drone.id].record.extra["landed"], "yes");
+    assert_eq!(state.mirror.drones[&drone.id].record.landed.json(), Some(&json!("yes")));
     let now = state.now();
     assert!(!state.log_limiter.allows("landed", now), "one warning covers the fleet");
 }

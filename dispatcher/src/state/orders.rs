@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use domain::delivery::assignment::{aborted_pickups, with_aborted_pickup};
 use domain::delivery::{Delivery, DeliveryStatus, OpenEntry, REASON_OUT_OF_RANGE};
 use domain::drone::{Drone, DroneStatus};
 use domain::events::DeliveryEvent;
@@ -30,8 +29,8 @@ impl Transition {
         if !drone.is_some_and(ran_low) || record.is_on_board() {
             return Self::drone_lost(record, now);
         }
-        let record = &with_aborted_pickup(record.clone());
-        if aborted_pickups(record) < PICKUP_ATTEMPTS_MAX {
+        let record = &record.with_aborted_pickup();
+        if record.aborted_pickups() < PICKUP_ATTEMPTS_MAX {
             return Self::drone_lost(record, now);
         }
         Some(Self { next: record.fail(REASON_OUT_OF_RANGE, now).ok()?, events: vec![DeliveryEvent::DeliveryFailed] })
@@ -192,7 +191,7 @@ impl State {
 
     /// Writes the open entry of an order unless there is one.
     pub(crate) async fn ensure_open_entry(&self, id: &str, now: f64) -> Result<(), KvError> {
-        let entry = OpenEntry { id: id.to_owned(), timestamp: now };
+        let entry = OpenEntry::new(id.to_owned(), now);
         self.batch(vec![op::cas(keys::open(id), None, &entry)?]).await.map(drop)
     }
 

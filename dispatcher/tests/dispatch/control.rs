@@ -33,7 +33,7 @@ fn stop_fleet(world: &World) {
 
 /// The stop of drone-1 as its key alone, as after the drone has registered again by itself.
 fn store_stop(world: &World) {
-    world.kv.set(&domain::keys::stop_key("drone-1"), &json!({"since": 1, "reason": "rotor"}));
+    world.kv.set(&keys::stop_key("drone-1"), &json!({"since": 1, "reason": "rotor"}));
 }
 
 async fn resume_fleet(world: &World) {
@@ -267,7 +267,7 @@ async fn a_stored_stop_is_copied_into_each_new_record_until_any_gateway_resumes_
     // As a gateway of 0.1.2 does it.
     world.edit_drone(1, |drone| drone.out_of_service = None);
     assert!(world.until(60.0, delivered(&id)).await);
-    assert_eq!(world.kv.keys(domain::keys::STOP_PREFIX), [""; 0]);
+    assert_eq!(world.kv.keys(keys::STOP_PREFIX), [""; 0]);
 }
 
 #[tokio::test]

@@ -157,7 +157,7 @@ async fn mend_everything(policy: Policy, crash: Option<(usize, CrashMode)>) -> u
         drone.current_delivery = None;
     });
     world.edit_drone(9, |drone| *drone = drone.take("0000-gone").unwrap());
-    let entry = OpenEntry { id: "0000-old".to_owned(), timestamp: world.now() - 61.0 };
+    let entry = OpenEntry::new("0000-old".to_owned(), world.now() - 61.0);
     world.kv.set(&keys::open(&entry.id), &entry);
     let (at, mode) = crash.unwrap_or((usize::MAX, CrashMode::Before));
     world.kv.crash_at(at, mode);
@@ -201,8 +201,8 @@ async fn a_repair_survives_a_crash_at_any_operation() {
 #[tokio::test]
 async fn orphaned_entries_are_removed_unless_recent() {
     let mut world = World::new(1, rules());
-    let old = OpenEntry { id: "0000-old".to_owned(), timestamp: world.now() - 61.0 };
-    let young = OpenEntry { id: "0000-young".to_owned(), timestamp: world.now() - 10.0 };
+    let old = OpenEntry::new("0000-old".to_owned(), world.now() - 61.0);
+    let young = OpenEntry::new("0000-young".to_owned(), world.now() - 10.0);
     world.kv.set(&keys::open(&old.id), &old);
     world.kv.set(&keys::open(&young.id), &young);
     world.kv.set(&keys::open("0000-damaged"), &json!("?"));
@@ -218,7 +218,7 @@ async fn unreadable_records_are_skipped() {
     world.kv.set(&keys::drone("drone-9"), &json!({"id": "drone-9", "type": "rocket"}));
     world.kv.set(&keys::drone("drone-8"), &Drone::new(1, &world.zones));
     world.kv.set(keys::ZONES_CONFIG, &json!([]));
-    world.kv.set(&keys::open("0000-odd"), &OpenEntry { id: "0000-odd".to_owned(), timestamp: world.now() });
+    world.kv.set(&keys::open("0000-odd"), &OpenEntry::new("0000-odd".to_owned(), world.now()));
     world.kv.set(&keys::delivery("0000-odd"), &json!({"id": "0000-odd", "weight": "heavy"}));
     let id = world.order(NEAR_A, NEAR_B, 1.0);
     assert!(world.until(60.0, delivered(&id)).await);

@@ -67,7 +67,7 @@ async fn a_drone_under_way_takes_an_order() {
     let id = flights.world.order(NEAR_A, NEAR_B, 1.0);
     fly(&mut flights, 1).await;
     let drone = flights.world.drone(1);
-    assert_eq!((drone.current_delivery, drone.extra.get("wait_at")), (Some(id), None));
+    assert_eq!((drone.current_delivery, drone.wait_at.json()), (Some(id), None));
 }
 
 #[tokio::test]

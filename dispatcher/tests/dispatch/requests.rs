@@ -7,7 +7,7 @@ use dispatcher::policy::Policy;
 use dispatcher::rules::Autoscale;
 use domain::control::OutOfService;
 use domain::delivery::assignment::AssignmentRejection::{DroneUnavailable, OutOfRange, Timeout, WrongClass};
-use domain::delivery::assignment::{AssignmentRequest, AssignmentState, aborted_pickups};
+use domain::delivery::assignment::{AssignmentRequest, AssignmentState};
 use domain::delivery::{Delivery, DeliveryStatus, OpenEntry};
 use domain::drone::{Drone, DroneStatus, DroneType};
 use domain::geo::Point;
@@ -21,7 +21,7 @@ use crate::support::{CrashMode, NEAR_A, NEAR_B, STEP_SEC, World, autoscale, deli
 fn store(world: &World, order: &Delivery) {
     world.kv.set(&keys::delivery(&order.id), order);
     let (id, timestamp) = (order.id.clone(), order.timestamp);
-    let entry = AssignmentRequest::of(order).unwrap().announced_in(OpenEntry { id, timestamp });
+    let entry = AssignmentRequest::of(order).unwrap().announced_in(OpenEntry::new(id, timestamp));
     world.kv.set(&keys::open(&order.id), &entry);
 }
 
@@ -261,7 +261,7 @@ async fn changes_of_the_drone_do_not_count_as_flights_that_ran_low() {
     in_flight(&mut world, &id).await;
     world.edit_drone(4, |drone| drone.battery = 15.0);
     assert!(world.until(5.0, |world| !world.status(&id).has_drone()).await);
-    assert_eq!((aborted_pickups(&world.delivery(&id)), outcome(&world, &id).state), (1, AssignmentState::Waiting));
+    assert_eq!((world.delivery(&id).aborted_pickups(), outcome(&world, &id).state), (1, AssignmentState::Waiting));
     delivered_by(&mut world, &id, "drone-4").await;
 }
 

@@ -13,7 +13,6 @@ use domain::control::requests::{FleetService, Note};
 use domain::control::stops::{Permission, Stop, Stops};
 use domain::drone::Drone;
 use domain::keys::{self, FLEET_OUT_OF_SERVICE, STOP_PREFIX};
-use domain::mission::held_on_ground;
 use futures_util::{TryStreamExt, stream};
 use http::StatusCode;
 use kv_client::{KvError, Versioned};
@@ -88,7 +87,7 @@ async fn stop_drone(
     let earlier = keys.stops().own_mark(found.as_ref().map_or(&Fields::new(), |found| &found.value));
     let mark = OutOfService::renewed(earlier.as_ref(), reason, false, control.now());
     // A KV that is short of memory rejects new keys. The mark alone then stops the drone.
-    let key = domain::keys::stop_key(id);
+    let key = keys::stop_key(id);
     let stored = records::retried(|| control.kv.put(&key, &mark)).await;
     let marked = match mark_record(control, id, &mark).await {
         Ok(Some(marked)) => return Ok((StatusCode::OK, control.drones.with_zone(marked))),
@@ -121,8 +120,7 @@ async fn mark_record(control: &Control, id: &str, mark: &OutOfService) -> Result
 /// A drone in the KV follows its status, which may still send it to a charger although it is stopped on the ground.
 fn call_off_flight(control: &Control, id: &str, stored: &mut Fields) -> Result<(), ApiError> {
     let (now, drone) = (control.now(), Drone::from_fields(id, stored).ok());
-    if let Some(held) =
-        drone.and_then(|drone| held_on_ground(&drone, control.energy, &control.zones.in_force(now), now))
+    if let Some(held) = drone.and_then(|drone| drone.held_on_ground(control.energy, &control.zones.in_force(now), now))
     {
         *stored = records::fields_of(&held)?;
     }

@@ -17,7 +17,7 @@ pub(crate) struct StopKeys {
 impl StopKeys {
     /// Call this after reading the drone's record.
     pub(crate) async fn read(kv: &Kv, id: &str) -> Result<Self, KvError> {
-        let reads = vec![op::get(domain::keys::stop_key(id)), op::get(keys::FLEET_OUT_OF_SERVICE)];
+        let reads = vec![op::get(keys::stop_key(id)), op::get(keys::FLEET_OUT_OF_SERVICE)];
         let mut results = kv.batch(reads, false).await?.into_iter();
         let mut next = || results.next().unwrap_or(OpResult::NotRun).into_got::<Value>();
         Ok(Self {
@@ -40,7 +40,7 @@ impl StopKeys {
     pub(crate) async fn delete_own(&self, kv: &Kv, id: &str) -> Result<(), KvError> {
         let Some(own) = &self.own else { return Ok(()) };
         let version = Version(own.version.clone());
-        kv.delete_version(&domain::keys::stop_key(id), &version).await.map(drop)
+        kv.delete_version(&keys::stop_key(id), &version).await.map(drop)
     }
 }
 

@@ -8,7 +8,7 @@ use domain::keys;
 use domain::order::REFERENCE_MAX_BYTES;
 use kv_client::{BatchOp, KvError, RawValue, op};
 use serde::Deserialize;
-use service::auth::{DEFAULT_TENANT, TENANT_FIELD, check_tenant};
+use service::auth::{DEFAULT_TENANT, check_tenant};
 use service::http::ApiError;
 
 use crate::hash::stable_hash;
@@ -36,10 +36,9 @@ pub(crate) struct Filter<'a> {
 
 impl Indexed {
     pub(crate) fn of(record: &Delivery) -> Self {
-        let text = |field: &str| Some(record.extra.get(field)?.as_str()?.to_owned());
         Self {
-            reference: text("reference"),
-            tenant: text(TENANT_FIELD),
+            reference: record.reference.get().cloned(),
+            tenant: record.tenant.get().cloned(),
             timestamp: Some(record.timestamp),
             not_before: record.not_before,
         }

@@ -9,7 +9,7 @@
 
 use domain::delivery::Delivery;
 use domain::drone::Drone;
-use domain::events::end_of;
+use domain::events::DeliveryStatusChanged;
 use domain::keys;
 use kv_client::{KvError, Swap};
 use serde::de::IgnoredAny;
@@ -60,7 +60,7 @@ pub(crate) async fn close(
         "{done}"
     );
     if (is_new || has_open_entry(orders, id).await)
-        && let Some(end) = end_of(&closed)
+        && let Some(end) = DeliveryStatusChanged::end_of(&closed)
     {
         orders.notifications.send(Message::Ended(end));
     }

@@ -13,7 +13,6 @@ use http::header::LOCATION;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::Value;
 use service::auth::{Principal, Right};
 use service::http::route::{Route, delete, get, post};
 use service::http::{ApiError, Effect, Json, Path, Query, Warnings, body_text, detached, packed};
@@ -102,8 +101,7 @@ async fn create_delivery(
     let (reference, weight_limit) = (order.reference.clone(), orders.weight_limit);
     let accepted = detached(async move { submit::submit(&orders, &sender, &order, key).await }).await?;
     weight_limit.warn(accepted.record.weight, &warnings);
-    let kept = accepted.record.extra.get("reference").and_then(Value::as_str);
-    if reference.is_some() && reference.as_deref() != kept {
+    if reference.is_some() && reference.as_ref() != accepted.record.reference.get() {
         warnings.add("reference is ignored: the Idempotency-Key belongs to an earlier order with another reference");
     }
     let status = if accepted.is_new { StatusCode::CREATED } else { StatusCode::OK };

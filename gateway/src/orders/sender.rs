@@ -7,14 +7,10 @@ use service::http::{ApiError, Warnings};
 /// The header with which a workflow names its chain. The order's events carry it on, so that a workflow whose order
 /// triggers the same workflow again comes to an end.
 pub(crate) const CHAIN_HEADER: HeaderName = HeaderName::from_static("dronedispatch-chain");
-/// The field of the order's record that stores the header's value.
-pub(crate) const CHAIN_FIELD: &str = "chain";
 /// Longest value of the header.
 const CHAIN_MAX_BYTES: usize = 256;
 /// The header with which `ordergen` ends a wave: the seconds until its next order.
 const PAUSE_HEADER: HeaderName = HeaderName::from_static("dronedispatch-pause");
-/// The field of the order's record that stores the end of that pause, for the dashboard.
-pub(crate) const PAUSE_FIELD: &str = "next_wave_at";
 /// The prefix of the ids of our own services' API keys. A workflow orders with such a key, in the role of a customer.
 const DERIVED_KEY_ID: &str = "derived.";
 

@@ -26,20 +26,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use domain::delivery::{Delivery, OpenEntry};
 use domain::events::DeliveryRequest;
 use domain::keys;
+use domain::lenient::Lenient;
 use domain::order::{NewOrder, due_at};
 use error::Outcome;
 use futures_util::future::BoxFuture;
 use http::HeaderMap;
 use kv_client::{BatchOp, KvError, OpResult, Put, Swap, Version, Versioned, op};
 use schemars::JsonSchema;
-use service::auth::{DEFAULT_TENANT, TENANT_FIELD};
+use service::auth::DEFAULT_TENANT;
 use service::http::ApiError;
 use uuid::Uuid;
 
 use super::Orders;
 use super::body::canonical;
 use super::notifications::Message;
-use super::sender::{CHAIN_FIELD, PAUSE_FIELD, Sender};
+use super::sender::Sender;
 use super::traces::with_trace_context;
 use crate::hash::stable_hash;
 use crate::idempotency::{self, IdempotencyEntry};
@@ -205,14 +206,10 @@ fn check_allowed(orders: &Orders, order: &NewOrder) -> Result<(), ApiError> {
 fn new_record(orders: &Orders, sender: &Sender, id: String, order: &NewOrder, at: f64) -> Delivery {
     let mut record = with_trace_context(Delivery::new(id, order, &orders.zones.known(), at));
     if sender.principal.tenant != DEFAULT_TENANT {
-        record.extra.insert(TENANT_FIELD.to_owned(), sender.principal.tenant.as_str().into());
+        record.tenant = Lenient::new(sender.principal.tenant.clone());
     }
-    if let Some(chain) = &sender.chain {
-        record.extra.insert(CHAIN_FIELD.to_owned(), chain.as_str().into());
-    }
-    if let Some(seconds) = sender.pause_sec {
-        record.extra.insert(PAUSE_FIELD.to_owned(), (at + f64::from(seconds)).into());
-    }
+    record.chain = sender.chain.clone().into();
+    record.next_wave_at = sender.pause_sec.map(|seconds| at + f64::from(seconds)).into();
     record
 }
 
@@ -385,7 +382,7 @@ async fn try_store(orders: &Orders, record: &Delivery) -> StoreResult {
 
 /// The operations that store an order, in their order.
 fn store_ops(orders: &Orders, record: &Delivery) -> Result<Vec<BatchOp>, KvError> {
-    let open = OpenEntry { id: record.id.clone(), timestamp: orders.now() };
+    let open = OpenEntry::new(record.id.clone(), orders.now());
     let mut ops = order_index::puts(Indexed::of(record).keys(&record.id))?;
     ops.push(op::put(keys::open(&record.id), &open)?);
     ops.push(op::cas(keys::delivery(&record.id), None, record)?);

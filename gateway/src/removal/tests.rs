@@ -101,7 +101,7 @@ async fn a_listed_record_is_counted_once_even_if_it_was_written_again() {
 #[tokio::test]
 async fn orders_are_kept_for_a_stopped_distributor_within_a_limit() {
     let kv = old_orders().await;
-    kv.set(domain::keys::ORDERS_READ, &(START - 1.0));
+    kv.set(keys::ORDERS_READ, &(START - 1.0));
     for (day, started_on, left) in [(9.0, 0.0, 1_202), (100.0, 99.99, 1_202), (100.0, 99.0, 1)] {
         let sweeper = Sweeper {
             clock: Arc::new(move || NOW + day * 86_400.0),

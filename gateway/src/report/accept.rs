@@ -8,7 +8,7 @@ use domain::delivery::Delivery;
 use domain::drone::{Drone, DroneStatus};
 use domain::jump::{Jump, JumpFilter};
 use domain::keys;
-use domain::mission::{Decision, Goal, Rule, depends_on_stops};
+use domain::mission::{Decision, Goal, Rule};
 use domain::parcel::Confirmation;
 use domain::zones::ZonesConfig;
 use kv_api::RawValue;
@@ -185,7 +185,7 @@ impl Reports {
             None => None,
         };
         // A stop holds from its response on, even if the record lacks it. After a lost race, a stop may be trying to mark the record.
-        if found.is_none() || is_retry || depends_on_stops(&drone, zones) {
+        if found.is_none() || is_retry || drone.depends_on_stops(zones) {
             let keys = StopKeys::read(&self.kv, id).await?;
             drone = keys.stops().applied_to(&drone).unwrap_or(drone);
         }

@@ -38,7 +38,7 @@ async fn attempt(kv: &Kv, id: &str) -> Result<Result<(), ApiError>, KvError> {
     // From now on the key alone says whether it is stopped. The dispatcher and older gateways stop a drone by its mark alone.
     match stop_keys.stops().own_mark(&record) {
         Some(mark) if stop_keys.own.as_ref().is_some_and(|own| own.mark == mark) => {}
-        Some(mark) => drop(kv.put(&domain::keys::stop_key(id), &mark).await?),
+        Some(mark) => drop(kv.put(&keys::stop_key(id), &mark).await?),
         None => stop_keys.delete_own(kv, id).await?,
     }
     // With the version, an order that is assigned at this moment keeps its drone.

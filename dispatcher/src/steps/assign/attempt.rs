@@ -123,7 +123,7 @@ impl Context<'_> {
         ops.push(op::get(keys::delivery(&pair.delivery_id)));
         ops.push(op::get(keys::drone(&pair.drone_id)));
         // A stopped drone may have registered again since the plan. This read comes last, because an absent key ends the batch.
-        let stop_key = Some(domain::keys::stop_key(&pair.drone_id)).filter(|key| kv_api::check_key(key).is_ok());
+        let stop_key = Some(keys::stop_key(&pair.drone_id)).filter(|key| kv_api::check_key(key).is_ok());
         ops.extend(stop_key.map(op::get));
         // The batch is ordered, so the reads happen under both locks.
         let mut results = match self.store.batch(ops, true).await {

@@ -6,7 +6,6 @@
 use std::collections::HashMap;
 
 use domain::delivery::Delivery;
-use domain::delivery::assignment::aborted_pickups;
 use domain::drone::{Drone, DroneStatus};
 
 use super::on_demand::{HELPED_MAX, Reservation};
@@ -109,5 +108,5 @@ pub(super) fn amend(plan: &mut Plan<'_>, pairs: Vec<Assignment>, snapshot: &Snap
 
 /// A drone has run low on its way to this order, and the bare minimum of battery would only repeat that.
 fn was_given_back(order: &Delivery) -> bool {
-    aborted_pickups(order) > 0
+    order.aborted_pickups() > 0
 }

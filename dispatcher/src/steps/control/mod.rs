@@ -9,11 +9,10 @@ pub mod rule;
 use std::collections::{BTreeSet, HashMap};
 
 use cold::ColdCollect;
-use domain::control::stops::{Stop, drones_have_same_marks};
+use domain::control::stops::Stop;
 use domain::delivery::Delivery;
 use domain::drone::Drone;
-use domain::keys;
-use domain::keys::STOP_PREFIX;
+use domain::keys::{self, STOP_PREFIX};
 use kv_client::{KvError, OpResult, Version, op};
 use serde_json::Value;
 
@@ -43,7 +42,7 @@ pub(crate) async fn follow_stops(state: &mut State) -> Result<bool, KvError> {
     let edits: Vec<_> = outdated.map(|drone| (drone.id.clone(), drone.clone())).collect();
     // If an operator has acted since the keys were read, they are outdated. The next round reads them again.
     let apply = |state: &State, drone: &Drone, planned: &Drone| {
-        (state.stops.of(drone).applied_to(drone)).filter(|_| drones_have_same_marks(drone, planned))
+        (state.stops.of(drone).applied_to(drone)).filter(|_| drone.has_same_marks(planned))
     };
     let has_changed = had_new_marks || !edits.is_empty();
     state.edit_drones("follow_fleet", edits, apply).await?;
@@ -83,8 +82,7 @@ async fn delete_obsolete_keys(state: &State) -> Result<(), KvError> {
         let drone = state.mirror.drones.get(*id).map(|stored| &stored.record);
         drone.is_some_and(|drone| state.stops.of(drone).is_own_key_obsolete(drone))
     });
-    let deletes =
-        obsolete.map(|(id, stop)| op::delete_version(domain::keys::stop_key(id), &Version(stop.version.clone())));
+    let deletes = obsolete.map(|(id, stop)| op::delete_version(keys::stop_key(id), &Version(stop.version.clone())));
     state.batch(deletes.collect()).await.map(drop)
 }
 

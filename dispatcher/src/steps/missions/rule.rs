@@ -1,6 +1,5 @@
 //! How a drone's record follows the decisions of [`domain::mission`], and what its battery [reaches](domain::reach).
 
-use domain::condition::replace_trouble;
 use domain::control::requests::Note;
 use domain::drone::{Drone, DroneStatus};
 use domain::mission::Decision;
@@ -14,7 +13,7 @@ use crate::rules::Rules;
 pub(super) fn next_record(drone: &Drone, decision: &Decision, now: f64) -> Option<Drone> {
     if drone.status == DroneStatus::Lost {
         // Its position and battery are outdated.
-        return drone.condition().is_interrupted().then(|| replace_trouble(drone, None, now));
+        return drone.condition().is_interrupted().then(|| drone.replace_trouble(None, now));
     }
     let next = decision.apply(drone);
     if !decision.has_returned_parcel() {

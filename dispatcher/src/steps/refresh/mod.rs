@@ -4,9 +4,8 @@ pub(crate) mod gates;
 
 use std::collections::{BTreeSet, HashMap};
 
-use domain::delivery::Delivery;
-use domain::delivery::assignment::RevisedEntry;
-use domain::events::end_of;
+use domain::delivery::{Delivery, OpenEntry};
+use domain::events::DeliveryStatusChanged;
 use domain::keys;
 use kv_client::{KvError, OpResult, Version, key_of, op};
 
@@ -176,7 +175,7 @@ impl Refresh {
             // A damaged entry still says which order is open.
             let (key, version, entry) = match item {
                 Ok(found) => {
-                    let entry = serde_json::from_value::<RevisedEntry>(found.value).ok();
+                    let entry = serde_json::from_value::<OpenEntry>(found.value).ok();
                     (found.key, Some(found.version), entry)
                 }
                 Err(bad) => (bad.key, bad.version, None),
@@ -185,8 +184,8 @@ impl Refresh {
                 listed.push(SweptEntry {
                     id: id.to_owned(),
                     version,
-                    written_at: entry.as_ref().map(|revised| revised.entry.timestamp),
-                    revision: entry.map_or(0, |revised| revised.revision),
+                    written_at: entry.as_ref().map(|entry| entry.timestamp),
+                    revision: entry.and_then(|entry| entry.revision.get().copied()).unwrap_or(0),
                 });
             }
         }
@@ -215,7 +214,7 @@ impl Refresh {
         // An order that this sweep did not list has no entry, or a later sweep lists it.
         let gone = ended.iter().filter(|order| listed.contains_key(&order.id));
         let mut ops = Vec::new();
-        for end in gone.filter_map(end_of) {
+        for end in gone.filter_map(DeliveryStatusChanged::end_of) {
             ops.push(op::delete(keys::open(&end.delivery_id)));
             // The writer has left the entry behind, so it may have died, or never learned that its write succeeded.
             state.send(end);

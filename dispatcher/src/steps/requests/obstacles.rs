@@ -1,6 +1,5 @@
 //! Which requests are rejected: those that waiting does not help. Customers can read the texts, so they omit operators' reasons.
 
-use domain::condition::has_unreadable_hold;
 use domain::delivery::Delivery;
 use domain::delivery::assignment::AssignmentRejection::{DroneUnavailable, OutOfRange, Timeout, WrongClass};
 use domain::delivery::assignment::{AssignmentRejection, AssignmentRequest};
@@ -58,7 +57,7 @@ fn unavailability(state: &State, drone: &Drone, now: f64) -> Option<&'static str
     let is_pool_full = || (state.parts.rules.autoscale).is_some_and(|limits| scale::active(state) >= limits.pool_max);
     Some(match drone.status {
         DroneStatus::Lost => "is lost",
-        _ if drone.is_out_by_itself() || has_unreadable_hold(drone) => "is out of service",
+        _ if drone.is_out_by_itself() || drone.has_unreadable_hold() => "is out of service",
         _ if drone.recall.is_some() => "is recalled",
         _ if drone.stranded && !state.awaits_relocation(drone, now) => "is stranded",
         _ if state.is_faulty(drone) && !is_last_resort(state, drone, now) => "has a fault",

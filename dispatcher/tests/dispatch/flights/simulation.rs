@@ -203,7 +203,10 @@ impl Simulation {
         let every_sec = if is_real { REPORT_DUE_SEC } else { HEARTBEAT_SEC };
         // The same report would get the same response. Leaving it out saves most of the run time.
         let is_due = stored.seen_at.is_none_or(|at| now - at >= every_sec) || stored.charge_queue > Some(0);
-        if !is_due && basis.drone.extra == stored.extra && self.bases[index].as_ref() == Some(&basis) {
+        if !is_due
+            && lenient_fields(&basis.drone).eq(lenient_fields(&stored))
+            && self.bases[index].as_ref() == Some(&basis)
+        {
             return Ok(());
         }
         basis.drone.seen_at = Some(now);
@@ -328,7 +331,7 @@ impl Simulation {
             craft.response.action,
             drone.order_id().unwrap_or("-"),
             route.join(" > "),
-            serde_json::to_string(&drone.extra).unwrap(),
+            lenient_fields(drone).map(|(name, json)| (name, json.clone())).collect::<serde_json::Value>(),
         ));
     }
 
@@ -359,4 +362,22 @@ impl Simulation {
         }
         Ok(())
     }
+}
+
+/// The name and the JSON of each lenient field that `drone` has.
+fn lenient_fields(drone: &Drone) -> impl Iterator<Item = (&'static str, &serde_json::Value)> {
+    let fields = [
+        ("diversions", drone.diversions.json()),
+        ("faults", drone.faults.json()),
+        ("ignored_positions", drone.ignored_positions.json()),
+        ("landed", drone.landed.json()),
+        ("parked_at", drone.parked_at.json()),
+        ("parked_battery", drone.parked_battery.json()),
+        ("report_sec", drone.report_sec.json()),
+        ("seen_fleet_stop", drone.seen_fleet_stop.json()),
+        ("seen_stop", drone.seen_stop.json()),
+        ("trouble", drone.trouble.json()),
+        ("wait_at", drone.wait_at.json()),
+    ];
+    fields.into_iter().filter_map(|(name, json)| Some((name, json?)))
 }

@@ -61,7 +61,7 @@ async fn dispatch(world: &mut World, order: &mut Delivery) {
     world.kv.set(&keys::delivery(ORDER), order);
     if order.status.is_open() {
         let (id, timestamp) = (ORDER.to_owned(), order.timestamp);
-        world.kv.set(&keys::open(ORDER), &OpenEntry { id, timestamp });
+        world.kv.set(&keys::open(ORDER), &OpenEntry::new(id, timestamp));
     }
     world.restart();
     world.engine.round(Notifications::default()).await.unwrap();

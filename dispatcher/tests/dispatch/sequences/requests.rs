@@ -5,6 +5,7 @@ use domain::delivery::assignment::{AssignmentRequest, AssignmentState};
 use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::Drone;
 use domain::keys;
+use domain::lenient::Lenient;
 
 use super::{ORDER, Verdict, dispatch, explore, forget_past, require};
 use crate::support::{NEAR_A, NEAR_B, World, rules};
@@ -154,8 +155,8 @@ async fn step(world: &mut World, (records, reference): &mut (Records, Reference)
     }
     records.order = changed.unwrap_or_else(|| records.order.clone());
     forget_past(&mut records.order);
-    if let Some(request) = records.order.extra.get_mut("assignment_request") {
-        request["revision"] = 1.into();
+    if let Some(request) = records.order.assignment_request.get() {
+        records.order.assignment_request = Lenient::new(AssignmentRequest { revision: 1, ..request.clone() });
     }
     Ok(())
 }

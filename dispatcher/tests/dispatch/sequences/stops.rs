@@ -13,7 +13,8 @@ use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::{Drone, DroneStatus};
 use domain::geo::Point;
 use domain::keys;
-use domain::mission::{Goal, GoalAction, depends_on_stops, held_on_ground};
+use domain::lenient::Lenient;
+use domain::mission::{Goal, GoalAction};
 use domain::zones::ZonesConfig;
 use drone_sim::motion::{Flight, Model};
 use serde_json::{Map, Value, json};
@@ -155,7 +156,7 @@ impl System {
     }
 
     fn call_off_flight(&mut self, world: &World, zones: &ZonesConfig) {
-        let held = |drone: Drone| held_on_ground(&drone, world.rules.energy, zones, world.now()).unwrap_or(drone);
+        let held = |drone: Drone| drone.held_on_ground(world.rules.energy, zones, world.now()).unwrap_or(drone);
         self.record = self.record.take().map(held);
     }
 
@@ -232,7 +233,7 @@ impl System {
         let before = self.record.take().unwrap_or_else(|| Drone::new(1, zones));
         self.record = Some(self.reported(&before, zones));
         let is_real = self.craft.pilot != Pilot::Simulated;
-        if is_real && (is_new || depends_on_stops(self.record.as_ref().unwrap(), zones)) {
+        if is_real && (is_new || self.record.as_ref().unwrap().depends_on_stops(zones)) {
             self.record = self.marked();
         } else if is_new {
             // drone-sim registers a drone with its own stop, and leaves the fleet's to the dispatcher.
@@ -287,10 +288,11 @@ impl System {
 
     /// Renames the versions, of which only equality matters.
     fn reset_versions(&mut self) {
-        for (key, field) in [(&mut self.own_key, "seen_stop"), (&mut self.fleet_key, "seen_fleet_stop")] {
-            if let Some(seen) = self.record.as_mut().and_then(|drone| drone.extra.get_mut(field)) {
-                let is_current = key.as_ref().is_some_and(|key| *seen == key.version);
-                *seen = if is_current { CURRENT } else { EARLIER }.to_string().into();
+        let (own, fleet) = self.record.as_mut().map(|drone| (&mut drone.seen_stop, &mut drone.seen_fleet_stop)).unzip();
+        for (key, seen) in [(&mut self.own_key, own), (&mut self.fleet_key, fleet)] {
+            if let Some(seen) = seen.filter(|seen| !seen.is_absent()) {
+                let is_current = key.as_ref().is_some_and(|key| seen.get() == Some(&key.version));
+                *seen = Lenient::new(if is_current { CURRENT } else { EARLIER }.to_string());
             }
             if let Some(key) = key {
                 key.version = CURRENT.to_string();
@@ -341,7 +343,7 @@ impl Runner {
             Some(drone) => kv.set_drone(drone.clone()),
             None => kv.delete(&keys::drone(ID)),
         }
-        let names = [domain::keys::stop_key(ID), keys::FLEET_OUT_OF_SERVICE.to_owned()];
+        let names = [keys::stop_key(ID), keys::FLEET_OUT_OF_SERVICE.to_owned()];
         for (name, key) in names.iter().zip([own_key, fleet_key]) {
             match key {
                 Some(stop) => kv.set_at_version(name, &stop.mark, CURRENT),

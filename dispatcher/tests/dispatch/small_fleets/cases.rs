@@ -3,6 +3,7 @@
 use domain::condition::clear_on_resume;
 use domain::delivery::DeliveryStatus;
 use domain::drone::DroneStatus;
+use domain::lenient::Lenient;
 use domain::priority::Priority;
 use serde_json::json;
 
@@ -123,12 +124,16 @@ async fn an_unreadable_hold_keeps_a_drone_on_the_ground_until_it_is_resumed() {
             let mut town = Town::new(&[at(0.0, 0.0)]);
             town.world.edit_drone(1, |drone| {
                 *drone = drone.moved(at(1.0, 0.0), battery, false).with_landed(Some(true));
-                drone.extra.insert("trouble".to_owned(), hold.clone());
+                drone.trouble = Lenient::from_json(hold.clone());
             });
             let id = town.order(at(2.0, 0.0), at(3.0, 0.0), Priority::Critical);
             town.run(5.0).await;
             assert_eq!((town.world.status(&id), town.world.drone(1).pos), (DeliveryStatus::Pending, at(1.0, 0.0)));
-            town.world.edit_drone(1, |drone| clear_on_resume(&mut drone.extra));
+            town.world.edit_drone(1, |drone| {
+                let mut record = json!(drone);
+                clear_on_resume(record.as_object_mut().unwrap());
+                *drone = serde_json::from_value(record).unwrap();
+            });
             town.pickup_sec(&id).await;
         }
     }

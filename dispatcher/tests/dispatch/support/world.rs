@@ -143,7 +143,7 @@ impl World {
         let order =
             NewOrder { reference: None, origin, destination, weight, priority: None, deadline: None, not_before: None };
         let record = Delivery::new(id.clone(), &order, &self.zones, self.now());
-        self.kv.set(&keys::open(&id), &OpenEntry { id: id.clone(), timestamp: self.now() });
+        self.kv.set(&keys::open(&id), &OpenEntry::new(id.clone(), self.now()));
         self.kv.set(&keys::delivery(&id), &record);
         id
     }

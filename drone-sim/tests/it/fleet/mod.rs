@@ -423,7 +423,7 @@ async fn registration_keeps_existing_records_and_indexes_all_drones() {
 #[tokio::test]
 async fn a_drone_that_was_stopped_before_its_removal_is_registered_stopped() {
     let kv = FakeKv::start().await;
-    kv.set(&domain::keys::stop_key("drone-2"), &json!({"since": 1}));
+    kv.set(&keys::stop_key("drone-2"), &json!({"since": 1}));
     fleet::register(&kv.client(), &[1, 2], &zones()).await.unwrap();
     let is_stopped = |key| kv.record::<Drone>(key).unwrap().is_out_by_itself();
     assert_eq!(["drone:drone-1", "drone:drone-2"].map(is_stopped), [false, true]);
@@ -588,5 +588,5 @@ async fn a_parked_drone_that_gets_a_task_together_with_a_zone_stays_on_the_groun
     world.kv.set(keys::ZONES_CONFIG, &zones());
     world.tick_after(1.5).await.unwrap();
     let drone = world.drone(1);
-    assert!(drone.pos != place && !drone.extra.contains_key("parked_at"), "{drone:?}");
+    assert!(drone.pos != place && drone.parked_at.is_absent(), "{drone:?}");
 }

@@ -79,7 +79,7 @@ async fn a_flight_takes_the_same_time_and_battery_with_few_requests() {
         assert!((world.drone(1).battery - often.drone(1).battery).abs() < 0.01);
         assert!(world.kv.count(Call::Batch) <= 2 * (writes + 1), "a read and a write for each report");
         assert_eq!((world.kv.count(Call::Scan), world.metrics.conflicts.get()), (2, 0));
-        assert_eq!(world.drone(1).extra["report_sec"], REPORT_SEC);
+        assert_eq!(world.drone(1).report_sec.get(), Some(&REPORT_SEC));
     }
 }
 

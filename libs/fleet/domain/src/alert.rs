@@ -253,13 +253,12 @@ impl Alert {
         let drone = order.drone_id.as_deref().unwrap_or("its drone");
         let place = position.map(|at| format!(", last seen at {:.5}, {:.5}", at.lat, at.lon));
         let (id, place) = (&order.id, place.unwrap_or_default());
-        let reference = order.extra.get("reference").and_then(|text| text.as_str());
         Some(Self {
             id: AlertId(id.clone()),
             since: order.failed_at,
             drone_id: order.drone_id.clone(),
             delivery_id: Some(id.clone()),
-            reference: reference.map(str::to_owned),
+            reference: order.reference.get().cloned(),
             position,
             ..Self::new(AlertKind::ParcelLost, format!("The parcel of order {id} was lost with {drone}{place}."))
         })

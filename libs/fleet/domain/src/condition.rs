@@ -10,19 +10,17 @@
 //! | `faults.old_parcel` | the parcel of an unknown order | no later report would reveal the parcel |
 //! | any other member | absent | the dispatcher derives it again |
 
-pub(crate) mod unreadable_hold;
-
-pub use unreadable_hold::{has_unreadable_hold, replace_trouble};
-
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use crate::drone::Drone;
-use crate::faults::{FAULTS_FIELD, Faults};
+use crate::faults::Faults;
+use crate::lenient::{Lenient, Readable};
 use crate::mission::trouble::{Action, Reason, Trouble};
 use crate::telemetry::TelemetryError;
 
 const TROUBLE_FIELD: &str = "trouble";
+const FAULTS_FIELD: &str = "faults";
 const LANDED_FIELD: &str = "landed";
 
 /// Replaces an unreadable id in [`Faults::old_parcel`].
@@ -59,32 +57,58 @@ fn is_known(name: &str, members: &[Member]) -> bool {
     members.iter().any(|(known, ..)| *known == name)
 }
 
-/// A drone's `trouble`, `faults` and `landed`.
+impl Readable for Trouble {
+    fn read(json: &Value) -> Option<Self> {
+        Some(Self {
+            action: Action::deserialize(&json["action"]).ok()?,
+            reason: Reason::deserialize(&json["reason"]).ok()?,
+            delivery_id: json["delivery_id"].as_str().map(str::to_owned),
+        })
+    }
+}
+
+impl Readable for Faults {
+    fn read(json: &Value) -> Option<Self> {
+        let parcel = &json["old_parcel"];
+        json.is_object().then(|| Self {
+            not_moving: json["not_moving"] == true,
+            battery_limit: json["battery_limit"].as_f64(),
+            charge_ended: json["charge_ended"] == true,
+            old_parcel: (!parcel.is_null()).then(|| parcel.as_str().unwrap_or(UNKNOWN_ORDER).to_owned()),
+        })
+    }
+}
+
+/// A drone's `trouble`, `faults` and `landed` as they are stored, without those that are `null`.
 #[derive(Debug, Clone, Copy)]
-pub struct Condition<'a>(&'a Map<String, Value>);
+pub struct Condition<'a> {
+    trouble: Option<&'a Value>,
+    faults: Option<&'a Value>,
+    landed: Option<&'a Value>,
+}
 
 impl<'a> Condition<'a> {
     /// The view of a record, which may be invalid or partial.
     #[must_use]
-    pub const fn of(record: &'a Map<String, Value>) -> Self {
-        Self(record)
+    pub fn of(record: &'a Map<String, Value>) -> Self {
+        Self::new([TROUBLE_FIELD, FAULTS_FIELD, LANDED_FIELD].map(|name| record.get(name)))
+    }
+
+    fn new(fields: [Option<&'a Value>; 3]) -> Self {
+        let [trouble, faults, landed] = fields.map(|field| field.filter(|value| !value.is_null()));
+        Self { trouble, faults, landed }
     }
 
     /// The interruption of the mission, if its action and reason are readable.
     #[must_use]
     pub fn trouble(self) -> Option<Trouble> {
-        let trouble = self.field(TROUBLE_FIELD)?;
-        Some(Trouble {
-            action: Action::deserialize(&trouble["action"]).ok()?,
-            reason: Reason::deserialize(&trouble["reason"]).ok()?,
-            delivery_id: self.delivery_id().map(str::to_owned),
-        })
+        Trouble::read(self.trouble?)
     }
 
     /// [`Trouble::delivery_id`], even if the rest of the trouble is unreadable.
     #[must_use]
     pub fn delivery_id(self) -> Option<&'a str> {
-        self.field(TROUBLE_FIELD)?["delivery_id"].as_str()
+        self.trouble?["delivery_id"].as_str()
     }
 
     /// Whether the mission is interrupted. An unreadable trouble counts if it names a delivery.
@@ -96,30 +120,23 @@ impl<'a> Condition<'a> {
     /// The known faults. An unreadable one does not hide the others.
     #[must_use]
     pub fn faults(self) -> Faults {
-        let Some(faults) = self.field(FAULTS_FIELD) else {
-            return Faults::default();
-        };
-        let parcel = &faults["old_parcel"];
-        Faults {
-            not_moving: faults["not_moving"] == true,
-            battery_limit: faults["battery_limit"].as_f64(),
-            charge_ended: faults["charge_ended"] == true,
-            old_parcel: (!parcel.is_null()).then(|| parcel.as_str().unwrap_or(UNKNOWN_ORDER).to_owned()),
-        }
+        self.faults.and_then(Faults::read).unwrap_or_default()
     }
 
     /// Whether the drone is on the ground; `None` if it does not report that.
     #[must_use]
     pub fn landed(self) -> Option<bool> {
-        self.field(LANDED_FIELD)?.as_bool()
+        self.landed?.as_bool()
     }
 
     /// The malformed and unknown values. Each error's `field` is from a small fixed set, and occurs once.
     #[must_use]
     pub fn errors(self) -> Vec<TelemetryError> {
         let mut errors = Vec::new();
-        for (field, members) in [(TROUBLE_FIELD, TROUBLE_MEMBERS), (FAULTS_FIELD, FAULTS_MEMBERS)] {
-            let Some(value) = self.field(field) else { continue };
+        for (field, value, members) in
+            [(TROUBLE_FIELD, self.trouble, TROUBLE_MEMBERS), (FAULTS_FIELD, self.faults, FAULTS_MEMBERS)]
+        {
+            let Some(value) = value else { continue };
             let Some(object) = value.as_object() else {
                 errors.push(TelemetryError::new(field, Some(value), "an object"));
                 continue;
@@ -134,14 +151,10 @@ impl<'a> Condition<'a> {
                 errors.push(TelemetryError::new(field, Some(&json!({ name: value })), "only known members"));
             }
         }
-        if let Some(landed) = self.field(LANDED_FIELD).filter(|landed| !landed.is_boolean()) {
+        if let Some(landed) = self.landed.filter(|landed| !landed.is_boolean()) {
             errors.push(TelemetryError::new(LANDED_FIELD, Some(landed), EXPECT_BOOL));
         }
         errors
-    }
-
-    fn field(self, name: &str) -> Option<&'a Value> {
-        self.0.get(name).filter(|value| !value.is_null())
     }
 }
 
@@ -160,67 +173,86 @@ pub fn clear_on_resume(record: &mut Map<String, Value>) {
 }
 
 impl Drone {
-    /// See [`unreadable_hold::has_unreadable_hold`].
-    pub(crate) fn has_unreadable_hold(&self) -> bool {
-        unreadable_hold::has_unreadable_hold(self)
-    }
-
     /// Its `trouble`, `faults` and `landed`.
     #[must_use]
-    pub const fn condition(&self) -> Condition<'_> {
-        Condition::of(&self.extra)
+    pub fn condition(&self) -> Condition<'_> {
+        Condition::new([self.trouble.json(), self.faults.json(), self.landed.json()])
     }
 
     /// The interruption of its mission, if any.
     #[must_use]
     pub fn trouble(&self) -> Option<Trouble> {
-        self.condition().trouble()
+        self.trouble.get().cloned()
+    }
+
+    /// Whether its trouble is unreadable. It then stays on the ground, because that trouble may have been a hold. The bare `delivery_id`
+    /// that resuming leaves is no hold.
+    #[must_use]
+    pub fn has_unreadable_hold(&self) -> bool {
+        match self.trouble.json() {
+            _ if self.trouble.get().is_some() => false,
+            None | Some(Value::Null) => false,
+            Some(Value::Object(members)) => {
+                members.iter().any(|(name, value)| name != "delivery_id" && !value.is_null())
+            }
+            Some(_) => true,
+        }
     }
 
     /// The faults in its record.
     #[must_use]
     pub fn faults(&self) -> Faults {
-        self.condition().faults()
+        self.faults.get().cloned().unwrap_or_default()
     }
 
     /// Whether it is on the ground; `None` if it does not report that.
     #[must_use]
     pub fn landed(&self) -> Option<bool> {
-        self.condition().landed()
+        self.landed.get().copied()
     }
 
     /// The record with this trouble, or with none. Unknown members are kept until the trouble ends.
     #[must_use]
     pub fn with_trouble(&self, trouble: Option<&Trouble>) -> Self {
-        match trouble {
-            Some(trouble) => self.with_members(TROUBLE_FIELD, &json!(trouble), &|name| is_known(name, TROUBLE_MEMBERS)),
-            None => self.with_field(TROUBLE_FIELD, None),
+        let is_replaced = |name: &str| is_known(name, TROUBLE_MEMBERS);
+        let trouble = trouble.map_or_default(|trouble| with_members(&self.trouble, &json!(trouble), &is_replaced));
+        Self { trouble, ..self.clone() }
+    }
+
+    /// As [`Self::with_trouble`], but an unreadable hold becomes a stop, so that it still lasts until an operator resumes the drone.
+    #[must_use]
+    pub fn replace_trouble(&self, trouble: Option<&Trouble>, now: f64) -> Self {
+        let mut next = self.with_trouble(trouble);
+        if self.has_unreadable_hold() {
+            let mut stop = self.taken_out(None, now).out_of_service.unwrap_or_default();
+            stop.reason.get_or_insert_with(|| "had an unreadable hold".to_owned());
+            next.out_of_service = Some(stop.after(self.recall, now));
         }
+        next
     }
 
     /// The record with these faults. Only the members that change are written, so unknown and malformed ones are kept.
     #[must_use]
     pub fn with_faults(&self, faults: &Faults) -> Self {
         let (old, new) = (json!(self.faults()), json!(faults));
-        self.with_members(FAULTS_FIELD, &new, &|name| old[name] != new[name])
+        Self { faults: with_members(&self.faults, &new, &|name| old[name] != new[name]), ..self.clone() }
     }
 
     /// The record with this value of `landed`.
     #[must_use]
     pub fn with_landed(&self, landed: Option<bool>) -> Self {
-        self.with_field(LANDED_FIELD, landed.map(Value::from))
+        Self { landed: landed.into(), ..self.clone() }
     }
+}
 
-    /// Replaces some members of the object `field` with those of `new`. An empty object is removed.
-    fn with_members(&self, field: &str, new: &Value, is_replaced: &dyn Fn(&str) -> bool) -> Self {
-        let stored = self.extra.get(field).and_then(Value::as_object);
-        let mut members = stored.cloned().unwrap_or_default();
-        members.retain(|name, _| !is_replaced(name));
-        for (name, value) in new.as_object().into_iter().flatten() {
-            members.entry(name).or_insert_with(|| value.clone());
-        }
-        self.with_field(field, (!members.is_empty()).then(|| members.into()))
+/// Replaces some members of the object in `field` with those of `new`. An empty object is removed.
+fn with_members<T: Readable>(field: &Lenient<T>, new: &Value, is_replaced: &dyn Fn(&str) -> bool) -> Lenient<T> {
+    let mut members = field.json().and_then(Value::as_object).cloned().unwrap_or_default();
+    members.retain(|name, _| !is_replaced(name));
+    for (name, value) in new.as_object().into_iter().flatten() {
+        members.entry(name).or_insert_with(|| value.clone());
     }
+    if members.is_empty() { Lenient::ABSENT } else { Lenient::from_json(members.into()) }
 }
 
 #[cfg(test)]
@@ -316,8 +348,8 @@ mod tests {
             (json!({"action": "hold", "delivery_id": "d"}), Some(json!({"delivery_id": "d"}))),
             (readable.clone(), Some(readable)),
         ] {
-            let mut record = drone("trouble", trouble).with_old_parcel(Some("e")).extra;
-            clear_on_resume(&mut record);
+            let mut record = json!(drone("trouble", trouble).with_old_parcel(Some("e")));
+            clear_on_resume(record.as_object_mut().unwrap());
             assert_eq!((record.get("trouble"), record.get("faults")), (expected.as_ref(), None));
         }
     }
@@ -328,6 +360,6 @@ mod tests {
         assert_eq!(faulty.with_old_parcel(Some("d")).with_old_parcel(None), faulty);
         let carrier = drone("trouble", json!({"action": "glide", "delivery_id": "d", "wind": 3}));
         let held = carrier.with_trouble(Some(&Trouble::new(Action::Hold, Reason::NoRoute)));
-        assert_eq!(held.extra["trouble"], json!({"action": "hold", "reason": "no_route", "wind": 3}));
+        assert_eq!(json!(held)["trouble"], json!({"action": "hold", "reason": "no_route", "wind": 3}));
     }
 }

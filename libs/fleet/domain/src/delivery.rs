@@ -19,6 +19,7 @@ use serde_json::{Map, Value};
 use self::assignment::AssignmentRequest;
 use crate::drone::DroneType;
 use crate::geo::Point;
+use crate::lenient::Lenient;
 use crate::order::{NewOrder, due_at};
 use crate::priority::Priority;
 use crate::zones::ZonesConfig;
@@ -221,26 +222,34 @@ pub struct Delivery {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = HISTORY_MAX))]
     pub history: Vec<HistoryEntry>,
+    /// How often a low battery has ended a flight to its pick-up; absent if never.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(with = "u32")]
+    pub aborted_pickups: Lenient<usize>,
+    /// Present once an operator has named a drone for it.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(with = "AssignmentRequest")]
+    pub assignment_request: Lenient<AssignmentRequest>,
+    /// For an order that a workflow placed: its position in the chain of triggers.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(with = "String")]
+    pub chain: Lenient<String>,
+    /// For the last order of a wave of `ordergen`: when the next wave begins, Unix seconds. The dashboard shows it.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(skip)]
+    pub next_wave_at: Lenient<f64>,
+    /// The customer's own order number.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(with = "String")]
+    pub reference: Lenient<String>,
+    /// The tenant whose key placed the order; absent for the tenant `default`.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(with = "String")]
+    pub tenant: Lenient<String>,
     /// Unknown fields, which are preserved.
     #[serde(flatten)]
-    #[schemars(with = "Option<DeliveryExtra>")]
+    #[schemars(skip)]
     pub extra: Map<String, Value>,
-}
-
-// The fields of `Delivery::extra` that the API promises.
-#[derive(JsonSchema)]
-#[expect(dead_code, reason = "describes the API")]
-struct DeliveryExtra {
-    /// The customer's own order number.
-    reference: String,
-    /// The tenant whose key placed the order; absent for the tenant `default`.
-    tenant: String,
-    /// For an order that a workflow placed: its position in the chain of triggers.
-    chain: String,
-    /// Present once an operator has named a drone for it.
-    assignment_request: AssignmentRequest,
-    /// How often a low battery has ended a flight to its pick-up; absent if never.
-    aborted_pickups: u32,
 }
 
 /// When an open delivery will be picked up and delivered, and why it waits: a forecast on which nothing depends.
@@ -261,6 +270,17 @@ pub struct OpenEntry {
     pub id: String,
     /// When the entry was written, Unix seconds: an entry without a delivery record is swept only once it is old.
     pub timestamp: f64,
+    /// [`AssignmentRequest::revision`], after a request. Sweeps read these keys anyway, so every dispatcher learns of it without the bus.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    pub revision: Lenient<u32>,
+}
+
+impl OpenEntry {
+    /// The entry of a delivery without a request, written at `timestamp`.
+    #[must_use]
+    pub const fn new(id: String, timestamp: f64) -> Self {
+        Self { id, timestamp, revision: Lenient::ABSENT }
+    }
 }
 
 /// A transition that the delivery's present state does not allow. Nothing has changed; this is the expected result of a late or repeated
@@ -333,7 +353,13 @@ impl Delivery {
             tracestate: None,
             request_id: None,
             history: Vec::new(),
-            extra: order.reference.iter().map(|text| ("reference".to_owned(), text.as_str().into())).collect(),
+            aborted_pickups: Lenient::ABSENT,
+            assignment_request: Lenient::ABSENT,
+            chain: Lenient::ABSENT,
+            next_wave_at: Lenient::ABSENT,
+            reference: order.reference.clone().into(),
+            tenant: Lenient::ABSENT,
+            extra: Map::new(),
         };
         pending.with_history_entry(now)
     }
@@ -354,6 +380,18 @@ impl Delivery {
     #[must_use]
     pub fn drone_type(&self) -> DroneType {
         DroneType::for_weight(self.weight)
+    }
+
+    /// How often a low battery has ended a flight to its pick-up. Its history cannot tell, because operators and swaps end flights too.
+    #[must_use]
+    pub fn aborted_pickups(&self) -> usize {
+        self.aborted_pickups.get().copied().unwrap_or(0)
+    }
+
+    /// The record with one more of [`Self::aborted_pickups()`].
+    #[must_use]
+    pub fn with_aborted_pickup(&self) -> Self {
+        Self { aborted_pickups: Lenient::new(self.aborted_pickups().saturating_add(1)), ..self.clone() }
     }
 
     /// Replaces the outlook. This is not a transition, and adds no history entry.
@@ -602,7 +640,7 @@ mod tests {
             "timestamp": 5, "leg": "to_origin", "note": 7});
         let read: Delivery = serde_json::from_value(old).unwrap();
         assert_eq!(serde_json::to_value(read.at_origin(6.0).unwrap()).unwrap()["note"], 7);
-        let open = OpenEntry { id: "a".to_owned(), timestamp: 5.0 };
+        let open = OpenEntry::new("a".to_owned(), 5.0);
         assert_eq!(serde_json::to_value(open).unwrap(), json!({"id": "a", "timestamp": 5.0}));
     }
 

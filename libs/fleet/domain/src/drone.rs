@@ -21,7 +21,8 @@ use crate::control::marks::{OutOfService, Recall};
 use crate::energy::FULL_PCT;
 use crate::faults::Faults;
 use crate::geo::Point;
-use crate::mission::trouble::{DIVERSIONS_FIELD, Trouble};
+use crate::lenient::Lenient;
+use crate::mission::trouble::Trouble;
 use crate::parcel::{Confirmation, ParcelState};
 use crate::zones::ZonesConfig;
 
@@ -30,9 +31,6 @@ pub const FEAS_MISS_SET_MAX: usize = 64;
 
 /// The simulator or autopilot refreshes `seen_at` when a drone's record has not changed for this many seconds.
 pub const HEARTBEAT_SEC: f64 = 10.0;
-
-/// The field of [`Drone::wait_at`].
-pub(crate) const WAIT_AT_FIELD: &str = "wait_at";
 
 /// What a drone is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
@@ -157,28 +155,54 @@ pub struct Drone {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "f64")]
     pub next_report_at: Option<f64>,
+    /// How often a low battery has turned it to a charger with its latest parcel.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(with = "u32")]
+    pub diversions: Lenient<u64>,
+    /// Present while its reports show that it does not move, does not charge, or carries an old parcel.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(with = "Faults")]
+    pub faults: Lenient<Faults>,
+    /// How many of its latest reports had a position that it cannot have flown to. `pos` is from the report before them.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(with = "u32")]
+    pub ignored_positions: Lenient<u64>,
+    /// Whether it is on the ground; absent if its last report did not say.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(with = "bool")]
+    pub landed: Lenient<bool>,
+    /// Where it was last known to be on the ground; see [`Self::note_parking`].
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(skip)]
+    pub parked_at: Lenient<Point>,
+    /// The battery, in percent, of a stopped drone on the ground whose position has changed.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(skip)]
+    pub parked_battery: Lenient<f64>,
+    /// The seconds between the simulator's reports, for the dashboard; absent if it reports every tick.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(skip)]
+    pub report_sec: Lenient<f64>,
+    /// The version of the fleet's stop that the record has seen; see [`crate::control::stops`].
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(skip)]
+    pub seen_fleet_stop: Lenient<String>,
+    /// The version of its own stop that the record has seen.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(skip)]
+    pub seen_stop: Lenient<String>,
+    /// Present while its battery or the airspace keeps it from going on.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(with = "Trouble")]
+    pub trouble: Lenient<Trouble>,
+    /// With `REPOSITION=1`: where this idle drone is flying, to wait there for orders.
+    #[serde(default, skip_serializing_if = "Lenient::is_absent")]
+    #[schemars(with = "Point")]
+    pub wait_at: Lenient<Point>,
     /// Whatever else the record holds: kept, so that merging never loses a foreign field.
     #[serde(flatten)]
-    #[schemars(with = "Option<DroneExtra>")]
+    #[schemars(skip)]
     pub extra: Map<String, Value>,
-}
-
-// The fields of `Drone::extra` that the API promises.
-#[derive(JsonSchema)]
-#[expect(dead_code, reason = "describes the API")]
-struct DroneExtra {
-    /// Present while its battery or the airspace keeps it from going on.
-    trouble: Trouble,
-    /// How often a low battery has turned it to a charger with its latest parcel.
-    diversions: u32,
-    /// Whether it is on the ground; absent if its last report did not say.
-    landed: bool,
-    /// With `REPOSITION=1`: where this idle drone is flying, to wait there for orders.
-    wait_at: Point,
-    /// Present while its reports show that it does not move, does not charge, or carries an old parcel.
-    faults: Faults,
-    /// How many of its latest reports had a position that it cannot have flown to. `pos` is from the report before them.
-    ignored_positions: u32,
 }
 
 /// A sign of life: the fields that only the drone's simulator or autopilot writes. As long as they stay the same, the drone is silent.
@@ -276,6 +300,17 @@ impl Drone {
             charge_queue: None,
             seen_at: None,
             next_report_at: None,
+            diversions: Lenient::ABSENT,
+            faults: Lenient::ABSENT,
+            ignored_positions: Lenient::ABSENT,
+            landed: Lenient::ABSENT,
+            parked_at: Lenient::ABSENT,
+            parked_battery: Lenient::ABSENT,
+            report_sec: Lenient::ABSENT,
+            seen_fleet_stop: Lenient::ABSENT,
+            seen_stop: Lenient::ABSENT,
+            trouble: Lenient::ABSENT,
+            wait_at: Lenient::ABSENT,
             extra: Map::new(),
         }
     }
@@ -383,9 +418,13 @@ impl Drone {
         if !self.is_topping_up() {
             self.require_status("take", "idle, or charging to top up", &[DroneStatus::Idle])?;
         }
-        let mut busy = self.with_status(DroneStatus::Busy).without_misses();
-        busy.extra.remove(DIVERSIONS_FIELD);
-        Ok(Self { current_delivery: Some(delivery_id.to_owned()), charge_at: None, ..busy })
+        let busy = self.with_status(DroneStatus::Busy).without_misses();
+        Ok(Self {
+            current_delivery: Some(delivery_id.to_owned()),
+            charge_at: None,
+            diversions: Lenient::ABSENT,
+            ..busy
+        })
     }
 
     /// busy with `delivery_id` → idle: delivered, cancelled or undone.
@@ -511,12 +550,11 @@ impl Drone {
     }
 
     pub(crate) fn with_status(&self, status: DroneStatus) -> Self {
-        let mut next = match status {
+        let next = match status {
             DroneStatus::Charging | DroneStatus::Retiring => self.clone(),
             _ => self.placed(None),
         };
-        next.extra.remove(WAIT_AT_FIELD);
-        Self { status, confirmed: None, top_up: false, ..next }
+        Self { status, confirmed: None, top_up: false, wait_at: Lenient::ABSENT, ..next }
     }
 
     fn without_misses(self) -> Self {

@@ -3,10 +3,6 @@
 //! Events are only notifications: the KV is the source of truth, and losing, repeating or delaying one must be harmless. Unknown fields are
 //! ignored when reading, so that senders may add some.
 
-pub(crate) mod delivery_end;
-
-pub use delivery_end::end_of;
-
 use std::fmt;
 
 use schemars::JsonSchema;
@@ -14,7 +10,7 @@ use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::delivery::Delivery;
+use crate::delivery::{Delivery, DeliveryStatus};
 use crate::drone::{Drone, DroneStatus};
 use crate::geo::Point;
 
@@ -164,6 +160,20 @@ pub struct DeliveryStatusChanged {
     pub delivery_id: String,
     /// The drone it has, or had until this event.
     pub drone_id: Option<String>,
+}
+
+impl DeliveryStatusChanged {
+    /// The message that announces the end of `delivery`. `None` while it is open.
+    #[must_use]
+    pub fn end_of(delivery: &Delivery) -> Option<Self> {
+        let kind = match delivery.status {
+            DeliveryStatus::Pending | DeliveryStatus::Assigned | DeliveryStatus::InFlight => return None,
+            DeliveryStatus::Delivered => DeliveryEvent::DeliveryCompleted,
+            DeliveryStatus::Cancelled => DeliveryEvent::DeliveryCancelled,
+            DeliveryStatus::Failed => DeliveryEvent::DeliveryFailed,
+        };
+        Some(Self { kind, delivery_id: delivery.id.clone(), drone_id: delivery.drone_id.clone() })
+    }
 }
 
 #[cfg(test)]

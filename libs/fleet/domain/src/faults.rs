@@ -1,15 +1,11 @@
 //! Faults that a drone's own reports reveal: it does not move, does not charge, or still carries the parcel of an earlier order.
 //!
-//! They are a field of [`Drone::extra`](crate::drone::Drone::extra), which every released program preserves. Each ends when later reports
-//! disprove it, or when an operator puts the drone back into service.
+//! Each ends when later reports disprove it, or when an operator puts the drone back into service.
 
 use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-/// The field of a drone's record.
-pub const FAULTS_FIELD: &str = "faults";
 
 /// The faults of one drone.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -7,6 +7,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::lenient::Readable;
+
 /// Mean radius of the Earth in kilometres, as every script around the system uses it.
 pub const EARTH_RADIUS_KM: f64 = 6371.0;
 
@@ -38,6 +40,8 @@ pub struct Point {
     #[schemars(range(min = -180, max = 180))]
     pub lon: f64,
 }
+
+impl Readable for Point {}
 
 impl Point {
     /// A point from degrees. Ranges are not checked here; orders are checked by [`crate::order`].

@@ -5,15 +5,11 @@
 
 use std::fmt;
 
-use serde_json::Value;
-
 use crate::drone::Drone;
 use crate::energy::EnergyModel;
 use crate::geo::Point;
+use crate::lenient::Lenient;
 use crate::zones::ZonesConfig;
-
-/// The count of consecutive ignored positions. It is in the record, because each report may reach another gateway.
-const IGNORED_FIELD: &str = "ignored_positions";
 
 /// Maximum number of consecutive positions ignored. With only one, a retried report would confirm itself.
 const IGNORED_MAX: u64 = 2;
@@ -48,7 +44,8 @@ impl JumpFilter {
     /// Checks the position `to`, reported at `now` (Unix seconds), and updates the count in `stored`. After a jump the caller keeps the
     /// stored position.
     pub fn screen(&self, stored: &mut Drone, to: Point, zones: &ZonesConfig, now: f64) -> Option<Jump> {
-        let ignored = stored.extra.remove(IGNORED_FIELD).as_ref().and_then(Value::as_u64).unwrap_or(0);
+        // The count is in the record, because each report may reach another gateway.
+        let ignored = std::mem::take(&mut stored.ignored_positions).get().copied().unwrap_or(0);
         let elapsed_sec = (now - stored.seen_at.filter(|_| stored.self_reporting)?).max(0.0);
         let km = stored.pos.distance_km(to);
         if ignored >= IGNORED_MAX || km <= PLAUSIBLE_KM + SPEED_FACTOR * self.km_per_sec * elapsed_sec {
@@ -59,7 +56,7 @@ impl JumpFilter {
         if is_at_charger || (zones.bounds.contains(to) && zones.charge_points().any(reaches)) {
             return None;
         }
-        stored.extra.insert(IGNORED_FIELD.to_owned(), (ignored + 1).into());
+        stored.ignored_positions = Lenient::new(ignored + 1);
         Some(Jump { to, km })
     }
 }

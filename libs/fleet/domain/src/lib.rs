@@ -22,6 +22,7 @@ pub mod faults;
 pub mod geo;
 pub mod jump;
 pub mod keys;
+pub mod lenient;
 pub mod mission;
 pub mod no_fly;
 pub mod order;

@@ -17,6 +17,7 @@ use serde_json::{Map, Value, json};
 use super::marks::{OutOfService, Recall};
 use crate::drone::Drone;
 use crate::keys::STOP_PREFIX;
+use crate::lenient::Lenient;
 
 const STOP_FIELD: &str = "out_of_service";
 const RECALL_FIELD: &str = "recall";
@@ -53,8 +54,8 @@ impl Stop {
         Self { mark, version }
     }
 
-    fn is_noted_in(&self, fields: &Map<String, Value>, name: &str) -> bool {
-        fields.get(name).and_then(Value::as_str) == Some(&self.version)
+    fn is_noted_in(&self, seen: &Lenient<String>) -> bool {
+        seen.get() == Some(&self.version)
     }
 }
 
@@ -97,75 +98,70 @@ impl<'a> Stops<'a> {
     /// Whether a stop is in force that the record does not show yet.
     #[must_use]
     pub fn are_missing_from(self, drone: &Drone) -> bool {
-        self.are_new_to(&drone.extra) || (self.fleet.is_some() && drone.out_of_service.is_none())
+        self.are_new_to(&drone.seen_stop, &drone.seen_fleet_stop)
+            || (self.fleet.is_some() && drone.out_of_service.is_none())
     }
 
     /// The record with the marks that these keys call for; `None` if it has them.
     #[must_use]
     pub fn applied_to(self, drone: &Drone) -> Option<Drone> {
-        let is_current = !self.are_new_to(&drone.extra)
+        let is_current = !self.are_new_to(&drone.seen_stop, &drone.seen_fleet_stop)
             && drone.follows_fleet(self.fleet.map(|stop| &stop.mark))
-            && (self.fleet.is_some() || !drone.extra.contains_key(SEEN_FLEET_FIELD));
+            && (self.fleet.is_some() || drone.seen_fleet_stop.is_absent());
         (!is_current).then(|| {
-            let mut next = drone.clone();
-            let marks = self.settle(Marks::of(drone), &mut next.extra);
-            (next.out_of_service, next.recall) = (marks.stop, marks.recall);
-            next
+            let Marks { stop, recall, seen_stop, seen_fleet_stop } = self.settle(Marks::of(drone));
+            Drone { out_of_service: stop, recall, seen_stop, seen_fleet_stop, ..drone.clone() }
         })
     }
 
     /// As [`Self::applied_to`], for a record that may be invalid.
     pub fn apply_to_fields(self, fields: &mut Map<String, Value>) {
-        self.settle(Marks::of_fields(fields), fields).store_in(fields);
+        self.settle(Marks::of_fields(fields)).store_in(fields);
     }
 
     /// Stops the drone alone, also if its key could not be written.
     pub fn stop(self, fields: &mut Map<String, Value>, mark: &OutOfService) {
-        let marks = self.settle(Marks::of_fields(fields), fields);
-        marks.replaced(Some(mark.clone()), true).store_in(fields);
+        self.settle(Marks::of_fields(fields)).replaced(Some(mark.clone()), true).store_in(fields);
     }
 
     /// Lifts the drone's own stop. The fleet's takes its place, and a recall that was overridden stays so.
     pub fn resume(self, fields: &mut Map<String, Value>) {
-        let marks = self.settle(Marks::of_fields(fields), fields);
         let fleet = self.fleet.map(|stop| stop.mark.clone());
-        marks.replaced(fleet, false).store_in(fields);
+        self.settle(Marks::of_fields(fields)).replaced(fleet, false).store_in(fields);
     }
 
     /// The drone's own stop, from its key and its record's `fields`, which are empty if it has no record.
     #[must_use]
     pub fn own_mark(self, fields: &Map<String, Value>) -> Option<OutOfService> {
-        self.own_of(Marks::of_fields(fields).stop.as_ref(), fields)
+        self.own_of(&Marks::of_fields(fields))
     }
 
     /// Whether the drone's own key is left over from a stop that was lifted.
     #[must_use]
     pub fn is_own_key_obsolete(self, drone: &Drone) -> bool {
-        self.own.is_some() && self.own_of(drone.out_of_service.as_ref(), &drone.extra).is_none()
+        self.own.is_some() && self.own_of(&Marks::of(drone)).is_none()
     }
 
-    fn own_of(self, mark: Option<&OutOfService>, fields: &Map<String, Value>) -> Option<OutOfService> {
-        let unseen = self.own.filter(|stop| !stop.is_noted_in(fields, SEEN_OWN_FIELD));
-        (unseen.map(|stop| &stop.mark).or(mark)).filter(|mark| !mark.fleet).cloned()
+    fn own_of(self, marks: &Marks) -> Option<OutOfService> {
+        let unseen = self.own.filter(|stop| !stop.is_noted_in(&marks.seen_stop));
+        (unseen.map(|stop| &stop.mark).or(marks.stop.as_ref())).filter(|mark| !mark.fleet).cloned()
     }
 
-    fn are_new_to(self, fields: &Map<String, Value>) -> bool {
-        let is_new = |stop: Option<&Stop>, name| stop.is_some_and(|stop| !stop.is_noted_in(fields, name));
-        is_new(self.own, SEEN_OWN_FIELD) || is_new(self.fleet, SEEN_FLEET_FIELD)
+    fn are_new_to(self, seen_stop: &Lenient<String>, seen_fleet_stop: &Lenient<String>) -> bool {
+        let is_new = |stop: Option<&Stop>, seen| stop.is_some_and(|stop| !stop.is_noted_in(seen));
+        is_new(self.own, seen_stop) || is_new(self.fleet, seen_fleet_stop)
     }
 
-    /// The marks that these keys call for. Notes their versions in `fields`.
-    fn settle(self, marks: Marks, fields: &mut Map<String, Value>) -> Marks {
-        let stop = (self.own_of(marks.stop.as_ref(), fields)).or_else(|| Some(self.fleet?.mark.clone()));
-        let marks = marks.replaced(stop, self.are_new_to(fields));
+    /// The marks that these keys call for, with the keys' versions.
+    fn settle(self, marks: Marks) -> Marks {
+        let stop = self.own_of(&marks).or_else(|| Some(self.fleet?.mark.clone()));
+        let is_new = self.are_new_to(&marks.seen_stop, &marks.seen_fleet_stop);
+        let mut marks = marks.replaced(stop, is_new);
         // The own version stays after its key is gone, for a program that has read the key just before.
         if let Some(own) = self.own {
-            fields.insert(SEEN_OWN_FIELD.to_owned(), own.version.as_str().into());
+            marks.seen_stop = Lenient::new(own.version.clone());
         }
-        match self.fleet {
-            Some(fleet) => fields.insert(SEEN_FLEET_FIELD.to_owned(), fleet.version.as_str().into()),
-            None => fields.remove(SEEN_FLEET_FIELD),
-        };
+        marks.seen_fleet_stop = self.fleet.map(|fleet| fleet.version.clone()).into();
         marks
     }
 }
@@ -177,10 +173,12 @@ pub fn have_same_marks(a: &Map<String, Value>, b: &Map<String, Value>) -> bool {
     names.iter().all(|name| a.get(*name) == b.get(*name))
 }
 
-/// As [`have_same_marks`], for valid records.
-#[must_use]
-pub fn drones_have_same_marks(a: &Drone, b: &Drone) -> bool {
-    Marks::of(a) == Marks::of(b) && have_same_marks(&a.extra, &b.extra)
+impl Drone {
+    /// As [`have_same_marks`], for valid records.
+    #[must_use]
+    pub fn has_same_marks(&self, other: &Self) -> bool {
+        Marks::of(self) == Marks::of(other)
+    }
 }
 
 /// Prepares a record for readers: its stop is readable or absent, and the keys' versions are left out.
@@ -194,17 +192,26 @@ pub(crate) fn show_marks(fields: &mut Map<String, Value>) {
 struct Marks {
     stop: Option<OutOfService>,
     recall: Option<Recall>,
+    seen_stop: Lenient<String>,
+    seen_fleet_stop: Lenient<String>,
 }
 
 impl Marks {
     fn of(drone: &Drone) -> Self {
-        Self { stop: drone.out_of_service.clone(), recall: drone.recall }
+        Self {
+            stop: drone.out_of_service.clone(),
+            recall: drone.recall,
+            seen_stop: drone.seen_stop.clone(),
+            seen_fleet_stop: drone.seen_fleet_stop.clone(),
+        }
     }
 
     fn of_fields(fields: &Map<String, Value>) -> Self {
         Self {
             stop: fields.get(STOP_FIELD).and_then(OutOfService::of_record),
             recall: (fields.get(RECALL_FIELD)).and_then(|recall| Recall::deserialize(recall).ok()),
+            seen_stop: Lenient::of_field(fields, SEEN_OWN_FIELD),
+            seen_fleet_stop: Lenient::of_field(fields, SEEN_FLEET_FIELD),
         }
     }
 
@@ -214,16 +221,18 @@ impl Marks {
             None => fields.remove(STOP_FIELD),
         };
         fields.extend(self.recall.map(|recall| (RECALL_FIELD.to_owned(), json!(recall))));
+        self.seen_stop.store_in(fields, SEEN_OWN_FIELD);
+        self.seen_fleet_stop.store_in(fields, SEEN_FLEET_FIELD);
     }
 
     /// With `stop` in place of the present one. A recall that has lifted the present one lifts it too, unless it `is_new`.
     fn replaced(self, stop: Option<OutOfService>, is_new: bool) -> Self {
-        let is_lifted = !is_new && self.stop.is_some_and(|stop| !stop.overrides(self.recall));
+        let is_lifted = !is_new && self.stop.as_ref().is_some_and(|stop| !stop.overrides(self.recall));
         let recall = self.recall.map(|recall| match &stop {
             Some(stop) if is_lifted => recall.after(stop),
             Some(stop) => recall.before(stop),
             None => recall,
         });
-        Self { stop, recall }
+        Self { stop, recall, ..self }
     }
 }

@@ -6,27 +6,9 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::{Delivery, DeliveryStatus, OpenEntry, Outlook, TransitionError, WAITS_FOR_ITS_TIME};
-
-const FIELD: &str = "assignment_request";
-const ABORTED_PICKUPS_FIELD: &str = "aborted_pickups";
-
-/// How often a low battery has ended a flight to the pick-up of `order`. Its history cannot tell, because operators and swaps end flights too.
-#[must_use]
-pub fn aborted_pickups(order: &Delivery) -> usize {
-    let count = order.extra.get(ABORTED_PICKUPS_FIELD);
-    count.and_then(|count| usize::deserialize(count).ok()).unwrap_or(0)
-}
-
-/// `order` with one more of [`aborted_pickups`].
-#[must_use]
-pub fn with_aborted_pickup(mut order: Delivery) -> Delivery {
-    let count = aborted_pickups(&order).saturating_add(1);
-    order.extra.insert(ABORTED_PICKUPS_FIELD.to_owned(), count.into());
-    order
-}
+use crate::lenient::{Lenient, Readable};
 
 /// An operator's latest request for a certain drone, and its outcome.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -99,22 +81,13 @@ pub enum AssignmentRejection {
     Overridden,
 }
 
-/// The value of an `open:` key after a request. Sweeps read these keys anyway, so every dispatcher learns of it without the bus.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct RevisedEntry {
-    /// The entry as older programs read it.
-    #[serde(flatten)]
-    pub entry: OpenEntry,
-    /// [`AssignmentRequest::revision`], or 0 without a request.
-    #[serde(default)]
-    pub revision: u32,
-}
+impl Readable for AssignmentRequest {}
 
 impl AssignmentRequest {
     /// The request of `order`, in the state that the record implies. An unreadable one counts as none.
     #[must_use]
     pub fn of(order: &Delivery) -> Option<Self> {
-        Some(Self::deserialize(order.extra.get(FIELD)?).ok()?.settled(order))
+        Some(order.assignment_request.get()?.clone().settled(order))
     }
 
     /// The drone that it binds the order to, unless it was rejected or withdrawn.
@@ -219,15 +192,14 @@ impl AssignmentRequest {
     /// `order` with this request.
     #[must_use]
     pub fn stored_in(self, mut order: Delivery) -> Delivery {
-        let request = self.settled(&order);
-        order.extra.insert(FIELD.to_owned(), json!(request));
+        order.assignment_request = Lenient::new(self.settled(&order));
         order
     }
 
     /// The entry that announces this request to the dispatchers.
     #[must_use]
-    pub const fn announced_in(&self, entry: OpenEntry) -> RevisedEntry {
-        RevisedEntry { entry, revision: self.revision }
+    pub fn announced_in(&self, entry: OpenEntry) -> OpenEntry {
+        OpenEntry { revision: Lenient::new(self.revision), ..entry }
     }
 
     /// `order` with this changed request, and without the estimates and the reason that the former one gave it.
@@ -283,6 +255,8 @@ impl AssignmentRequest {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::AssignmentRejection::{OrderEnded, Overridden, PickedUp};
     use super::AssignmentState::{Assigned, Rejected, Waiting, Withdrawn};
     use super::*;
@@ -296,7 +270,7 @@ mod tests {
 
     /// As it is stored, without deriving it again.
     fn outcome(order: &Delivery) -> (AssignmentState, Option<AssignmentRejection>, bool) {
-        let stored = AssignmentRequest::deserialize(&order.extra[FIELD]).unwrap();
+        let stored = order.assignment_request.get().unwrap();
         (stored.state, stored.reason, stored.releasing.is_some())
     }
 
@@ -344,8 +318,8 @@ mod tests {
     fn a_state_that_an_older_program_carried_along_is_corrected() {
         let waiting = requested("a");
         let rewritten = |next: Delivery| {
-            let extra = waiting.extra.clone();
-            AssignmentRequest::of(&Delivery { extra, ..next }).unwrap()
+            let assignment_request = waiting.assignment_request.clone();
+            AssignmentRequest::of(&Delivery { assignment_request, ..next }).unwrap()
         };
         assert_eq!(rewritten(waiting.assign("a", 2.0).unwrap()).state, Assigned);
         assert_eq!(rewritten(waiting.assign("b", 2.0).unwrap()).reason, Some(Overridden));

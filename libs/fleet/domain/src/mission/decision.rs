@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use super::trouble::{Action, Reason, Trouble};
-use crate::condition::unreadable_hold::replace_trouble;
 use crate::drone::{Drone, DroneStatus};
 use crate::geo::{Plane, Point};
 use crate::no_fly::CLEARANCE_KM;
@@ -98,7 +97,7 @@ impl Decision {
         // An unreadable hold stays, so that its writer can end it. But a drone that reads the KV would obey it until its battery is empty.
         let blocks_landing = drone.has_unreadable_hold() && !self.is_on_ground && matches!(self.task, Task::Charge(_));
         let mut next = if drone.trouble() != self.trouble || names_former_order || blocks_landing {
-            replace_trouble(next.as_ref().unwrap_or(drone), self.trouble(), self.now)
+            next.as_ref().unwrap_or(drone).replace_trouble(self.trouble(), self.now)
         } else if drone.has_unreadable_hold() {
             next?
         } else {

@@ -7,17 +7,11 @@
 //! A stopped drone's position can also change by a bad fix, or because its crew carries it. So it counts as flying only once its battery
 //! has fallen too. `parked_battery` remembers the level meanwhile.
 
-use serde::Deserialize;
-use serde_json::json;
-
 use super::trouble::{Action, Reason};
 use crate::control::marks::OutOfService;
 use crate::drone::{Drone, DroneStatus};
 use crate::geo::Point;
 use crate::zones::ZonesConfig;
-
-const PARKED_AT_FIELD: &str = "parked_at";
-const PARKED_BATTERY_FIELD: &str = "parked_battery";
 
 /// A battery that has lost this much shows a flight. One step of a rounded reading does not. Percent.
 const FLIGHT_DRAIN_PCT: f64 = 1.5;
@@ -25,18 +19,18 @@ const FLIGHT_DRAIN_PCT: f64 = 1.5;
 /// A battery that gains this much from one report to the next was swapped, so the drone has landed. Percent.
 const SWAP_GAIN_PCT: f64 = 10.0;
 
-/// Whether a stop that the record lacks could change the goal of `drone`: it is on the ground, and does not rest at a charger. In a
-/// large fleet most reports come from drones that rest or fly, and those need not read the stops.
-#[must_use]
-pub fn depends_on_stops(drone: &Drone, zones: &ZonesConfig) -> bool {
-    let rests = zones.charge_points().any(|at| drone.pos.is_at_charge(at) && !zones.no_fly.closes(at))
-        && matches!(drone.status, DroneStatus::Idle | DroneStatus::Inactive)
-        && drone.wait_at().is_none()
-        && !drone.keeps_parcel();
-    !rests && drone.marked(Some(OutOfService::default())).is_on_ground(zones)
-}
-
 impl Drone {
+    /// Whether a stop that the record lacks could change its goal: it is on the ground, and does not rest at a charger. In a large fleet
+    /// most reports come from drones that rest or fly, and those need not read the stops.
+    #[must_use]
+    pub fn depends_on_stops(&self, zones: &ZonesConfig) -> bool {
+        let rests = zones.charge_points().any(|at| self.pos.is_at_charge(at) && !zones.no_fly.closes(at))
+            && matches!(self.status, DroneStatus::Idle | DroneStatus::Inactive)
+            && self.wait_at().is_none()
+            && !self.keeps_parcel();
+        !rests && self.marked(Some(OutOfService::default())).is_on_ground(zones)
+    }
+
     /// Updates `parked_at` after a step or report that followed `before`: a drone on the ground remains there until it moves. The
     /// field is left out where `at_charge` or `landed` says enough.
     pub fn note_parking(&mut self, before: &Self, zones: &ZonesConfig) {
@@ -60,14 +54,8 @@ impl Drone {
         let level = (was_grounded && !is_evident && !has_stayed && !before.may_have_taken_off())
             .then(|| before.parked_battery().unwrap_or(before.battery).max(self.battery))
             .filter(|pct| self.has_kept_battery(*pct));
-        match level {
-            Some(pct) => self.extra.insert(PARKED_BATTERY_FIELD.to_owned(), json!(pct)),
-            None => self.extra.remove(PARKED_BATTERY_FIELD),
-        };
-        match place.filter(|_| has_stayed || level.is_some()) {
-            Some(place) => self.extra.insert(PARKED_AT_FIELD.to_owned(), json!(place)),
-            None => self.extra.remove(PARKED_AT_FIELD),
-        };
+        self.parked_battery = level.into();
+        self.parked_at = place.filter(|_| has_stayed || level.is_some()).into();
     }
 
     /// Whether an operator's stop (`out_of_service`) or an unreadable hold keeps it on the ground. A later recall lifts only the stop.
@@ -123,7 +111,7 @@ impl Drone {
     }
 
     fn parked_battery(&self) -> Option<f64> {
-        self.extra.get(PARKED_BATTERY_FIELD)?.as_f64()
+        self.parked_battery.get().copied()
     }
 
     /// A real drone's position jitters, so it has the tolerance of a charger.
@@ -132,7 +120,7 @@ impl Drone {
     }
 
     fn parked_at(&self) -> Option<Point> {
-        Point::deserialize(self.extra.get(PARKED_AT_FIELD)?).ok()
+        self.parked_at.get().copied()
     }
 
     fn has_nowhere_to_fly(&self) -> bool {

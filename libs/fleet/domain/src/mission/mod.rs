@@ -21,18 +21,16 @@
 
 mod decision;
 mod goal;
-pub(crate) mod ground;
+mod ground;
 mod record;
 mod reserve;
-pub(crate) mod rule;
+mod rule;
 mod stopover;
 pub(crate) mod trouble;
 mod waiting;
 
 pub use self::decision::Decision;
 pub use self::goal::{Goal, GoalAction};
-pub use self::ground::depends_on_stops;
-pub use self::rule::stop::held_on_ground;
 pub use self::rule::{Rule, is_in_closed_airspace};
 pub use self::trouble::{Action, Reason, Trouble};
 

@@ -1,9 +1,8 @@
-//! The fields of a drone's record that the mission rule maintains. They are in [`Drone::extra`], which every released program preserves.
+//! The fields of a drone's record that the mission rule maintains.
 
-use serde_json::Value;
-
-use super::trouble::{Action, DIVERSIONS_FIELD, Reason, Trouble};
+use super::trouble::{Action, Reason, Trouble};
 use crate::drone::Drone;
+use crate::lenient::Lenient;
 
 impl Drone {
     /// The delivery that it flies, or whose parcel it keeps on board while its mission is interrupted.
@@ -28,19 +27,10 @@ impl Drone {
 
     /// How often a low battery has diverted it to a charger with its latest parcel.
     pub(super) fn diversions(&self) -> u64 {
-        self.extra.get(DIVERSIONS_FIELD).and_then(Value::as_u64).unwrap_or(0)
+        self.diversions.get().copied().unwrap_or(0)
     }
 
     pub(super) fn with_another_diversion(&self) -> Self {
-        self.with_field(DIVERSIONS_FIELD, Some(self.diversions().saturating_add(1).into()))
-    }
-
-    pub(crate) fn with_field(&self, name: &str, value: Option<Value>) -> Self {
-        let mut next = self.clone();
-        match value {
-            Some(value) => next.extra.insert(name.to_owned(), value),
-            None => next.extra.remove(name),
-        };
-        next
+        Self { diversions: Lenient::new(self.diversions().saturating_add(1)), ..self.clone() }
     }
 }

@@ -1,7 +1,7 @@
 //! The mission rule: decides from a drone's record, its order and the zones in force whether it continues or is interrupted.
 
 mod notice;
-pub(crate) mod stop;
+mod stop;
 
 use super::decision::{Clearance, Decision, Task};
 use super::reserve::Reserve;

@@ -7,6 +7,7 @@ use crate::delivery::Delivery;
 use crate::drone::{Drone, DroneStatus};
 use crate::energy::{EnergyModel, mission_km};
 use crate::geo::{Plane, Point};
+use crate::lenient::Lenient;
 use crate::no_fly::{NoFly, NoFlyZone, Period};
 use crate::order::NewOrder;
 use crate::parcel::{Confirmation, ParcelState};
@@ -302,11 +303,10 @@ fn a_landed_drone_does_not_leave_an_announced_zone_through_one_that_applies() {
 fn an_unreadable_trouble_becomes_a_stop_after_its_order() {
     let Flight { mut drone, order, zones } = Flight::loaded(100.0, 3.0, &[0.0]);
     let trouble = serde_json::json!({"action": "glide", "delivery_id": order.id});
-    drone.extra.insert("trouble".to_owned(), trouble);
+    drone.trouble = Lenient::from_json(trouble);
     assert_eq!(RULE.decide(&drone, Some(&order), &zones, NOW).apply(&drone), None);
 
-    let mut idle = Drone::new(1, &zones);
-    idle.extra = drone.extra;
+    let idle = Drone { trouble: drone.trouble, ..Drone::new(1, &zones) };
     assert_eq!(idle.order_id(), Some("a"));
     let next = RULE.decide(&idle, None, &zones, NOW).apply(&idle).unwrap();
     assert_eq!(next.order_id(), None);

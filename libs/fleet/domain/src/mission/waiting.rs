@@ -2,11 +2,8 @@
 //!
 //! The dispatcher writes it as `wait_at`, and removes it on arrival. The drone stays `idle`, so it can get an order at any moment.
 
-use serde::Deserialize;
-use serde_json::json;
-
 use super::reserve::Reserve;
-use crate::drone::{Drone, DroneStatus, WAIT_AT_FIELD};
+use crate::drone::{Drone, DroneStatus};
 use crate::energy::EnergyModel;
 use crate::geo::Point;
 use crate::zones::ZonesConfig;
@@ -15,14 +12,14 @@ impl Drone {
     /// The waiting place that it is flying to. Only an idle drone has one.
     #[must_use]
     pub fn wait_at(&self) -> Option<Point> {
-        let place = Point::deserialize(self.extra.get(WAIT_AT_FIELD)?).ok()?;
+        let place = *self.wait_at.get()?;
         (self.status == DroneStatus::Idle && place.is_on_globe()).then_some(place)
     }
 
     /// The record with this waiting place, or without any.
     #[must_use]
     pub fn with_wait_at(&self, place: Option<Point>) -> Self {
-        self.with_field(WAIT_AT_FIELD, place.map(|place| json!(place)))
+        Self { wait_at: place.into(), ..self.clone() }
     }
 
     /// Whether it may fly to `place` and wait there. It must arrive with so much battery that the rule does not send it on to a charger.

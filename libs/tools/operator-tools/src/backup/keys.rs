@@ -291,7 +291,7 @@ fn open_entry(item: &ExportItem) -> Option<BatchOp> {
     }
     let id = keys::delivery_id(&item.key)?;
     let order = serde_json::from_str::<Order>(item.value.get()).ok().filter(|order| order.status.is_open())?;
-    op::put(keys::open(id), &OpenEntry { id: id.to_owned(), timestamp: order.timestamp }).ok()
+    op::put(keys::open(id), &OpenEntry::new(id.to_owned(), order.timestamp)).ok()
 }
 
 #[cfg(test)]

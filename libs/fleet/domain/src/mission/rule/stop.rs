@@ -8,12 +8,14 @@ use crate::mission::decision::Task;
 use crate::mission::trouble::{Action, Reason};
 use crate::zones::ZonesConfig;
 
-/// The record of a drone without an order that a stop keeps from flying to its charger; `None` for any other.
-#[must_use]
-pub fn held_on_ground(drone: &Drone, energy: EnergyModel, zones: &ZonesConfig, now: f64) -> Option<Drone> {
-    let is_held = drone.is_sent_to_charge() && drone.order_id().is_none() && drone.is_grounded(zones);
-    // Only an order has places at which it could have arrived.
-    is_held.then(|| Rule::new(energy, 0.0).decide(drone, None, zones, now).apply(drone))?
+impl Drone {
+    /// The next record of a drone without an order that a stop keeps from flying to its charger; `None` for any other.
+    #[must_use]
+    pub fn held_on_ground(&self, energy: EnergyModel, zones: &ZonesConfig, now: f64) -> Option<Self> {
+        let is_held = self.is_sent_to_charge() && self.order_id().is_none() && self.is_grounded(zones);
+        // Only an order has places at which it could have arrived.
+        is_held.then(|| Rule::new(energy, 0.0).decide(self, None, zones, now).apply(self))?
+    }
 }
 
 impl Situation<'_> {

@@ -2,6 +2,7 @@
 
 use super::{Flight, NOW, at};
 use crate::drone::DroneStatus;
+use crate::lenient::Lenient;
 use crate::mission::{Action, GoalAction, Reason};
 
 #[test]
@@ -94,7 +95,7 @@ fn a_stopped_drone_that_was_told_to_land_may_be_switched_off_moved_and_charged_s
 
 fn hold(flight: &mut Flight) {
     let trouble = serde_json::json!({"action": "hold", "reason": "icing"});
-    flight.drone.extra.insert("trouble".to_owned(), trouble);
+    flight.drone.trouble = Lenient::from_json(trouble);
 }
 
 #[test]
