@@ -130,20 +130,15 @@ impl World {
         }
     }
 
-    /// One hundredth of drones and orders leaves, as many come.
+    /// One hundredth of drones and orders appears at another place.
     fn change(&mut self) {
         for _ in 0..self.drones.len().div_ceil(100) {
-            let leaving = self.random.random_range(0..self.drones.len());
-            let (_, id) = self.drones.swap_remove(leaving);
-            self.solver.remove_column(id).expect("known");
-            self.add_drone();
+            let moved = self.random.random_range(0..self.drones.len());
+            self.drones[moved].0 = self.spread.point(&mut self.random);
         }
         for _ in 0..self.orders.len().div_ceil(100) {
-            let leaving = self.random.random_range(0..self.orders.len());
-            if let Some(id) = self.orders.swap_remove(leaving).id {
-                self.solver.remove_row(id).expect("known");
-            }
-            self.add_order();
+            let moved = self.random.random_range(0..self.orders.len());
+            self.orders[moved].at = self.spread.point(&mut self.random);
         }
     }
 }
@@ -250,38 +245,6 @@ fn case(name: &str, spread: Where, (drones, orders): (usize, usize), nearest: us
     println!("    peak memory {} MiB", peak_mib());
 }
 
-/// The optimum over all pairs: from few candidates with pricing, and with all listed.
-fn pricing(name: &str, spread: Where, drones: usize, orders: usize, nearest: usize) {
-    if !wanted(name) {
-        return;
-    }
-    println!("{name}: {drones} drones, {orders} orders, the optimum over all pairs{:>15}{:>9}", "min ms", "median");
-    let [mut few_times, mut more_times] = [const { Vec::new() }; 2];
-    let mut result = None;
-    for seed in 0..INSTANCES {
-        let mut world = World::new(spread, drones, orders, seed);
-        let candidates = world.candidates(nearest);
-        world.tell(&candidates);
-        let few = timed(&mut few_times, || world.solver.solve());
-        let points: Vec<(f64, f64)> = world.drones.iter().map(|drone| drone.0).collect();
-        let grid = Grid::new(&points).expect("finite");
-        let priced = timed(&mut more_times, || {
-            world.solver.solve_with_pricing(u64::MAX, |_, row, below, pairs| {
-                let (x, y) = world.orders[row.slot()].at;
-                let near = grid.nearest(x, y).map(|near| (world.drones[near.index].1, cost(near.distance())));
-                pairs.extend(near.take_while(|pair| pair.1 < below));
-            })
-        })
-        .expect("no limit");
-        result = Some((few, priced));
-    }
-    row("cold solve of the nearest", &mut few_times, result.map(|both| both.0));
-    row("then pricing, with the grid's work", &mut more_times, result.map(|both| both.1));
-    if let Some((few, priced)) = result {
-        println!("    cost {} with {nearest} candidates each, {} over all pairs", few.cost, priced.cost);
-    }
-}
-
 fn main() {
     let few = Changes::Hundredth;
     case("small", Where::Uniform, (18, 60), 18, 5, few);
@@ -293,7 +256,5 @@ fn main() {
     let all = Changes::HundredthAndDrift;
     case("round, many orders", Where::Uniform, (2_000, 10_000), 32, 4, all);
     case("round, equal", Where::Uniform, (10_000, 10_000), 32, 4, all);
-    pricing("pricing", Where::Uniform, 2_000, 10_000, 32);
-    pricing("pricing, few", Where::Uniform, 2_000, 10_000, 8);
     case("dense", Where::Uniform, (2_000, 10_000), 2_000, 0, few);
 }

@@ -5,7 +5,7 @@ const VERTEX_BITS: u32 = 22;
 
 const VERTEX_MASK: i64 = (1 << VERTEX_BITS) - 1;
 
-/// Most rows, and most columns, at the same time: their numbers fit beside a cost.
+/// Most rows, and most columns: their numbers fit beside a cost.
 pub const VERTICES_MAX: usize = 1 << VERTEX_BITS;
 
 /// Largest absolute value of a cost. In milliseconds 17 years. Differences of two costs still fit beside a vertex in 64 bits, and the
@@ -72,8 +72,7 @@ impl Vertex {
     }
 }
 
-/// All rows, or all columns. Vacant slots are vertices without edges that lie at their floor, so the algorithms need no special case for
-/// them.
+/// All rows, or all columns.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Side {
     pub(crate) vertices: Vec<Vertex>,

@@ -18,9 +18,9 @@
 //! assert_eq!(solver.solve().cost, 20 + 15);
 //! assert_eq!(solver.column_of(first), Some(far));
 //!
-//! // The next tick: a drone is gone, an order waits for longer. Only what this changes is computed again.
-//! solver.remove_column(far)?;
-//! solver.set_unserved(first, 700)?;
+//! // Only one drone is left for both, and an order has waited for longer. Only what this changes is computed again.
+//! solver.set_row(first, 700, &[(near, 10)])?;
+//! solver.set_row(second, 600, &[(near, 15)])?;
 //! let summary = solver.solve_within(1_000_000)?;
 //! assert_eq!((summary.cost, summary.matched), (10 + 600, 1));
 //! assert_eq!((solver.column_of(first), solver.column_of(second)), (Some(near), None));
@@ -57,7 +57,7 @@
 //!
 //! Matching and potentials stay between calls. After a change only vertices near to it become active, and each costs at most one search.
 //! The cost is the same as from cold; the matching may be another one that costs the same. Rows and columns have ids ([`RowId`],
-//! [`ColumnId`]) that are never reused. Their [slots](RowId::slot) are reused, and can index the caller's tables.
+//! [`ColumnId`]) whose [slots](RowId::slot) count from 0, and can index the caller's tables.
 //!
 //! # Ties
 //!
@@ -72,26 +72,24 @@
 //!
 //! # Which candidates?
 //!
-//! [`grid`] finds the nearest points in exact order. The optimum over these candidates may not be the one over all pairs;
-//! [`Solver::solve_with_pricing`] adds those that are needed until it is.
+//! [`grid`] finds the nearest points in exact order. The optimum over these candidates may not be the one over all pairs. A missing pair matters
+//! only if its cost plus the column's [price](Solver::price) is below the row's [value](Solver::value); [`Solver::add_candidates`] adds it.
 
 mod bidding;
 pub mod certificate;
 mod graph;
 pub mod grid;
+mod ids;
 mod limit;
-mod pricing;
 mod queue;
 mod repair;
 mod scaling;
 mod search;
-mod slots;
 mod solver;
 
 pub use certificate::{Flaw, Instance, InstanceRow, Solution};
 pub use graph::{COST_MAX, VERTICES_MAX};
 pub use grid::Grid;
+pub use ids::{ColumnId, RowId};
 pub use limit::Stopped;
-pub use pricing::PricingError;
-pub use slots::{ColumnId, RowId};
 pub use solver::{Error, Solver, Summary};

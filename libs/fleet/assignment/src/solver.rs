@@ -2,12 +2,12 @@
 
 use crate::bidding::bid;
 use crate::certificate::{Flaw, Instance, InstanceRow, Solution};
-use crate::graph::{COST_MAX, FAR, NONE, Packed, Side, VERTICES_MAX, Vertex};
+use crate::graph::{COST_MAX, NONE, Packed, Side, VERTICES_MAX, Vertex};
+use crate::ids::{ColumnId, RowId};
 use crate::limit::{LimitReached, Meter, Stopped};
 use crate::repair::{RowState, Start, repair};
 use crate::scaling::{Spread, scale};
 use crate::search::{Scratch, search};
-use crate::slots::{ColumnId, RowId, Slots};
 
 /// Bids per active vertex before it is searched for. More bids would settle a few more vertices. But where partners are scarce, bids raise
 /// prices in small steps, while one search raises them at once.
@@ -16,10 +16,10 @@ const BIDS_EACH: usize = 4;
 /// Why a change was refused. Nothing has changed then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The row was never there, or is not any more.
+    /// The row belongs to another solver.
     #[error("{0} does not exist")]
     NoSuchRow(RowId),
-    /// The column was never there, or is not any more.
+    /// The column belongs to another solver.
     #[error("{0} does not exist")]
     NoSuchColumn(ColumnId),
     /// A cost beyond ±[`COST_MAX`].
@@ -43,17 +43,15 @@ pub struct Summary {
     pub searches: usize,
 }
 
-/// A minimum-cost matching of rows and columns that is kept while both come, go and change. See the [crate](crate) for how.
+/// A minimum-cost matching of rows and columns that is kept while both are added and changed. See the [crate](crate) for how.
 ///
-/// Changes cost little; [`solve`](Self::solve) does the work. Until then, queries return the last matching, without what was removed since.
+/// Changes cost little; [`solve`](Self::solve) does the work. Until then, queries return the last matching, without the pairs that are no candidates any more.
 ///
 /// Deterministic: the same calls in the same order give the same ids, the same matching, and the same counts of work.
 #[derive(Debug, Clone)]
 pub struct Solver {
     rows: Side,
     columns: Side,
-    row_slots: Slots,
-    column_slots: Slots,
     states: Vec<RowState>,
     /// Per column, how many of its edges, from the first, are sorted.
     sorted: Vec<usize>,
@@ -80,8 +78,6 @@ impl Solver {
         Self {
             rows: Side::default(),
             columns: Side::default(),
-            row_slots: Slots::default(),
-            column_slots: Slots::default(),
             states: Vec::new(),
             sorted: Vec::new(),
             mirrored_floors: Vec::new(),
@@ -92,56 +88,15 @@ impl Solver {
         }
     }
 
-    /// Forgets prices and matching, not the problem: the next call of [`solve`](Self::solve) starts cold. Faster than going on when most
-    /// of the problem has changed.
-    pub fn chill(&mut self) {
-        for side in [&mut self.rows, &mut self.columns] {
-            for vertex in &mut side.vertices {
-                *vertex = Vertex::new(vertex.floor);
-            }
-        }
-        for row in self.rows.numbers().filter(|&row| self.row_slots.generation(row).is_some()) {
-            self.states[row as usize] = RowState::New;
-        }
-        self.is_cold = true;
-    }
-
     /// Adds a column that nobody can take yet.
     ///
     /// # Errors
     /// [`Error::Full`].
     pub fn add_column(&mut self) -> Result<ColumnId, Error> {
-        let (slot, generation) = self.column_slots.take().ok_or(Error::Full)?;
-        place(&mut self.columns, slot, Vertex::new(0));
-        self.sorted.resize(self.columns.vertices.len(), 0);
-        self.marks.resize(self.columns.vertices.len(), 0);
-        Ok(ColumnId::new(slot, generation))
-    }
-
-    /// Removes a column. It is no row's candidate any more.
-    ///
-    /// # Errors
-    /// [`Error::NoSuchColumn`].
-    pub fn remove_column(&mut self, column: ColumnId) -> Result<(), Error> {
-        self.check_column(column)?;
-        let slot = column.vertex();
-        for edge in std::mem::take(&mut self.columns.edges[slot as usize]) {
-            let row = edge.vertex() as usize;
-            let candidates = &mut self.rows.edges[row];
-            let cost = edge.number() - self.mirrored_floors[row];
-            if let Ok(index) = candidates.binary_search(&Packed::new(cost, slot)) {
-                candidates.remove(index);
-            }
-        }
-        self.sorted[slot as usize] = 0;
-        let mate = self.columns.vertex(slot).mate;
-        if mate != NONE {
-            self.rows.vertex_mut(mate).mate = NONE;
-            self.touch(mate);
-        }
-        *self.columns.vertex_mut(slot) = Vertex::new(0);
-        self.column_slots.release(slot);
-        Ok(())
+        let column = push(&mut self.columns, Vertex::new(0))?;
+        self.sorted.push(0);
+        self.marks.push(0);
+        Ok(ColumnId(column))
     }
 
     /// Adds a row that costs `unserved` while unmatched, and may take one of `candidates` for the cost beside it. Of several for the same
@@ -151,15 +106,12 @@ impl Solver {
     /// [`Error::NoSuchColumn`], [`Error::CostOutOfRange`], [`Error::Full`].
     pub fn add_row(&mut self, unserved: i64, candidates: &[(ColumnId, i64)]) -> Result<RowId, Error> {
         self.check_row_costs(unserved, candidates)?;
-        let (slot, generation) = self.row_slots.take().ok_or(Error::Full)?;
-        place(&mut self.rows, slot, Vertex::new(-unserved));
-        self.states.resize(self.rows.vertices.len(), RowState::New);
-        self.states[slot as usize] = RowState::New;
-        self.mirrored_floors.resize(self.rows.vertices.len(), 0);
-        self.mirrored_floors[slot as usize] = -unserved;
+        let row = push(&mut self.rows, Vertex::new(-unserved))?;
+        self.states.push(RowState::New);
+        self.mirrored_floors.push(-unserved);
         let edges = self.pack(candidates);
-        self.replace_edges(slot, edges);
-        Ok(RowId::new(slot, generation))
+        self.replace_edges(row, edges);
+        Ok(RowId(row))
     }
 
     /// Gives a row another unserved cost and other candidates, as [`add_row`](Self::add_row) takes them. Costs nothing later if they are
@@ -209,21 +161,6 @@ impl Solver {
         Ok(())
     }
 
-    /// Removes a row.
-    ///
-    /// # Errors
-    /// [`Error::NoSuchRow`].
-    pub fn remove_row(&mut self, row: RowId) -> Result<(), Error> {
-        self.check_row(row)?;
-        let slot = row.vertex();
-        self.replace_edges(slot, Vec::new());
-        *self.rows.vertex_mut(slot) = Vertex::new(0);
-        self.mirrored_floors[slot as usize] = 0;
-        self.states[slot as usize] = RowState::Feasible;
-        self.row_slots.release(slot);
-        Ok(())
-    }
-
     /// Finds the matching of least cost, however long it takes.
     pub fn solve(&mut self) -> Summary {
         match self.solve_while(u64::MAX, |_| true) {
@@ -263,33 +200,27 @@ impl Solver {
         }
     }
 
-    /// The column of a row, if both are there and matched.
+    /// The column of a row, if it is matched.
     #[must_use]
     pub fn column_of(&self, row: RowId) -> Option<ColumnId> {
         self.check_row(row).ok()?;
-        self.column_id(self.rows.vertex(row.vertex()).mate)
-    }
-
-    /// The row of a column, if both are there and matched.
-    #[must_use]
-    pub fn row_of(&self, column: ColumnId) -> Option<RowId> {
-        self.check_column(column).ok()?;
-        self.row_id(self.columns.vertex(column.vertex()).mate)
+        let mate = self.rows.vertex(row.vertex()).mate;
+        (mate != NONE).then_some(ColumnId(mate))
     }
 
     /// All matched pairs, by the rows' slots.
     pub fn pairs(&self) -> impl Iterator<Item = (RowId, ColumnId)> + '_ {
-        self.rows.numbers().filter_map(|row| Some((self.row_id(row)?, self.column_id(self.rows.vertex(row).mate)?)))
+        self.rows().filter_map(|row| Some((row, self.column_of(row)?)))
     }
 
     /// The rows, by their slots.
     pub fn rows(&self) -> impl Iterator<Item = RowId> + '_ {
-        self.rows.numbers().filter_map(|row| self.row_id(row))
+        self.rows.numbers().map(RowId)
     }
 
     /// The columns, by their slots.
     pub fn columns(&self) -> impl Iterator<Item = ColumnId> + '_ {
-        self.columns.numbers().filter_map(|column| self.column_id(column))
+        self.columns.numbers().map(ColumnId)
     }
 
     /// A column's price at the last solve: one more identical column would save at most this much. 0 for an unknown column.
@@ -309,21 +240,16 @@ impl Solver {
     /// solving.
     #[must_use]
     pub fn export(&self) -> (Instance, Solution) {
-        let mut number_of = vec![0; self.columns.vertices.len()];
-        let mut prices = Vec::new();
-        for column in self.columns() {
-            number_of[column.slot()] = prices.len();
-            prices.push(self.price(column));
-        }
+        let prices: Vec<i64> = self.columns().map(|column| self.price(column)).collect();
         let mut instance = Instance { columns: prices.len(), rows: Vec::new() };
         let mut solution = Solution { prices, cost: self.totals().0, ..Solution::default() };
         for row in self.rows() {
             let edges = self.rows.edges(row.vertex()).iter();
             instance.rows.push(InstanceRow {
                 unserved: -self.rows.vertex(row.vertex()).floor,
-                candidates: edges.map(|edge| (number_of[edge.vertex() as usize], edge.number())).collect(),
+                candidates: edges.map(|edge| (edge.vertex() as usize, edge.number())).collect(),
             });
-            solution.column_of.push(self.column_of(row).map(|column| number_of[column.slot()]));
+            solution.column_of.push(self.column_of(row).map(ColumnId::slot));
             solution.values.push(self.value(row));
         }
         (instance, solution)
@@ -348,7 +274,7 @@ impl Solver {
                 *sorted = edges.len();
             }
         }
-        let start = if self.is_cold && self.column_slots.taken() < self.row_slots.taken() {
+        let start = if self.is_cold && self.columns.vertices.len() < self.rows.vertices.len() {
             Start::Columns
         } else {
             Start::Rows
@@ -380,10 +306,10 @@ impl Solver {
     fn settle_all(&mut self, meter: &mut Meter<'_>, searches: &mut usize) -> Result<(), LimitReached> {
         let spread = self.spread();
         let Self { rows, columns, scratch, .. } = self;
-        if self.is_cold && self.row_slots.taken() > 0 {
+        if self.is_cold && !rows.vertices.is_empty() {
             self.is_cold = false;
             // The smaller side bids: there are enough partners for it, so its bidders do not outbid each other for long.
-            if self.column_slots.taken() < self.row_slots.taken() {
+            if columns.vertices.len() < rows.vertices.len() {
                 scale(columns, rows, spread, meter)?;
             } else {
                 scale(rows, columns, spread, meter)?;
@@ -487,24 +413,12 @@ impl Solver {
         }
     }
 
-    fn row_id(&self, slot: u32) -> Option<RowId> {
-        Some(RowId::new(slot, self.row_slots.generation(slot)?))
-    }
-
-    fn column_id(&self, slot: u32) -> Option<ColumnId> {
-        Some(ColumnId::new(slot, self.column_slots.generation(slot)?))
-    }
-
     fn check_row(&self, row: RowId) -> Result<(), Error> {
-        if self.row_slots.holds(row.vertex(), row.generation()) { Ok(()) } else { Err(Error::NoSuchRow(row)) }
+        (row.slot() < self.rows.vertices.len()).ok_or(Error::NoSuchRow(row))
     }
 
     fn check_column(&self, column: ColumnId) -> Result<(), Error> {
-        if self.column_slots.holds(column.vertex(), column.generation()) {
-            Ok(())
-        } else {
-            Err(Error::NoSuchColumn(column))
-        }
+        (column.slot() < self.columns.vertices.len()).ok_or(Error::NoSuchColumn(column))
     }
 
     fn check_row_costs(&self, unserved: i64, candidates: &[(ColumnId, i64)]) -> Result<(), Error> {
@@ -536,15 +450,14 @@ fn settle_side(
 }
 
 fn check_cost(cost: i64) -> Result<(), Error> {
-    if (-COST_MAX..=COST_MAX).contains(&cost) { Ok(()) } else { Err(Error::CostOutOfRange(cost)) }
+    (-COST_MAX..=COST_MAX).contains(&cost).ok_or(Error::CostOutOfRange(cost))
 }
 
-fn place(side: &mut Side, slot: u32, vertex: Vertex) {
-    debug_assert_eq!(vertex.distance, FAR);
-    if slot as usize == side.vertices.len() {
-        side.vertices.push(vertex);
-        side.edges.push(Vec::new());
-    } else {
-        *side.vertex_mut(slot) = vertex;
-    }
+/// Adds a vertex without edges, and returns its number.
+fn push(side: &mut Side, vertex: Vertex) -> Result<u32, Error> {
+    let number = side.numbers().end;
+    (side.vertices.len() < VERTICES_MAX).ok_or(Error::Full)?;
+    side.vertices.push(vertex);
+    side.edges.push(Vec::new());
+    Ok(number)
 }

@@ -3,6 +3,5 @@
 mod cold;
 mod hungarian;
 mod nearest;
-mod pricing;
 mod problems;
 mod warm;

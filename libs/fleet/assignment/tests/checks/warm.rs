@@ -14,7 +14,6 @@ enum Change {
         cost: i64,
         rows: Vec<usize>,
     },
-    RemoveColumn(usize),
     /// All candidates of a column get dearer by so much: the drone has moved.
     MoveColumn(usize, i64),
     AddRow {
@@ -22,7 +21,6 @@ enum Change {
         columns: Vec<usize>,
         cost: i64,
     },
-    RemoveRow(usize),
     SetRow {
         row: usize,
         unserved: i64,
@@ -38,24 +36,20 @@ enum Change {
     Age(i64),
     Solve,
     SolveWithin(u64),
-    Chill,
 }
 
 fn change() -> impl Strategy<Value = Change> {
     let cost = || prop_oneof![-3..8_i64, -50_000..900_000_i64];
     prop_oneof![
         2 => (cost(), some_of(30)).prop_map(|(cost, rows)| Change::AddColumn { cost, rows }),
-        2 => (0..30_usize).prop_map(Change::RemoveColumn),
         2 => (0..30_usize, cost()).prop_map(|(column, cost)| Change::MoveColumn(column, cost - 3)),
         2 => (cost(), some_of(30), cost()).prop_map(|(unserved, columns, cost)| Change::AddRow { unserved, columns, cost }),
-        2 => (0..30_usize).prop_map(Change::RemoveRow),
         3 => (0..30_usize, cost(), some_of(30), cost())
             .prop_map(|(row, unserved, columns, cost)| Change::SetRow { row, unserved, columns, cost }),
         3 => (0..30_usize, 0..30_usize, cost()).prop_map(|(row, column, cost)| Change::AddCandidate { row, column, cost }),
         1 => cost().prop_map(Change::Age),
         4 => prop::strategy::Just(Change::Solve),
         1 => (1..200_u64).prop_map(Change::SolveWithin),
-        1 => prop::strategy::Just(Change::Chill),
     ]
 }
 
@@ -97,14 +91,6 @@ impl Model {
                     self.tell(row);
                 }
             }
-            Change::RemoveColumn(number) => {
-                let Some(column) = self.column(*number) else { return };
-                self.columns.retain(|other| *other != column);
-                for row in self.rows.values_mut() {
-                    row.1.remove(&column);
-                }
-                self.solver.remove_column(column).expect("it is there");
-            }
             Change::MoveColumn(number, more) => {
                 let Some(column) = self.column(*number) else { return };
                 for row in self.rows.keys().copied().collect::<Vec<_>>() {
@@ -118,11 +104,6 @@ impl Model {
                 let row = self.solver.add_row(*unserved, &[]).expect("it is there");
                 self.rows.insert(row, (*unserved, self.candidates(columns, *cost)));
                 self.tell(row);
-            }
-            Change::RemoveRow(number) => {
-                let Some(row) = self.row(*number) else { return };
-                self.rows.remove(&row);
-                self.solver.remove_row(row).expect("it is there");
             }
             Change::SetRow { row, unserved, columns, cost } => {
                 let Some(row) = self.row(*row) else { return };
@@ -150,7 +131,6 @@ impl Model {
                 // Stopped or not: what comes next must cope.
                 let _ = self.solver.solve_within(*limit);
             }
-            Change::Chill => self.solver.chill(),
         }
     }
 
@@ -217,12 +197,11 @@ proptest! {
 #[test]
 fn a_small_change_is_little_work() {
     let instance = problem(Costs::Distances, 1_000, 1_000, 0.05, 3);
-    let (mut solver, rows, columns) = told(&instance);
+    let (mut solver, rows, _) = told(&instance);
     let cold = solver.solve().work;
     let mut warm = 0;
-    for (&row, &column) in rows.iter().zip(&columns).step_by(50) {
-        solver.remove_row(row).expect("it is there");
-        solver.remove_column(column).expect("it is there");
+    for &row in rows.iter().step_by(50) {
+        solver.set_row(row, 0, &[]).expect("it is there");
         warm += solver.solve().work;
         assert_eq!(solver.verify(), Ok(()));
     }
