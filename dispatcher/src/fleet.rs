@@ -3,7 +3,7 @@
 //! A change is planned from a snapshot. [`Change::apply`] later runs on the drone's latest record, and refuses if that state does not allow
 //! the change.
 
-use domain::control::{OutOfService, Recall};
+use domain::control::Recall;
 use domain::drone::{Drone, DroneError, Sign};
 use domain::geo::Point;
 use domain::parcel::ParcelState;
@@ -55,11 +55,6 @@ pub enum Change {
     Retired {
         /// Percent.
         full_after_pct: f64,
-    },
-    /// Show the stop of the whole fleet, or its end, unless the drone is out of service by itself.
-    FollowFleet {
-        /// The stop.
-        stop: Option<OutOfService>,
     },
     /// A withheld drone gives up this delivery, unless it has loaded the parcel.
     Withdraw {
@@ -126,7 +121,6 @@ impl Change {
             Self::Charged { .. } => "charged",
             Self::Retire => "retire",
             Self::Retired { .. } => "retired",
-            Self::FollowFleet { .. } => "follow_fleet",
             Self::Withdraw { .. } => "withdraw",
             Self::SendHome { .. } => "send_home",
             Self::ArriveHome => "arrive_home",
@@ -159,7 +153,6 @@ impl Change {
             Self::Charged { full_after_pct } => drone.charged(*full_after_pct).map(Some),
             Self::Retire => drone.retire().map(Some),
             Self::Retired { full_after_pct } => drone.retired(*full_after_pct).map(Some),
-            Self::FollowFleet { stop } => Ok((!drone.follows_fleet(stop.as_ref())).then(|| drone.marked(stop.clone()))),
             Self::Withdraw { delivery_id, .. } if drone.has_confirmed(delivery_id, ParcelState::Loaded) => Ok(None),
             Self::Withdraw { delivery_id, home } => {
                 let free = drone.release(delivery_id)?;

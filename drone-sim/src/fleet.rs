@@ -39,27 +39,6 @@ pub fn default_zones() -> ZonesConfig {
     ZonesConfig::rome(DEFAULT_GRID_ROWS, DEFAULT_GRID_COLS).expect("the default grid is within the limits")
 }
 
-/// The city in the KV, or else the last good one; `None` when there is neither.
-///
-/// # Errors
-/// When the KV does not respond.
-pub async fn read_zones(kv: &Kv) -> Result<Option<ZonesConfig>, KvError> {
-    let mut city = Follower::new(default_zones());
-    city.refresh(kv, unix_sec()).await?;
-    let city = city.snapshot();
-    Ok(matches!(city.origin, Origin::Stored | Origin::LastGood).then(|| ZonesConfig::clone(&city.city)))
-}
-
-/// The whole city of [`await_city`].
-///
-/// # Errors
-/// When the KV does not respond.
-pub async fn await_zones(kv: &Kv, shutdown: &Shutdown) -> Result<ZonesConfig, KvError> {
-    let mut city = Follower::new(default_zones());
-    await_city(kv, &mut city, shutdown).await?;
-    Ok(ZonesConfig::clone(&city.snapshot().city))
-}
-
 /// Refreshes `city` until it has the city of the KV. If the KV has none, it waits a little and then settles for the default.
 ///
 /// # Errors

@@ -114,20 +114,7 @@ impl Flight {
     /// The simulator knows its consumption exactly and keeps almost no margin, so it interrupts only a mission that would empty
     /// the battery. It leaves resuming to the dispatcher, whose settings may ask for more.
     #[must_use]
-    pub fn steer(
-        &self,
-        drone: &Drone,
-        order: Option<&Delivery>,
-        zones: &ZonesConfig,
-        now: f64,
-    ) -> (Option<Point>, Option<Drone>) {
-        let steering = self.steering(drone, order, zones, now);
-        (steering.target, steering.diverted)
-    }
-
-    /// As [`Self::steer`], with the decision.
-    #[must_use]
-    pub fn steering(&self, drone: &Drone, order: Option<&Delivery>, zones: &ZonesConfig, now: f64) -> Steering {
+    pub fn steer(&self, drone: &Drone, order: Option<&Delivery>, zones: &ZonesConfig, now: f64) -> Steering {
         let energy = EnergyModel { battery_per_km: self.battery_per_km, safety_margin_pct: STEERING_MARGIN_PCT };
         let rule = match self.model {
             Model::Cruise { base_km_per_sec } => Rule::new(energy, SNAP_KM).cruising(base_km_per_sec),

@@ -12,7 +12,7 @@ use crate::motion::Course;
 
 /// Most ticks of delay that a drone catches up in one step: those of a second, but at least three.
 #[must_use]
-pub fn catch_up_ticks(tick_sec: f64) -> f64 {
+pub(crate) fn catch_up_ticks(tick_sec: f64) -> f64 {
     (1.0 / tick_sec).max(3.0)
 }
 

@@ -14,7 +14,7 @@
 //! - Otherwise only `pos`, `battery`, `at_charge`, `parked_at`, `charge_since`, `charge_queue` and the times of reports are changed, by CAS. If
 //!   another process changed the record first, the step is computed again from the new record, up to
 //!   [`MERGE_ROUNDS`] times a tick. So neither change is lost.
-//! - A drone moves for the time since it last moved, but makes up for a delay of at most [`catch_up_ticks`]. So a slow KV makes the steps
+//! - A drone moves for the time since it last moved, but makes up for a delay of at most `catch_up_ticks`. So a slow KV makes the steps
 //!   longer without slowing the flight, and after an outage drones do not jump across the city.
 //! - A write of unknown outcome counts as done when the elapsed time is computed. So no interval of time is flown
 //!   twice.
@@ -43,7 +43,6 @@ use crate::motion::{self, Course, Flight};
 use crate::pulse::Pulse;
 use crate::roster::Roster;
 use crate::schedule::Schedule;
-pub use crate::schedule::catch_up_ticks;
 use crate::shard::Part;
 use crate::slots::Slots;
 use crate::telemetry::Telemetry;
@@ -375,7 +374,7 @@ impl Simulator {
         // A shared slot belongs to one stay of a drone at the point. A drone that was sent elsewhere or came
         // again must take a new slot.
         let place = place.filter(|place| self.slots.is_none() || place.is_of(drone, now.unix_sec));
-        let steering = self.flight.steering(drone, self.legs.order(drone), &self.zones, now.unix_sec);
+        let steering = self.flight.steer(drone, self.legs.order(drone), &self.zones, now.unix_sec);
         let placed = steering
             .diverted
             .unwrap_or_else(|| drone.placed(place.filter(|_| chargers::stands_at_charger(drone, &self.zones))));

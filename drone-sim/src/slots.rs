@@ -78,8 +78,6 @@ pub struct BoardEntry {
     pub slot: bool,
 }
 
-// Its name in earlier releases.
-
 impl BoardEntry {
     /// Whether this is the stay of `drone` that began at `since`.
     fn is(&self, drone: &str, since: f64) -> bool {

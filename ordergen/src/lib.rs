@@ -81,7 +81,7 @@ const LAG_TOLERATED: (Duration, Duration) = (Duration::from_millis(200), Duratio
 /// sent again.
 pub fn run(config: Config, shutdown: Shutdown) -> Running {
     Box::pin(async move {
-        let summary = generate(&config, shutdown, Pauses::default()).await?;
+        let summary = measure(&config, shutdown, Pauses::default()).await?.summary;
         tracing::info!("ended: {summary}");
         Ok(())
     })
@@ -114,14 +114,6 @@ pub async fn run_and_report(config: Config, shutdown: Shutdown) -> anyhow::Resul
         bail!("{lost} orders were lost: they were never accepted, or do not exist exactly once");
     }
     Ok(())
-}
-
-/// Like [`measure`], but returns only the counters.
-///
-/// # Errors
-/// Like [`measure`].
-pub async fn generate(config: &Config, shutdown: Shutdown, pauses: Pauses) -> anyhow::Result<Summary> {
-    Ok(measure(config, shutdown, pauses).await?.summary)
 }
 
 /// Like [`run`], with given pauses, and returns the results.

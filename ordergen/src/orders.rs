@@ -101,7 +101,7 @@ mod tests {
         // Half of the area.
         let no_fly: NoFly = "41.79,12.36 41.79,12.48 41.99,12.48 41.99,12.36".parse().unwrap();
         let mut orders = Orders::new(Some(7), 1.0, 2.0).outside(no_fly.clone());
-        assert!((0..500).all(|_| orders.order().check_no_fly(&no_fly).is_ok()));
+        assert!((0..500).all(|_| orders.order().check_no_fly(&no_fly, 0.0).is_ok()));
         let everywhere: NoFly = "41.79,12.36 41.79,12.61 41.99,12.61 41.99,12.36".parse().unwrap();
         let mut orders = Orders::new(Some(7), 1.0, 2.0).outside(everywhere);
         assert_eq!(orders.order().origin, ROME.center());

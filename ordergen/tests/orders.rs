@@ -14,7 +14,7 @@ use axum::routing::{get, post};
 use domain::geo::Bounds;
 use domain::order::NewOrder;
 use domain::zones::ZonesConfig;
-use ordergen::{Config, Pauses, Summary, generate};
+use ordergen::{Config, Pauses, Summary, measure};
 use service::Shutdown;
 use service::settings::try_parse_from;
 use tokio::io::AsyncReadExt;
@@ -68,7 +68,7 @@ fn config(addr: SocketAddr, flags: &[&str]) -> Config {
 
 async fn run(config: &Config) -> Summary {
     let pauses = Pauses { first: Duration::from_millis(2), max: Duration::from_millis(10) };
-    tokio::time::timeout(PATIENCE, generate(config, Shutdown::new(), pauses)).await.unwrap().unwrap()
+    tokio::time::timeout(PATIENCE, measure(config, Shutdown::new(), pauses)).await.unwrap().unwrap().summary
 }
 
 #[tokio::test]
@@ -153,7 +153,7 @@ async fn a_wrong_url_or_key_ends_the_run() {
     ] {
         let (addr, _) = server(move |_| status.into_response()).await;
         let config = config(addr, &["--total", "1"]);
-        let ended = tokio::time::timeout(PATIENCE, generate(&config, Shutdown::new(), Pauses::default())).await;
+        let ended = tokio::time::timeout(PATIENCE, measure(&config, Shutdown::new(), Pauses::default())).await;
         let error = ended.unwrap().unwrap_err().to_string();
         assert!(error.contains(setting) && error.contains(status.as_str()), "{error}");
     }
@@ -187,7 +187,8 @@ async fn attempts_are_bounded() {
         stop.stop();
     });
     let quick = Pauses { first: Duration::from_millis(1), max: Duration::from_millis(2) };
-    let summary = tokio::time::timeout(PATIENCE, generate(&config(addr, &[]), shutdown, quick)).await.unwrap().unwrap();
+    let summary =
+        tokio::time::timeout(PATIENCE, measure(&config(addr, &[]), shutdown, quick)).await.unwrap().unwrap().summary;
     assert!(summary.failed >= 1 && summary.accepted == 0, "{summary}");
     assert!(book.lock().unwrap().values().all(|(_, attempts)| *attempts <= 12));
 }
@@ -198,7 +199,7 @@ async fn a_server_that_hangs_up_is_tried_again_and_the_stop_is_prompt() {
     let config = config(listener.local_addr().unwrap(), &["--total", "1"]);
     let shutdown = Shutdown::new();
     let stop = shutdown.clone();
-    let running = tokio::spawn(async move { generate(&config, shutdown, Pauses::default()).await });
+    let running = tokio::spawn(async move { measure(&config, shutdown, Pauses::default()).await });
     let mut posts = 0;
     while posts < 3 {
         let (mut stream, _) = tokio::time::timeout(PATIENCE, listener.accept()).await.unwrap().unwrap();
@@ -211,7 +212,7 @@ async fn a_server_that_hangs_up_is_tried_again_and_the_stop_is_prompt() {
     tokio::time::pause();
     let stopped = tokio::time::Instant::now();
     stop.stop();
-    let summary = tokio::time::timeout(PATIENCE, running).await.unwrap().unwrap().unwrap();
+    let summary = tokio::time::timeout(PATIENCE, running).await.unwrap().unwrap().unwrap().summary;
     assert_eq!((summary.accepted, summary.unfinished), (0, 1));
     assert!(summary.retries >= 2, "{summary}");
     assert!(stopped.elapsed() < Duration::from_secs(4), "stops promptly");
@@ -220,6 +221,6 @@ async fn a_server_that_hangs_up_is_tried_again_and_the_stop_is_prompt() {
 #[tokio::test]
 async fn bad_settings_are_refused_here_too() {
     let config: Config = try_parse_from(["ordergen", "--weight-min", "5", "--weight-max", "1"]).unwrap();
-    let error = generate(&config, Shutdown::new(), Pauses::default()).await.unwrap_err();
+    let error = measure(&config, Shutdown::new(), Pauses::default()).await.unwrap_err();
     assert!(error.to_string().contains("WEIGHT_MIN"), "{error}");
 }

@@ -86,13 +86,14 @@ impl Trial {
         let settings = Settings {
             classes: Some(&classes),
             energy: (energy.per_km_pct > 0.0).then_some(&energy),
+            top_up_below_pct: rules.top_up_below_pct,
             ..Settings::plain(rules.pace.km_per_min(DroneType::Medium), &demand)
         };
         let mut policy = Optimal::default();
         if !repositions {
             policy.settings.coverage_rounds = 0;
         }
-        let run = world::run_topping_up(&policy, &self.orders, &self.starts, &settings, rules.top_up_below_pct, drop);
+        let run = world::run(&policy, &self.orders, &self.starts, &settings);
         run.unwrap().0.to_deliver.mean
     }
 

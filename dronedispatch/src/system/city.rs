@@ -14,7 +14,7 @@ pub(super) fn read(args: &UpArgs) -> anyhow::Result<Option<StartingCity>> {
         return Ok(None);
     }
     let gateway: gateway::Config = settings("gateway", [])?;
-    StartingCity::read_for_fleet(&args.city, &args.layers, gateway.zones()?, gateway.battery_per_km)
+    StartingCity::read(&args.city, &args.layers, gateway.zones()?, gateway.battery_per_km)
         .map(Some)
         .context(if args.layers.is_empty() { "--city" } else { "the city" })
 }

@@ -191,7 +191,7 @@ fn check_allowed(orders: &Orders, order: &NewOrder) -> Result<(), ApiError> {
     order
         .check_exchanged(&zones.bounds)
         .map_err(|error| ApiError::invalid(error.to_string()).with_field(error.field))?;
-    order.check_no_fly_when_due(&zones.no_fly, orders.now()).map_err(|error| {
+    order.check_no_fly(&zones.no_fly, orders.now()).map_err(|error| {
         let due = due_at(orders.now(), order.not_before);
         let is_temporary = [order.origin, order.destination]
             .into_iter()

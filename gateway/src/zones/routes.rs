@@ -173,11 +173,10 @@ async fn upload(
     let bytes = CITY_BODY.read(body).await?;
     let source = blocking(move || Source::decode(city_file::REQUEST_BODY, &bytes).map_err(|error| rejection(&error)));
     let sources = [source.await??];
-    let import =
-        move |current: &ZonesConfig| match city_file::read_for_fleet(&sources, current, &options, battery_per_km) {
-            Ok((import, warnings)) => Ok((import.city, (import.report, warnings))),
-            Err(error) => Err(rejection(&error)),
-        };
+    let import = move |current: &ZonesConfig| match city_file::read(&sources, current, &options, battery_per_km) {
+        Ok(import) => Ok((import.city, (import.report, import.warnings))),
+        Err(error) => Err(rejection(&error)),
+    };
     zones.replace(change, import).await
 }
 

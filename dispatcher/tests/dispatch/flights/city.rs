@@ -112,7 +112,7 @@ pub(super) fn publish_airport(sim: &mut Simulation) {
 fn load(sim: &mut Simulation, document: &Value) {
     let source = Source { name: "zones.json".to_owned(), text: document.to_string() };
     let options = Options { name: None, now: sim.world.now() };
-    sim.world.zones = city_file::read(&[source], &sim.world.zones, &options).unwrap().city;
+    sim.world.zones = city_file::read(&[source], &sim.world.zones, &options, 2.0).unwrap().city;
     sim.store_city();
 }
 

@@ -285,7 +285,7 @@ impl Simulation {
         };
         let order =
             order.filter(|order| reported.current_delivery.is_some() && order.drone_id.as_ref() == Some(&reported.id));
-        let steering = flight.steering(reported, order, &self.in_force, self.world.now());
+        let steering = flight.steer(reported, order, &self.in_force, self.world.now());
         let (target, airspace) = (steering.target, steering.decision.airspace(&self.in_force));
         let drone = self.placed(steering.diverted.unwrap_or_else(|| reported.clone()));
         let holds = drone.trouble().is_some_and(|trouble| trouble.action == Action::Hold);

@@ -100,7 +100,8 @@ impl System {
     fn marked(&self) -> Option<Drone> {
         let drone = self.record.as_ref()?;
         if self.is_old {
-            return Some(drone.clone().under_fleet_stop(self.fleet_key.as_ref().map(|key| &key.mark)));
+            let stop = self.fleet_key.as_ref().map(|key| &key.mark);
+            return Some(if drone.follows_fleet(stop) { drone.clone() } else { drone.marked(stop.cloned()) });
         }
         Some(self.stops().applied_to(drone).unwrap_or_else(|| drone.clone()))
     }
@@ -316,7 +317,7 @@ fn simulated_goal(
         charger_slots: 0,
     };
     let order = order.filter(|_| drone.current_delivery.is_some());
-    let steering = flight.steering(&drone, order, zones, world.now());
+    let steering = flight.steer(&drone, order, zones, world.now());
     let action = Goal::of(&drone, &steering.decision, zones).action;
     (steering.diverted.unwrap_or(drone), action, steering.target)
 }

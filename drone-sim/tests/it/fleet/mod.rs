@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bus::{Bus, InProcess, Topic};
+use city_store::{Follower, Origin};
 use clap::Parser;
 use domain::delivery::Delivery;
 use domain::drone::{Drone, DroneStatus};
@@ -16,7 +17,7 @@ use drone_sim::legs::REFRESH_SEC;
 use drone_sim::motion::{Flight, Model};
 use drone_sim::{Config, FleetMetrics, Now, Part, Simulator, Telemetry, TickReport, fleet};
 use kv_client::testing::{Call, FakeKv, Fault};
-use kv_client::{Kv, Options};
+use kv_client::{Kv, KvError, Options};
 use serde_json::{Value, json};
 use service::Shutdown;
 use service::metrics::Metrics;
@@ -443,24 +444,34 @@ async fn lost_records_are_registered_again_and_foreign_ones_left_alone() {
 
 #[tokio::test]
 async fn the_zones_stored_by_the_gateway_are_used() {
+    /// The city from the KV; `None` if the simulator settles for the default.
+    async fn city(kv: &Kv, shutdown: &Shutdown) -> Result<Option<ZonesConfig>, KvError> {
+        let mut follower = Follower::new(fleet::default_zones());
+        fleet::await_city(kv, &mut follower, shutdown).await?;
+        let snapshot = follower.snapshot();
+        let is_from_kv = matches!(snapshot.origin, Origin::Stored | Origin::LastGood);
+        assert!(is_from_kv || *snapshot.city == fleet::default_zones());
+        Ok(is_from_kv.then(|| ZonesConfig::clone(&snapshot.city)))
+    }
+
     let kv = FakeKv::start().await;
     let client = kv.client();
-    assert_eq!(fleet::read_zones(&client).await.unwrap(), None);
-    kv.set(keys::ZONES_CONFIG, &json!({"rows": 1}));
-    assert_eq!(fleet::read_zones(&client).await.unwrap(), None);
-    let grid = ZonesConfig::rome(3, 4).unwrap();
-    kv.set(keys::ZONES_CONFIG, &grid);
-    assert_eq!(fleet::await_zones(&client, &Shutdown::new()).await.unwrap(), grid);
-    kv.set(keys::ZONES_CONFIG, &json!({"rows": 1}));
-    assert_eq!(fleet::await_zones(&client, &Shutdown::new()).await.unwrap(), grid);
-    kv.with(|store| store.remove(keys::ZONES_CONFIG) && store.remove(keys::ZONES_FALLBACK));
     let stopped = Shutdown::new();
     stopped.stop();
+    assert_eq!(city(&client, &stopped).await.unwrap(), None);
+    kv.set(keys::ZONES_CONFIG, &json!({"rows": 1}));
+    assert_eq!(city(&client, &stopped).await.unwrap(), None);
+    let grid = ZonesConfig::rome(3, 4).unwrap();
+    kv.set(keys::ZONES_CONFIG, &grid);
+    assert_eq!(city(&client, &Shutdown::new()).await.unwrap().as_ref(), Some(&grid));
+    kv.set(keys::ZONES_CONFIG, &json!({"rows": 1}));
+    assert_eq!(city(&client, &Shutdown::new()).await.unwrap().as_ref(), Some(&grid));
+    kv.with(|store| store.remove(keys::ZONES_CONFIG) && store.remove(keys::ZONES_FALLBACK));
     // The first city is being stored.
     kv.set("zones_geometry:first-1:0", "{");
-    assert!(fleet::await_zones(&client, &stopped).await.is_err());
+    assert!(city(&client, &stopped).await.is_err());
     kv.with(|store| store.remove("zones_geometry:first-1:0"));
-    assert_eq!(fleet::await_zones(&client, &stopped).await.unwrap(), fleet::default_zones());
+    assert_eq!(city(&client, &stopped).await.unwrap(), None);
 }
 
 #[tokio::test]

@@ -98,19 +98,6 @@ pub enum Reason {
         /// That rectangle.
         area: Bounds,
     },
-    /// A zone over a charger. It is never returned: such a zone closes the charger.
-    #[error(
-        "this no-fly zone covers the charger at lat {}, lon {} ({charger}), or comes within about 55 m of it; expected chargers outside \
-         the zones: move the charger, or list the zone under \"except\" if you may fly there. If the polygon is the area, give it the \
-         property \"kind\": \"area\"",
-        at.lat, at.lon
-    )]
-    ChargerInZone {
-        /// The charger.
-        charger: Place,
-        /// Its position.
-        at: Point,
-    },
     /// Two chargers at one place.
     #[error("this charger is at the same place as {0}; expected one charger with the slots of both")]
     ChargerTwice(Place),

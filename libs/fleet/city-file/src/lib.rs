@@ -57,6 +57,8 @@ pub struct Import {
     pub city: ZonesConfig,
     /// Its statistics, and what was left out or assumed.
     pub report: Report,
+    /// The warnings among the notes of the report.
+    pub warnings: Vec<Warning>,
 }
 
 impl Import {
@@ -69,22 +71,10 @@ impl Import {
 
 /// Reads a city from `files`. The area, chargers or zones that they lack are those of `current`, as far as they lie in the new area.
 ///
-/// # Errors
-/// The first invalid file or feature.
-pub fn read(files: &[Source], current: &ZonesConfig, options: &Options) -> Result<Import, Error> {
-    build::city(parse::files(files)?, current, options, Detour::DEFAULT).map(|(import, _)| import)
-}
-
-/// Like [`read`], for drones that spend `battery_per_km` percent on a kilometre. Below the default of 2, zones are kept farther out.
-/// Also returns the warnings among the notes of the report.
+/// The drones spend `battery_per_km` percent on a kilometre. Below 2, zones are kept farther out.
 ///
 /// # Errors
 /// The first invalid file or feature.
-pub fn read_for_fleet(
-    files: &[Source],
-    current: &ZonesConfig,
-    options: &Options,
-    battery_per_km: f64,
-) -> Result<(Import, Vec<Warning>), Error> {
+pub fn read(files: &[Source], current: &ZonesConfig, options: &Options, battery_per_km: f64) -> Result<Import, Error> {
     build::city(parse::files(files)?, current, options, Detour::of_consumption(battery_per_km))
 }

@@ -29,16 +29,6 @@ impl DroneType {
         }
     }
 
-    /// The heaviest parcel of the class in kilograms; `None` for heavy, which has no limit.
-    #[must_use]
-    pub const fn max_kg(self) -> Option<f64> {
-        match self {
-            Self::Light => Some(3.0),
-            Self::Medium => Some(7.0),
-            Self::Heavy => None,
-        }
-    }
-
     /// `speed` of the class: the fraction of the remaining way covered per tick under `MOTION=fraction`.
     #[must_use]
     pub const fn fraction(self) -> f64 {

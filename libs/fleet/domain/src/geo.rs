@@ -127,12 +127,6 @@ impl Plane {
         Self { km_per_lat, km_per_lon: km_per_lat * middle.lat.to_radians().cos(), lon: middle.lon }
     }
 
-    /// The map that is true to scale at the latitude `lat_deg`, of places far from longitude 180°. [`Plane::around`] has no such limit.
-    #[must_use]
-    pub fn at_latitude(lat_deg: f64) -> Self {
-        Self::around(Point::new(lat_deg, 0.0))
-    }
-
     /// Where `point` is on the map: km east, km north.
     #[must_use]
     pub fn km(&self, point: Point) -> (f64, f64) {

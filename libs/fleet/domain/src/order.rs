@@ -193,25 +193,13 @@ impl NewOrder {
         Ok(())
     }
 
-    /// Checks that both ends are where a drone may fly.
-    ///
-    /// # Errors
-    /// [`OrderError`] for the first one inside a no-fly zone.
-    pub fn check_no_fly(&self, no_fly: &NoFly) -> Result<(), OrderError> {
-        self.check_ends(no_fly, |end| no_fly.zone_of(end))
-    }
-
-    /// Like [`Self::check_no_fly`], but only with the zones in force when the order is due, if it is accepted at `now`.
+    /// Checks that both ends are outside the no-fly zones that are in force when the order is due, if it is accepted at `now`.
     ///
     /// # Errors
     /// [`OrderError`] for the first end inside such a zone.
-    pub fn check_no_fly_when_due(&self, no_fly: &NoFly, now: f64) -> Result<(), OrderError> {
-        self.check_ends(no_fly, |end| no_fly.zone_in_force_at(end, due_at(now, self.not_before)))
-    }
-
-    fn check_ends(&self, no_fly: &NoFly, zone_of: impl Fn(Point) -> Option<usize>) -> Result<(), OrderError> {
+    pub fn check_no_fly(&self, no_fly: &NoFly, now: f64) -> Result<(), OrderError> {
         for (field, end) in [("origin", self.origin), ("destination", self.destination)] {
-            if let Some(index) = zone_of(end) {
+            if let Some(index) = no_fly.zone_in_force_at(end, due_at(now, self.not_before)) {
                 let (lat, lon) = (end.lat, end.lon);
                 let name = quoted_name(no_fly.zones().get(index));
                 return Err(OrderError {
@@ -406,12 +394,12 @@ mod tests {
         let no_fly = "41.905,12.505 41.905,12.515 41.915,12.515 41.915,12.505".parse().unwrap();
         let order = NewOrder::parse(&body()).unwrap();
         assert_eq!(
-            order.check_no_fly(&no_fly).unwrap_err().to_string(),
+            order.check_no_fly(&no_fly, 0.0).unwrap_err().to_string(),
             "destination: got lat 41.91, lon 12.51, inside no_fly[0]; expected a place outside the no-fly zones"
         );
         let back = NewOrder { reference: None, origin: order.destination, destination: order.origin, ..order };
-        assert_eq!(back.check_no_fly(&no_fly).unwrap_err().field, "origin");
-        assert_eq!(order.check_no_fly(&"".parse().unwrap()), Ok(()));
+        assert_eq!(back.check_no_fly(&no_fly, 0.0).unwrap_err().field, "origin");
+        assert_eq!(order.check_no_fly(&"".parse().unwrap(), 0.0), Ok(()));
     }
 
     #[test]
@@ -465,7 +453,7 @@ mod tests {
         .unwrap();
         let check = |now, not_before| {
             let order = NewOrder::parse(&body()).unwrap();
-            NewOrder { not_before, ..order }.check_no_fly_when_due(&no_fly, now)
+            NewOrder { not_before, ..order }.check_no_fly(&no_fly, now)
         };
         assert_eq!((check(1.7e9, None), check(1.805e9, Some(1.82e9))), (Ok(()), Ok(())));
         for error in [check(1.805e9, None), check(1.805e9, Some(1.7e9)), check(1.7e9, Some(1.805e9))] {

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use serde::de::IgnoredAny;
 
-use crate::spec::{DEMO_TIME_SCALE, Spec, SpecError};
+use crate::spec::{Spec, SpecError};
 
 /// Largest SLO file, bytes.
 const FILE_MAX_BYTES: usize = 1 << 20;
@@ -44,13 +44,5 @@ impl Spec {
             spec.objectives = built_in.objectives;
         }
         Ok(spec)
-    }
-
-    /// Like [`Spec::load`], where the fleet's time scale is not known.
-    ///
-    /// # Errors
-    /// If the file cannot be read or is invalid.
-    pub fn read(file: &Path) -> Result<Self, LoadError> {
-        Self::load(Some(file), DEMO_TIME_SCALE)
     }
 }

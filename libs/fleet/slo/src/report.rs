@@ -199,15 +199,9 @@ impl Report {
         self.exit_code = self.verdict.exit_code();
     }
 
-    /// The report as text: a line per objective, the input, and the verdict at the end.
+    /// The report as text: a line per objective, the input, the caller's `note`, and the verdict at the end.
     #[must_use]
-    pub fn table(&self) -> String {
-        self.table_with(None)
-    }
-
-    /// Like [`Self::table`], with a line from the caller above the verdict.
-    #[must_use]
-    pub fn table_with(&self, note: Option<&str>) -> String {
+    pub fn table(&self, note: Option<&str>) -> String {
         let burn = |sec: u64| format!("burn {}", span(sec));
         let mut text = format!(
             "{:<22} {:>8} {:>9} {:>9} {:>9} {:>9} {:>9} {:>8} {:>9} {:>9}  verdict\n",

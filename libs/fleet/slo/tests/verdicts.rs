@@ -144,7 +144,7 @@ fn the_report_of_a_known_log_is_exact() {
     tracker.finish(None);
     let report = Report::new(&tracker, None);
     assert_eq!(
-        report.table(),
+        report.table(None),
         "\
 objective              target %    events       p50       p95       p99    good % budget %   burn 1h   burn 5m  verdict
 answered                     99       201   51.0 ms   96.0 ms  100.0 ms    99.502     50.2      0.50      0.50  kept
@@ -187,7 +187,7 @@ fn an_objective_is_met_only_if_the_budget_covers_unknown_results() {
         tracker.feed(json(0, 200).repeat(198).as_bytes(), None);
         let found = flips(&mut tracker, vec![format!("{unknown}\n"); 3]);
         assert_eq!(found, [(1, Verdict::Kept), (3, Verdict::NotEnoughData)], "{unknown}");
-        assert!(Report::new(&tracker, None).table().contains("not seen: 3 requests of \"within 1 s\""));
+        assert!(Report::new(&tracker, None).table(None).contains("not seen: 3 requests of \"within 1 s\""));
         tracker.feed(json(60, 200).repeat(20).as_bytes(), None);
         assert_eq!(Report::new(&tracker, None).verdict, Verdict::Kept, "they have left the window");
     }
@@ -231,9 +231,9 @@ fn orders_are_evaluated_and_the_oldest_open_one_is_reported() {
     assert_eq!((open.open, open.by_status["pending"], open.by_status["in_flight"]), (3, 2, 1));
     assert_eq!((open.oldest_sec, open.oldest_id.as_deref()), (Some(300.0), Some("o300")));
     assert!(
-        report.table().contains("\n3 orders in flight, 1 in_flight, 2 pending; the oldest is 300.0 s old: o300\n"),
+        report.table(None).contains("\n3 orders in flight, 1 in_flight, 2 pending; the oldest is 300.0 s old: o300\n"),
         "{}",
-        report.table()
+        report.table(None)
     );
 }
 
@@ -244,7 +244,7 @@ fn rejections_count_while_they_are_in_the_window() {
     let found = flips(&mut tracker, vec![json(0, 429); 30]);
     assert_eq!(found, [(1, Verdict::Kept), (21, Verdict::NotEnoughData)]);
     tracker.feed(json(60, 201).repeat(20).as_bytes(), None);
-    let table = Report::new(&tracker, None).table();
+    let table = Report::new(&tracker, None).table(None);
     let end = "statuses: 201 (20)\nignored: 50 requests before the window\nverdict: kept\n";
     assert!(table.ends_with(end), "{table}");
 }
@@ -263,5 +263,5 @@ fn probes_count_only_for_an_objective_that_names_them() {
 fn an_empty_log_is_not_enough_data() {
     let report = Report::new(&Tracker::new(Spec::default(), None), None);
     assert_eq!((report.verdict, report.exit_code, report.objectives.len()), (Verdict::NotEnoughData, 3, 3));
-    assert!(report.table().contains("0 lines"));
+    assert!(report.table(None).contains("0 lines"));
 }

@@ -266,10 +266,11 @@ fn play(
             let _ = tell.send(Progress::Delivered(TELL_EVERY));
         }
     };
-    let settings = world::Settings { decision_every_min: args.decision_every_min, ..scenario.settings() };
     let top_up_below_pct = if matches!(*name, "optimal" | "unmoved") { f64::from(args.top_up_below) } else { 0.0 };
+    let settings =
+        world::Settings { decision_every_min: args.decision_every_min, top_up_below_pct, ..scenario.settings() };
     let (orders, starts) = (&scenario.orders, &scenario.starts);
-    let (report, trips) = world::run_topping_up(policy.as_ref(), orders, starts, &settings, top_up_below_pct, watch)
+    let (report, trips) = world::run_watched(policy.as_ref(), orders, starts, &settings, watch)
         .with_context(|| format!("the policy {name} failed with seed {seed}"))?;
     Ok(Box::new(Run::new(name, seed, report, &trips, bound_min)))
 }

@@ -22,7 +22,7 @@ pub(crate) use self::region::Detour;
 use crate::error::{Error, Reason};
 use crate::parsed::Parsed;
 use crate::place::{Place, excerpt};
-use crate::report::{NoteKind, Report, Warning};
+use crate::report::{NoteKind, Report};
 use crate::shape::Shape;
 use crate::{Import, Options};
 
@@ -44,7 +44,7 @@ pub(crate) fn city(
     current: &ZonesConfig,
     options: &Options,
     detour: Detour,
-) -> Result<(Import, Vec<Warning>), Error> {
+) -> Result<Import, Error> {
     let make = if parsed.settings.is_edit() { edited } else { described };
     let (mut city, origins, coverage) = make(&mut parsed, current, options.now, detour)?;
     let name = options.name.clone().or(city.name);
@@ -62,7 +62,7 @@ pub(crate) fn city(
     }
     let warnings = parsed.notes.warnings();
     let report = Report { notes: parsed.notes.into_list(), ..Report::of(&city) };
-    Ok((Import { city, report }, warnings))
+    Ok(Import { city, report, warnings })
 }
 
 /// The current city with single zones added or removed.

@@ -1,6 +1,6 @@
 //! No route crosses a published zone unless a warning said so.
 
-use city_file::{Import, Note, NoteKind, Options, Report, Warning};
+use city_file::{Import, Note, NoteKind, Options};
 use domain::geo::Point;
 use domain::no_fly::{NO_FLY_MAX, NoFly};
 use domain::zones::ZonesConfig;
@@ -46,25 +46,18 @@ fn charger(east: f64, north: f64) -> Value {
     json!({"chargers": [{"pos": at(east, north)}]})
 }
 
-#[derive(Debug)]
-struct Outcome {
-    city: ZonesConfig,
-    report: Report,
-    warnings: Vec<Warning>,
-}
-
-fn try_apply(document: &Value, city: &ZonesConfig) -> Result<Outcome, city_file::Error> {
+fn try_apply(document: &Value, city: &ZonesConfig) -> Result<Import, city_file::Error> {
     let files = [source("f.json", document)];
-    let (Import { city, report }, warnings) = city_file::read_for_fleet(&files, city, &Options::default(), 2.0)?;
-    assert_eq!(report.to_string().matches("Warning: ").count(), warnings.len());
-    Ok(Outcome { city, report, warnings })
+    let import = city_file::read(&files, city, &Options::default(), 2.0)?;
+    assert_eq!(import.report.to_string().matches("Warning: ").count(), import.warnings.len());
+    Ok(import)
 }
 
-fn apply(document: &Value, city: &ZonesConfig) -> Outcome {
+fn apply(document: &Value, city: &ZonesConfig) -> Import {
     try_apply(document, city).unwrap()
 }
 
-fn town(zones: &[Value]) -> Outcome {
+fn town(zones: &[Value]) -> Import {
     apply(&json!([area(block(0.0, 0.0, 5.0)), {"no_fly": zones}]), &rome())
 }
 
@@ -93,7 +86,7 @@ fn released_town(zones: &[Rect]) -> ZonesConfig {
     town(&kept).city.with_no_fly_known_within(None)
 }
 
-fn warns(outcome: &Outcome, kind: NoteKind) -> bool {
+fn warns(outcome: &Import, kind: NoteKind) -> bool {
     outcome.warnings.iter().any(|warning| warning.kind == kind)
 }
 
@@ -134,8 +127,7 @@ fn a_released_city_warns_until_its_zones_are_set_again() {
 
 #[test]
 fn the_same_files_complete_a_released_city_but_not_an_edited_one() {
-    let Outcome { city, report, .. } = town(&national());
-    let (old, new) = (released_town(&[block(3.0, -3.0, 0.5)]), Import { city, report });
+    let (old, new) = (released_town(&[block(3.0, -3.0, 0.5)]), town(&national()));
     assert!(new.completes(&old) && new.completes(&new.city));
     for edit in [fire(), charger(1.0, 1.0), json!({"remove": "Prison"})] {
         assert!(!new.completes(&apply(&edit, &old).city));
@@ -156,8 +148,7 @@ fn the_file_of_a_neighbouring_town_is_added_once() {
 fn a_longer_range_keeps_zones_farther_out() {
     let files = [source("f.json", json!({"no_fly": [zone("Far", block(100.0, 0.0, 1.0))]}))];
     for (battery_per_km, kept) in [(2.0, 0), (0.5, 1), (0.0, 1)] {
-        let (import, _) =
-            city_file::read_for_fleet(&files, &town(&[]).city, &Options::default(), battery_per_km).unwrap();
+        let import = city_file::read(&files, &town(&[]).city, &Options::default(), battery_per_km).unwrap();
         assert_eq!(import.report.no_fly_zones, kept);
         assert_eq!(apply(&charger(1.0, 1.0), &import.city).report.no_fly_zones, kept);
     }

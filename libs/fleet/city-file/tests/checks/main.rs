@@ -32,7 +32,7 @@ fn source(name: &str, text: impl std::fmt::Display) -> Source {
 
 fn read(files: &[Source], current: &ZonesConfig) -> Result<Import, Error> {
     let now = time(NOW);
-    city_file::read(files, current, &Options { name: None, now })
+    city_file::read(files, current, &Options { name: None, now }, 2.0)
 }
 
 fn rome() -> ZonesConfig {

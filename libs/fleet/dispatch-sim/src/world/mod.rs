@@ -109,24 +109,9 @@ pub fn run_watched(
     orders: &[Order],
     starts: &[Point],
     settings: &Settings<'_>,
-    on_delivered: impl FnMut(usize),
-) -> Result<(Report, Vec<Trip>), Failure> {
-    run_topping_up(policy, orders, starts, settings, 0.0, on_delivered)
-}
-
-/// As [`run_watched`], with the dispatcher's `TOP_UP_BELOW`: below that level an idle drone charges until an order needs it.
-///
-/// # Errors
-/// As [`run`].
-pub fn run_topping_up(
-    policy: &dyn Policy,
-    orders: &[Order],
-    starts: &[Point],
-    settings: &Settings<'_>,
-    top_up_below_pct: f64,
     mut on_delivered: impl FnMut(usize),
 ) -> Result<(Report, Vec<Trip>), Failure> {
-    let mut world = World::new(orders, starts, *settings, top_up_below_pct);
+    let mut world = World::new(orders, starts, *settings);
     let mut next_order = 0;
     let mut decide_at = f64::INFINITY;
     while world.delivered < orders.len() {
@@ -168,7 +153,7 @@ fn next_multiple(now: f64, step: f64) -> f64 {
 }
 
 impl<'a> World<'a> {
-    fn new(orders: &'a [Order], starts: &[Point], settings: Settings<'a>, top_up_below_pct: f64) -> Self {
+    fn new(orders: &'a [Order], starts: &[Point], settings: Settings<'a>) -> Self {
         let drones = starts.iter().map(|&from| DroneState {
             from,
             battery_pct: charging::START_PCT,
@@ -187,7 +172,7 @@ impl<'a> World<'a> {
         });
         Self {
             settings,
-            top_up_below_pct: (settings.energy).map_or(0.0, |energy| top_up_below_pct.min(energy.full_pct)),
+            top_up_below_pct: (settings.energy).map_or(0.0, |energy| settings.top_up_below_pct.min(energy.full_pct)),
             orders,
             drones: drones.collect(),
             events: BinaryHeap::new(),

@@ -22,6 +22,8 @@ pub struct Settings<'a> {
     pub classes: Option<&'a Classes>,
     /// Batteries and chargers, if batteries run down. All are full in the beginning.
     pub energy: Option<&'a Energy>,
+    /// The dispatcher's `TOP_UP_BELOW`, percent: below that level an idle drone charges until an order needs it.
+    pub top_up_below_pct: f64,
     /// Service times of each order, by index. Orders beyond the end of the slice have none.
     pub doors: &'a [Doors],
 }
@@ -38,6 +40,7 @@ impl<'a> Settings<'a> {
             demand,
             classes: None,
             energy: None,
+            top_up_below_pct: 0.0,
             doors: &[],
         }
     }

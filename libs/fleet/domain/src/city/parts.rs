@@ -5,7 +5,7 @@ use geo::{Coord, LineString};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::geo::{AT_CHARGE_DEG, Point, lon_near};
+use crate::geo::{Point, lon_near};
 
 /// Maximum number of chargers of a city: the nearest one is searched for often.
 pub const CHARGERS_MAX: usize = 1_024;
@@ -113,18 +113,5 @@ pub enum CityError {
         charger: usize,
         /// Index of the other one.
         other: usize,
-    },
-    /// A no-fly zone where drones charge. No check returns it: such a zone closes the charger.
-    #[error(
-        "no_fly[{no_fly}] reaches chargers[{charger}] at lat {}, lon {}; expected it to keep {AT_CHARGE_DEG}° off on both axes",
-        at.lat, at.lon
-    )]
-    InZone {
-        /// Index of the no-fly zone.
-        no_fly: usize,
-        /// Index of the charger.
-        charger: usize,
-        /// The charger's position.
-        at: Point,
     },
 }

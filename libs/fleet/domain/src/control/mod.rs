@@ -64,12 +64,6 @@ impl Drone {
         self.is_out_by_itself() || self.out_of_service.as_ref() == stop
     }
 
-    /// The record with the mark of `stop`, the stop of the whole fleet, unless it has one of its own. A recall stays as it is.
-    #[must_use]
-    pub fn under_fleet_stop(self, stop: Option<&OutOfService>) -> Self {
-        if self.follows_fleet(stop) { self } else { self.marked(stop.cloned()) }
-    }
-
     /// The record after the delivery `delivery_id` was cancelled or ended. A stopped drone gets no next order, so one in the air is
     /// recalled. No operator has asked for that, so it does not lift the stop: a drone that has landed meanwhile stays there.
     ///

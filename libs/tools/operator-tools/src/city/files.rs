@@ -49,5 +49,5 @@ pub(super) fn whole_city(
     battery_per_km: f64,
 ) -> Result<Import, city_file::Error> {
     sources.push(Source::from(&Choices { replace: true, except: Vec::new() }));
-    city_file::read_for_fleet(&sources, default, options, battery_per_km).map(|(import, _)| import)
+    city_file::read(&sources, default, options, battery_per_km)
 }

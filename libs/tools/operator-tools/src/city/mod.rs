@@ -239,8 +239,7 @@ impl FileArgs {
         let current = async { self.system.connect(Effect::Harmless).await?.get::<ZonesConfig>(CITY).await };
         let unavailable = match current.await {
             Ok(current) => {
-                let (import, _) = city_file::read_for_fleet(&sources, &current, &options, battery_per_km)?;
-                return Ok(import);
+                return Ok(city_file::read(&sources, &current, &options, battery_per_km)?);
             }
             Err(error) => error,
         };
@@ -312,7 +311,7 @@ async fn check(args: &CheckArgs) -> anyhow::Result<()> {
         #[serde(flatten)]
         reach: Reach,
     }
-    let Import { city, report } = args.city.import(args.battery_per_km).await?;
+    let Import { city, report, .. } = args.city.import(args.battery_per_km).await?;
     let energy = EnergyModel { battery_per_km: args.battery_per_km, safety_margin_pct: args.safety_margin_pct };
     let (reach, rules) = (Reach::of(&city, energy, unix_sec()), listing::rules(&city));
     let summary = listing::summary(&report, &format!("{rules}{reach}"));
@@ -331,7 +330,7 @@ async fn show(args: &FileArgs) -> anyhow::Result<()> {
         }
         city
     } else {
-        let Import { city, report } = args.import(files::DEFAULT_BATTERY_PER_KM).await?;
+        let Import { city, report, .. } = args.import(files::DEFAULT_BATTERY_PER_KM).await?;
         for note in &report.notes {
             screen::complain(note.to_string().trim_end());
         }

@@ -30,32 +30,12 @@ pub struct StartingCity {
 }
 
 impl StartingCity {
-    /// Reads `paths` as a whole city. `default` is the city of the gateway's settings.
+    /// Reads `paths` and `layers` as a whole city, for drones that spend `battery_per_km` percent on a kilometre. `default` is the city of
+    /// the gateway's settings.
     ///
     /// # Errors
     /// If a file cannot be read or used.
-    pub fn read(paths: &[PathBuf], default: ZonesConfig) -> anyhow::Result<Self> {
-        Self::read_with(paths, &Layers::default(), default)
-    }
-
-    /// Like [`Self::read`], with the files and options of `layers`.
-    ///
-    /// # Errors
-    /// If a file cannot be read or used.
-    pub fn read_with(paths: &[PathBuf], layers: &Layers, default: ZonesConfig) -> anyhow::Result<Self> {
-        Self::read_for_fleet(paths, layers, default, files::DEFAULT_BATTERY_PER_KM)
-    }
-
-    /// Like [`Self::read_with`], for drones that spend `battery_per_km` percent on a kilometre.
-    ///
-    /// # Errors
-    /// If a file cannot be read or used.
-    pub fn read_for_fleet(
-        paths: &[PathBuf],
-        layers: &Layers,
-        default: ZonesConfig,
-        battery_per_km: f64,
-    ) -> anyhow::Result<Self> {
+    pub fn read(paths: &[PathBuf], layers: &Layers, default: ZonesConfig, battery_per_km: f64) -> anyhow::Result<Self> {
         let sources = layers.sources(paths)?;
         let checksum = checksum(&sources);
         let options = Options { name: None, now: unix_sec() };
@@ -127,7 +107,8 @@ mod tests {
 
     fn bern() -> StartingCity {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/examples/bern.geojson");
-        StartingCity::read(&[path], ZonesConfig::rome(2, 2).unwrap()).unwrap()
+        StartingCity::read(&[path], &Layers::default(), ZonesConfig::rome(2, 2).unwrap(), files::DEFAULT_BATTERY_PER_KM)
+            .unwrap()
     }
 
     #[tokio::test]

@@ -338,7 +338,7 @@ impl Watcher<'_> {
         Ok(if self.args.json {
             format!("{}\n", serde_json::to_string(report)?)
         } else {
-            report.table_with(self.age(report).as_deref())
+            report.table(self.age(report).as_deref())
         })
     }
 }
@@ -346,7 +346,8 @@ impl Watcher<'_> {
 /// The objectives of `--slo`, or else those that the gateway shows on its dashboard, and whether they are only assumed.
 async fn objectives(args: &Args, gateway: Option<&Gateway>) -> anyhow::Result<(Spec, bool)> {
     if let Some(file) = &args.slo {
-        let spec = Spec::read(file).with_context(|| format!("--slo {}", file.display()))?;
+        let spec =
+            Spec::load(Some(file), slo::spec::DEMO_TIME_SCALE).with_context(|| format!("--slo {}", file.display()))?;
         return Ok((spec, false));
     }
     let Some(gateway) = gateway else {

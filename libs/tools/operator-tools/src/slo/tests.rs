@@ -211,7 +211,7 @@ async fn orders_that_cannot_be_read_keep_no_promise() {
         };
         watcher.tracker.feed(log(100, 0).as_bytes(), None);
         let report = watcher.report().await;
-        assert_eq!(report.exit_code, code, "{}", report.table());
+        assert_eq!(report.exit_code, code, "{}", report.table(None));
     }
 }
 
