@@ -4,11 +4,11 @@
 //!
 //! 1. [`notifications`] or a sweep finds it, and [`engine`] reads its record.
 //! 2. [`policy`] chooses its drone, and the engine writes both records by compare-and-swap.
-//! 3. [`advance`] follows the drone. Each transition is published on the bus.
+//! 3. `steps::advance` follows the drone. Each transition is published on the bus.
 //!
-//! [`charging`] and [`scale`] keep enough charged drones available, and [`control`] plans for those that an operator withholds. These are
-//! the pure rules of a round's steps. Each step has a folder in `steps/`, and `state/` holds what they share. [`Engine::round`] runs the
-//! steps, and this file connects it to the network.
+//! [`steps::charge`] and `steps::scale` keep enough charged drones available, and `steps::control` plans for those that an operator
+//! withholds. Each step has a folder in [`steps`], and `state/` holds what they share. [`Engine::round`] runs the steps, and this file
+//! connects it to the network.
 
 mod bus_loops;
 pub mod chargers;
@@ -26,7 +26,7 @@ mod reach;
 pub mod rules;
 pub mod silence;
 mod state;
-mod steps;
+pub mod steps;
 pub mod store;
 #[cfg(test)]
 mod testing;
@@ -47,11 +47,6 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
 pub use config::Config;
-pub use steps::advance::rule as advance;
-pub use steps::charge::rule as charging;
-pub use steps::control::rule as control;
-pub use steps::outlook::rule as outlook;
-pub use steps::scale::rule as scale;
 
 use crate::bus_loops::{Source, Topics, consume_orders, consume_updates, publish_status};
 use crate::clock::SystemClock;

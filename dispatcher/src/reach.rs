@@ -11,7 +11,7 @@ use crate::rules::Rules;
 
 /// Whether the target of `change` is still within the range of `drone`. The drone may have flown on since the change was planned.
 #[must_use]
-pub fn is_within_reach(change: &Change, drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> bool {
+pub(crate) fn is_within_reach(change: &Change, drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> bool {
     match change {
         Change::Charge { at: Some(at) } | Change::Divert { at } | Change::SendHome { at, .. } => {
             reaches(drone, *at, zones, rules)
@@ -27,7 +27,7 @@ pub fn is_within_reach(change: &Change, drone: &Drone, zones: &ZonesConfig, rule
 
 /// Whether `drone`, with a parcel for `destination` on board, has battery for the way there and on to a charge point.
 #[must_use]
-pub fn can_carry_on(drone: &Drone, destination: Point, zones: &ZonesConfig, rules: &Rules) -> bool {
+pub(crate) fn can_carry_on(drone: &Drone, destination: Point, zones: &ZonesConfig, rules: &Rules) -> bool {
     let km = loaded_and_home_km(drone.pos, destination, zones);
     rules.energy.feasible(drone.battery, km)
 }
@@ -35,7 +35,7 @@ pub fn can_carry_on(drone: &Drone, destination: Point, zones: &ZonesConfig, rule
 /// The charger of the drone's recall, or the nearest if it has none, that one is gone, or the battery is too low for it. `None` if it
 /// reaches neither.
 #[must_use]
-pub fn home_of(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> Option<Point> {
+pub(crate) fn home_of(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> Option<Point> {
     let exists = |chosen: &Point| zones.charge_points().any(|charge| charge == *chosen);
     let chosen = drone.recall.and_then(|recall| recall.charger).filter(exists);
     let nearest = zones.nearest_charge(drone.pos).map(|(charge, _)| charge);

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use dispatcher::policy::{Policy, Snapshot, may_be_taken_back};
 use dispatcher::rules::Rules;
-use dispatcher::{charging, outlook};
+use dispatcher::steps::{charge, outlook};
 use domain::delivery::{Delivery, Leg};
 use domain::drone::Drone;
 use domain::geo::{Bounds, Plane, Point};
@@ -152,11 +152,11 @@ impl Fleet {
         };
         let plan = Policy::Optimal.plan(&snapshot, rules);
         assert!(plan.fell_back.is_none());
-        black_box(charging::plan(&snapshot, &plan, rules));
+        black_box(charge::rule::plan(&snapshot, &plan, rules));
         if has_outlook {
-            black_box(outlook::waiting(&snapshot, &plan, rules));
+            black_box(outlook::rule::waiting(&snapshot, &plan, rules));
             for (drone, order) in pairs() {
-                black_box(outlook::flying(order, drone, 1.0, city, rules));
+                black_box(outlook::rule::flying(order, drone, 1.0, city, rules));
             }
         }
         began.elapsed().as_secs_f64() * 1e3

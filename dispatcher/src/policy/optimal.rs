@@ -12,7 +12,7 @@
 
 use std::collections::HashMap;
 
-pub use dispatch_policies::fleet::{CHARGER_SHARE, CLASS_STEP_KM};
+use dispatch_policies::fleet::{CHARGER_SHARE, CLASS_STEP_KM};
 use dispatch_policies::snapshot::Pairs;
 use dispatch_policies::{Charge, Demand, Heading, MatchingSettings, Optimal, OptimalSettings, Stopped};
 use domain::delivery::Delivery;
@@ -22,7 +22,6 @@ use domain::zones::ZonesConfig;
 
 use super::forecast::Forecast;
 use super::plane::Plane;
-pub use super::urgency::{DEADLINE_AHEAD_MIN, DEADLINE_WEIGHT, PRIORITY_WEIGHTS};
 use super::urgency::{deadline_weight, ranked, weight};
 use super::{Assignment, Plan, Promise, Snapshot, Unfit, check, greedy, spare};
 use crate::chargers::Chargers;

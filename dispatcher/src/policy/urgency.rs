@@ -7,14 +7,14 @@ use domain::zones::ZonesConfig;
 use crate::rules::Rules;
 
 /// Weights of the minutes until the pick-up of orders that are low, normal, high and critical.
-pub const PRIORITY_WEIGHTS: [f64; 4] = [0.5, 1.0, 2.0, 4.0];
+const PRIORITY_WEIGHTS: [f64; 4] = [0.5, 1.0, 2.0, 4.0];
 
 /// Weight that an order gains as its deadline comes near.
-pub const DEADLINE_WEIGHT: f64 = 2.0;
+const DEADLINE_WEIGHT: f64 = 2.0;
 
 /// A deadline starts to count when the time left, minus the loaded leg, falls below this many minutes of flight. Its weight is full when
 /// no time is left, and 0 afterwards: a late order must not make others late.
-pub const DEADLINE_AHEAD_MIN: f64 = 60.0;
+const DEADLINE_AHEAD_MIN: f64 = 60.0;
 
 /// How much more weight an order needs to preempt another. With less, the matching might give the charged drone to the other again.
 pub(crate) const PREEMPTION_MARGIN: f64 = 0.25;

@@ -1,16 +1,16 @@
 //! The steps of a round, one folder each. [`Engine::round`](crate::engine::Engine::round) lists them in order.
 //!
 //! A `rule.rs` decides, without I/O or clock. The `mod.rs` beside it has the step's own state, and applies the decisions through the
-//! shared [`State`](crate::state::State).
+//! shared `State`. The benchmark `plan` measures the rules of the public steps.
 
 pub(crate) mod advance;
 pub(crate) mod assign;
-pub(crate) mod charge;
+pub mod charge;
 pub(crate) mod control;
 pub(crate) mod evict;
 pub(crate) mod faults;
 pub(crate) mod missions;
-pub(crate) mod outlook;
+pub mod outlook;
 pub(crate) mod reconcile;
 pub(crate) mod refresh;
 pub(crate) mod reposition;

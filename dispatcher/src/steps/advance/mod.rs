@@ -1,6 +1,6 @@
 //! Records take-offs, pick-ups and deliveries.
 
-pub mod rule;
+pub(crate) mod rule;
 
 use domain::delivery::{Delivery, DeliveryStatus};
 use domain::drone::Drone;

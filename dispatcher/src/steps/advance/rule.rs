@@ -11,7 +11,7 @@ use domain::parcel::ParcelState;
 
 /// [`step`] for the position and the confirmations of `drone`.
 #[must_use]
-pub fn step_of(
+pub(crate) fn step_of(
     delivery: &Delivery,
     drone: &Drone,
     moved: bool,
@@ -32,7 +32,7 @@ pub fn step_of(
 /// The record of `delivery` now that its drone is at `pos`, and what happened on the way; `None` when nothing did.
 /// `moved` says whether the drone has moved since it took the order.
 #[must_use]
-pub fn step(
+pub(crate) fn step(
     delivery: &Delivery,
     pos: Point,
     moved: bool,

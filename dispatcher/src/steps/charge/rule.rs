@@ -24,7 +24,7 @@ use crate::chargers::Chargers;
 use crate::fleet::{Change, DroneChange};
 use crate::low_battery::must_charge;
 use crate::policy::{Plan, Snapshot};
-pub use crate::reach::{can_carry_on, is_within_reach};
+use crate::reach::can_carry_on;
 use crate::rules::Rules;
 
 /// Most changes per round that can wait: the starts and ends of top-ups, and missed orders.
@@ -175,9 +175,10 @@ mod tests {
     use domain::drone::Drone;
     use domain::geo::Point;
 
-    use super::{is_within_reach, plan};
+    use super::plan;
     use crate::fleet::{Change, DroneChange};
     use crate::policy::{Assignment, Plan, Policy, Promise};
+    use crate::reach::is_within_reach;
     use crate::testing::{drone, order, rules, snapshot, zones};
 
     const CENTER: Point = Point::new(41.89, 12.485);

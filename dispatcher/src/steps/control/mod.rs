@@ -4,7 +4,7 @@
 //! dispatcher that has not read it yet can still assign an order. Such an order is never flown: each round reads the stop after the
 //! orders, and takes the order back instead of advancing it.
 
-pub mod rule;
+pub(crate) mod rule;
 
 use std::collections::{BTreeSet, HashMap};
 

@@ -12,12 +12,12 @@ use domain::zones::ZonesConfig;
 
 use crate::fleet::{Change, DroneChange};
 use crate::limits::OUTLOOK_ORDERS_MAX;
-pub use crate::reach::home_of;
+use crate::reach::home_of;
 use crate::rules::Rules;
 
 /// The next change of a withheld drone, if it needs one.
 #[must_use]
-pub fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> Option<DroneChange> {
+pub(crate) fn plan(drone: &Drone, zones: &ZonesConfig, rules: &Rules) -> Option<DroneChange> {
     let full_after_pct = rules.full_after_pct;
     let recall = drone.recall;
     let may_go = |at: &Point| drone.pos.is_at_charge(*at) || !drone.is_grounded(zones);
@@ -45,7 +45,7 @@ pub(crate) fn stopped() -> Outlook {
 
 /// The outlook of the first waiting orders while the whole fleet is out of service, by id. Customers read it, so it omits the operator's reason.
 #[must_use]
-pub fn outlooks_while_stopped(pending: &[&Delivery]) -> HashMap<String, Outlook> {
+pub(crate) fn outlooks_while_stopped(pending: &[&Delivery]) -> HashMap<String, Outlook> {
     let first = pending.iter().take(OUTLOOK_ORDERS_MAX);
     first.map(|order| (order.id.clone(), stopped())).collect()
 }

@@ -13,6 +13,7 @@ use kv_client::{KvError, Swap, Versioned, op};
 use crate::fleet::{Change, DroneChange};
 use crate::limits::CAS_ATTEMPTS;
 use crate::policy::is_at_pickup;
+use crate::reach::home_of;
 use crate::silence::{is_swapping_battery, may_be_silent};
 use crate::state::State;
 use crate::state::invalid::InvalidDrone;
@@ -133,7 +134,7 @@ pub(crate) async fn relieve_faulty(state: &mut State) -> Result<(), KvError> {
         let may_hover = !drone.landed().unwrap_or(drone.at_charge);
         let change = Change::Withdraw {
             delivery_id: order.id.clone(),
-            home: control::rule::home_of(drone, zones, rules).filter(|_| may_hover),
+            home: home_of(drone, zones, rules).filter(|_| may_hover),
         };
         DroneChange::new(drone, change, "it has a fault")
     });

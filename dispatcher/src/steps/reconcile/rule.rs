@@ -89,7 +89,7 @@ pub(super) fn keeps_parcel_of(drone: &Drone, delivery: &Delivery) -> bool {
     !is_elsewhere && delivery.is_on_board() && drone.condition().is_interrupted()
 }
 
-/// The drone resumes the delivery if its battery is enough. Otherwise it must charge first, which [`crate::charging::with_parcels`] arranges. If
+/// The drone resumes the delivery if its battery is enough. Otherwise it must charge first, which [`crate::steps::charge::rule::with_parcels`] arranges. If
 /// even a full battery at its charge point is not enough, the delivery fails.
 fn resume_or_fail(drone: &Drone, delivery: &Delivery, zones: &ZonesConfig, rules: &Rules) -> Repair {
     if can_carry_on(drone, delivery.destination, zones, rules) {

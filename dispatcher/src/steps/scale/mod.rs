@@ -1,6 +1,6 @@
 //! Sizes the active fleet: wakes parked drones at once, and retires a surplus after a delay.
 
-pub mod rule;
+pub(crate) mod rule;
 
 use domain::drone::{Drone, DroneStatus};
 use kv_client::KvError;

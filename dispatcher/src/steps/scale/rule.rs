@@ -23,20 +23,20 @@ use crate::rules::{Autoscale, Rules};
 
 /// The counts of drones and orders of one class.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct ClassCount {
+pub(crate) struct ClassCount {
     /// Drones of the class that are not lost.
-    pub fleet: usize,
+    pub(crate) fleet: usize,
     /// Of these, idle, busy or charging.
-    pub active: usize,
+    pub(crate) active: usize,
     /// Of these, busy.
-    pub busy: usize,
+    pub(crate) busy: usize,
     /// Waiting orders of the class.
-    pub pending: usize,
+    pub(crate) pending: usize,
 }
 
 /// How many active drones each class should have.
 #[must_use]
-pub fn targets(classes: &BTreeMap<DroneType, ClassCount>, scale: Autoscale) -> BTreeMap<DroneType, usize> {
+pub(crate) fn targets(classes: &BTreeMap<DroneType, ClassCount>, scale: Autoscale) -> BTreeMap<DroneType, usize> {
     let pending: usize = classes.values().map(|class| class.pending).sum();
     let total = wanted(pending, scale.scale_ratio).max(scale.base_active).min(scale.pool_max);
     let mut targets: BTreeMap<DroneType, usize> = classes.keys().map(|kind| (*kind, 0)).cold_collect();
@@ -101,7 +101,7 @@ fn to_f64(count: usize) -> f64 {
 
 /// Counts the drones of each class. `pending` has the waiting orders per class.
 #[must_use]
-pub fn count(drones: &[&Drone], pending: &BTreeMap<DroneType, usize>) -> BTreeMap<DroneType, ClassCount> {
+pub(crate) fn count(drones: &[&Drone], pending: &BTreeMap<DroneType, usize>) -> BTreeMap<DroneType, ClassCount> {
     let mut classes: BTreeMap<DroneType, ClassCount> = DroneType::ALL.map(|kind| (kind, ClassCount::default())).into();
     for drone in drones.iter().filter(|drone| !drone.stranded) {
         let class = classes.entry(drone.kind).or_default();
@@ -118,7 +118,7 @@ pub fn count(drones: &[&Drone], pending: &BTreeMap<DroneType, usize>) -> BTreeMa
 
 /// The drones to wake.
 #[must_use]
-pub fn plan_wake(drones: &[&Drone], pending: &BTreeMap<DroneType, usize>, scale: Autoscale) -> Vec<DroneChange> {
+pub(crate) fn plan_wake(drones: &[&Drone], pending: &BTreeMap<DroneType, usize>, scale: Autoscale) -> Vec<DroneChange> {
     let classes = count(drones, pending);
     let targets = targets(&classes, scale);
     let mut changes = Vec::new();
@@ -178,7 +178,11 @@ pub(super) fn wake_for_orders<'a>(
 
 /// The drones to retire. The caller makes sure that the surplus has lasted a while.
 #[must_use]
-pub fn plan_retire(drones: &[&Drone], pending: &BTreeMap<DroneType, usize>, scale: Autoscale) -> Vec<DroneChange> {
+pub(crate) fn plan_retire(
+    drones: &[&Drone],
+    pending: &BTreeMap<DroneType, usize>,
+    scale: Autoscale,
+) -> Vec<DroneChange> {
     let classes = count(drones, pending);
     let targets = targets(&classes, scale);
     let mut changes = Vec::new();

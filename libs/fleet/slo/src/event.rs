@@ -4,11 +4,11 @@ use crate::line::Tenths;
 
 /// An event of an objective.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Event {
+pub(crate) struct Event {
     /// Its time in Unix milliseconds. An event without a time counts in every window.
-    pub at_ms: Option<u64>,
+    pub(crate) at_ms: Option<u64>,
     /// How long it took, if that is known.
-    pub took: Option<Tenths>,
+    pub(crate) took: Option<Tenths>,
     /// Whether it met the objective.
-    pub good: bool,
+    pub(crate) good: bool,
 }

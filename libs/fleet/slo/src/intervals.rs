@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::Serialize;
+use text::time;
 
 use crate::histogram::{Histogram, Sparse};
 use crate::line::{Line, Request, TOO_MANY_REQUESTS, Tenths, is_damaged};
 use crate::log::{Log, Unreadable};
 use crate::spec::{Objective, Of};
 use crate::statuses::{Basis, selects};
-use crate::time;
 
 /// Maximum number of past intervals that stay open for lines out of order, as those of several files or containers are.
 const OPEN_INTERVALS_MAX: usize = 1_024;
@@ -416,7 +416,7 @@ mod tests {
     }
 
     fn feed_at(intervals: &mut Intervals, sec: u64) {
-        let time = crate::time::show(sec * 1_000);
+        let time = text::time::show(sec * 1_000);
         intervals.feed(format!("lb-1  | {time} [access] GET /a 200 1.0ms\n").as_bytes());
     }
 

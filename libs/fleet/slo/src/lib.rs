@@ -32,5 +32,4 @@ pub use load::LoadError;
 pub use orders::Order;
 pub use report::{Report, Verdict};
 pub use spec::{Spec, SpecError};
-pub use text::time;
 pub use tracker::Tracker;

@@ -11,8 +11,9 @@
 //! tenth of a microsecond per line.
 
 use memchr::{memchr, memchr2, memmem, memrchr};
+use text::time;
 
-use crate::{prefix, time};
+use crate::prefix;
 
 /// Tenths of a millisecond, the unit in lb's log.
 pub type Tenths = u32;

@@ -10,10 +10,10 @@ use std::fmt;
 use anstream::adapter::strip_bytes;
 use memchr::memchr;
 use serde::Deserialize;
+use text::time;
 
 use crate::line::{Line, Request, read};
 use crate::lines::Lines;
-use crate::time;
 
 /// The first byte of colour codes.
 const ESCAPE: u8 = 0x1b;

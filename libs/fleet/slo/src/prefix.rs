@@ -6,7 +6,7 @@
 //! 2025-11-21T05:59:25+0000 host lb[123]: …      journalctl -o short-iso; other collectors have their own
 //! ```
 
-use crate::time;
+use text::time;
 
 /// Removes a container's name and Docker's time. Returns that time, in Unix milliseconds, and the rest.
 pub(crate) fn strip(line: &[u8]) -> (Option<u64>, &[u8]) {

@@ -3,10 +3,10 @@
 use std::fmt::Write as _;
 
 use serde::Serialize;
+use text::time;
 
 use crate::spec::{Objective, Of, Spec, per_million};
 use crate::statuses::Basis;
-use crate::time;
 use crate::tracker::{Count, LineCounts, OpenOrders, Series, Tracker};
 
 /// Whether an objective is met.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-pub use crate::event::Event;
+use crate::event::Event;
 use crate::histogram::{Histogram, Sparse};
 use crate::line::{Line, Request, TOO_MANY_REQUESTS, is_damaged, is_rejection};
 use crate::log::{Log, Unreadable};

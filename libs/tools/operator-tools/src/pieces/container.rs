@@ -14,7 +14,7 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, ensure};
 use service::clock::system_clock;
 use slo::lines::Lines;
-use slo::time::rfc3339;
+use text::time::rfc3339;
 
 use super::{PIECE_BYTES, PieceSender, copy};
 use crate::compose;
