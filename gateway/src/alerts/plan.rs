@@ -129,7 +129,9 @@ impl Findings {
         for fault in state.faults.list().filter(|_| !is_lost && !state.is_out_by_itself()) {
             let delivery_id = match fault {
                 Fault::OldParcel(id) => Some(id.to_owned()),
-                _ => state.current_delivery.clone().or_else(|| state.interrupted_delivery.clone()),
+                Fault::NotMoving | Fault::NotCharging(_) => {
+                    state.current_delivery.clone().or_else(|| state.interrupted_delivery.clone())
+                }
             };
             let alert = Alert {
                 delivery_id,

@@ -53,7 +53,7 @@ pub(crate) fn interrupted(drone: &Drone) -> Option<Outlook> {
         (Action::ChargeFirst, Reason::LowBattery) => "its drone has to charge first",
         (_, Reason::LowBattery) => "its drone cannot reach a charger",
         (_, Reason::OutOfService) => "its drone is out of service",
-        _ => return Some(without_way()),
+        (_, Reason::NoFlyZone | Reason::NoRoute | Reason::OutOfRange) => return Some(without_way()),
     };
     Some(without_times(why))
 }

@@ -103,7 +103,7 @@ fn table(view: &View, width: usize, rows: usize) -> Vec<Line> {
         let (emphasis, mark) = match row.severity {
             _ if index == cursor => (Emphasis::Cursor, '>'),
             Some(Severity::Critical) => (Emphasis::Alarm, ' '),
-            Some(_) => (Emphasis::Warning, ' '),
+            Some(Severity::Warning) => (Emphasis::Warning, ' '),
             None => (Emphasis::Plain, ' '),
         };
         lines.push((emphasis, line(mark, &row.cells)));
