@@ -13,8 +13,8 @@ use lru::LruCache;
 use serde_json::{Map, Value};
 use tokio::sync::Semaphore;
 
-use crate::model::bodies::Submission;
 use crate::model::schema::{Budget, Schema};
+use crate::model::with_terms::Submission;
 use crate::store::data_types;
 use crate::tenant_cache::TenantCache;
 

@@ -5,8 +5,8 @@ use api_common::checks::period;
 use axum::extract::State;
 use distributor_api::audit::{AuditLog, AuditQuery};
 use distributor_api::distribution::{
-    AttemptList, BatchDetails, Cancelled, DistributionList, DistributionQuery, DistributionStatus, DistributionTotals,
-    HOURS_DEFAULT, HOURS_MAX, Replayed, Stats, StatsQuery,
+    AttemptList, BatchDetails, Cancelled, DistributionDetails, DistributionList, DistributionQuery, DistributionStatus,
+    DistributionTotals, HOURS_DEFAULT, HOURS_MAX, Replayed, Stats, StatsQuery,
 };
 use distributor_api::{BatchId, DistributionId};
 use error::Error;
@@ -15,8 +15,8 @@ use service::http::route::{get, post};
 use service::http::{Effect, Json, Path, Query, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
-use crate::model::bodies::{Annotations, Status};
 use crate::model::lists::{Kind, Selection};
+use crate::model::messages::terms::Terms;
 use crate::model::page::Page;
 use crate::model::tenants::caller::Caller;
 use crate::operations::control::{self, Replay};
@@ -108,16 +108,20 @@ async fn batch_status(State(app): AppState, caller: Caller, Path(id): Path<Batch
     Ok(Json(details.await?))
 }
 
-async fn status(State(app): AppState, caller: Caller, Path(id): Path<DistributionId>) -> Result<Json<Status>> {
+async fn status(
+    State(app): AppState,
+    caller: Caller,
+    Path(id): Path<DistributionId>,
+) -> Result<Json<DistributionDetails>> {
     let details = app.storage.read(move |cx| {
         let distribution = distributions::get(cx.tx, &caller.tenant, caller.creator, &id)?;
         let deliveries = listings::deliveries(cx.tx, &distribution.id, cx.now)?;
         // A customer sees the status of a file that staff have sent to it, but not their notes.
         if caller.creator.is_customer() {
-            return Ok(distribution.details(deliveries, Annotations::default()));
+            return Ok(distribution.details(deliveries, Terms::default()));
         }
         let terms = distributions::terms(cx.tx, cx.vault, &distribution.id)?;
-        Ok(distribution.details(deliveries, terms.into()))
+        Ok(distribution.details(deliveries, terms))
     });
     Ok(Json(details.await?))
 }

@@ -6,13 +6,12 @@ use std::collections::BTreeMap;
 
 use api_common::{nearest, restriction};
 use axum::extract::{FromRequest, Request};
+use distributor_api::metadata::Metadata;
 use schemars::JsonSchema;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 use service::http::route::{Input, Route};
 use service::http::{ApiError, Json, Warnings};
-
-use crate::model::messages::metadata::Metadata;
 
 /// A field or parameter without which a request does more.
 #[derive(Debug, Clone, Copy)]
@@ -109,15 +108,15 @@ pub(super) const OLD_SECRET_VALID_SEC: LimitingField = LimitingField {
 
 /// The body of a request that takes terms. It has no misspelt or misplaced `expires_at`.
 #[derive(Debug)]
-pub(super) struct WithTerms<T>(pub(super) T);
+pub(super) struct JsonWithTerms<T>(pub(super) T);
 
-impl<T: JsonSchema> Input for WithTerms<T> {
+impl<T: JsonSchema> Input for JsonWithTerms<T> {
     fn describe<S>(route: Route<S>) -> Route<S> {
         Json::<T>::describe(route)
     }
 }
 
-impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequest<S> for WithTerms<T> {
+impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequest<S> for JsonWithTerms<T> {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {

@@ -7,9 +7,9 @@ use cold::ColdCollect;
 use distributor_api::{Creator, LABEL_MAX};
 use service::http::Warnings;
 
-use crate::model::bodies::Submission;
 use crate::model::events::event::matches;
 use crate::model::events::event_types::{self, BuiltIn, Reach};
+use crate::model::with_terms::Submission;
 
 /// Most types of a batch that are compared with all registered ones.
 const NEAR_TYPES_MAX: usize = 10;

@@ -1,7 +1,7 @@
 //! `/distribution/export` and `/distribution/erase`
 
 use axum::extract::State;
-use distributor_api::privacy::{Erased, Person};
+use distributor_api::privacy::{Erased, Export, Person};
 use error::Error;
 use schemars::{JsonSchema, Schema};
 use service::auth::Right;
@@ -9,7 +9,6 @@ use service::http::route::post;
 use service::http::{ApiError, Effect, Json, detached};
 
 use super::app::{AppRoute, AppState, Result};
-use crate::model::bodies::Export;
 use crate::model::messages::submission::check_person;
 use crate::model::tenants::caller::Caller;
 use crate::operations::{Storage, privacy};

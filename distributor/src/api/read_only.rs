@@ -5,8 +5,10 @@ use std::sync::LazyLock;
 
 use api_common::field_names;
 use axum::extract::{FromRequest, Request};
+use distributor_api::change::{RuleChange, SubscriptionChange};
 use distributor_api::destination::{DestinationChange, DestinationSummary};
 use distributor_api::event_type::DataTypeChange;
+use distributor_api::rule::Rule;
 use distributor_api::tenant::TenantChange;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::{DeserializeOwned, Visitor};
@@ -16,7 +18,6 @@ use service::http::route::{Input, Route};
 use service::http::{ApiError, Json, Warnings};
 
 use super::options;
-use crate::model::bodies::{Rule, RuleChange, SubscriptionChange};
 use crate::model::destinations::edit::DestinationEdit;
 
 type Names = &'static [&'static str];

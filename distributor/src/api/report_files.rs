@@ -16,13 +16,13 @@ use service::http::route::{get, post};
 use service::http::{ApiError, Effect, Json, Path, Routes, Warnings};
 
 use super::app::{App, AppState, Result};
-use super::misspelt::{self, WithTerms};
+use super::misspelt::{self, JsonWithTerms};
 use super::submit::check_tenant_id;
-use crate::model::bodies::ReportFile;
 use crate::model::messages::submission::Idempotency;
 use crate::model::reports::report_file::{BINARY_TYPE, File, download_url};
 use crate::model::stored::new_id;
 use crate::model::tenants::caller::Caller;
+use crate::model::with_terms::ReportFile;
 use crate::operations;
 use crate::store::deliveries;
 
@@ -58,7 +58,7 @@ async fn submit(
     caller: Caller,
     warnings: Warnings,
     headers: HeaderMap,
-    WithTerms(mut request): WithTerms<ReportFile>,
+    JsonWithTerms(mut request): JsonWithTerms<ReportFile>,
 ) -> Result<(StatusCode, Json<AcceptedFile>)> {
     app.require_room()?;
     let is_published = request.subscription_id.is_none() && request.destinations.is_none();
@@ -66,8 +66,8 @@ async fn submit(
         misspelt::DESTINATIONS.reject(&warnings)?;
         misspelt::SUBSCRIPTION.reject(&warnings)?;
     }
-    misspelt::check_metadata("", &request.added.metadata, &warnings)?;
-    check_tenant_id(&principal, request.added.tenant_id.as_deref())?;
+    misspelt::check_metadata("", &request.terms.metadata, &warnings)?;
+    check_tenant_id(&principal, request.terms.tenant_id.as_deref())?;
     let file = File::submitted(&request, &app.channels)?;
     if file.bytes.len() > FILE_MAX_BYTES {
         let size = file.bytes.len();

@@ -9,7 +9,7 @@ use distributor_api::DeliveryId;
 use distributor_api::audit::AuditAction;
 use distributor_api::rule::Listed;
 use distributor_api::submission::Acceptance;
-use distributor_api::subscription::{AcceptedReport, ReportDelivery, ReportType};
+use distributor_api::subscription::{AcceptedReport, ReportDelivery, ReportType, Subscription};
 use error::Error;
 use http::StatusCode;
 use jiff::tz::TimeZone;
@@ -18,9 +18,8 @@ use service::http::route::{get, post};
 use service::http::{Accepted, Effect, Json, Path, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
-use super::misspelt::{self, WithTerms};
+use super::misspelt::{self, JsonWithTerms};
 use super::warnings;
-use crate::model::bodies::{ReportRequest, Subscription};
 use crate::model::messages::submission::check_terms;
 use crate::model::reports::due::DAY;
 use crate::model::reports::period::month_or_day;
@@ -28,6 +27,7 @@ use crate::model::reports::schedule::time_zone;
 use crate::model::routing::subscription;
 use crate::model::stored::new_id;
 use crate::model::tenants::caller::Caller;
+use crate::model::with_terms::ReportRequest;
 use crate::operations::configure::save_subscription;
 use crate::operations::submit::review_terms;
 use crate::operations::{addresses, reports};
@@ -95,7 +95,7 @@ async fn deliver(
     State(app): AppState,
     caller: Caller,
     warnings: Warnings,
-    WithTerms(ReportRequest { released: request, added: terms }): WithTerms<ReportRequest>,
+    JsonWithTerms(ReportRequest { body: request, terms }): JsonWithTerms<ReportRequest>,
 ) -> Result<Accepted<AcceptedReport>> {
     app.require_room()?;
     misspelt::check_metadata("", &terms.metadata, &warnings)?;

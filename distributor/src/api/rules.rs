@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use distributor_api::audit::AuditAction;
+use distributor_api::change::RuleChange;
 use distributor_api::ownership::{ListQuery, TenantQuery};
-use distributor_api::rule::Listed;
+use distributor_api::rule::{Listed, Rule, RuleList};
 use service::auth::Right;
 use service::http::route::{delete, get, patch, post, put};
 use service::http::{Created, Effect, Json, Path, Query, Warnings};
@@ -13,7 +14,6 @@ use service::http::{Created, Effect, Json, Path, Query, Warnings};
 use super::app::{AppRoute, AppState, Result};
 use super::read_only::WithReadOnly;
 use super::{misspelt, warnings};
-use crate::model::bodies::{Rule, RuleChange, RuleList};
 use crate::model::tenants::caller::Caller;
 use crate::model::tenants::ownership::{Selection, readable_tenant};
 use crate::operations::change::change_rule;

@@ -10,12 +10,12 @@ use service::http::route::post;
 use service::http::{Effect, Json, Warnings};
 
 use super::app::{AppRoute, AppState, Result};
-use super::misspelt::{self, WithTerms};
+use super::misspelt::{self, JsonWithTerms};
 use super::{patterns, warnings};
-use crate::model::bodies::{Batch, Submission};
 use crate::model::messages::submission::{self, Idempotency};
 use crate::model::stored::new_id;
 use crate::model::tenants::caller::Caller;
+use crate::model::with_terms::{Batch, Submission};
 use crate::operations;
 use crate::operations::submit::{Submitted, SubmittedBatch};
 
@@ -45,7 +45,7 @@ async fn submit(
     caller: Caller,
     warnings: Warnings,
     headers: HeaderMap,
-    WithTerms(mut submission): WithTerms<Submission>,
+    JsonWithTerms(mut submission): JsonWithTerms<Submission>,
 ) -> Result<(StatusCode, Json<AcceptedSubmission>)> {
     app.require_room()?;
     take_key(&headers, &mut submission.options.idempotency_key)?;
@@ -55,7 +55,7 @@ async fn submit(
     }
     submission::check(&submission, &app.channels)?;
     warnings::of_submission("", &submission, &warnings);
-    misspelt::check_metadata("", &submission.added.metadata, &warnings)?;
+    misspelt::check_metadata("", &submission.terms.metadata, &warnings)?;
     check_tenant_id(&principal, submission.tenant_id.as_deref())?;
     app.warn_of_targets(&warnings, &caller, submission.targets()).await;
     let mut idempotency = Idempotency::of_submission(&submission);
@@ -64,10 +64,10 @@ async fn submit(
     let validity = app.validation.check(&caller.tenant, submissions, |_| "payload".to_owned()).await;
     // The transaction is retried if the commit's reply is lost. The key lets the retry find the first result.
     idempotency.key.get_or_insert_with(new_id);
-    let callback_registered = submission.options.callback_url.is_some() || submission.added.callback_url.is_some();
+    let callback_registered = submission.options.callback_url.is_some() || submission.terms.callback_url.is_some();
     let submitted = if let Err(invalid) = validity {
         // What was accepted before its schema changed must not look rejected.
-        let earlier = app.storage.read(move |cx| Submitted::find(cx, &caller, &idempotency, &submission.added));
+        let earlier = app.storage.read(move |cx| Submitted::find(cx, &caller, &idempotency, &submission.terms));
         earlier.await?.ok_or(invalid)?
     } else {
         app.storage.write(move |cx| operations::submit::submit(cx, &caller, &submission, &idempotency)).await?
@@ -93,7 +93,7 @@ async fn submit_batch(
     caller: Caller,
     warnings: Warnings,
     headers: HeaderMap,
-    WithTerms(mut batch): WithTerms<Batch>,
+    JsonWithTerms(mut batch): JsonWithTerms<Batch>,
 ) -> Result<(StatusCode, Json<AcceptedBatch>)> {
     app.require_room()?;
     take_key(&headers, &mut batch.options.idempotency_key)?;
@@ -105,7 +105,7 @@ async fn submit_batch(
     for (index, submission) in batch.distributions.iter().enumerate() {
         let prefix = format!("distributions[{index}].");
         warnings::of_submission(&prefix, submission, &warnings);
-        misspelt::check_metadata(&prefix, &submission.added.metadata, &warnings)?;
+        misspelt::check_metadata(&prefix, &submission.terms.metadata, &warnings)?;
         check_tenant_id(&principal, submission.tenant_id.as_deref())?;
     }
     let targets: Vec<_> = batch.distributions.iter().flat_map(|item| item.targets()).cloned().collect();

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use axum::extract::State;
+use distributor_api::change::SubscriptionChange;
 use distributor_api::ownership::{ListQuery, TenantQuery};
 use distributor_api::rule::Listed;
+use distributor_api::subscription::{Subscription, SubscriptionList};
 use service::auth::Right;
 use service::http::route::{delete, get, patch};
 use service::http::{Effect, Json, Path, Query, Warnings};
@@ -12,7 +14,6 @@ use service::http::{Effect, Json, Path, Query, Warnings};
 use super::app::{AppRoute, AppState, Result};
 use super::read_only::WithReadOnly;
 use super::{misspelt, warnings};
-use crate::model::bodies::{Subscription, SubscriptionChange, SubscriptionList};
 use crate::model::tenants::caller::Caller;
 use crate::model::tenants::ownership::{Selection, readable_tenant};
 use crate::operations::addresses;
@@ -72,7 +73,7 @@ async fn change(
     });
     let (stored, shown) = changed.await?;
     warnings::of_subscription(&stored.spec, stored.creator, now, &data_types, &warnings);
-    let name = stored.spec.released.subscription_id;
+    let name = stored.spec.subscription_id;
     app.warn(&warnings, move |cx| addresses::warnings_of_subscription(cx, &reader, &name)).await;
     Ok(Json(shown))
 }

@@ -5,16 +5,17 @@ use std::collections::BTreeMap;
 use clock::Timestamp;
 use distributor_api::Creator;
 use distributor_api::destination::Protocol;
+use distributor_api::rule::Rule;
 use distributor_api::subscription::{Channel, Format, ReportType, Subscription, SubscriptionType};
 use service::http::Warnings;
 
 use super::options::{self, has_double_braces};
 use super::patterns::{self, Events};
-use crate::model::bodies::{Rule, Submission};
 use crate::model::destinations::configuration::Configuration;
 use crate::model::destinations::destination::Destination;
 use crate::model::messages::submission::configuration_of;
 use crate::model::routing::subscription::{ChannelAddress, address, address_field, schedule};
+use crate::model::with_terms::Submission;
 
 /// Here and below, `registered` are the names of the tenant's data types.
 pub(super) fn of_destination(
@@ -98,12 +99,12 @@ fn of_field_mapping(renamed: &BTreeMap<String, String>, warnings: &Warnings) {
 
 /// `prefix` comes before the names of the fields.
 pub(super) fn of_submission(prefix: &str, submission: &Submission, warnings: &Warnings) {
-    if submission.destinations.as_ref().is_some_and(Vec::is_empty) && !submission.added.is_only_for_subscriptions() {
+    if submission.destinations.as_ref().is_some_and(Vec::is_empty) && !submission.terms.is_only_for_subscriptions() {
         warnings.add(format!(
                 "{prefix}destinations is empty, which means everybody who wants this data_type; leave it out if that is meant"
             ));
     }
-    let (options, terms) = (&submission.options, &submission.added);
+    let (options, terms) = (&submission.options, &submission.terms);
     for (field, differs) in [
         ("callback_url", options.callback_url.iter().zip(&terms.callback_url).any(|(one, other)| one != other)),
         ("max_retries", options.max_retries.zip(terms.max_retries).is_some_and(|(one, other)| one != other)),
@@ -132,7 +133,7 @@ pub(super) fn of_submission(prefix: &str, submission: &Submission, warnings: &Wa
 }
 
 pub(super) fn of_rule(rule: &Rule, owner: &str, registered: &[String], warnings: &Warnings) {
-    if let Some(label) = rule.added.tenant_id.as_ref().filter(|label| *label != owner) {
+    if let Some(label) = rule.tenant_id.as_ref().filter(|label| *label != owner) {
         warnings.add(format!(
             "tenant_id: {label:?} is not the key's tenant, so the rule matches only submissions with that label in an open installation"
         ));
@@ -150,7 +151,7 @@ pub(super) fn of_rule(rule: &Rule, owner: &str, registered: &[String], warnings:
         warnings.add("actions: with drop, the other actions have no effect");
     }
     if rule.enabled
-        && rule.added.tenant_id.as_ref().is_none_or(|label| label == owner)
+        && rule.tenant_id.as_ref().is_none_or(|label| label == owner)
         && conditions.events.is_empty()
         && conditions.when.is_none()
     {

@@ -2,14 +2,15 @@
 
 use distributor_api::DestinationId;
 use distributor_api::audit::{AuditAction, AuditDetails};
+use distributor_api::change::{RuleChange, SubscriptionChange};
 use distributor_api::destination::DestinationStatus;
+use distributor_api::rule::Rule;
 use error::{Error, Result};
 use jobs::queue;
 
 use super::configure::{save_destination, save_subscription};
 use super::context::Context;
 use super::references::{follow_rename, lock_named};
-use crate::model::bodies::{Rule, RuleChange, SubscriptionChange};
 use crate::model::destinations::configuration::EndpointCheck;
 use crate::model::destinations::destination::Destination;
 use crate::model::destinations::edit::DestinationEdit;

@@ -10,11 +10,11 @@ use error::Result;
 use super::callbacks::{BATCH_COMPLETED, DISTRIBUTION_COMPLETED};
 use super::context::Context;
 use super::routing::Router;
-use crate::model::bodies::Annotations;
 use crate::model::destinations::configuration::Configuration;
 use crate::model::destinations::transform::without_quotes;
 use crate::model::events::event::{Event, REPORT_DISTRIBUTED};
 use crate::model::messages::distribution::{NewDistribution, Receiver, status_of};
+use crate::model::messages::terms::Terms;
 use crate::model::reports::report::{EventRouting, ReportData, ReportDistributed, ReportMetadata, SOURCE_SERVICE};
 use crate::model::reports::report_file::ANY_SUBSCRIPTION;
 use crate::model::secrets::vault::SealedText;
@@ -58,7 +58,7 @@ fn notify(cx: &mut Context<'_>, id: &DistributionId, status: DistributionStatus,
         for error in deliveries.iter_mut().filter_map(|delivery| delivery.error_message.as_mut()) {
             *error = without_quotes(error).to_owned();
         }
-        let payload = payload_json(&distribution.details(deliveries, Annotations::default()))?;
+        let payload = payload_json(&distribution.details(deliveries, Terms::default()))?;
         // A file belongs to the customer who gets it, but its callback to the staff who sent it.
         let creator = if watchers.subscription_id.is_some() { Creator::Staff } else { watchers.creator };
         let event = Event::new(DISTRIBUTION_COMPLETED, cx.now, &payload, creator, &watchers.chain);

@@ -1,6 +1,8 @@
 //! Stores destinations, rules and subscriptions, with their jobs and their entries in the audit log.
 
 use distributor_api::audit::{AuditAction, AuditDetails};
+use distributor_api::rule::Rule;
+use distributor_api::subscription::Subscription;
 use distributor_api::{Creator, DestinationId};
 use error::{Error, Result};
 use jobs::{NEVER, NewTask, Priority, queue};
@@ -8,7 +10,6 @@ use jobs::{NEVER, NewTask, Priority, queue};
 use super::context::Context;
 use super::notices;
 use super::references::lock_named;
-use crate::model::bodies::{Rule, Subscription};
 use crate::model::destinations::configuration::EndpointCheck;
 use crate::model::destinations::destination::Destination;
 use crate::model::events::generation::Generation;

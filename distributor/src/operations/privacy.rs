@@ -2,14 +2,12 @@
 
 use api_common::TenantId;
 use distributor_api::audit::{AuditAction, AuditDetails};
-use distributor_api::privacy::{ExportedDistribution, Person};
+use distributor_api::privacy::{Export, ExportedDistribution, Person};
 use error::Result;
 use expr::Json;
 
 use super::completion::refresh;
 use super::context::Context;
-use crate::model::bodies::Export;
-use crate::model::extended::Extended;
 use crate::store::audit::Resource;
 use crate::store::{distributions, lists, privacy};
 
@@ -32,17 +30,19 @@ pub(crate) fn export(cx: &mut Context<'_>, owner: &TenantId, person: &Person) ->
         let input = content.as_mut().and_then(|content| content.rule_input.take());
         let input = input.map(|input| cx.vault.open_json(input)).transpose()?;
         let payload = content.map(|content| cx.vault.open_payload(content.payload)).transpose()?;
-        bytes += payload.as_ref().map_or(0, String::len) + input.as_ref().map_or(0, |input| input.data.len());
+        bytes += payload.as_ref().map_or_default(String::len) + input.as_ref().map_or_default(|input| input.data.len());
         let terms = distributions::terms(cx.tx, cx.vault, &mention.id)?;
         bytes += terms.metadata.size_bytes();
-        let released = ExportedDistribution {
+        exported.push(ExportedDistribution {
             distribution_id: mention.id,
             data_type: mention.data_type,
             submitted_at: mention.created_at,
             payload: payload.map_or(Json::Null, parsed),
             rule_input: input.map(|input| parsed(input.data)),
-        };
-        exported.push(Extended { released, added: terms.into() });
+            submitted_id: terms.distribution_id,
+            portfolio_id: terms.portfolio_id,
+            metadata: terms.metadata,
+        });
     }
     let last = exported.last().filter(|_| exported.len() < found);
     Ok(Export {

@@ -8,7 +8,6 @@ use super::completion::refresh;
 use super::context::Context;
 use super::routing::Router;
 use super::submit::{self, Submitted};
-use crate::model::bodies::ReportFile;
 use crate::model::events::event::Event;
 use crate::model::messages::distribution::NewDistribution;
 use crate::model::messages::gate::{Candidate, Exit};
@@ -17,6 +16,7 @@ use crate::model::messages::submission::Idempotency;
 use crate::model::reports::report_file::{ANY_SUBSCRIPTION, Description, File};
 use crate::model::stored::{new_id, payload_json};
 use crate::model::tenants::caller::Caller;
+use crate::model::with_terms::ReportFile;
 use crate::store::{distributions, report_files, streams};
 
 pub(crate) fn submit(
@@ -26,7 +26,7 @@ pub(crate) fn submit(
     file: &File,
     idempotency: &Idempotency,
 ) -> Result<Submitted> {
-    let (id, owner, terms) = (new_id(), &caller.tenant, &request.added);
+    let (id, owner, terms) = (new_id(), &caller.tenant, &request.terms);
     if let Some(earlier) = Submitted::find(cx, caller, idempotency, terms)? {
         return Ok(earlier);
     }

@@ -12,7 +12,6 @@ use error::{Error, Result};
 use super::completion::{advance_batches, refresh, refresh_alone};
 use super::context::Context;
 use super::routing::Router;
-use crate::model::bodies::{Batch, Submission};
 use crate::model::events::event::Event;
 use crate::model::messages::distribution::NewDistribution;
 use crate::model::messages::submission::{Idempotency, in_item};
@@ -21,6 +20,7 @@ use crate::model::routing::rule::Routing;
 use crate::model::routing::subscription::StoredSubscription;
 use crate::model::stored::new_id;
 use crate::model::tenants::caller::Caller;
+use crate::model::with_terms::{Batch, Submission};
 use crate::store::audit::Resource;
 use crate::store::batches::{self, BatchRow};
 use crate::store::{distributions, subscriptions, tenants};
@@ -69,7 +69,7 @@ pub(crate) fn submit(
     submission: &Submission,
     idempotency: &Idempotency,
 ) -> Result<Submitted> {
-    if let Some(earlier) = Submitted::find(cx, caller, idempotency, &submission.added)? {
+    if let Some(earlier) = Submitted::find(cx, caller, idempotency, &submission.terms)? {
         return Ok(earlier);
     }
     let router = Router::load(cx, &caller.tenant, submission.is_published())?;
@@ -130,7 +130,7 @@ impl SubmittedBatch {
     ) -> Result<Option<Self>> {
         let is_same = |row: &BatchRow| idempotency.matches(Some(&row.body_hash), row.terms_hash.as_deref());
         let named =
-            batch.distributions.iter().map(|item| distributions::find_submitted(cx.tx, &caller.tenant, &item.added));
+            batch.distributions.iter().map(|item| distributions::find_submitted(cx.tx, &caller.tenant, &item.terms));
         let named = named.collect::<Result<Vec<_>, _>>()?;
         let earlier = match batches::find(cx.tx, &caller.tenant, id, idempotency.key.as_deref())? {
             Some(earlier) if !is_same(&earlier) => return Err(Error::key_reused(earlier.id)),
@@ -190,8 +190,8 @@ fn store_batch(
     let router = Router::load(cx, &caller.tenant, publishes)?;
     let mut stored = Vec::with_capacity(batch.distributions.len());
     for (index, submission) in batch.distributions.iter().enumerate() {
-        let own = submission.added.distribution_id.is_some().then(|| Idempotency::of_submission(submission));
-        let earlier = own.as_ref().and_then(|own| Submitted::find(cx, caller, own, &submission.added).transpose());
+        let own = submission.terms.distribution_id.is_some().then(|| Idempotency::of_submission(submission));
+        let earlier = own.as_ref().and_then(|own| Submitted::find(cx, caller, own, &submission.terms).transpose());
         let submitted = earlier.unwrap_or_else(|| store(cx, caller, &router, submission, own.as_ref(), Some(&row)));
         let submitted = submitted.map_err(in_item("distributions", index))?;
         if !submitted.is_new {
@@ -215,7 +215,7 @@ fn store(
     idempotency: Option<&Idempotency>,
     batch: Option<&BatchRow>,
 ) -> Result<Submitted> {
-    let (options, terms, payload) = (&submission.options, &submission.added, submission.payload.get());
+    let (options, terms, payload) = (&submission.options, &submission.terms, submission.payload.get());
     let id = new_id();
     let event = Event {
         tenant_id: submission.tenant_id.as_deref(),

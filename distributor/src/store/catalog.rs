@@ -3,7 +3,8 @@
 use api_common::{Pagination, TenantId};
 use db::{Row, Transaction, Value, columns, params, select};
 use distributor_api::destination::{DestinationList, DestinationStatus, Protocol};
-use distributor_api::rule::Listed;
+use distributor_api::rule::{Listed, Rule, RuleList};
+use distributor_api::subscription::{Subscription, SubscriptionList};
 use distributor_api::{Creator, DestinationId};
 use error::{Error, Result};
 use serde::Deserialize;
@@ -11,7 +12,6 @@ use serde::Deserialize;
 use super::creators::hidden_from;
 use super::delivery_health;
 use super::rules::StoredRule;
-use crate::model::bodies::{Rule, RuleList, Subscription, SubscriptionList};
 use crate::model::destinations::destination::Destination;
 use crate::model::routing::change::masked_address;
 use crate::model::routing::diagnostics::{StoredWarnings, WarningColumns};

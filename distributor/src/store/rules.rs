@@ -4,12 +4,12 @@ use api_common::TenantId;
 use clock::Timestamp;
 use db::{Json, Transaction, params, select};
 use distributor_api::Creator;
+use distributor_api::rule::Rule;
 use error::Error;
 use serde::Deserialize;
 
 use super::Result;
 use super::creators::hidden_from;
-use crate::model::bodies::Rule;
 use crate::model::events::generation::Generation;
 use crate::model::routing::rule::{ParsedRule, RuleId};
 use crate::model::stored::{new_id, null_as_default};

@@ -5,12 +5,12 @@ use api_common::chain::Chain;
 use clock::Timestamp;
 use db::{Json, Transaction, params, select};
 use distributor_api::Creator;
+use distributor_api::subscription::Subscription;
 use error::{Error, Result};
 use jobs::{NEVER, NewTask, Priority};
 use serde::Deserialize;
 
 use super::creators::{check_quota, hidden_from};
-use crate::model::bodies::Subscription;
 use crate::model::events::generation::Generation;
 use crate::model::messages::presentation::Layout;
 use crate::model::routing::subscription::{Listener, StoredSubscription, follows_orders, is_listening};

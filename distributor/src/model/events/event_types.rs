@@ -127,6 +127,18 @@ fn derive<T: JsonSchema>(settings: SchemaSettings) -> Schema {
     std::mem::take(schema.ensure_object())
 }
 
+/// The schema of a distribution's status, without the sender's notes.
+fn callback_schema() -> Schema {
+    let mut schema = written::<DistributionDetails>();
+    for (group, names) in [("properties", &["submitted_id", "portfolio_id", "metadata"][..]), ("$defs", &["Metadata"])]
+    {
+        if let Some(Value::Object(group)) = schema.get_mut(group) {
+            group.retain(|name, _| !names.contains(&name.as_str()));
+        }
+    }
+    schema
+}
+
 fn report(kind: ReportType) -> (&'static str, Schema) {
     match kind {
         ReportType::Performance => {
@@ -164,7 +176,7 @@ pub(crate) fn built_in() -> &'static [BuiltIn] {
         let distributed = (REPORT_DISTRIBUTED, "A report has reached all channels of its subscription");
         add(&[distributed], Reach::Published, written::<ReportDistributed<'_>>());
         let ended = ("distribution.completed", "A distribution has ended; sent to its `callback_url`");
-        add(&[ended], Reach::AddressedByStaff, written::<DistributionDetails>());
+        add(&[ended], Reach::AddressedByStaff, callback_schema());
         let ended = ("batch.completed", "A batch has ended; sent to its `callback_url`");
         add(&[ended], Reach::AddressedByStaff, written::<BatchDetails>());
         add(&[("test", "Somebody has tested the destination")], Reach::Addressed, written::<Test>());

@@ -19,7 +19,6 @@ use serde::{Deserialize, Serialize};
 use super::message::reference_of;
 use super::presentation::Presentation;
 use super::terms::Terms;
-use crate::model::bodies::{Annotations, Status};
 use crate::model::destinations::configuration::Configuration;
 use crate::model::destinations::destination::Subscriber;
 use crate::model::events::event::Event;
@@ -244,14 +243,15 @@ pub(crate) struct Distribution {
 }
 
 impl Distribution {
-    pub(crate) fn details(self, deliveries: Vec<Delivery>, noted: Annotations) -> Status {
+    /// Of `terms` it shows the sender's notes: `portfolio_id` and `metadata`.
+    pub(crate) fn details(self, deliveries: Vec<Delivery>, terms: Terms) -> DistributionDetails {
         let share = |counts: fn(DeliveryStatus) -> bool| {
             let counted = deliveries.iter().filter(|delivery| counts(delivery.status));
             percentage(counted.count() as u64, deliveries.len() as u64)
         };
         let times_ms = deliveries.iter().filter_map(|delivery| delivery.response_time_ms);
         let latency_ms = |end: Timestamp| (end.as_millis() - self.created_at.as_millis()).max(0);
-        let released = DistributionDetails {
+        DistributionDetails {
             metrics: DeliveryMetrics {
                 total_latency_ms: self.completed_at.map(latency_ms),
                 average_response_time_ms: times_ms.clone().sum::<u64>().checked_div(times_ms.count() as u64),
@@ -267,9 +267,10 @@ impl Distribution {
             completed_at: self.completed_at,
             progress_percentage: share(DeliveryStatus::has_ended),
             destinations: deliveries,
-        };
-        let added = Annotations { submitted_id: self.submitted_id, ..noted };
-        Status { released, added }
+            submitted_id: self.submitted_id,
+            portfolio_id: terms.portfolio_id,
+            metadata: terms.metadata,
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use api_common::checks::{KEY_MAX, check_name, hash_of, is_line};
 use distributor_api::destination::Protocol;
 use distributor_api::submission::{
-    self as released, DESTINATIONS_MAX, DISTRIBUTIONS_MAX, RETRIES_MAX, TIMEOUT_MAX_SEC, Target,
+    self as api, BatchOptions, DESTINATIONS_MAX, DISTRIBUTIONS_MAX, RETRIES_MAX, TIMEOUT_MAX_SEC, Target,
 };
 use distributor_api::{Creator, LABEL_MAX};
 use error::{Error, Result};
@@ -13,10 +13,10 @@ use serde::Serialize;
 
 use super::distribution::Receiver;
 use super::terms::Terms;
-use crate::model::bodies::{Batch, ReportFile, Submission};
 use crate::model::destinations::configuration::{Configuration, EndpointCheck};
 use crate::model::destinations::destination::Subscriber;
 use crate::model::secrets::vault::Vault;
+use crate::model::with_terms::{Batch, ReportFile, Submission};
 
 /// Only staff may submit, so they have chosen the addresses in a submission.
 const SUBMITTER: Creator = Creator::Staff;
@@ -28,7 +28,7 @@ const SUBMITTER: Creator = Creator::Staff;
 #[derive(Debug)]
 pub(crate) struct Idempotency {
     pub(crate) key: Option<String>,
-    /// Of the fields that 0.1.1 knew.
+    /// Of the request without its terms.
     pub(crate) hash: String,
     pub(crate) terms_hash: Option<String>,
 }
@@ -38,27 +38,27 @@ const ANY_TERMS: &str = "*";
 
 impl Idempotency {
     pub(crate) fn of_submission(submission: &Submission) -> Self {
-        Self::new(submission.options.idempotency_key.clone(), &as_hashed(submission), &[&submission.added])
+        Self::new(submission.options.idempotency_key.clone(), &as_hashed(submission), &[&submission.terms])
     }
 
     pub(crate) fn of_batch(batch: &Batch) -> Self {
-        let mut hashed = released::Batch {
+        let mut hashed = HashedBatch {
             tenant_id: batch.tenant_id.clone(),
             distributions: batch.distributions.iter().map(as_hashed).collect(),
             options: batch.options.clone(),
         };
-        let terms = Vec::from_iter(batch.distributions.iter().map(|submission| &submission.added));
+        let terms = Vec::from_iter(batch.distributions.iter().map(|submission| &submission.terms));
         Self::new(hashed.options.idempotency_key.take(), &hashed, &terms)
     }
 
     pub(crate) fn of_file(file: &mut ReportFile) -> Self {
-        file.released.metadata.data_subject.clone_from(&file.added.metadata.data_subject);
-        Self::new(None, &file.released, &[&file.added])
+        file.body.metadata.data_subject.clone_from(&file.terms.metadata.data_subject);
+        Self::new(None, &file.body, &[&file.terms])
     }
 
-    fn new(key: Option<String>, released: &impl Serialize, terms: &[&Terms]) -> Self {
+    fn new(key: Option<String>, body: &impl Serialize, terms: &[&Terms]) -> Self {
         let terms_hash = terms.iter().any(|terms| !terms.is_empty()).then(|| hash_of(&terms));
-        Self { key, hash: hash_of(released), terms_hash }
+        Self { key, hash: hash_of(body), terms_hash }
     }
 
     /// Whether these stored hashes are of the same request.
@@ -67,11 +67,19 @@ impl Idempotency {
     }
 }
 
-fn as_hashed(submission: &Submission) -> released::Submission {
-    let mut hashed = submission.released.clone();
+/// A batch without its terms. The stored hashes depend on the names and the order of these fields.
+#[derive(Serialize)]
+struct HashedBatch {
+    tenant_id: Option<String>,
+    distributions: Vec<api::Submission>,
+    options: BatchOptions,
+}
+
+fn as_hashed(submission: &Submission) -> api::Submission {
+    let mut hashed = submission.body.clone();
     hashed.destinations.get_or_insert_default();
     hashed.options.idempotency_key = None;
-    hashed.metadata.data_subject.clone_from(&submission.added.metadata.data_subject);
+    hashed.metadata.data_subject.clone_from(&submission.terms.metadata.data_subject);
     hashed
 }
 
@@ -97,7 +105,7 @@ pub(crate) fn check(submission: &Submission, endpoints: &dyn EndpointCheck) -> R
     if let Some(tenant) = &submission.tenant_id {
         check_label("tenant_id", tenant)?;
     }
-    check_terms(&submission.added, submission.targets(), endpoints)?;
+    check_terms(&submission.terms, submission.targets(), endpoints)?;
     check_targets(submission.targets(), endpoints)?;
     let options = &submission.options;
     check_callback("options.callback_url", options.callback_url.as_deref(), endpoints)?;

@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 
 use api_common::checks::{KEY_MAX, NAME_MAX, check_name, date, is_line};
 use clock::Timestamp;
+use distributor_api::metadata::Metadata;
 use distributor_api::submission::RETRIES_MAX;
 use distributor_api::subscription::Channel;
 use distributor_api::{LABEL_MAX, Priority, TEXT_MAX};
@@ -14,11 +15,11 @@ use error::{Error, Result};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::metadata::{LINE, Metadata};
-
 /// Most `target_subscribers`.
 const SUBSCRIBERS_MAX: usize = 1_000;
 const METADATA_MAX_BYTES: usize = 1024 * 1024;
+/// The pattern of one line of text.
+pub(crate) const LINE: &str = r"^[^\u0000-\u001f\u007f-\u009f]+$";
 /// The pattern of a name.
 const NAME: &str = "^[A-Za-z0-9_-]+$";
 

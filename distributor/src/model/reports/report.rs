@@ -6,14 +6,13 @@ use std::ops::{AddAssign, Range};
 use clock::Timestamp;
 use distributor_api::DistributionId;
 use distributor_api::audit::AuditEntry;
-use distributor_api::subscription::{Channel, ReportType};
+use distributor_api::subscription::{Channel, ReportType, Subscription};
 use domain::delivery::DeliveryStatus;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::period::month_or_day;
 use super::report_file::{Description, File};
-use crate::model::bodies::Subscription;
 use crate::model::messages::presentation::zone_or_utc;
 use crate::model::messages::terms::Terms;
 

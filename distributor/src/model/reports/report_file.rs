@@ -14,9 +14,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::period::month_or_day;
-use crate::model::bodies::ReportFile;
 use crate::model::destinations::configuration::EndpointCheck;
 use crate::model::messages::submission::{check_targets, check_terms};
+use crate::model::with_terms::ReportFile;
 
 pub(crate) const BINARY_TYPE: &str = "application/octet-stream";
 /// The `subscription_id` of a submitted file that names no subscription. No subscription can have this name.
@@ -34,7 +34,7 @@ impl File {
     pub(crate) fn submitted(request: &ReportFile, endpoints: &dyn EndpointCheck) -> Result<Self> {
         check_file_name(&request.file_name)?;
         check_description(request)?;
-        check_terms(&request.added, request.destinations.as_deref().unwrap_or_default(), endpoints)?;
+        check_terms(&request.terms, request.destinations.as_deref().unwrap_or_default(), endpoints)?;
         check_receivers(request, endpoints)?;
         let content_type = match &request.content_type {
             Some(given) => check_content_type(given)?,
@@ -84,7 +84,7 @@ impl Description {
             size_bytes: file.bytes.len(),
             sha256: text::hex(digest(&SHA256, &file.bytes).as_ref()),
             download_url: download_url(id),
-            portfolio_id: request.added.portfolio(),
+            portfolio_id: request.terms.portfolio(),
         }
     }
 }

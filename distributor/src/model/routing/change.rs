@@ -8,12 +8,11 @@ use distributor_api::change::{
     ActionsChange, DeliveryPreferencesChange, FiltersChange, RuleChange, SubscriptionChange,
 };
 use distributor_api::destination::Protocol;
-use distributor_api::rule::Filters;
-use distributor_api::subscription::Channel;
+use distributor_api::rule::{Filters, Rule};
+use distributor_api::subscription::{Channel, Subscription};
 use error::{Error, Result};
 
 use super::subscription::{address_field, shortened};
-use crate::model::bodies::{self, Rule, Subscription};
 use crate::model::secrets::masked_url;
 use crate::model::secrets::masking::Unmasker;
 
@@ -32,13 +31,13 @@ fn change_filters(filters: &mut Filters, change: Option<FiltersChange>) {
     set(&mut filters.when, when);
 }
 
-pub(crate) fn changed_rule(mut rule: Rule, change: bodies::RuleChange) -> Rule {
-    set(&mut rule.added.tenant_id, change.added.tenant_id.0);
-    let RuleChange { name, description, priority, enabled, conditions, actions } = change.released;
+pub(crate) fn changed_rule(mut rule: Rule, change: RuleChange) -> Rule {
+    let RuleChange { name, description, priority, enabled, conditions, actions, tenant_id } = change;
     set(&mut rule.name, name);
     set(&mut rule.description, description);
     set(&mut rule.priority, priority);
     set(&mut rule.enabled, enabled);
+    set(&mut rule.tenant_id, tenant_id);
     change_filters(&mut rule.conditions, conditions);
     let ActionsChange { drop, destinations, priority, template } = actions.unwrap_or_default();
     set(&mut rule.actions.drop, drop);
@@ -51,7 +50,7 @@ pub(crate) fn changed_rule(mut rule: Rule, change: bodies::RuleChange) -> Rule {
 /// It leaves `creator` to the caller, because that has a column of its own.
 pub(crate) fn changed_subscription(
     mut spec: Subscription,
-    change: bodies::SubscriptionChange,
+    change: SubscriptionChange,
     unmasker: &mut Unmasker,
 ) -> Result<Subscription> {
     let SubscriptionChange {
@@ -64,7 +63,8 @@ pub(crate) fn changed_subscription(
         status,
         creator: _,
         all_tenants,
-    } = change.released;
+        csv_for_spreadsheets,
+    } = change;
     if let Some(other) = subscription_id.filter(|id| *id != spec.subscription_id) {
         let own = &spec.subscription_id;
         let issue =
@@ -77,7 +77,7 @@ pub(crate) fn changed_subscription(
     change_filters(&mut spec.filters, filters);
     set(&mut spec.status, status);
     set(&mut spec.all_tenants, all_tenants);
-    set(&mut spec.added.csv_for_spreadsheets, change.added.csv_for_spreadsheets.map(Some));
+    set(&mut spec.csv_for_spreadsheets, csv_for_spreadsheets.map(Some));
     let DeliveryPreferencesChange { channels, schedule, timezone, format_preferences, notification_settings } =
         delivery_preferences.unwrap_or_default();
     let preferences = &mut spec.delivery_preferences;

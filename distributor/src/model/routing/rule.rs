@@ -7,6 +7,7 @@ use api_common::checks::{ITEMS_MAX, check_name};
 use api_common::id;
 use clock::Timestamp;
 use distributor_api::Priority;
+use distributor_api::rule::Rule;
 use error::{Error, Result};
 use expr::Template;
 
@@ -14,7 +15,6 @@ use super::allowance::Allowance;
 use super::diagnostics::Diagnostics;
 use super::filter::Filter;
 use super::rule_input::RuleInput;
-use crate::model::bodies::Rule;
 use crate::model::destinations::configuration::check_length;
 use crate::model::destinations::destination::Subscriber;
 use crate::model::destinations::transform::check_template;
@@ -34,7 +34,7 @@ id! {
 /// Validates a rule. `registered` are the destinations of its owner.
 pub(crate) fn check(rule: &Rule, registered: &[Subscriber]) -> Result<()> {
     check_name("name", &rule.name)?;
-    rule.added.tenant_id.iter().try_for_each(|label| check_label("tenant_id", label))?;
+    rule.tenant_id.iter().try_for_each(|label| check_label("tenant_id", label))?;
     check_length("description", &rule.description)?;
     let (actions, count) = (&rule.actions, rule.actions.destinations.len());
     if !actions.drop && count == 0 && actions.priority.is_none() && actions.template.is_none() {
@@ -103,7 +103,7 @@ impl ParsedRule {
     /// Whether the event's type, time and `tenant_id` are those that the rule is for. Both belong to `owner`.
     pub(crate) fn covers(&self, event: &Event<'_>, owner: &str) -> bool {
         self.created_at <= event.at
-            && self.rule.added.tenant_id.as_ref().is_none_or(|only| only == event.tenant_id.unwrap_or(owner))
+            && self.rule.tenant_id.as_ref().is_none_or(|only| only == event.tenant_id.unwrap_or(owner))
             && self.generation.admits(event.admitted_as, &self.rule.conditions.events)
             && self.filter.allows(event.kind)
     }

@@ -14,7 +14,6 @@ use schedule::Schedule;
 use super::allowance::Allowance;
 use super::diagnostics::Diagnostics;
 use super::filter::Filter;
-use crate::model::bodies;
 use crate::model::destinations::configuration::{Configuration, EndpointCheck, check_length};
 use crate::model::destinations::destination::Subscriber;
 use crate::model::events::event::{Event, REPORT_DISTRIBUTED};
@@ -37,7 +36,7 @@ pub(crate) struct StoredSubscription {
     pub(crate) owner: TenantId,
     pub(crate) creator: Creator,
     /// What the subscriber asked for.
-    pub(crate) spec: bodies::Subscription,
+    pub(crate) spec: Subscription,
     /// The end of the period that the last report covered.
     pub(crate) reported_until: Timestamp,
     /// The time of the last triggering event.
@@ -58,7 +57,7 @@ impl StoredSubscription {
             layout: self.layout,
             timezone: preferences.timezone.clone(),
             formats: preferences.format_preferences.clone(),
-            is_for_spreadsheets: self.spec.added.csv_for_spreadsheets == Some(true),
+            is_for_spreadsheets: self.spec.csv_for_spreadsheets == Some(true),
             all_tenants: self.spec.all_tenants && all_tenants::is_entitled(&self.owner, self.creator),
         }
     }

@@ -7,9 +7,9 @@ use expr::Json;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::schema::{Address, Lines, Name};
+use crate::schema::{Address, Line, Lines, Name};
 use crate::subscription::{Channel, Format, ReportType, SubscriptionStatus, SubscriptionType};
-use crate::values::{Creator, Priority, TEXT_MAX};
+use crate::values::{Creator, LABEL_MAX, Priority, TEXT_MAX};
 
 /// Tells `null` from a missing field.
 pub(crate) fn keep_null<'a, D: Deserializer<'a>, T: Deserialize<'a>>(field: D) -> Result<Option<Option<T>>, D::Error> {
@@ -32,6 +32,10 @@ pub struct RuleChange {
     pub conditions: Option<FiltersChange>,
     #[serde(default, deserialize_with = "object_or_null")]
     pub actions: Option<ActionsChange>,
+    /// `null` removes it.
+    #[serde(default, deserialize_with = "keep_null", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<Line<LABEL_MAX>>")]
+    pub tenant_id: Option<Option<String>>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
@@ -83,6 +87,9 @@ pub struct SubscriptionChange {
     pub status: Option<SubscriptionStatus>,
     pub creator: Option<Creator>,
     pub all_tenants: Option<bool>,
+    /// In CSV, an apostrophe precedes text that a spreadsheet would turn into a number or a date, such as `00123`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub csv_for_spreadsheets: Option<bool>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]

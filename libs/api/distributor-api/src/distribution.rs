@@ -5,6 +5,7 @@ use clock::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::metadata::Metadata;
 use crate::schema::Date;
 use crate::values::{BatchId, DeliveryId, DistributionId, LIMIT_DEFAULT, LIMIT_MAX, Priority};
 use crate::waiting::Waiting;
@@ -65,6 +66,13 @@ pub struct DistributionDetails {
     pub progress_percentage: u64,
     pub destinations: Vec<Delivery>,
     pub metrics: DeliveryMetrics,
+    /// The `distribution_id` that the sender chose.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub submitted_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub portfolio_id: Option<String>,
+    #[serde(default, skip_serializing_if = "Metadata::is_empty")]
+    pub metadata: Metadata,
 }
 
 /// A distribution on its way to one receiver.

@@ -15,6 +15,7 @@ pub mod distribution;
 pub mod event_type;
 pub mod health;
 pub mod message;
+pub mod metadata;
 pub mod options;
 pub mod ownership;
 pub mod privacy;

@@ -6,6 +6,7 @@ use expr::Json;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::metadata::Metadata;
 use crate::schema::Line;
 use crate::values::DistributionId;
 
@@ -39,6 +40,13 @@ pub struct ExportedDistribution {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<serde_json::Value>")]
     pub rule_input: Option<Json>,
+    /// The `distribution_id` that the sender chose.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub submitted_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub portfolio_id: Option<String>,
+    #[serde(default, skip_serializing_if = "Metadata::is_empty")]
+    pub metadata: Metadata,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::schema::{Line, Name};
-use crate::submission::{Acceptance, DESTINATIONS_MAX, Metadata, Target, some_objects};
+use crate::submission::{Acceptance, DESTINATIONS_MAX, HashedMetadata, Target, some_objects};
 use crate::subscription::ReportType;
 use crate::values::{DeliveryId, DistributionId};
 
@@ -47,7 +47,7 @@ pub struct ReportFile {
     #[schemars(with = "Vec<Target>", length(min = 1, max = DESTINATIONS_MAX))]
     pub destinations: Option<Vec<Target>>,
     #[serde(default, deserialize_with = "object")]
-    pub metadata: Metadata,
+    pub metadata: HashedMetadata,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

@@ -8,8 +8,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::ownership::CreatedBy;
-use crate::schema::{Lines, Name};
-use crate::values::{Priority, TEXT_MAX};
+use crate::schema::{Line, Lines, Name};
+use crate::values::{LABEL_MAX, Priority, TEXT_MAX};
 
 /// Drops, routes, prioritises or transforms order events, and submissions that name no destinations.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -33,6 +33,10 @@ pub struct Rule {
     pub conditions: Filters,
     #[serde(deserialize_with = "object")]
     pub actions: Actions,
+    /// The rule applies only to messages with this `tenant_id`, and never to those of another key's tenant.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<Line<LABEL_MAX>>")]
+    pub tenant_id: Option<String>,
 }
 
 fn enabled_by_default() -> bool {

@@ -41,7 +41,7 @@ pub struct Submission {
     #[schemars(with = "Vec<Target>", length(max = DESTINATIONS_MAX))]
     pub destinations: Option<Vec<Target>>,
     #[serde(default, deserialize_with = "object")]
-    pub metadata: Metadata,
+    pub metadata: HashedMetadata,
     #[serde(default, deserialize_with = "object")]
     pub options: SubmissionOptions,
 }
@@ -78,9 +78,10 @@ pub struct Target {
     pub headers: BTreeMap<String, String>,
 }
 
+/// The part of [`Metadata`](crate::metadata::Metadata) that is hashed with the body. The server reads all of it with the terms.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
-pub struct Metadata {
+pub struct HashedMetadata {
     /// The person that the payload is about.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<Line<KEY_MAX>>")]
@@ -100,21 +101,6 @@ pub struct SubmissionOptions {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<Line<KEY_MAX>>")]
     pub idempotency_key: Option<String>,
-}
-
-/// Distributions that are accepted together or not at all.
-#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
-#[schemars(extend("examples" = [{"distributions": [{"data_type": "fleet_report", "payload": {"orders": 120}}]}]))]
-pub struct Batch {
-    /// The default for distributions without a `tenant_id`.
-    #[schemars(with = "Option<Line<LABEL_MAX>>")]
-    pub tenant_id: Option<String>,
-    /// They have no idempotency keys of their own.
-    #[serde(deserialize_with = "objects")]
-    #[schemars(length(min = 1, max = DISTRIBUTIONS_MAX))]
-    pub distributions: Vec<Submission>,
-    #[serde(default, deserialize_with = "object")]
-    pub options: BatchOptions,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]

@@ -112,6 +112,9 @@ pub struct Subscription {
     /// Its reports count the orders of all tenants. Only for staff of the tenant `default`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub all_tenants: bool,
+    /// In CSV, an apostrophe precedes text that a spreadsheet would turn into a number or a date, such as `00123`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub csv_for_spreadsheets: Option<bool>,
 }
 
 impl Subscription {

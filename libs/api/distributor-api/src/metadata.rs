@@ -10,41 +10,40 @@ use serde::de::{DeserializeOwned, Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
-/// The pattern of one line of text.
-pub(crate) const LINE: &str = r"^[^\u0000-\u001f\u007f-\u009f]+$";
+use crate::schema::Line;
 
 /// Any fields. They are stored and erased with the payload, and shown in its status. Receivers do not get them.
 #[derive(Debug, Clone, Default, Serialize, JsonSchema)]
-pub(crate) struct Metadata {
+pub struct Metadata {
     /// The person that the payload is about.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = KEY_MAX), regex(pattern = LINE))]
-    pub(crate) data_subject: Option<String>,
+    #[schemars(with = "Option<Line<KEY_MAX>>")]
+    pub data_subject: Option<String>,
     /// The same as beside `metadata`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) encryption_required: Option<bool>,
+    pub encryption_required: Option<bool>,
     /// The same as beside `metadata`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = u32::MAX))]
-    pub(super) retention_days: Option<NonZeroU32>,
+    pub retention_days: Option<NonZeroU32>,
     #[serde(flatten)]
-    pub(crate) others: BTreeMap<String, Box<RawValue>>,
+    pub others: BTreeMap<String, Box<RawValue>>,
 }
 
 impl Metadata {
-    pub(crate) const FIELDS: [&str; 3] = ["data_subject", "encryption_required", "retention_days"];
+    pub const FIELDS: [&str; 3] = ["data_subject", "encryption_required", "retention_days"];
 
     /// Whether it has nothing but `data_subject`, which has a column of its own.
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.encryption_required.is_none() && self.retention_days.is_none() && self.others.is_empty()
     }
 
     /// One of the other fields, if it has this type.
-    pub(crate) fn get<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+    pub fn get<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
         serde_json::from_str(self.others.get(name)?.get()).ok()
     }
 
-    pub(crate) fn size_bytes(&self) -> usize {
+    pub fn size_bytes(&self) -> usize {
         self.others.iter().map(|(name, value)| name.len() + value.get().len()).sum()
     }
 }
