@@ -11,8 +11,6 @@ use cold::ColdCollect;
 use db::Transaction;
 use error::{Error, Result};
 use http::{HeaderMap, StatusCode};
-use schemars::JsonSchema;
-use serde::Serialize;
 use service::auth::Principal;
 use service::http::{ApiError, Json, Path, Query, Warnings};
 use uuid::Uuid;
@@ -21,6 +19,7 @@ use workflow_api::checks::{DryRunQuery, StartOutcome};
 use workflow_api::document::field_names;
 use workflow_api::workflows::{
     Details, LIMIT_DEFAULT, LIMIT_MAX, ListQuery, NamedStart, Progress, Started, StatusResponse, StepProgress,
+    WorkflowList,
 };
 use workflow_api::{StatusFilter, StepId, StepStatus, WorkflowId, WorkflowStatus};
 use workflow_document::Located;
@@ -35,7 +34,6 @@ use crate::model::keys::optional_key;
 use crate::model::start_request::{StartRequest, Target};
 use crate::model::steps::Steps;
 use crate::store;
-use crate::store::lists::ListedWorkflow;
 use crate::store::workflows::WorkflowRow;
 
 /// Starts a workflow. The body is not deserialized into its type, because its hash identifies a repeated request.
@@ -91,15 +89,6 @@ pub(super) async fn start_one(
     app.write(move |engine, tx, now| engine::start::requested(engine, tx, &owner, &request, now)).await
 }
 
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "Workflows")]
-pub(super) struct WorkflowList {
-    count: usize,
-    items: Vec<ListedWorkflow>,
-    /// The `after` of the next page, or null on the last one.
-    next: Option<WorkflowId>,
-}
-
 pub(super) async fn list(
     app: AppState,
     Owner(owner): Owner,
@@ -122,7 +111,7 @@ pub(super) async fn list(
     // One more than the limit shows whether there is a next page.
     let found = app.read(move |_, tx| Ok(store::lists::workflows(tx, &owner, &query, status, limit + 1, now)?));
     let mut items = found.await?;
-    let next = (items.len() > limit).then(|| items[limit - 1].summary.workflow_id.clone());
+    let next = (items.len() > limit).then(|| items[limit - 1].workflow_id.clone());
     items.truncate(limit);
     let count = items.len();
     Ok(Json(WorkflowList { count, items, next }))

@@ -7,8 +7,7 @@ use std::time::Duration;
 use api_common::TenantId;
 use clock::Timestamp;
 use db::{DbError, Transaction, Value, params, to_value};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use workflow_api::children::Parent;
 use workflow_api::workflows::{ListQuery, WorkflowSummary};
 use workflow_api::{DefinitionId, StatusFilter, StepId, WorkflowId, WorkflowStatus};
@@ -38,20 +37,9 @@ struct SummaryRow {
     warning: Option<String>,
 }
 
-// A further field in `WorkflowSummary` itself would break the Rust programs that construct it.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "WorkflowSummary")]
-pub(crate) struct ListedWorkflow {
-    #[serde(flatten)]
-    pub(crate) summary: WorkflowSummary,
-    /// Present if the effect of a step may remain.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    warning: Option<String>,
-}
-
-impl From<SummaryRow> for ListedWorkflow {
+impl From<SummaryRow> for WorkflowSummary {
     fn from(row: SummaryRow) -> Self {
-        let summary = WorkflowSummary {
+        Self {
             workflow_id: row.id,
             definition: row.definition_id,
             version: row.version,
@@ -61,8 +49,8 @@ impl From<SummaryRow> for ListedWorkflow {
             completed_at: row.ended_at,
             business_key: row.business_key,
             parent: parent(row.parent_id, row.parent_step, row.item),
-        };
-        Self { summary, warning: row.warning }
+            warning: row.warning,
+        }
     }
 }
 
@@ -79,7 +67,7 @@ pub(crate) fn workflows(
     status: Option<StatusFilter>,
     limit: usize,
     now: Timestamp,
-) -> Result<Vec<ListedWorkflow>, DbError> {
+) -> Result<Vec<WorkflowSummary>, DbError> {
     let mut values = params![owner, limit].to_vec();
     // The index of children has no owner. The outer query checks it.
     let mut filters = vec![if query.parent.is_some() { "TRUE" } else { "owner = $1" }.to_owned()];
@@ -115,7 +103,7 @@ pub(crate) fn workflows(
     );
     prefer_indexes(tx)?;
     let rows: Vec<SummaryRow> = tx.query_as(&sql, &values)?;
-    Ok(rows.into_iter().map(ListedWorkflow::from).collect())
+    Ok(rows.into_iter().map(WorkflowSummary::from).collect())
 }
 
 /// The index and the condition of each range. No workflow is in two of them. The migration explains the conditions on `id`.

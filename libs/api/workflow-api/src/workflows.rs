@@ -248,4 +248,7 @@ pub struct WorkflowSummary {
     pub business_key: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub parent: Option<Parent>,
+    /// Present if the effect of a step may remain.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }

@@ -122,11 +122,7 @@ impl Action {
                 ];
                 let page = page.get(api, "/workflows", &filters).await?;
                 let WorkflowList { items, .. } = page.deserialize_into()?;
-                let lines = items
-                    .iter()
-                    .zip(elements(&page["items"]))
-                    .map(|(run, listed)| summary(run, listed["warning"].as_str()));
-                Page::print(output, &page, &lines.collect::<String>())
+                Page::print(output, &page, &items.iter().map(summary).collect::<String>())
             }
             Self::Status { id } => progress::status(api, output, id).await,
             Self::Step(target) => {
@@ -151,10 +147,10 @@ impl Action {
     }
 }
 
-fn summary(run: &WorkflowSummary, warning: Option<&str>) -> String {
+fn summary(run: &WorkflowSummary) -> String {
     let (id, status, started_at, name) = (&run.workflow_id, run.status, run.started_at, &run.definition);
-    let key = run.business_key.as_ref().map(|key| format!("  {key}")).unwrap_or_default();
-    let warning = warning.map(|text| format!("  warning: {text}")).unwrap_or_default();
+    let key = run.business_key.as_ref().map_or_default(|key| format!("  {key}"));
+    let warning = run.warning.as_ref().map_or_default(|text| format!("  warning: {text}"));
     visible_in_line(&format!("{id}  {status:<12}  {started_at}  {name}{key}{warning}")).into_owned() + "\n"
 }
 
