@@ -118,7 +118,7 @@ impl Archive {
                 "SELECT id::text AS key, record::text AS text FROM {table} WHERE {conditions} ORDER BY id DESC LIMIT {limit}"
             );
             match db.read(move |tx| tx.query_as::<Row>(&sql, &values)).await {
-                Err(error) if error.is_not_encodable() => Ok(Vec::new()),
+                Err(DbError::NotEncodable(_)) => Ok(Vec::new()),
                 found => found,
             }
         };
@@ -130,7 +130,7 @@ impl Archive {
     /// Stores ended orders, and returns those that the table can hold.
     pub(crate) async fn store(&self, mut records: Vec<Record>) -> anyhow::Result<Vec<Record>> {
         records.retain(fits);
-        let is_not_encodable = |error: &anyhow::Error| error.downcast_ref().is_some_and(DbError::is_not_encodable);
+        let is_not_encodable = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(DbError::NotEncodable(_)));
         match self.insert(&records).await {
             Err(error) if is_not_encodable(&error) => {}
             inserted => return inserted.map(|()| records),

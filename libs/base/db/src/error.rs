@@ -1,6 +1,5 @@
 //! Why a transaction failed.
 
-/// Begins the text of an encoding error. A variant of its own would break callers that match on [`DbError`].
 const NOT_ENCODABLE: &str =
     "a text has a character that the database's encoding cannot store; the database must use UTF8";
 
@@ -16,6 +15,9 @@ pub enum DbError {
     /// The change may or may not have taken effect, for example because the reply to its commit was lost.
     #[error("the database did not confirm the change: {0}")]
     OutcomeUnknown(String),
+    /// A text has a character that the encoding of a PostgreSQL database lacks.
+    #[error("unexpected database response: {NOT_ENCODABLE}: {0}")]
+    NotEncodable(String),
     /// The database refused a statement, or its answer was not understood.
     #[error("unexpected database response: {0}")]
     Unexpected(String),
@@ -28,16 +30,6 @@ impl DbError {
         matches!(self, Self::Unavailable(_) | Self::OutcomeUnknown(_))
     }
 
-    /// Whether a text has a character that the encoding of a PostgreSQL database lacks.
-    #[must_use]
-    pub fn is_not_encodable(&self) -> bool {
-        matches!(self, Self::Unexpected(text) if text.starts_with(NOT_ENCODABLE))
-    }
-
-    pub(crate) fn not_encodable(detail: &str) -> Self {
-        Self::Unexpected(format!("{NOT_ENCODABLE}: {detail}"))
-    }
-
     pub(crate) fn closed() -> Self {
         Self::Unavailable("it is closed".to_owned())
     }
@@ -47,7 +39,7 @@ impl From<DbError> for error::Error {
     fn from(cause: DbError) -> Self {
         match cause {
             // A sender would retry after a server error, and hold back its later events.
-            _ if cause.is_not_encodable() => Self::invalid("request", NOT_ENCODABLE).with_cause(cause),
+            DbError::NotEncodable(_) => Self::invalid("request", NOT_ENCODABLE).with_cause(cause),
             DbError::Conflict(_) | DbError::Unexpected(_) => Self::internal(cause),
             DbError::Unavailable(_) => Self::unavailable("the database is unavailable; retry later").with_cause(cause),
             DbError::OutcomeUnknown(_) => {

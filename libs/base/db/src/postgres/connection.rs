@@ -272,7 +272,9 @@ impl Open<'_> {
         self.batch("COMMIT").map_err(|error| {
             let writes = matches!(self.access, Access::Write | Access::Record);
             match error {
-                DbError::Unavailable(text) | DbError::Unexpected(text) if writes && self.io.state == State::Broken => {
+                DbError::Unavailable(text) | DbError::NotEncodable(text) | DbError::Unexpected(text)
+                    if writes && self.io.state == State::Broken =>
+                {
                     DbError::OutcomeUnknown(text)
                 }
                 error => error,

@@ -14,7 +14,7 @@ const TRANSIENT_CLASSES: [&str; 5] = ["08", "40", "53", "57", "58"];
 const TRANSACTION_TIMEOUT: &str = "25P04";
 
 pub(super) fn with_cause(error: &Error) -> String {
-    let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
+    let cause = error.source().map_or_default(|cause| format!(": {cause}"));
     format!("{error}{cause}")
 }
 
@@ -41,7 +41,7 @@ pub(super) fn db_error(error: &Error) -> DbError {
     let text = with_cause(error);
     match error.code() {
         Some(&SqlState::UNIQUE_VIOLATION) => DbError::Conflict(text),
-        Some(&SqlState::UNTRANSLATABLE_CHARACTER) => DbError::not_encodable(&text),
+        Some(&SqlState::UNTRANSLATABLE_CHARACTER) => DbError::NotEncodable(text),
         Some(code) if code.code() == TRANSACTION_TIMEOUT => DbError::Unavailable(text),
         Some(
             &SqlState::READ_ONLY_SQL_TRANSACTION

@@ -71,7 +71,7 @@ fn check_encoding(connector: &Connector, connection: &mut Connection) -> Result<
         match read_text(connection, &format!("SELECT chr({byte})")) {
             Ok(letter) => letters.extend(letter.chars()),
             // The encoding does not use this byte.
-            Err(error) if error.is_not_encodable() => {}
+            Err(DbError::NotEncodable(_)) => {}
             Err(error) if error.is_transient() => return Err(error),
             // `chr` cannot list a multi-byte encoding.
             Err(_) => return Ok(()),
