@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use expr::{Json, NoDuration};
+use expr::Json;
+use text::duration::{NoDuration, duration_ms};
 
 use crate::wording::shortened;
 
@@ -16,7 +17,7 @@ const TIME_MAX_MS: f64 = 366.0 * 86_400_000.0;
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the range is checked")]
 pub fn signed(json: &Json) -> Result<Option<Duration>, String> {
     let ms = match json {
-        Json::String(text) => expr::duration_ms(text),
+        Json::String(text) => duration_ms(text),
         number => number.as_f64().map(|sec| sec * 1e3).ok_or(NoDuration::Malformed),
     };
     match ms {

@@ -30,4 +30,4 @@ mod wording;
 pub use level::Level;
 pub use parse::meant_field;
 pub use read::{Located, Positions, decode, read, read_yaml};
-pub use review::{Review, check, check_with_input};
+pub use review::{Review, check};

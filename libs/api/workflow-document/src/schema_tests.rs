@@ -100,7 +100,7 @@ fn examples_match_the_schema_and_mistakes_do_not() {
     ];
     for text in examples.iter().map(String::as_str).chain(others) {
         assert_eq!(errors(text), [""; 0], "{text}");
-        let report = crate::check(text);
+        let report = crate::check(text, None);
         assert!(report.valid && report.warnings.is_empty(), "{report:?}");
     }
     for wrong in [

@@ -36,4 +36,3 @@ pub use crate::reads::{Presence, Read};
 pub use crate::syntax::LENGTH_MAX;
 pub use crate::template::{Template, expression_end};
 pub use crate::values::{NOW, Values};
-pub use text::duration::{NoDuration, duration_ms};

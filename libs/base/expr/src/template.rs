@@ -111,22 +111,6 @@ impl Template {
         })
     }
 
-    /// Like [`render`](Self::render), without the warnings and with rounded numbers.
-    ///
-    /// # Errors
-    /// It cannot be filled in.
-    pub fn fill(&self, values: &Values) -> Result<serde_json::Value, NoValue> {
-        self.render(values).result.map(|json| json.to_value())
-    }
-
-    /// Like [`render_text`](Self::render_text), without the warnings.
-    ///
-    /// # Errors
-    /// It cannot be filled in.
-    pub fn fill_text(&self, values: &Values, insert: impl Fn(&str) -> String) -> Result<String, NoValue> {
-        self.render_text(values, insert).result
-    }
-
     fn expressions(&self) -> Vec<&Node> {
         let mut nodes = Vec::new();
         if let Ok(part) = &self.0 {
@@ -269,18 +253,22 @@ mod tests {
             (json!("${ {'}': data.n}['}'] }"), json!(5)),
             (json!("$5 and {x}"), json!("$5 and {x}")),
         ] {
-            assert_eq!(Template::new(&template, &["data"]).unwrap().fill(&values), Ok(filled), "{template}");
+            assert_eq!(
+                Template::new(&template, &["data"]).unwrap().render(&values).result.unwrap(),
+                filled,
+                "{template}"
+            );
         }
         let path = Template::new(&json!("deliveries/${data.name}"), &["data"]).unwrap();
-        let path = path.fill_text(&values, |text| text.to_uppercase());
+        let path = path.render_text(&values, |text| text.to_uppercase()).result;
         assert_eq!(path, Ok("deliveries/ANNA".to_owned()));
         let broken = Template::new(&json!("${data.n / 0}"), &["data"]).unwrap();
-        assert!(broken.fill(&values).is_err());
+        assert!(broken.render(&values).result.is_err());
         let long = Values::new(&json!({ "data": "x".repeat(200_000) }));
         let many = Template::new(&json!(vec!["${data}"; 10_000]), &["data"]).unwrap();
-        assert!(many.fill(&long).unwrap_err().to_string().contains("bytes"));
+        assert!(many.render(&long).result.unwrap_err().to_string().contains("bytes"));
         let text = Template::new(&json!("${data}".repeat(10)), &["data"]).unwrap();
-        assert!(text.fill_text(&long, str::to_owned).unwrap_err().to_string().contains("bytes"));
+        assert!(text.render_text(&long, str::to_owned).result.unwrap_err().to_string().contains("bytes"));
         for (template, why) in [("${data.n", "without its"), ("${date.n}", "\"date\""), ("${}", "syntax")] {
             let error = Template::new(&json!([template]), &["data"]).unwrap_err().to_string();
             assert!(error.contains(why), "{template}: {error}");

@@ -112,7 +112,8 @@ mod tests {
 
     #[test]
     fn a_change_does_not_reach_earlier_clones() {
-        let shown = |values: &Values| Template::stored(&"${a}${b}${c}".into()).fill(values).unwrap();
+        let shown =
+            |values: &Values| Template::stored(&"${a}${b}${c}".into()).render(values).result.unwrap().to_value();
         let mut values = Values::new(&json!({ "a": 1, "b": 2, "inner": { "a": 7, "c": 8 } }));
         let earlier = values.clone();
         values.insert("b", Values::new(&3));

@@ -25,10 +25,6 @@ pub fn duration_ms(text: &str) -> Result<f64, NoDuration> {
     if text.len() > TEXT_MAX {
         return Err(NoDuration::Malformed);
     }
-    parse(text)
-}
-
-pub(crate) fn parse(text: &str) -> Result<f64, NoDuration> {
     // jiff reads neither a bare number nor a fraction of a day.
     if let Some(ms) = with_one_unit(text) {
         return Ok(ms);
@@ -72,7 +68,6 @@ mod tests {
         ] {
             for text in texts {
                 assert_eq!(duration_ms(text), Ok(seconds * 1e3), "{text}");
-                assert_eq!(crate::time::duration_ms(text), Some(seconds * 1e3), "{text}");
             }
         }
         for text in ["P1M", "P1Y", "P1M2DT3H", "2 months", "1y"] {

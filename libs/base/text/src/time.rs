@@ -107,12 +107,6 @@ pub fn civil(days: u64) -> (u64, u64, u64) {
     (year, date.month().unsigned_abs().into(), date.day().unsigned_abs().into())
 }
 
-/// [`crate::duration::duration_ms`] for a text of any length, without the reason of a failure.
-#[must_use]
-pub fn duration_ms(text: &str) -> Option<f64> {
-    crate::duration::parse(text).ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::{civil, common_log, rfc3339, show};

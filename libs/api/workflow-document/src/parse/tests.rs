@@ -15,6 +15,11 @@ fn merged(mut object: Value, extra: Value) -> Value {
     object
 }
 
+/// Reads the document in a request to start a workflow.
+fn inline(document: &expr::Json) -> error::Result<Definition> {
+    crate::Review::new(document, None, Source::Inline).accept()
+}
+
 fn step(id: &str, extra: Value) -> Value {
     merged(json!({ "id": id, "service": "shop", "action": "charge" }), extra)
 }
@@ -334,12 +339,12 @@ fn mistakes_outside_the_steps_are_found() {
         assert_eq!(rejection(Definition::new(&document)).0, field);
         assert!(Definition::stored(&document, Level::First).unwrap().warnings[0].starts_with(field));
     }
-    assert_eq!(rejection(Definition::inline(&with(json!({ "inputs": { "weight": 3 } })))).0, "inputs.weight");
+    assert_eq!(rejection(inline(&with(json!({ "inputs": { "weight": 3 } })))).0, "inputs.weight");
     let inside = json!({ "workflow": merged(plain.clone(), json!({ "input": {} })) });
-    assert_eq!(rejection(Definition::inline(&inside.into())).0, "workflow.input");
+    assert_eq!(rejection(inline(&inside.into())).0, "workflow.input");
     let trigger = json!({ "event": "paid" });
     for (read, field) in [
-        (Definition::inline(&with(json!({ "trigger": trigger }))), "trigger"),
+        (inline(&with(json!({ "trigger": trigger }))), "trigger"),
         (Definition::new(&with(json!({ "input": {} }))), "input"),
         (Definition::new(&with(json!({ "triger": trigger }))), "triger"),
         (Definition::new(&json!({ "workflow": plain, "timeout": "1h" }).into()), "timeout"),

@@ -16,19 +16,9 @@ use crate::parse::{Parsed, parse};
 use crate::read::{Pointer, Positions, read};
 use crate::wording::{finding, rejection};
 
-/// Checks the JSON or YAML text of a document, and its `input` if it has one.
+/// Checks the JSON or YAML text of a document, and its `input` if it has one. A given `input` replaces the document's own.
 #[must_use]
-pub fn check(text: &str) -> Report {
-    check_text(text, None)
-}
-
-/// Like [`check`], with an input that replaces the document's own.
-#[must_use]
-pub fn check_with_input(text: &str, input: &Json) -> Report {
-    check_text(text, Some(input))
-}
-
-fn check_text(text: &str, input: Option<&Json>) -> Report {
+pub fn check(text: &str, input: Option<&Json>) -> Report {
     let located = match read(text) {
         Ok(located) => located,
         Err(error) => return Report::new(vec![error], Vec::new()),
@@ -156,11 +146,6 @@ impl Definition {
     /// Reads a document that is to be stored as a definition, also one inside `{"workflow": …}`.
     pub fn new(document: &Json) -> Result<Self> {
         Review::new(document, None, Source::Definition).accept()
-    }
-
-    /// Reads the document in a request to start a workflow.
-    pub fn inline(document: &Json) -> Result<Self> {
-        Review::new(document, None, Source::Inline).accept()
     }
 
     /// Reads a document from the database, which was accepted at `level`.

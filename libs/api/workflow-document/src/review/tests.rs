@@ -53,19 +53,19 @@ fn all_mistakes_are_found_once_and_where_they_stand() {
         "default", "servce", "wieght", "inptu", "latt", "flaot", "ordr", "0", "fxed", "approval", "cuont", "oder",
         "ignore", "5m",
     ];
-    let report = check(MISTAKES);
+    let report = check(MISTAKES, None);
     assert_eq!(words(MISTAKES, &report.errors), errors, "{report:#?}");
     assert_eq!(words(MISTAKES, &report.warnings), ["timout"]);
     let messages: String = report.errors.iter().map(|error| error.message.as_str()).collect();
     for meant in ["weight", "input", "lat", "float", "order", "fixed", "human_task", "count", "continue"] {
         assert!(messages.contains(&format!("did you mean {meant:?}?")), "{meant}");
     }
-    assert_eq!(check(&MISTAKES.replace('\n', "\r\n")), report);
+    assert_eq!(check(&MISTAKES.replace('\n', "\r\n"), None), report);
 
     let document = read(MISTAKES).unwrap().json;
     let wrapped = Json::object([("workflow", document)]);
     for text in [format!("{wrapped}"), format!("{wrapped:#}")] {
-        let (mut found, mut errors) = (words(&text, &check(&text).errors), errors);
+        let (mut found, mut errors) = (words(&text, &check(&text, None).errors), errors);
         found.sort_unstable();
         errors.sort_unstable();
         assert_eq!(found, errors);
@@ -86,7 +86,7 @@ fn one_mistake_causes_no_others() {
         (format!("{{id: b, {call}, depends_on: [a]}}, 7"), "an object"),
         (format!("{{id: b, {call}, depends_on: [a]}}, {{}}"), "missing"),
     ] {
-        let report = check(&format!("{{id: x, steps: [{{id: a, {call}}}, {b}, {reader}]}}"));
+        let report = check(&format!("{{id: x, steps: [{{id: a, {call}}}, {b}, {reader}]}}"), None);
         assert_eq!((report.errors.len(), report.warnings.len()), (1, 0), "{b}: {report:#?}");
         assert!(report.errors[0].message.contains(why), "{report:?}");
     }
@@ -108,7 +108,7 @@ steps:
   - {id: b, with_items: [1], service: s, action: 'a/${item.any}'}
   - {id: c, for_each: '${input.count}', service: s, action: a}
 ";
-    let report = check(text);
+    let report = check(text, None);
     let errors = ["concurrency", "wieght", "indx", "subflow", "with_items", ""];
     assert_eq!(words(text, &report.errors), errors, "{report:#?}");
     assert!(report.errors[5].message.contains("expected an array"));
@@ -138,16 +138,16 @@ fn errors_are_limited() {
     let parameters: Vec<String> = (0..5_000).map(|number| format!("${{nothing{number}}}")).collect();
     let document =
         json!({ "id": "x", "steps": [{ "id": "a", "service": "s", "action": "a", "parameters": parameters }] });
-    let errors = check(&document.to_string()).errors;
+    let errors = check(&document.to_string(), None).errors;
     assert_eq!(errors.len(), 101);
     assert!(errors[100].message.contains("further errors"));
 
     let repeated = json!({ "id": "x", "steps": [{ "id": "a", "type": "human_task", "depends_on": vec!["b"; 5_000] }] });
-    let errors = check(&repeated.to_string()).errors;
+    let errors = check(&repeated.to_string(), None).errors;
     assert!(errors.len() == 2 && errors[1].message.contains("further errors"), "{errors:?}");
 
     let unknown: String = (0..2_000).map(|number| format!("n{number}: 1, ")).collect();
-    let errors = check(&format!("{{id: x, {unknown}steps: [{{id: a, type: human_task}}]}}")).errors;
+    let errors = check(&format!("{{id: x, {unknown}steps: [{{id: a, type: human_task}}]}}"), None).errors;
     assert!(errors.len() == 1 && errors[0].message.contains("like 1000 fields"), "{errors:?}");
 }
 
@@ -238,7 +238,7 @@ fn slips_are_warned_of_and_stay_valid() {
         ("", "compensate: {service: workflow, action: workflows}", None),
     ] {
         let text = format!("id: x\n{of_document}\nsteps: [{{id: a, service: s, action: a, {of_step}}}]");
-        let report = check(&text);
+        let report = check(&text, None);
         assert_eq!(
             (report.valid, report.warnings.len()),
             (true, usize::from(expected.is_some())),
@@ -271,7 +271,7 @@ fn a_step_that_starts_a_workflow_by_request_is_told_of_children() {
         ("workflow", "POST workflows/7/cancel", 0),
         ("shop", "POST workflows", 0),
     ] {
-        let report = check(&format!("id: x\nsteps: [{{id: a, service: {service}, action: {action}}}]"));
+        let report = check(&format!("id: x\nsteps: [{{id: a, service: {service}, action: {action}}}]"), None);
         assert_eq!((report.valid, report.warnings.len()), (true, count), "{action}");
         assert!(report.warnings.iter().all(|warning| warning.message.contains("type: workflow")));
     }
@@ -280,7 +280,7 @@ fn a_step_that_starts_a_workflow_by_request_is_told_of_children() {
 #[test]
 fn a_line_break_after_a_single_expression_is_reported() {
     let call =
-        |field: &str| check(&format!("id: a\nsteps:\n- id: b\n  service: shop\n  action: POST pay\n  {field}\n"));
+        |field: &str| check(&format!("id: a\nsteps:\n- id: b\n  service: shop\n  action: POST pay\n  {field}\n"), None);
     let weight = |value: &str| call(&format!("parameters:\n    kg: {value}"));
     for (report, advice) in [
         (weight(">\n      ${input.kg\n      * 2}"), "write >-"),
@@ -301,7 +301,7 @@ fn a_line_break_after_a_single_expression_is_reported() {
 #[test]
 fn a_rejection_begins_with_the_no_break_space_that_caused_it() {
     let text = "id: a\nsteps:\n  - id: b\n    type: wait\n    for: 5m\n";
-    assert_eq!(check(text).errors, []);
+    assert_eq!(check(text, None).errors, []);
     let each = text.match_indices(' ').map(|(at, _)| format!("{}\u{A0}{}", &text[..at], &text[at + 1..]));
     let in_expression = format!("{text}    condition: input.a\u{A0}and input.b");
     for text in each.chain([in_expression, text.replace("  ", "\u{A0}\u{A0}"), text.replace(' ', "\u{A0}")]) {

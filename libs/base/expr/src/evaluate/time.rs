@@ -2,7 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use minijinja::Value;
-use text::duration::TEXT_MAX;
+use text::duration::{NoDuration, TEXT_MAX, duration_ms};
 
 use super::budget::CALL;
 use super::compare::parse_time;
@@ -10,7 +10,7 @@ use super::value::{parse_number, rounded};
 use super::warnings::show;
 use super::{Arguments, Evaluator, invalid};
 use crate::language::Operator;
-use crate::{NOW, NoDuration, NoValue, duration_ms};
+use crate::{NOW, NoValue};
 
 /// Parsing and printing a time or a duration.
 const CONVERSION: usize = 4 * CALL;

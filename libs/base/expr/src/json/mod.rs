@@ -307,7 +307,7 @@ mod tests {
             "-1.5",
         ] {
             let expected: serde_json::Value = serde_json::from_str(text).unwrap();
-            let json = Json::from_slice(text.as_bytes()).unwrap();
+            let json: Json = text.parse().unwrap();
             assert_eq!(json.to_string(), expected.to_string());
             assert_eq!(format!("{json:#}"), format!("{expected:#}"));
         }

@@ -18,14 +18,6 @@ impl FromStr for Json {
 }
 
 impl Json {
-    /// Parses JSON text.
-    ///
-    /// # Errors
-    /// It is not JSON, or nests more than 128 levels deep.
-    pub fn from_slice(bytes: &[u8]) -> Result<Self, Error> {
-        Self::from_raw(serde_json::from_slice(bytes)?, NESTING_MAX)
-    }
-
     pub(crate) fn from_raw(raw: &RawValue, nesting_max: usize) -> Result<Self, Error> {
         let rest = raw.get();
         Reader { rest, nesting_max }.value(0)

@@ -160,8 +160,8 @@ fn the_expressions_of_a_template_share_a_limit() {
     capped(|| {
         let expression = "${('a' * 5000000)|length}";
         let template = |count| Template::new(&json!(vec![expression; count]), &[]).unwrap();
-        assert_eq!(template(2).fill(&data("1")), Ok(json!([5_000_000, 5_000_000])));
-        let error = template(10_000).fill(&data("1")).unwrap_err();
+        assert_eq!(template(2).render(&data("1")).result.unwrap(), json!([5_000_000, 5_000_000]));
+        let error = template(10_000).render(&data("1")).result.unwrap_err();
         assert!(error.to_string().contains("time or memory"), "{error}");
     });
 }

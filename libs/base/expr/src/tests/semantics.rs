@@ -137,7 +137,7 @@ fn a_stored_expression_beyond_a_limit_loads_and_fails_with_the_reason() {
 
     let template = Template::stored(&json!([format!("${{{text}}}")]).into());
     assert_eq!(template.defect(), Some(&reason));
-    assert_eq!(template.fill(&data("1")).unwrap_err().to_string(), reason.to_string());
+    assert_eq!(template.render(&data("1")).result.unwrap_err().to_string(), reason.to_string());
 
     let sound = Condition::stored("unlisted is none");
     assert_eq!((sound.defect(), sound.check(&Values::new(&json!({})))), (None, Ok(true)));

@@ -265,7 +265,7 @@ fn header(text: &str) -> Result<(String, Option<String>), &'static str> {
 
 /// Value parser: the time for which an old secret still signs.
 fn overlap_sec(text: &str) -> Result<u32, String> {
-    let time = expr::duration_ms(text).ok().and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
+    let time = text::duration::duration_ms(text).ok().and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
     let sec = time.and_then(|time| u32::try_from(time.as_secs()).ok());
     sec.filter(|sec| *sec <= OLD_SECRET_VALID_SEC_MAX).ok_or_else(|| {
         let days = OLD_SECRET_VALID_SEC_MAX / 86_400;

@@ -258,7 +258,7 @@ async fn test(api: &Gateway, output: Output, destination: &str, wait: Duration) 
 /// Value parser: a time as the API takes it. A length of time counts back from now.
 fn time(text: &str) -> Result<String, &'static str> {
     const EXPECTED: &str = "a day such as 2026-12-01, an RFC 3339 time, or a time ago such as 2h is expected";
-    match expr::duration_ms(text).ok() {
+    match text::duration::duration_ms(text).ok() {
         // A bare number could be a year, a day without hyphens, or Unix seconds.
         Some(_) if !text.ends_with(char::is_alphabetic) => Err(EXPECTED),
         Some(ms) => {

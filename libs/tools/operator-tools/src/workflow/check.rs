@@ -40,10 +40,7 @@ impl Args {
                     continue;
                 }
             };
-            let report = match &input {
-                Some(input) => workflow_document::check_with_input(&source.text, input.json()),
-                None => workflow_document::check(&source.text),
-            };
+            let report = workflow_document::check(&source.text, input.as_ref().map(Input::json));
             let mut fields: BTreeMap<String, Json> = Json::from_serialize(&report)?.deserialize_into()?;
             fields.insert("file".to_owned(), source.name.as_str().into());
             output.print(&fields.into(), &describe(&source, input.as_ref(), &report))?;
@@ -77,7 +74,7 @@ mod tests {
 
     fn checked(text: &str) -> String {
         let source = Source { name: "a.yaml".to_owned(), text: text.to_owned() };
-        describe(&source, None, &workflow_document::check(text))
+        describe(&source, None, &workflow_document::check(text, None))
     }
 
     #[test]

@@ -177,7 +177,7 @@ pub(super) fn explain(error: &anyhow::Error, document: Option<&Parsed>, input: O
     };
     let errors: &Vec<Finding> = &serde_json::from_value(body["details"]["errors"].clone()).unwrap_or_default();
     // A check of the text also knows the place inside an expression.
-    let checked = document.map(|document| workflow_document::check(&document.source.text).errors);
+    let checked = document.map(|document| workflow_document::check(&document.source.text, None).errors);
     let in_document = |mistake: &Finding| {
         Some(match checked.iter().flatten().find(|own| own.message == mistake.message) {
             Some(own) => document?.source.show("error", own),
