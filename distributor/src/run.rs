@@ -122,17 +122,15 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
         tasks: tasks.clone(),
     };
     let routes = api::routes(runtime.metrics.clone(), tasks.clone(), &admission).with_state(Arc::new(app));
-    runtime.serve_beside(routes, BODY_MAX_BYTES, &access, grpc).await;
+    runtime.serve(routes, BODY_MAX_BYTES, &access, grpc).await;
     Ok(())
 }
 
 /// Opens the port for gRPC, unless it is off.
-async fn grpc_server(config: &Config, limits: Limits, shutdown: Shutdown) -> anyhow::Result<SecondServer> {
-    let Some(addr) = config.grpc_listen else {
-        return Ok(Box::new(|_| Box::pin(async {})));
-    };
+async fn grpc_server(config: &Config, limits: Limits, shutdown: Shutdown) -> anyhow::Result<Option<SecondServer>> {
+    let Some(addr) = config.grpc_listen else { return Ok(None) };
     let listener = grpc::listen(addr, &config.door).await?;
-    Ok(Box::new(|router| Box::pin(grpc::serve(listener, router, limits, shutdown))))
+    Ok(Some(Box::new(|router| Box::pin(grpc::serve(listener, router, limits, shutdown)))))
 }
 
 /// The clients for outgoing messages.

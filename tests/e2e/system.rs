@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bus::testing::Broker;
+use db::testing::Server;
 use etcd::testing::Etcd;
 use futures_util::future::join_all;
-use jobs::testing::Server;
 use reqwest::{Client, RequestBuilder, Response};
 use serde_json::{Value, json};
 

@@ -85,6 +85,6 @@ async fn serve(config: Config, listener: TcpListener, shutdown: Shutdown) -> any
     runtime.tasks.spawn("progress", OPTIONAL, |beat, shutdown| publisher.run(beat, shutdown));
 
     let app = App { store: runtime.store.clone(), engine, client, tokens, clock: runtime.clock.clone() };
-    runtime.serve(api::routes().with_state(Arc::new(app)), BODY_MAX_BYTES, &access).await;
+    runtime.serve(api::routes().with_state(Arc::new(app)), BODY_MAX_BYTES, &access, None).await;
     Ok(())
 }

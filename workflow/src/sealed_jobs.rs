@@ -33,21 +33,11 @@ impl Handler for SealedJobs {
         job: &Job,
         result: Option<&Self::Result>,
         now: i64,
-    ) -> Result<Settled, SettleError> {
-        self.record_with_next(tx, job, result, now).map(|(settled, _)| settled)
-    }
-
-    fn record_with_next(
-        &self,
-        tx: &mut dyn Transaction,
-        job: &Job,
-        result: Option<&Self::Result>,
-        now: i64,
     ) -> Result<(Settled, Next), SettleError> {
         match result {
             // A result already holds the decrypted task.
-            Some(_) => self.0.record_with_next(tx, job, result, now),
-            None => self.0.record_with_next(tx, &self.open(job)?, None, now),
+            Some(_) => self.0.record(tx, job, result, now),
+            None => self.0.record(tx, &self.open(job)?, None, now),
         }
     }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use http::StatusCode;
-use jobs::queue::{LaneHealth, Outcome};
 use jobs::renewal::RECOVERY;
+use jobs::{LaneHealth, Outcome};
 use outbound::Reply;
 use outbound::meaning::{Class, Meaning};
 

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::fmt::Write;
 
 use clock::{Clock, Timestamp};
+use db::testing::Server;
 use db::{Database, Migrations};
-use jobs::testing::Server;
 use serde_json::{Value, json};
 
 use super::eventually;

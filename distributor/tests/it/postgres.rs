@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use db::testing::Link;
-use jobs::testing::Server;
+use db::testing::Server;
 use reqwest::Method;
 use serde_json::{Value, json};
 use test_support::{eventually, until};

@@ -5,8 +5,8 @@ use std::process::Stdio;
 use std::sync::Arc;
 
 use access::Secret;
+use db::testing::Server;
 use distributor_api::destination::DestinationWithSecret;
-use jobs::testing::Server;
 use kv_client::testing::FakeKv;
 use reqwest::Method;
 use serde::de::DeserializeOwned;

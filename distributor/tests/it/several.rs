@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jobs::testing::Server;
+use db::testing::Server;
 use reqwest::Method;
 use serde_json::json;
 use uuid::Uuid;

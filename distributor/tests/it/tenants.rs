@@ -1,7 +1,7 @@
 //! Tenants: suspension, rate limits and retention.
 
 use access::{ADMIN, CUSTOMER};
-use jobs::testing::Server;
+use db::testing::Server;
 use reqwest::Method;
 use serde_json::{Value, json};
 use uuid::Uuid;

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::time::Duration;
 
-use jobs::testing::Server;
+use db::testing::Server;
 use serde_json::{Value, json};
 use test_support::Wait;
 

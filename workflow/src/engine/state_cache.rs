@@ -75,7 +75,7 @@ mod tests {
             self.0.execute(sql, values)
         }
 
-        fn commit_actions(&mut self) -> Option<&mut Vec<CommitAction>> {
+        fn commit_actions(&mut self) -> &mut Vec<CommitAction> {
             self.0.commit_actions()
         }
     }

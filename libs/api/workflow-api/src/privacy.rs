@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::attempts::Attempt;
 use crate::ids::{EventId, StepId, WorkflowId};
-pub use crate::search_key::SearchKey;
+use crate::search_key::SearchKey;
 use crate::workflows::Details;
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]

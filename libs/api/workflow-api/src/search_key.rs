@@ -8,7 +8,8 @@ use crate::ids::LINE_PATTERN;
 #[derive(Debug, JsonSchema)]
 #[serde(untagged)]
 #[schemars(inline)]
-pub enum SearchKey {
+#[expect(dead_code, reason = "it is only described, never built")]
+pub(crate) enum SearchKey {
     Text(#[schemars(length(min = 1, max = KEY_MAX), pattern(LINE_PATTERN))] String),
     Number(f64),
 }

@@ -91,7 +91,7 @@ impl Call {
             Err(_) => LastRun::Failed(Err(DbError::Unexpected("the transaction panicked".to_owned()))),
         };
         // Taken even after a failure: the next call in the same SQLite commit must not inherit them.
-        self.actions = tx.commit_actions().map(std::mem::take).unwrap_or_default();
+        self.actions = std::mem::take(tx.commit_actions());
         matches!(self.last_run, LastRun::Succeeded(_))
     }
 

@@ -59,10 +59,8 @@ pub trait Transaction {
         Ok(None)
     }
 
-    /// The actions that `on_commit` has collected. `None` if the transaction cannot run any.
-    fn commit_actions(&mut self) -> Option<&mut Vec<CommitAction>> {
-        None
-    }
+    /// The actions that `on_commit` has collected.
+    fn commit_actions(&mut self) -> &mut Vec<CommitAction>;
 }
 
 /// Rows as structs. Each method fails like [`Transaction::query`], and if a field does not fit its column.
@@ -150,11 +148,7 @@ impl dyn Transaction + '_ {
     /// Runs `action` after the commit and before the caller gets the result, even if the caller has given up. It does not run for
     /// an attempt that is rolled back or repeated, nor for one whose commit was not confirmed. It holds up other transactions,
     /// so it must be short, such as counting a metric or waking a task.
-    ///
-    /// # Panics
-    /// If the transaction was not begun by a [`Database`](crate::Database).
     pub fn on_commit(&mut self, action: impl FnOnce() + Send + 'static) {
-        let actions = self.commit_actions().expect("both databases collect actions");
-        actions.push(Box::new(action));
+        self.commit_actions().push(Box::new(action));
     }
 }

@@ -10,10 +10,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use jobs::db::Migrations;
-use jobs::queue::{NewJob, SettleError, Settled, enqueue, settle};
-use jobs::testing::Server;
-use jobs::{Clock, Database, DbError, Handler, Job, Outcome, Priority, Transaction, Worker};
+use clock::Clock;
+use db::testing::Server;
+use db::{Database, DbError, Migrations, Transaction};
+use jobs::queue::{NewJob, enqueue, settle};
+use jobs::{Handler, Job, Next, Outcome, Priority, SettleError, Settled, Worker};
 use outbound::tls::client_config;
 use service::{Shutdown, Tasks};
 use tokio::sync::{Notify, mpsc};
@@ -44,8 +45,18 @@ impl Handler for Nothing {
         Box::pin(async {})
     }
 
-    fn record(&self, tx: &mut dyn Transaction, job: &Job, _: Option<&()>, now: i64) -> Result<Settled, SettleError> {
-        settle(tx, job, &Outcome::Done, now)
+    fn record(
+        &self,
+        tx: &mut dyn Transaction,
+        job: &Job,
+        _: Option<&()>,
+        now: i64,
+    ) -> Result<(Settled, Next), SettleError> {
+        Ok((settle(tx, job, &Outcome::Done, now)?, Next::default()))
+    }
+
+    fn abandon(&self, tx: &mut dyn Transaction, job: &Job, reason: &str, now: i64) -> Result<Settled, SettleError> {
+        settle(tx, job, &Outcome::Dead { error: reason.to_owned() }, now)
     }
 }
 

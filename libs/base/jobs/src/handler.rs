@@ -6,7 +6,7 @@ use clock::Timestamp;
 use db::{DbError, Transaction};
 
 use crate::job::Job;
-use crate::settle::{Outcome, SettleError, Settled, settle};
+use crate::settle::{SettleError, Settled};
 
 /// What a service does with its jobs, given their kind and body as text. [`TaskHandler`](crate::TaskHandler) gets an enum instead.
 pub trait Handler: Send + Sync + 'static {
@@ -16,31 +16,17 @@ pub trait Handler: Send + Sync + 'static {
     /// Does the job. It may be cut off at any point, and tried again.
     fn attempt<'a>(&'a self, job: &'a Job) -> Pin<Box<dyn Future<Output = Self::Result> + Send + 'a>>;
 
-    /// Records the result and settles the job with [`settle`]. Without a result the job has expired.
+    /// Records the result and settles the job with [`settle`](crate::queue::settle). Without a result the job has expired.
     ///
     /// # Errors
-    /// Those of [`settle`] and of the database.
+    /// Those of [`settle`](crate::queue::settle) and of the database.
     fn record(
         &self,
         tx: &mut dyn Transaction,
         job: &Job,
         result: Option<&Self::Result>,
         now: i64,
-    ) -> Result<Settled, SettleError>;
-
-    /// Like [`record`](Self::record), for handlers that store follow-up jobs.
-    ///
-    /// # Errors
-    /// As for [`record`](Self::record).
-    fn record_with_next(
-        &self,
-        tx: &mut dyn Transaction,
-        job: &Job,
-        result: Option<&Self::Result>,
-        now: i64,
-    ) -> Result<(Settled, Next), SettleError> {
-        self.record(tx, job, result, now).map(|settled| (settled, Next::default()))
-    }
+    ) -> Result<(Settled, Next), SettleError>;
 
     /// Ends a job that keeps crashing the process or panicking, or whose result cannot be recorded. Its effect may have happened.
     ///
@@ -49,18 +35,12 @@ pub trait Handler: Send + Sync + 'static {
     ///
     /// # Errors
     /// As for [`record`](Self::record).
-    fn abandon(&self, tx: &mut dyn Transaction, job: &Job, reason: &str, now: i64) -> Result<Settled, SettleError> {
-        let error = reason.to_owned();
-        settle(tx, job, &Outcome::Dead { error }, now)
-    }
+    fn abandon(&self, tx: &mut dyn Transaction, job: &Job, reason: &str, now: i64) -> Result<Settled, SettleError>;
 
     /// Extends a batch of the jobs that a downtime must not expire. Nothing is claimed until it returns false.
     fn after_downtime(&self, _tx: &mut dyn Transaction, _now: Timestamp) -> Result<bool, DbError> {
         Ok(false)
     }
-
-    /// Called once after the result of a run was committed.
-    fn recorded(&self, _job: &Job) {}
 }
 
 /// The jobs that were stored together with a result.

@@ -30,11 +30,6 @@ mod takeover;
 mod task;
 pub mod worker;
 
-pub use clock::Clock;
-pub use db;
-pub use db::{Database, DbError, Hold, Transaction};
-#[cfg(feature = "testing")]
-pub use db::{faults, testing};
 pub use figures::Figures;
 pub use handler::{Handler, Next};
 pub use job::{Job, JobState, NEVER, ON_HOLD, Priority, Time};

@@ -34,15 +34,6 @@ pub fn remove(tx: &mut dyn Transaction, lane: &str) -> Result<(), DbError> {
     tx.send("DELETE FROM lane_limits WHERE lane = $1", params![lane])
 }
 
-/// From when the limit lets the lane's next job start, in Unix milliseconds. It may be in the past. `None` without a limit.
-///
-/// # Errors
-/// Those of the database.
-pub fn next_start(tx: &mut dyn Transaction, lane: &str) -> Result<Option<i64>, DbError> {
-    let slots = tx.query_opt(select!(Slots, "FROM lane_limits WHERE lane = $1"), params![lane])?;
-    Ok(slots.map(Slots::next_start))
-}
-
 /// The distance between slots. The window grows by a slot's lifetime, so that a late start and a punctual one are never too close.
 fn interval_us(jobs: NonZeroU32, window: Duration) -> i64 {
     let window_us = millis(window).saturating_mul(1_000).saturating_add(SLOT_LIFETIME_US);

@@ -118,7 +118,8 @@ mod tests {
     use db::{Database, Migrations};
 
     use super::*;
-    use crate::queue::{NewJob, Priority, TABLES, enqueue};
+    use crate::job::Priority;
+    use crate::queue::{NewJob, TABLES, enqueue};
 
     #[tokio::test]
     async fn a_lane_is_forgotten_only_after_its_pause_and_without_waiting_jobs() {

@@ -5,10 +5,9 @@
 use db::{DbError, Transaction, Value, params, sql};
 
 use crate::claim::heads;
-use crate::job::Time;
-pub use crate::job::{HELD, Job, Priority};
-pub use crate::pauses::LaneHealth;
-pub use crate::settle::{Outcome, SettleError, Settled, settle, settle_with_lane};
+pub use crate::job::HELD;
+use crate::job::{Priority, Time};
+pub use crate::settle::{settle, settle_with_lane};
 
 /// The queue's tables. A service makes them with the first step of its migrations.
 pub const TABLES: &str = concat!(

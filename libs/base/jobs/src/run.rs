@@ -85,7 +85,7 @@ impl<R> Ending<R> {
         now: i64,
     ) -> Result<(Settled, Next), SettleError> {
         let settled = match self {
-            Self::Record(result) => return handler.record_with_next(tx, job, result.as_ref(), now),
+            Self::Record(result) => return handler.record(tx, job, result.as_ref(), now),
             Self::Strike => {
                 let failed = Outcome::Failed { error: PANICKED.to_owned(), repeats_max: None, pause: None };
                 let settled = settle_with_lane(tx, job, &failed, LaneHealth::Unknown, now)?;
@@ -187,9 +187,6 @@ impl<H: Handler> Run<'_, H> {
         let recorded = self.turn.run(transaction).await?;
         if let Ending::Abandon(reason) | Ending::MarkDead(reason) = **ending {
             tracing::error!(job = self.job.id, kind = self.job.kind, reason, "job abandoned");
-        }
-        if let Ending::Record(_) | Ending::Abandon(_) = **ending {
-            self.handler.recorded(self.job);
         }
         Ok(recorded)
     }

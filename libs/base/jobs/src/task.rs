@@ -123,16 +123,6 @@ impl<H: TaskHandler> Handler for H {
         job: &Job,
         result: Option<&Self::Result>,
         now: i64,
-    ) -> Result<Settled, SettleError> {
-        self.record_with_next(tx, job, result, now).map(|(settled, _)| settled)
-    }
-
-    fn record_with_next(
-        &self,
-        tx: &mut dyn Transaction,
-        job: &Job,
-        result: Option<&Self::Result>,
-        now: i64,
     ) -> Result<(Settled, Next), SettleError> {
         let now = Timestamp::from_millis(now);
         match result {

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::claim::{Claimed, claim_within};
-pub use crate::handler::{Handler, Next};
+use crate::handler::Handler;
 use crate::isolation::Isolation;
 use crate::job::Job;
 use crate::lanes::{CAREFUL, Lanes, Places};

@@ -15,9 +15,4 @@ pub mod signature;
 pub mod tls;
 
 pub use client::{BodyEnd, Outbound, Reply, Request, SHORT_REPLY_BYTES, SendError};
-pub use reach::Rules;
-
-/// Which addresses may be reached.
-pub mod reach {
-    pub use http_client::Rules;
-}
+pub use http_client::Rules;

@@ -9,7 +9,7 @@ use anyhow::Context;
 use axum::Router;
 use clock::Clock;
 use db::{Database, Migrations};
-use futures_util::future::{BoxFuture, join};
+use futures_util::future::{BoxFuture, OptionFuture, join};
 use jobs::lanes::Places;
 use jobs::{Figures, Handler, Worker};
 use outbound::tls::client_config;
@@ -152,25 +152,21 @@ impl Runtime {
         self.tasks.spawn("sweep", OPTIONAL, |beat, shutdown| sweeper.run(beat, shutdown));
     }
 
-    /// Serves `routes` and the backup routes until shutdown. Then it stops the loops and closes the database.
-    pub fn serve(self, routes: Routes, body_max_bytes: usize, access: &Access) -> BoxFuture<'_, ()> {
-        self.serve_beside(routes, body_max_bytes, access, Box::new(|_| Box::pin(async {})))
-    }
-
-    /// Like [`Self::serve`], with a second server. The database stays open until both have ended.
-    pub fn serve_beside(
+    /// Serves `routes` and the backup routes until shutdown. Once it and the `second` server have ended, it stops the loops and
+    /// closes the database.
+    pub fn serve(
         self,
         routes: Routes,
         body_max_bytes: usize,
         access: &Access,
-        second: SecondServer,
+        second: Option<SecondServer>,
     ) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             access.start(&self.tasks);
             self.store.db.watch(&self.tasks);
             let server = Server::new(self.tasks.clone(), self.metrics, body_max_bytes, access.guard());
             let router = with_coded_errors(server.router(routes.merge(self.snapshots.routes())));
-            let second = second(router.clone());
+            let second = OptionFuture::from(second.map(|second| second(router.clone())));
             join(serve_router(self.listener, router, access.limits(), self.shutdown), second).await;
             self.tasks.stop().await;
             self.store.db.close().await;

@@ -393,7 +393,7 @@ impl Transaction for Open<'_> {
         "FOR UPDATE"
     }
 
-    fn commit_actions(&mut self) -> Option<&mut Vec<CommitAction>> {
-        Some(&mut self.actions)
+    fn commit_actions(&mut self) -> &mut Vec<CommitAction> {
+        &mut self.actions
     }
 }

@@ -79,8 +79,8 @@ impl Transaction for Open<'_> {
         self.query(pages, &[])?.first().map(|row| row.get(0)).transpose()
     }
 
-    fn commit_actions(&mut self) -> Option<&mut Vec<CommitAction>> {
-        Some(&mut self.actions)
+    fn commit_actions(&mut self) -> &mut Vec<CommitAction> {
+        &mut self.actions
     }
 }
 

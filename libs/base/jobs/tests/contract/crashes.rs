@@ -1,9 +1,10 @@
 //! A program that dies between any two transactions. Whatever it had begun, each job has one result in the end.
 
+use db::faults::{Died, Fault, Transactions};
+use db::{Database, DbError, Transaction};
 use jobs::claim::claim;
-use jobs::faults::{Died, Fault, Transactions};
-use jobs::queue::{NewJob, Outcome, SettleError, Settled, enqueue, settle};
-use jobs::{Database, DbError, Job, Priority, Transaction};
+use jobs::queue::{NewJob, enqueue, settle};
+use jobs::{Job, Outcome, Priority, SettleError, Settled};
 
 use super::{Fresh, on_each_kind, results};
 

@@ -1,7 +1,6 @@
 //! Transactions and migrations.
 
-use jobs::db::{Migrations, Value};
-use jobs::{Database, DbError, Transaction};
+use db::{Database, DbError, Migrations, Transaction, Value};
 use service::{Shutdown, Tasks};
 
 use super::{Fresh, TABLES, eventually, on_each_kind, open, open_with, postgres, results};

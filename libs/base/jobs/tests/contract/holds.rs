@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use jobs::DbError;
-use jobs::testing::Server;
+use db::DbError;
+use db::testing::Server;
 
 use super::worker::{Actor, HOUR_MS, add, start_with, wait_for};
 use super::{Fresh, eventually, execute, on_each_kind, open, results};

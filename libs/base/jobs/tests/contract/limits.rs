@@ -3,8 +3,9 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
+use db::Database;
 use jobs::queue::{hold, late_ms, release};
-use jobs::{Database, Priority, limits};
+use jobs::{Priority, limits};
 
 use super::queue::{FAR, add, claim_at, ids};
 use super::{Fresh, on_each_kind};
@@ -31,8 +32,8 @@ async fn a_limit_spaces_the_jobs_of_its_lane_until_it_is_changed_or_removed(fres
     assert_eq!((ids(&second), second.jobs[0].run), (vec!["2"], 1));
 
     limit(&db, 1, 1).await;
-    let next = db.read(|tx| limits::next_start(tx, "a")).await;
-    assert_eq!(next, Ok(Some(START + 11_050)));
+    let early = claim_at(&db, START + 11_049, 9, false).await;
+    assert_eq!((early.jobs.len(), early.next_at), (0, Some(START + 11_050)));
     assert_eq!(ids(&claim_at(&db, START + 11_050, 9, false).await), ["3"]);
     db.write(|tx| limits::remove(tx, "a")).await.unwrap();
     assert_eq!(claim_at(&db, START + 11_050, 9, false).await.jobs.len(), 2);

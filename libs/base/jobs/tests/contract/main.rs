@@ -15,9 +15,8 @@ mod worker;
 
 use std::time::Duration;
 
-use jobs::db::Migrations;
-use jobs::testing::Server;
-use jobs::{Database, DbError, Transaction};
+use db::testing::Server;
+use db::{Database, DbError, Migrations, Transaction};
 use outbound::tls::client_config;
 use serde::de::DeserializeOwned;
 use tempfile::TempDir;

@@ -5,8 +5,9 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use jobs::queue::{SettleError, Settled, settle};
-use jobs::{Database, DbError, Handler, Job, Outcome, Transaction};
+use db::{Database, DbError, Transaction};
+use jobs::queue::settle;
+use jobs::{Handler, Job, Next, Outcome, SettleError, Settled};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::worker::{HOUR_MS, add, start_with};
@@ -62,10 +63,16 @@ impl Handler for Poisoned {
         })
     }
 
-    fn record(&self, tx: &mut dyn Transaction, job: &Job, _: Option<&()>, now: i64) -> Result<Settled, SettleError> {
+    fn record(
+        &self,
+        tx: &mut dyn Transaction,
+        job: &Job,
+        _: Option<&()>,
+        now: i64,
+    ) -> Result<(Settled, Next), SettleError> {
         crash_if(job.kind == "record" || job.kind == "abandon");
         tx.execute("INSERT INTO results VALUES ($1, 1)", &[(&job.id).into()])?;
-        settle(tx, job, &Outcome::Done, now)
+        Ok((settle(tx, job, &Outcome::Done, now)?, Next::default()))
     }
 
     fn abandon(&self, tx: &mut dyn Transaction, job: &Job, reason: &str, now: i64) -> Result<Settled, SettleError> {

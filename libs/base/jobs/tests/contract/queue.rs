@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
+use db::Database;
 use jobs::claim::{Claimed, claim};
-use jobs::queue::{
-    LaneHealth, NewJob, Outcome, SettleError, Settled, cancel, delete, enqueue, enqueue_again, replay, settle,
-    settle_with_lane,
-};
-use jobs::{Database, Job, Priority};
+use jobs::queue::{NewJob, cancel, delete, enqueue, enqueue_again, replay, settle, settle_with_lane};
+use jobs::{Job, LaneHealth, Outcome, Priority, SettleError, Settled};
 
 use super::{Fresh, on_each_kind};
 
@@ -168,7 +166,7 @@ async fn a_trial_prefers_a_fresh_job_and_any_response_ends_the_pause(fresh: Fres
 
 async fn the_released_tables_are_upgraded_with_their_jobs(fresh: Fresh) {
     let db = fresh.db;
-    let as_released = |tx: &mut dyn jobs::Transaction| {
+    let as_released = |tx: &mut dyn db::Transaction| {
         let drop =
             "DROP TABLE jobs; DROP TABLE lanes; DROP TABLE lane_limits; DROP TABLE workers; DROP TABLE jobs_version;";
         let rows = "INSERT INTO jobs VALUES ('failed', 'send', '{}', 'a', 2, 'waiting', 1, 99, 1, 1, 1000, NULL, NULL, '400');

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
-use jobs::Database;
-use jobs::testing::Server;
+use db::Database;
+use db::testing::Server;
 use outbound::tls::client_config;
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;

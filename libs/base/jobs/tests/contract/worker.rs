@@ -7,8 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use jobs::queue::{NewJob, Outcome, SettleError, Settled, enqueue, settle};
-use jobs::{Clock, Database, Handler, Job, Priority, Transaction, Worker};
+use clock::Clock;
+use db::{Database, Transaction};
+use jobs::queue::{NewJob, enqueue, settle};
+use jobs::{Handler, Job, Next, Outcome, Priority, SettleError, Settled, Worker};
 use service::{Shutdown, Tasks};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -49,7 +51,7 @@ impl Handler for Actor {
         job: &Job,
         result: Option<&Outcome>,
         now: i64,
-    ) -> Result<Settled, SettleError> {
+    ) -> Result<(Settled, Next), SettleError> {
         self.records.fetch_add(1, Ordering::Relaxed);
         match job.kind.as_str() {
             "unrecordable" | "unabandonable" => drop(tx.execute("INSERT INTO nowhere VALUES (1)", &[])?),
@@ -58,7 +60,7 @@ impl Handler for Actor {
         }
         let expired = Outcome::Dead { error: "expired".to_owned() };
         tx.execute("INSERT INTO results VALUES ($1, $2)", &[(&job.id).into(), job.run.into()])?;
-        settle(tx, job, result.unwrap_or(&expired), now)
+        Ok((settle(tx, job, result.unwrap_or(&expired), now)?, Next::default()))
     }
 
     fn abandon(&self, tx: &mut dyn Transaction, job: &Job, reason: &str, now: i64) -> Result<Settled, SettleError> {

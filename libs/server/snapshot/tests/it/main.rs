@@ -3,10 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "a panic here is the report")]
 
 use access::Access;
+use db::testing::Server;
+use db::{Database, DbError, Migrations, Row, Value};
 use http_client::{Credentials, StatusCode};
-use jobs::db::{Migrations, Row, Value};
-use jobs::testing::Server;
-use jobs::{Database, DbError};
 use outbound::tls::client_config;
 use service::Shutdown;
 use snapshot::client::{Client, Error};
@@ -75,7 +74,7 @@ impl Running {
             Engine::Postgres(server) => {
                 // Under a publication, PostgreSQL rejects changes to a table that has no replica identity.
                 let url = server.new_database();
-                server.administer(&url, jobs::db::testing::PUBLISH);
+                server.administer(&url, db::testing::PUBLISH);
                 Database::postgres(&url, "shop", tables, client_config(None).unwrap()).await
             }
         };
