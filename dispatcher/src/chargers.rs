@@ -18,7 +18,7 @@ const SWITCH_GAIN_KM: f64 = 0.2;
 
 /// The charge points as they will be used. All times are minutes of flight from now.
 #[derive(Debug)]
-pub struct Chargers<'a> {
+pub(crate) struct Chargers<'a> {
     zones: &'a ZonesConfig,
     rules: &'a Rules,
     /// The queue of each charge point. Empty if all slots are unlimited.
@@ -69,7 +69,7 @@ impl Queue {
 impl<'a> Chargers<'a> {
     /// Forecasts the queues from the drones that charge or are on their way to a charge point.
     #[must_use]
-    pub fn new(drones: &[&'a Drone], zones: &'a ZonesConfig, rules: &'a Rules) -> Self {
+    pub(crate) fn new(drones: &[&'a Drone], zones: &'a ZonesConfig, rules: &'a Rules) -> Self {
         let default = u32::try_from(rules.charger_slots).unwrap_or(u32::MAX);
         let mut chargers = Self { zones, rules, queues: Vec::new(), charged_at: HashMap::new() };
         if zones.has_queues(default) {
@@ -108,7 +108,7 @@ impl<'a> Chargers<'a> {
 
     /// How long `drone`, already sent to charge, waits for a slot. Flight time and charging time are not included.
     #[must_use]
-    pub fn waits_min(&self, drone: &Drone) -> f64 {
+    pub(crate) fn waits_min(&self, drone: &Drone) -> f64 {
         let Some(charged_at) = self.charged_at.get(drone.id.as_str()) else {
             return 0.0;
         };
@@ -119,14 +119,14 @@ impl<'a> Chargers<'a> {
 
     /// How long a drone waits at the charge point `at` if it arrives in `arrival_min`.
     #[must_use]
-    pub fn wait_min(&self, at: Point, arrival_min: f64) -> f64 {
+    pub(crate) fn wait_min(&self, at: Point, arrival_min: f64) -> f64 {
         let queue = self.index_of(at).and_then(|index| self.queues.get(index));
         queue.map_or(0.0, |queue| queue.wait_min(arrival_min))
     }
 
     /// Picks the reachable charge point where `drone` is charged soonest, and adds the drone to its queue. Returns `None` if that is the
     /// nearest charge point.
-    pub fn send(&mut self, drone: &Drone) -> Option<Point> {
+    pub(crate) fn send(&mut self, drone: &Drone) -> Option<Point> {
         let (nearest, _) = self.zones.nearest_charge(drone.pos)?;
         if self.queues.is_empty() {
             return None;
@@ -169,12 +169,12 @@ impl<'a> Chargers<'a> {
     }
 
     /// Adds `drone` to the queue of the charge point `at`.
-    pub fn add(&mut self, drone: &Drone, at: Point) {
+    pub(crate) fn add(&mut self, drone: &Drone, at: Point) {
         self.book(at, self.flight_min(drone, at), self.left_pct(drone, at));
     }
 
     /// Whether the nearest charge point has a spare slot for `drone` to top up. If so, the slot counts as taken from now on.
-    pub fn spare(&mut self, drone: &Drone) -> bool {
+    pub(crate) fn spare(&mut self, drone: &Drone) -> bool {
         let Some(queue) = self.queue_mut(drone.pos) else {
             return true;
         };
@@ -225,7 +225,7 @@ impl<'a> Chargers<'a> {
 
 /// Whether `drone` may be sent to `charge`: see [`domain::energy::EnergyModel::may_send`].
 #[must_use]
-pub fn reaches(drone: &Drone, charge: Point, zones: &ZonesConfig, rules: &Rules) -> bool {
+pub(crate) fn reaches(drone: &Drone, charge: Point, zones: &ZonesConfig, rules: &Rules) -> bool {
     rules.energy.may_send(drone, charge, zones)
 }
 

@@ -195,7 +195,7 @@ impl Change {
 
     /// True if the change may free the drone for an order, so that another round should follow at once.
     #[must_use]
-    pub const fn frees(&self) -> bool {
+    pub(crate) const fn frees(&self) -> bool {
         matches!(self, Self::Wake | Self::Charged { .. } | Self::Release { .. } | Self::Found | Self::Unstrand)
     }
 }

@@ -31,7 +31,7 @@ pub struct Notifications {
 
 /// Tells which updates of a busy drone should trigger a round.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Watch {
+pub(crate) struct Watch {
     /// The order it flies.
     pub delivery_id: String,
     /// Where it flies to.
@@ -42,7 +42,7 @@ pub struct Watch {
 
 /// Collects notifications and wakes the rounds.
 #[derive(Debug, Default)]
-pub struct Inbox {
+pub(crate) struct Inbox {
     notifications: Mutex<Notifications>,
     watches: Mutex<HashMap<String, Watch>>,
     defers_orders: AtomicBool,
@@ -51,7 +51,7 @@ pub struct Inbox {
 
 impl Inbox {
     /// Notes a new order. Ids that cannot be ours are dropped.
-    pub fn order(&self, id: &str) {
+    pub(crate) fn order(&self, id: &str) {
         if id.is_empty() || id.len() > ID_MAX_BYTES {
             return;
         }
@@ -66,7 +66,7 @@ impl Inbox {
     }
 
     /// Notes a drone's update if it shows the first movement for its order, or its arrival.
-    pub fn moved(&self, update: &DroneUpdate, arrive_eps_km: f64) {
+    pub(crate) fn moved(&self, update: &DroneUpdate, arrive_eps_km: f64) {
         let news = locked(&self.watches).get(&update.drone_id).is_some_and(|watch| {
             update.current_delivery.as_deref() == Some(watch.delivery_id.as_str())
                 && (watch.from.is_some_and(|from| from != update.pos)
@@ -88,12 +88,12 @@ impl Inbox {
 
     /// Takes what has come in.
     #[must_use]
-    pub fn take(&self) -> Notifications {
+    pub(crate) fn take(&self) -> Notifications {
         std::mem::take(&mut *locked(&self.notifications))
     }
 
     /// Sets which drone updates become notifications from now on.
-    pub fn watch(&self, watches: HashMap<String, Watch>) {
+    pub(crate) fn watch(&self, watches: HashMap<String, Watch>) {
         *locked(&self.watches) = watches;
     }
 
@@ -103,7 +103,7 @@ impl Inbox {
     }
 
     /// Waits for a notification that has not been taken yet. Cancel safe.
-    pub async fn notified(&self) {
+    pub(crate) async fn notified(&self) {
         self.notify.notified().await;
     }
 }

@@ -97,7 +97,7 @@ impl Pace {
 
     /// Minutes of flight that pass while `pct` percent are charged. Infinite for a fleet that does not charge.
     #[must_use]
-    pub fn charging_min(&self, pct: f64) -> f64 {
+    pub(crate) fn charging_min(&self, pct: f64) -> f64 {
         if pct <= 0.0 { 0.0 } else { self.minutes(pct / self.charge_pct_per_sec) }
     }
 

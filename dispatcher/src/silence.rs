@@ -23,10 +23,10 @@ use domain::geo::Point;
 use crate::fleet::{Change, DroneChange};
 
 /// A silence of the whole fleet counts as at most this share of `DRONE_LOST_SEC`.
-pub const GAP_SHARE: f64 = 1.0 / 3.0;
+pub(crate) const GAP_SHARE: f64 = 1.0 / 3.0;
 
 /// Heartbeats that a standing drone may miss.
-pub const BEATS: f64 = 3.0;
+pub(crate) const BEATS: f64 = 3.0;
 
 /// Seconds that a crew has to swap the battery of a drone with a parcel, without stopping it.
 const BATTERY_SWAP_SEC: f64 = 15.0 * 60.0;
@@ -80,7 +80,7 @@ impl Silence {
     }
 
     /// Takes note of an invalid record, which is no sign of life.
-    pub fn note_invalid(&mut self, id: &str, is_lost: bool) {
+    pub(crate) fn note_invalid(&mut self, id: &str, is_lost: bool) {
         self.note_sign(id, None, is_lost);
     }
 
@@ -124,13 +124,13 @@ impl Silence {
 
     /// The last valid position of the drone `id`, if it is lost.
     #[must_use]
-    pub fn lost_at(&self, id: &str) -> Option<Point> {
+    pub(crate) fn lost_at(&self, id: &str) -> Option<Point> {
         Some(self.heard.get(id).filter(|heard| heard.was_lost)?.sign?.pos)
     }
 
     /// Whether the drone `id` has been silent for at least `limit_sec`, and has had its time to start a new order.
     #[must_use]
-    pub fn has_lasted(&self, id: &str, limit_sec: f64) -> bool {
+    pub(crate) fn has_lasted(&self, id: &str, limit_sec: f64) -> bool {
         let heard = self.heard.get(id);
         heard.is_some_and(|heard| {
             !heard.is_new && self.clock_sec - heard.at_sec >= limit_sec && !heard.is_starting(self.clock_sec, limit_sec)

@@ -17,13 +17,13 @@ use crate::motion::{Flight, Model};
 use crate::shard::{Part, Shard};
 
 /// Port unless `LISTEN` says otherwise.
-pub const DEFAULT_PORT: u16 = 8200;
+pub(crate) const DEFAULT_PORT: u16 = 8200;
 
 /// Most drones of one fleet: bounds the work of each tick.
 pub const DRONE_POOL_LIMIT: u32 = 5_000;
 
 /// Shortest and longest `DRONE_TICK_SEC`, seconds.
-pub const TICK_RANGE_SEC: std::ops::RangeInclusive<f64> = 0.005..=60.0;
+pub(crate) const TICK_RANGE_SEC: std::ops::RangeInclusive<f64> = 0.005..=60.0;
 
 /// The largest fleet that reports in every tick by default.
 const SMALL_FLEET_MAX: u32 = 1_000;

@@ -21,7 +21,7 @@ use service::Shutdown;
 use service::clock::unix_sec;
 
 /// Most drone records read: the largest fleet, and as many again from earlier, larger settings.
-pub const MAX_RECORDS: usize = 2 * crate::config::DRONE_POOL_LIMIT as usize;
+pub(crate) const MAX_RECORDS: usize = 2 * crate::config::DRONE_POOL_LIMIT as usize;
 
 /// How many times the index is tried when other processes write it at the same time.
 const INDEX_ATTEMPTS: u32 = 5;

@@ -14,7 +14,7 @@ use trace::{Context, Kind, Scope, Span, Tracer};
 
 /// The target of a drone's flight for its order, and the trace it belongs to.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Way {
+pub(crate) struct Way {
     /// The order.
     pub delivery_id: String,
     /// To the parcel, or with it.
@@ -27,7 +27,7 @@ pub struct Way {
 
 /// The flights of a fleet.
 #[derive(Debug, Default)]
-pub struct Flights {
+pub(crate) struct Flights {
     tracer: Tracer,
     active: BTreeMap<String, Flight>,
 }
@@ -44,19 +44,19 @@ struct Flight {
 impl Flights {
     /// No flights yet.
     #[must_use]
-    pub fn new(tracer: Tracer) -> Self {
+    pub(crate) fn new(tracer: Tracer) -> Self {
         Self { tracer, active: BTreeMap::new() }
     }
 
     /// Whether tracing is on.
     #[must_use]
-    pub fn is_on(&self) -> bool {
+    pub(crate) fn is_on(&self) -> bool {
         self.tracer.is_on()
     }
 
     /// Updates the flights: `way_of` gives each drone's current one. A missing flight was aborted,
     /// and its span ends with an error.
-    pub fn follow<'a>(
+    pub(crate) fn follow<'a>(
         &mut self,
         drones: impl Iterator<Item = &'a Drone>,
         zones: &ZonesConfig,
@@ -77,7 +77,7 @@ impl Flights {
     }
 
     /// Ends the span when a drone reports its arrival for the first time. Returns the scope for that event.
-    pub fn arrived(&mut self, drone: &Drone) -> Option<Scope> {
+    pub(crate) fn arrived(&mut self, drone: &Drone) -> Option<Scope> {
         let flight = self.active.get_mut(&drone.id)?;
         if flight.target != drone.pos || drone.current_delivery.as_deref() != Some(flight.delivery_id.as_str()) {
             return None;

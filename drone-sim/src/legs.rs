@@ -22,7 +22,7 @@ pub const REFRESH_SEC: f64 = 1.0;
 
 /// The known deliveries of busy drones, by id.
 #[derive(Debug, Default)]
-pub struct Legs {
+pub(crate) struct Legs {
     known: BTreeMap<String, Leg>,
 }
 
@@ -35,22 +35,6 @@ struct Leg {
 }
 
 impl Legs {
-    /// Reads the due deliveries of `busy` drones in as few requests as possible, and forgets the others.
-    /// `changed` says whether another process changed the drone's record since the last tick.
-    ///
-    /// # Errors
-    /// When the KV does not respond. The known targets stay.
-    pub async fn refresh<'a>(
-        &mut self,
-        kv: &Kv,
-        busy: impl Iterator<Item = &'a Drone> + Clone,
-        changed: impl Fn(&Drone) -> bool,
-        steady_sec: f64,
-    ) -> Result<(), KvError> {
-        self.keep(busy.clone());
-        self.read(kv, busy, changed, steady_sec).await
-    }
-
     /// Forgets the deliveries that none of `drones` has.
     pub(crate) fn keep<'a>(&mut self, drones: impl Iterator<Item = &'a Drone>) {
         let wanted: HashSet<&str> = drones.filter_map(|drone| drone.current_delivery.as_deref()).collect();
@@ -100,20 +84,20 @@ impl Legs {
     /// The target of `drone` for its delivery; `None` when it has no delivery, or when the delivery does not
     /// name this drone.
     #[must_use]
-    pub fn target(&self, drone: &Drone) -> Option<Point> {
+    pub(crate) fn target(&self, drone: &Drone) -> Option<Point> {
         self.order(drone).and_then(target)
     }
 
     /// The delivery of `drone`, if it names this drone.
     #[must_use]
-    pub fn order(&self, drone: &Drone) -> Option<&Delivery> {
+    pub(crate) fn order(&self, drone: &Drone) -> Option<&Delivery> {
         let leg = self.known.get(drone.current_delivery.as_deref()?)?;
         (leg.order.as_ref()).filter(|order| order.drone_id.as_ref() == Some(&drone.id))
     }
 
     /// The flight of `drone` for its delivery; `None` when it has no known target.
     #[must_use]
-    pub fn way(&self, drone: &Drone) -> Option<Way> {
+    pub(crate) fn way(&self, drone: &Drone) -> Option<Way> {
         let delivery_id = drone.current_delivery.as_deref()?;
         let (target, leg) = (self.target(drone)?, self.known.get(delivery_id)?);
         Some(Way {

@@ -40,9 +40,9 @@ use tokio::net::TcpListener;
 use trace::Tracer;
 
 pub use clock::{Clock, Now, SystemClock};
-pub use config::{Config, DEFAULT_PORT, DRONE_POOL_LIMIT, Motion, TICK_RANGE_SEC, pool};
+pub use config::{Config, DRONE_POOL_LIMIT, Motion, pool};
 pub use metrics::FleetMetrics;
-pub use shard::{Part, SHARDS_MAX, Shard};
+pub use shard::{Part, Shard};
 pub use simulator::{Simulator, TickReport};
 pub use telemetry::Telemetry;
 

@@ -125,7 +125,7 @@ impl FleetMetrics {
     }
 
     /// Sets how many drones charge, wait for a slot, and are on their way to a charge point.
-    pub fn set_chargers(&self, charging: i64, waiting: i64, coming: i64) {
+    pub(crate) fn set_chargers(&self, charging: i64, waiting: i64, coming: i64) {
         for (state, count) in [("charging", charging), ("waiting", waiting), ("coming", coming)] {
             self.chargers.get_or_create(&StateLabel { state }).set(count);
         }

@@ -24,11 +24,11 @@ use domain::zones::ZonesConfig;
 pub const EMPTY_PCT: f64 = 0.01;
 
 /// Share of its normal speed at which a drone with an empty battery flies on.
-pub const RESERVE_SPEED: f64 = 0.1;
+pub(crate) const RESERVE_SPEED: f64 = 0.1;
 
 /// With [`Model::Fraction`], a remaining way shorter than this is covered in one step, because fractions of
 /// it would never end. Kilometres.
-pub const SNAP_KM: f64 = 0.001;
+pub(crate) const SNAP_KM: f64 = 0.001;
 
 /// Covers what the mission rule allows for rounding, which would otherwise end a flight some metres before the charger. Percent.
 const STEERING_MARGIN_PCT: f64 = 0.1;
@@ -183,7 +183,7 @@ impl Flight {
     /// A simulated drone that a change of the city has left outside the area and beyond the reach of any charger, put at one with a full
     /// battery as in a new fleet. `None` for any other drone.
     #[must_use]
-    pub fn relocated(&self, drone: &Drone, zones: &ZonesConfig) -> Option<Drone> {
+    pub(crate) fn relocated(&self, drone: &Drone, zones: &ZonesConfig) -> Option<Drone> {
         if drone.status == DroneStatus::Busy || !drone.is_of_simulator() || zones.bounds.contains(drone.pos) {
             return None;
         }

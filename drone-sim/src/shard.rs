@@ -13,7 +13,7 @@ use domain::keys;
 use kv_client::KeyRange;
 
 /// Most shards of one fleet.
-pub const SHARDS_MAX: u32 = 64;
+pub(crate) const SHARDS_MAX: u32 = 64;
 
 /// One of several processes that fly the fleet together: `I/N`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

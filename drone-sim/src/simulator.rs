@@ -48,7 +48,7 @@ use crate::slots::Slots;
 use crate::telemetry::Telemetry;
 
 /// How many times a write is tried in one tick when other processes keep changing the record.
-pub const MERGE_ROUNDS: u32 = 3;
+pub(crate) const MERGE_ROUNDS: u32 = 3;
 
 /// The city's version is read again after this many seconds.
 const ZONES_REFRESH_SEC: f64 = 1.0;

@@ -122,7 +122,7 @@ struct LocalDrone {
 
 /// The drones of one process at charge points, and the slots it relies on.
 #[derive(Debug)]
-pub struct Slots {
+pub(crate) struct Slots {
     part: Part,
     /// `CHARGER_SLOTS`.
     default_slots: u32,
@@ -141,7 +141,7 @@ pub struct Slots {
 impl Slots {
     /// The slots of `part`, with `slots` at each charge point that has no number of its own; 0 means any number.
     #[must_use]
-    pub fn new(part: Part, slots: u32) -> Self {
+    pub(crate) fn new(part: Part, slots: u32) -> Self {
         Self {
             part,
             default_slots: slots,
@@ -159,7 +159,7 @@ impl Slots {
     ///
     /// # Errors
     /// When the KV does not respond. The next call continues from the KV's state.
-    pub async fn settle<'a>(
+    pub(crate) async fn settle<'a>(
         &mut self,
         kv: &Kv,
         fleet: impl Iterator<Item = &'a Versioned<Drone>>,
@@ -178,7 +178,12 @@ impl Slots {
     }
 
     /// Records where this part's drones stand, as just read.
-    pub fn see<'a>(&mut self, fleet: impl Iterator<Item = &'a Versioned<Drone>>, zones: &ZonesConfig, unix_sec: f64) {
+    pub(crate) fn see<'a>(
+        &mut self,
+        fleet: impl Iterator<Item = &'a Versioned<Drone>>,
+        zones: &ZonesConfig,
+        unix_sec: f64,
+    ) {
         self.locals.clear();
         let mut unknown_writes = std::mem::take(&mut self.unknown_writes);
         for Versioned { value: drone, version, .. } in fleet {
@@ -203,7 +208,7 @@ impl Slots {
     }
 
     /// Records that a write from the version `from`, which shows a slot, had an unknown outcome.
-    pub fn doubt(&mut self, id: &str, from: &Version) {
+    pub(crate) fn doubt(&mut self, id: &str, from: &Version) {
         self.unknown_writes.insert(id.to_owned(), from.clone());
     }
 
@@ -215,7 +220,7 @@ impl Slots {
     /// Drones of other processes on the lists where local drones wait. Their records show whether they are
     /// still there.
     #[must_use]
-    pub fn strangers(&self, boards: &Boards) -> BTreeSet<String> {
+    pub(crate) fn strangers(&self, boards: &Boards) -> BTreeSet<String> {
         let waits = |local: &&LocalDrone| !local.needs_no_slot && !local.has_slot_in_record;
         let wanted: BTreeSet<&String> = self.locals.values().filter(waits).map(|local| &local.board).collect();
         let wanted = boards.iter().filter(|(key, _)| wanted.contains(key));
@@ -228,7 +233,7 @@ impl Slots {
 
     /// The swaps that bring the lists up to date with this part's drones, including their slots. `gone` has
     /// the drones of other processes that have left, with their times of arrival.
-    pub fn changes(&mut self, boards: &Boards, gone: &[(String, f64)]) -> Vec<Change> {
+    pub(crate) fn changes(&mut self, boards: &Boards, gone: &[(String, f64)]) -> Vec<Change> {
         self.mark_unrecorded_slots_unknown(boards);
         let ours = self.locals.values().filter(|local| local.since.is_some() && !local.needs_no_slot);
         let keys: BTreeSet<String> = boards.keys().cloned().chain(ours.map(|local| local.board.clone())).collect();
@@ -319,7 +324,7 @@ impl Slots {
     }
 
     /// Records a successful swap.
-    pub fn swapped(&mut self, change: &Change) {
+    pub(crate) fn swapped(&mut self, change: &Change) {
         for entry in change.to.standing.iter().filter(|entry| entry.slot) {
             if self.part.holds(&entry.drone) {
                 self.held.insert(entry.drone.clone(), entry.since);
@@ -332,7 +337,7 @@ impl Slots {
     }
 
     /// The places of local drones at charge points after the swaps, by id.
-    pub fn places(&mut self, boards: &Boards, unix_sec: f64) -> BTreeMap<String, Place> {
+    pub(crate) fn places(&mut self, boards: &Boards, unix_sec: f64) -> BTreeMap<String, Place> {
         let all = boards.values().flat_map(|(_, board)| &board.standing);
         self.is_listed = all.clone().any(|entry| self.part.holds(&entry.drone));
         self.held.retain(|drone, since| {

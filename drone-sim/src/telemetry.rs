@@ -46,7 +46,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(5);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The loop counts as stuck when it has not reported for this long.
-pub const MAX_SILENCE: Duration = Duration::from_secs(30);
+pub(crate) const MAX_SILENCE: Duration = Duration::from_secs(30);
 
 /// An event, and its trace context if it has one.
 type Event = (Bytes, Option<Scope>);

@@ -8,14 +8,14 @@ use service::net::{BindError, bind};
 use tokio::net::TcpListener;
 
 /// The kvstores of one process, as in compose: `kvstore_a`, `kvstore_b`, `kvstore_c`.
-pub const KVSTORES: [&str; 3] = ["kvstore_a", "kvstore_b", "kvstore_c"];
+pub(crate) const KVSTORES: [&str; 3] = ["kvstore_a", "kvstore_b", "kvstore_c"];
 
 /// The kvstore that may join them later. Its port follows theirs.
-pub const FOURTH_KVSTORE: &str = "kvstore_d";
+pub(crate) const FOURTH_KVSTORE: &str = "kvstore_d";
 
 /// The open listeners of the whole system.
 #[derive(Debug)]
-pub struct Listeners {
+pub(crate) struct Listeners {
     /// One per name of [`KVSTORES`].
     pub kvstores: Vec<TcpListener>,
     /// The KV coordinator.
@@ -26,7 +26,7 @@ pub struct Listeners {
 
 /// The open listeners of the services around the KV.
 #[derive(Debug)]
-pub struct ServiceListeners {
+pub(crate) struct ServiceListeners {
     /// The gateways.
     pub gateways: Vec<TcpListener>,
     /// The public entrance.
@@ -46,7 +46,7 @@ impl Listeners {
     ///
     /// # Errors
     /// The first port that cannot be opened, with its service and the flag that moves it.
-    pub async fn open(ip: IpAddr, port_base: u16, gateways: usize) -> Result<Self, BindError> {
+    pub(crate) async fn open(ip: IpAddr, port_base: u16, gateways: usize) -> Result<Self, BindError> {
         let open = async |service: &str, port: Port, above: u16| {
             open_at(service, address(ip, port_base, port.offset + above)).await
         };
@@ -82,7 +82,7 @@ fn address(ip: IpAddr, port_base: u16, offset: u16) -> SocketAddr {
 
 /// Where [`FOURTH_KVSTORE`] listens. The port is opened only when that node exists.
 #[must_use]
-pub fn fourth_addr(ip: IpAddr, port_base: u16) -> SocketAddr {
+pub(crate) fn fourth_addr(ip: IpAddr, port_base: u16) -> SocketAddr {
     address(ip, port_base, ports::KVSTORES[KVSTORES.len() - 1].offset + 1)
 }
 
@@ -90,7 +90,7 @@ pub fn fourth_addr(ip: IpAddr, port_base: u16) -> SocketAddr {
 ///
 /// # Errors
 /// It cannot be opened. The error names the service and the flag that moves it.
-pub async fn open_at(service: &str, addr: SocketAddr) -> Result<TcpListener, BindError> {
+pub(crate) async fn open_at(service: &str, addr: SocketAddr) -> Result<TcpListener, BindError> {
     bind(service, addr, "move every port with --port-base N (PORT_BASE)").await
 }
 

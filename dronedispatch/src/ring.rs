@@ -77,7 +77,7 @@ impl RingClient {
     ///
     /// # Errors
     /// kvfront's reason, or it did not respond.
-    pub async fn change(&self, from: &Reported, nodes: Vec<NodeEntry>) -> anyhow::Result<RingStatus> {
+    pub(crate) async fn change(&self, from: &Reported, nodes: Vec<NodeEntry>) -> anyhow::Result<RingStatus> {
         let body = RingBody { nodes: Some(nodes), rf: None, if_number: Some(from.status.number) };
         let url = format!("{}/ring", from.kv_url);
         read(self.client.request(Method::PUT, url).json(&body)).await
@@ -87,7 +87,7 @@ impl RingClient {
     ///
     /// # Errors
     /// Like [`Self::change`].
-    pub async fn abandon(&self, from: &Reported) -> anyhow::Result<RingStatus> {
+    pub(crate) async fn abandon(&self, from: &Reported) -> anyhow::Result<RingStatus> {
         let url = format!("{}/ring/change", from.kv_url);
         read(self.client.request(Method::DELETE, url)).await
     }

@@ -42,7 +42,7 @@ const CLEAR_LINE: &[u8] = b"\r\x1b[2K";
 /// A stream that may share its terminal with the live line. Whole lines written to it appear above the live
 /// line.
 #[derive(Debug)]
-pub struct Above<W>(pub W);
+pub(crate) struct Above<W>(pub W);
 
 impl<W: io::Write> io::Write for Above<W> {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
@@ -65,18 +65,18 @@ impl<W: io::Write> io::Write for Above<W> {
 
 /// Where log lines go: standard error, above the live line when both are on the terminal.
 #[must_use]
-pub fn log_writer() -> Above<io::Stderr> {
+pub(crate) fn log_writer() -> Above<io::Stderr> {
     Above(io::stderr())
 }
 
 /// Prints an error on standard error.
-pub fn say_error(message: &str) {
+pub(crate) fn say_error(message: &str) {
     let message = service::wrap::for_stderr(&format!("error: {}", hide_passwords(message)));
     print(&message);
 }
 
 /// Prints a line on standard output, or on standard error if `ACCESS_LOG` is on.
-pub fn say(line: &str) {
+pub(crate) fn say(line: &str) {
     static CONSOLE: LazyLock<io::Result<Arc<Queue>>> = LazyLock::new(|| Queue::start(Box::new(Above(console()))));
     match &*CONSOLE {
         Ok(queue) => queue.print(line),

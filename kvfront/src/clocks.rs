@@ -87,13 +87,13 @@ impl Clocks {
 
     /// How far apart the clocks of two machines may be, in milliseconds.
     #[must_use]
-    pub fn max_skew_ms(&self) -> u64 {
+    pub(crate) fn max_skew_ms(&self) -> u64 {
         self.max_skew_ms
     }
 
     /// Unix milliseconds by the wall clock, without a forward jump that is not confirmed.
     #[must_use]
-    pub fn now_unix_ms(&self) -> u64 {
+    pub(crate) fn now_unix_ms(&self) -> u64 {
         let state = self.current();
         match state.status {
             WallClockStatus::Starting => state.wall_ms,
@@ -120,7 +120,7 @@ impl Clocks {
     ///
     /// # Errors
     /// The reading is too far ahead of this machine's clock; it was not merged.
-    pub fn observe(&self, other: HlcTime) -> Result<(), SkewError> {
+    pub(crate) fn observe(&self, other: HlcTime) -> Result<(), SkewError> {
         let mut state = self.current();
         if state.status == WallClockStatus::Starting {
             state.coordinator.clock.clone().observe(other, state.wall_ms)?;
@@ -144,7 +144,7 @@ impl Clocks {
     /// lost one. A retry finds what came after its first ballot. A node's floor is set above all ballots seen. Only a restart of this
     /// kvfront resets the hybrid clock.
     #[must_use]
-    pub fn ahead_of_wall_ms(&self) -> Option<u64> {
+    pub(crate) fn ahead_of_wall_ms(&self) -> Option<u64> {
         let last = self.lock().coordinator.clock.last();
         let ahead_ms = last.unix_ms().saturating_sub(self.now_unix_ms());
         (ahead_ms > self.max_skew_ms).then_some(ahead_ms)

@@ -182,13 +182,13 @@ impl Config {
 
     /// Whether the nodes are reached over TLS.
     #[must_use]
-    pub fn has_tls(&self) -> bool {
+    pub(crate) fn has_tls(&self) -> bool {
         self.door.security.tls.tls_cert.is_some()
     }
 
     /// Pause between two hint flushes.
     #[must_use]
-    pub fn hint_flush(&self) -> Duration {
+    pub(crate) fn hint_flush(&self) -> Duration {
         Duration::from_secs_f64(self.hint_flush_sec.clamp(PAUSE_SEC_MIN, HINT_FLUSH_SEC_MAX))
     }
 }
@@ -196,13 +196,13 @@ impl Config {
 impl Config {
     /// Pause between two comparisons of replicas.
     #[must_use]
-    pub fn repair_every(&self) -> Duration {
+    pub(crate) fn repair_every(&self) -> Duration {
         Duration::from_secs_f64(self.repair_every_sec.clamp(PAUSE_SEC_MIN, BACKGROUND_SEC_MAX))
     }
 
     /// Pause between two collections.
     #[must_use]
-    pub fn collect_every(&self) -> Duration {
+    pub(crate) fn collect_every(&self) -> Duration {
         Duration::from_secs_f64(self.collect_every_sec.clamp(PAUSE_SEC_MIN, BACKGROUND_SEC_MAX))
     }
 

@@ -23,7 +23,7 @@ const FIRST_INCREMENT_MS: u64 = 2_000;
 
 /// The KV operations: an engine, with the defaults and limits of requests.
 #[derive(Debug)]
-pub struct Ops {
+pub(crate) struct Ops {
     pub(crate) engine: Engine,
     /// For gets and puts that specify none.
     pub default_consistency: Consistency,
@@ -33,7 +33,7 @@ pub struct Ops {
 
 /// One attempt of a write that has a request id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Attempt {
+pub(crate) struct Attempt {
     /// The request id, the same in all attempts.
     pub name: RequestName,
     /// It is known that no other attempt was made before.
@@ -58,7 +58,7 @@ impl Ops {
     ///
     /// # Errors
     /// [`OpError::NotFound`] and the failures of any operation.
-    pub async fn get(&self, key: &str, consistency: Option<Consistency>) -> Result<Found, OpError> {
+    pub(crate) async fn get(&self, key: &str, consistency: Option<Consistency>) -> Result<Found, OpError> {
         let get = command(data_key(key)?, Command::Get, self.consistency(consistency), None);
         self.engine.run(get).await?.for_get()
     }
@@ -67,7 +67,7 @@ impl Ops {
     ///
     /// # Errors
     /// [`OpError::PreconditionFailed`], and those of any operation. A fence that is too low is a response, not an error.
-    pub async fn put(
+    pub(crate) async fn put(
         &self,
         key: &str,
         body: &PutBody,
@@ -95,7 +95,7 @@ impl Ops {
     ///
     /// # Errors
     /// Those of any operation. A value or version that differs is a response, not an error.
-    pub async fn cas(&self, body: &CasRequest, attempt: Option<Attempt>) -> Result<CasAnswer, OpError> {
+    pub(crate) async fn cas(&self, body: &CasRequest, attempt: Option<Attempt>) -> Result<CasAnswer, OpError> {
         let key = data_key(&body.key)?;
         let cas = self.cas_command(body)?;
         self.engine.run(linearizable(key, cas, attempt)).await?.for_cas()
@@ -105,7 +105,7 @@ impl Ops {
     ///
     /// # Errors
     /// [`OpError::NotAnInteger`], [`OpError::Overflow`], and those of any operation. A fence that is too low is a response, not an error.
-    pub async fn incr(&self, body: &IncrRequest, attempt: Option<Attempt>) -> Result<IncrAnswer, OpError> {
+    pub(crate) async fn incr(&self, body: &IncrRequest, attempt: Option<Attempt>) -> Result<IncrAnswer, OpError> {
         let incr = linearizable(data_key(&body.key)?, incr_command(body)?, attempt);
         let now_ms = self.engine.clocks().now_unix_ms();
         let first = attempt.filter(|attempt| attempt.is_first);
@@ -123,7 +123,7 @@ impl Ops {
     ///
     /// # Errors
     /// [`OpError::PreconditionFailed`], and those of any operation. A version that differs is a response, not an error.
-    pub async fn delete(
+    pub(crate) async fn delete(
         &self,
         key: &str,
         query: &DeleteQuery,
@@ -148,7 +148,7 @@ impl Ops {
     ///
     /// # Errors
     /// Those of any operation. A lock that is held is a response, not an error.
-    pub async fn acquire(
+    pub(crate) async fn acquire(
         &self,
         name: &str,
         ttl_sec: Option<f64>,
@@ -162,7 +162,12 @@ impl Ops {
     ///
     /// # Errors
     /// Those of any operation.
-    pub async fn release(&self, name: &str, token: Option<&str>, attempt: Option<Attempt>) -> Result<bool, OpError> {
+    pub(crate) async fn release(
+        &self,
+        name: &str,
+        token: Option<&str>,
+        attempt: Option<Attempt>,
+    ) -> Result<bool, OpError> {
         let key = lock_key(name)?;
         let release = release_command(token)?;
         self.engine.run(linearizable(key, release, attempt)).await?.for_release()
@@ -172,7 +177,7 @@ impl Ops {
     ///
     /// # Errors
     /// The operation is invalid.
-    pub fn command_in_batch(&self, op: &Operation, attempt: Option<Attempt>) -> Result<KeyCommand, OpError> {
+    pub(crate) fn command_in_batch(&self, op: &Operation, attempt: Option<Attempt>) -> Result<KeyCommand, OpError> {
         let (name, is_lock) = op.target();
         let key = if is_lock { lock_key(name) } else { data_key(name) }?;
         let change = match op {
@@ -193,7 +198,7 @@ impl Ops {
     ///
     /// # Errors
     /// Those of its own call.
-    pub async fn run_in_batch(&self, op: &Operation, attempt: Option<Attempt>) -> Result<OpResponse, OpError> {
+    pub(crate) async fn run_in_batch(&self, op: &Operation, attempt: Option<Attempt>) -> Result<OpResponse, OpError> {
         let command = self.command_in_batch(op, attempt)?;
         self.engine.run(command).await?.for_op(op, self.engine.rf())
     }
@@ -202,7 +207,7 @@ impl Ops {
     ///
     /// # Errors
     /// Those of any operation.
-    pub async fn renew(
+    pub(crate) async fn renew(
         &self,
         name: &str,
         token: &str,
@@ -220,7 +225,7 @@ impl Ops {
     ///
     /// # Errors
     /// [`OpError::Named`]: it is not a UUID of version 7, or its time is ahead of this clock by more than the allowed skew.
-    pub fn attempt(&self, field: &'static str, name: &str, is_first: bool) -> Result<Attempt, OpError> {
+    pub(crate) fn attempt(&self, field: &'static str, name: &str, is_first: bool) -> Result<Attempt, OpError> {
         let wrong = |problem: String| OpError::Named { field, problem };
         let name: RequestName = name.parse().map_err(|e: kv_api::ParseRequestNameError| wrong(e.to_string()))?;
         let clocks = self.engine.clocks();

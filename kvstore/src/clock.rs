@@ -52,7 +52,7 @@ impl NodeClock {
     }
 
     /// Stamps another incarnation into ballots from here on. The readings continue.
-    pub fn set_incarnation(&self, incarnation: u64) {
+    pub(crate) fn set_incarnation(&self, incarnation: u64) {
         let mut clock = self.lock();
         *clock = Clock::new(incarnation, self.max_skew_ms, clock.last());
     }

@@ -24,7 +24,7 @@ const MIN_TIME: HlcTime = HlcTime::from_unix_ms(60_000);
 
 /// A skew of the node's clock that exceeds the limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ClockTrouble {
+pub(crate) struct ClockTrouble {
     /// How far ahead of its coordinators' clocks this node's is, in milliseconds; negative: behind.
     pub ahead_ms: i64,
     /// The largest accepted skew, in milliseconds.
@@ -54,7 +54,7 @@ impl std::fmt::Display for ClockTrouble {
 
 /// Collects the clocks of all coordinators.
 #[derive(Debug)]
-pub struct ClockWatch {
+pub(crate) struct ClockWatch {
     max_skew_ms: u64,
     offset_ms: Gauge,
     inner: Mutex<Inner>,
@@ -88,12 +88,12 @@ enum Direction {
 impl ClockWatch {
     /// A watch that accepts clocks within `max_skew_ms`, and reports the last sender's offset in `offset_ms`.
     #[must_use]
-    pub fn new(max_skew_ms: u64, offset_ms: Gauge) -> Self {
+    pub(crate) fn new(max_skew_ms: u64, offset_ms: Gauge) -> Self {
         Self { max_skew_ms, offset_ms, inner: Mutex::default() }
     }
 
     /// Records the clock in a message from the coordinator of this incarnation, received at `now`, when our wall clock read `now_unix_ms`.
-    pub fn record(&self, sender: u64, clock: HlcTime, now_unix_ms: u64, now: Instant) {
+    pub(crate) fn record(&self, sender: u64, clock: HlcTime, now_unix_ms: u64, now: Instant) {
         if clock < MIN_TIME {
             return;
         }
@@ -122,7 +122,7 @@ impl ClockWatch {
 
     /// Evaluates the recorded clocks at `now`; call it a few times a second. Without messages the result stays the same. A reported skew is
     /// cleared only when a majority agrees with this node's clock, or the senders disagree among themselves.
-    pub fn evaluate(&self, now: Instant) -> Option<ClockTrouble> {
+    pub(crate) fn evaluate(&self, now: Instant) -> Option<ClockTrouble> {
         let mut inner = self.lock();
         inner.senders.retain(|_, known| now.duration_since(known.at) < SENDER_TTL);
         if inner.senders.is_empty() {

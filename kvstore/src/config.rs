@@ -12,10 +12,10 @@ use service::settings::{CommonArgs, SettingError, non_negative, switch};
 use crate::storage::FULL_CACHE_BYTES;
 
 /// Largest value that can be allowed: several must fit into one message between kvfront and kvstore.
-pub const MAX_VALUE_BYTES_LIMIT: usize = 8 * 1024 * 1024;
+pub(crate) const MAX_VALUE_BYTES_LIMIT: usize = 8 * 1024 * 1024;
 
 /// Largest clock skew that can be allowed, in milliseconds: with more, a lock could be held twice for longer than anybody would accept.
-pub const MAX_CLOCK_SKEW_LIMIT_MS: u64 = 60_000;
+pub(crate) const MAX_CLOCK_SKEW_LIMIT_MS: u64 = 60_000;
 
 /// Smallest disk reserve: the size of the smallest segment, whose live records have to fit.
 const MIN_DISK_RESERVE_BYTES: u64 = 1024 * 1024;

@@ -28,5 +28,5 @@ mod test_documents;
 
 pub use config::Config;
 pub use node::Node;
-pub use serve::{run, run_with_clock};
+pub use serve::run;
 pub use simulated_disk::{SIMULATED_DISK, SimulatedDisk};

@@ -147,13 +147,13 @@ impl Node {
     }
 
     /// Records the clock of the coordinator of this incarnation, whether or not its message is accepted.
-    pub fn record_clock(&self, sender: u64, clock: HlcTime) {
+    pub(crate) fn record_clock(&self, sender: u64, clock: HlcTime) {
         let now_unix_ms = self.store.clock().now_unix_ms();
         self.clock_watch.record(sender, clock, now_unix_ms, Instant::now());
     }
 
     /// Counts a message from another ring.
-    pub fn count_ring_rejection(&self) {
+    pub(crate) fn count_ring_rejection(&self) {
         self.ring_rejections.inc();
     }
 

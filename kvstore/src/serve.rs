@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use kv_api::MemoryStatus;
 use kv_api::check_codes::{CLOCK_SET_BACK, DAMAGED, DISK_FAILING, DISK_HANGING};
-use service::clock::{WallClock, since_epoch, system_clock};
+use service::clock::{since_epoch, system_clock};
 use service::http::serve_fast_paths;
 use service::{Running, Shutdown, Tasks};
 use tokio::net::TcpListener;
@@ -149,19 +149,11 @@ async fn wait_out_brief_lead(clock: &NodeClock) {
 /// Runs a node until `shutdown`.
 ///
 /// # Errors
-/// When its database cannot be used.
-pub fn run(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running {
-    run_with_clock(config, listener, shutdown, system_clock())
-}
-
-/// Runs a node whose wall clock is `wall`.
-///
-/// # Errors
 /// When its database cannot be used, or was closed and `SECURE` is not set.
-pub fn run_with_clock(config: Config, listener: TcpListener, shutdown: Shutdown, wall: WallClock) -> Running {
+pub fn run(config: Config, listener: TcpListener, shutdown: Shutdown) -> Running {
     Box::pin(async move {
         service::auth::keep_closed(&config.door.security, &config.db_file)?;
-        let node = run_blocking(move || Node::open(&config, wall)).await;
+        let node = run_blocking(move || Node::open(&config, system_clock())).await;
         let node = node.context("the task that opens the database failed")??;
         node.serve(listener, shutdown).await;
         Ok(())

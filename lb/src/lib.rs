@@ -59,7 +59,8 @@ use crate::telemetry::access_log::AccessLog;
 use crate::telemetry::metrics::LbMetrics;
 
 pub use balancing::policy::Policy;
-pub use balancing::resolve::{Lookup, Resolver, SystemResolver};
+pub(crate) use balancing::resolve::SystemResolver;
+pub use balancing::resolve::{Lookup, Resolver};
 pub use balancing::target::{PathRoute, Target};
 pub use config::{AccessFormat, Config, FaultArgs, LimitArgs, TimeoutArgs};
 pub use limits::Timeouts;

@@ -140,7 +140,7 @@ pub struct Config {
 impl Config {
     /// Whether this is a load test. Otherwise it is the demonstration's cycle.
     #[must_use]
-    pub fn is_measured(&self) -> bool {
+    pub(crate) fn is_measured(&self) -> bool {
         self.rate.is_some() || self.replay.is_some()
     }
 }

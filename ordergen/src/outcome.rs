@@ -36,13 +36,13 @@ impl Report {
 
     /// Accepted orders that do not exist, plus duplicate records.
     #[must_use]
-    pub fn not_once(&self) -> u64 {
+    pub(crate) fn not_once(&self) -> u64 {
         self.verified.as_ref().map_or(0, |found| found.missing + found.doubled)
     }
 
     /// Accepted orders a second.
     #[must_use]
-    pub fn per_sec(&self) -> f64 {
+    pub(crate) fn per_sec(&self) -> f64 {
         let sec = self.took.as_secs_f64();
         #[expect(clippy::cast_precision_loss, reason = "exact up to 2^53 orders")]
         let accepted = self.summary.accepted as f64;
@@ -51,7 +51,7 @@ impl Report {
 
     /// The results as JSON.
     #[must_use]
-    pub fn to_json(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         let summary = &self.summary;
         json!({
             "sent": summary.sent(),

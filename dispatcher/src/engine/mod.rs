@@ -172,7 +172,7 @@ impl Engine {
 
     /// Which updates of each flying drone should trigger a round: see [`crate::notifications::Inbox`].
     #[must_use]
-    pub fn watches(&self) -> HashMap<String, Watch> {
+    pub(crate) fn watches(&self) -> HashMap<String, Watch> {
         self.state.mirror.watches()
     }
 

@@ -29,25 +29,25 @@ use crate::rules::Rules;
 
 /// Minutes added to the forecast of a drone that is not free yet, per minute that the order has waited. A forecast can stay wrong for ever, for
 /// example if the drone does not move. An order must not keep waiting for that drone while another is free.
-pub const DISTRUST: f64 = 0.25;
+pub(crate) const DISTRUST: f64 = 0.25;
 
 /// Extra minutes of distance that are accepted for an order, per minute that it has waited. The value is above the optimum for the mean
 /// wait, because it halves the longest waits.
-pub const AGEING: f64 = 0.1;
+pub(crate) const AGEING: f64 = 0.1;
 
 /// Minutes added to the cost of leaving an order without a drone, per unit of weight above 1. This is longer than any usual pick-up, so the
 /// more urgent order is served even if it is farther away.
-pub const HEAD_START_MIN: f64 = 100.0;
+pub(crate) const HEAD_START_MIN: f64 = 100.0;
 
 /// Drones that will be free within so many minutes of flight are counted in.
-pub const LOOK_AHEAD_MIN: f64 = 60.0;
+pub(crate) const LOOK_AHEAD_MIN: f64 = 60.0;
 
 /// Up to this many drones, an order counts as missed even if another drone serves it. A larger fleet gets so many orders that every partly
 /// drained drone would be sent to charge within seconds.
 const SMALL_FLEET_MAX: usize = 256;
 
 /// The work limit of a plan, in steps of [`Optimal::plan_within`]. It equals a few tenths of a second.
-pub const WORK_MAX: u64 = 20_000_000;
+pub(crate) const WORK_MAX: u64 = 20_000_000;
 
 /// The settings of the policy. They plan no waiting places.
 #[must_use]

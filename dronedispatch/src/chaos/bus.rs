@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::gate::{Passage, SLOW_BY};
 
 /// A bus, and how messages pass.
-pub struct SwitchedBus {
+pub(crate) struct SwitchedBus {
     inner: Arc<dyn Bus>,
     passage: watch::Receiver<Passage>,
 }
@@ -20,7 +20,7 @@ pub struct SwitchedBus {
 impl SwitchedBus {
     /// Messages pass as `passage` says. [`Passage::Cut`] is a broker that is away.
     #[must_use]
-    pub fn new(inner: Arc<dyn Bus>, passage: watch::Receiver<Passage>) -> Arc<Self> {
+    pub(crate) fn new(inner: Arc<dyn Bus>, passage: watch::Receiver<Passage>) -> Arc<Self> {
         Arc::new(Self { inner, passage })
     }
 

@@ -25,7 +25,7 @@ use super::switch::{Action, ActionError, Mode, Switch};
 use crate::ports::FOURTH_KVSTORE;
 
 /// The switches of one system.
-pub struct Switches {
+pub(crate) struct Switches {
     /// Those of the services that always exist.
     pub fixed: Vec<Arc<Switch>>,
     /// The fourth kvstore. `None` with etcd.
@@ -39,12 +39,12 @@ const USER: &str = "gateway";
 ///
 /// # Errors
 /// There is no free port.
-pub async fn open() -> std::io::Result<TcpListener> {
+pub(crate) async fn open() -> std::io::Result<TcpListener> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await
 }
 
 /// The control port and its password.
-pub struct Control {
+pub(crate) struct Control {
     listener: TcpListener,
     password: String,
 }
@@ -54,7 +54,7 @@ impl Control {
     ///
     /// # Errors
     /// There is no free port.
-    pub async fn open() -> std::io::Result<Self> {
+    pub(crate) async fn open() -> std::io::Result<Self> {
         Ok(Self { listener: open().await?, password: format!("{:032x}", rand::random::<u128>()) })
     }
 
@@ -62,7 +62,7 @@ impl Control {
     ///
     /// # Errors
     /// When the listener has no address.
-    pub fn url(&self) -> std::io::Result<String> {
+    pub(crate) fn url(&self) -> std::io::Result<String> {
         let addr = self.listener.local_addr()?;
         Ok(format!("http://{USER}:{}@{addr}", self.password))
     }
@@ -71,7 +71,7 @@ impl Control {
     ///
     /// # Errors
     /// Never. The return type matches that of the other services.
-    pub async fn serve(self, switches: Switches, stop: Shutdown) -> anyhow::Result<()> {
+    pub(crate) async fn serve(self, switches: Switches, stop: Shutdown) -> anyhow::Result<()> {
         let credentials = BASE64_STANDARD.encode(format!("{USER}:{}", self.password));
         let expected: Arc<str> = format!("Basic {credentials}").into();
         let router = Router::new()

@@ -20,7 +20,7 @@ const RENEW_EVERY: Duration = Duration::from_secs(20);
 const RETRY_EVERY: Duration = Duration::from_millis(100);
 
 /// Pauses and resumes the drone as its switch says, until `stop`.
-pub async fn follow(switch: Arc<Switch>, kv: Kv, stop: Shutdown) {
+pub(crate) async fn follow(switch: Arc<Switch>, kv: Kv, stop: Shutdown) {
     let mut wanted = switch.subscribe();
     let mut written = Mode::Running;
     loop {

@@ -19,7 +19,7 @@ use crate::status;
 
 /// Whether the fourth kvstore existed when the process last used this data folder.
 #[must_use]
-pub fn is_kept_in(data_dir: &Path) -> bool {
+pub(crate) fn is_kept_in(data_dir: &Path) -> bool {
     marker_in(data_dir).exists()
 }
 
@@ -28,7 +28,7 @@ fn marker_in(data_dir: &Path) -> PathBuf {
 }
 
 /// Starts and ends the fourth kvstore.
-pub struct Fourth {
+pub(crate) struct Fourth {
     config: kvstore::Config,
     marker: PathBuf,
     /// Where it is to listen.
@@ -46,19 +46,19 @@ struct Life {
 impl Fourth {
     /// A node that does not exist yet.
     #[must_use]
-    pub fn new(config: kvstore::Config, data_dir: &Path, addr: SocketAddr) -> Self {
+    pub(crate) fn new(config: kvstore::Config, data_dir: &Path, addr: SocketAddr) -> Self {
         Self { config, marker: marker_in(data_dir), addr, life: None }
     }
 
     /// Its switch, while it exists.
     #[must_use]
-    pub fn switch(&self) -> Option<&Arc<Switch>> {
+    pub(crate) fn switch(&self) -> Option<&Arc<Switch>> {
         self.life.as_ref().map(|life| &life.switch)
     }
 
     /// Its URL, once it has started.
     #[must_use]
-    pub fn url(&self) -> String {
+    pub(crate) fn url(&self) -> String {
         service::net::own_url(self.addr)
     }
 
@@ -66,7 +66,7 @@ impl Fourth {
     ///
     /// # Errors
     /// Its port is taken, or its files cannot be used.
-    pub async fn start(&mut self) -> anyhow::Result<()> {
+    pub(crate) async fn start(&mut self) -> anyhow::Result<()> {
         if let Some(life) = self.life.as_ref().filter(|life| !life.task.is_finished()) {
             return Ok(life.switch.request(Action::Start)?);
         }
@@ -86,7 +86,7 @@ impl Fourth {
     ///
     /// # Errors
     /// When the listener has no address.
-    pub fn run_on(&mut self, listener: TcpListener) -> std::io::Result<()> {
+    pub(crate) fn run_on(&mut self, listener: TcpListener) -> std::io::Result<()> {
         // It keeps a port that was chosen freely, because the kvfronts may have been told this one for its name.
         self.addr = listener.local_addr()?;
         let mut config = self.config.clone();
@@ -107,7 +107,7 @@ impl Fourth {
     }
 
     /// Ends it and keeps its files.
-    pub async fn end(&mut self) {
+    pub(crate) async fn end(&mut self) {
         if let Some(life) = self.life.as_mut().filter(|life| !life.task.is_finished()) {
             life.stop.stop();
             // A panic has been printed already.
@@ -119,7 +119,7 @@ impl Fourth {
     ///
     /// # Errors
     /// They cannot be deleted. Then it still exists.
-    pub async fn discard(&mut self) -> anyhow::Result<()> {
+    pub(crate) async fn discard(&mut self) -> anyhow::Result<()> {
         self.end().await;
         if let Some(switch) = self.switch() {
             switch.request(Action::Stop)?;

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 /// Delay of each chunk of bytes of a slow service, in each direction.
-pub const SLOW_BY: Duration = Duration::from_millis(150);
+pub(crate) const SLOW_BY: Duration = Duration::from_millis(150);
 /// Most bytes per chunk.
 const CHUNK_BYTES: usize = 16 * 1024;
 /// Pause after a failed accept: most likely there are no free file descriptors.
@@ -20,7 +20,7 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// How bytes pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Passage {
+pub(crate) enum Passage {
     /// At once.
     Open,
     /// Not until the gate opens again; nothing is lost.
@@ -33,7 +33,7 @@ pub enum Passage {
 
 /// Forwards connections from `outside` to `inside` until `stop`. Then it closes `outside` and returns the
 /// open connections, which live until the set is dropped.
-pub async fn keep(
+pub(crate) async fn keep(
     outside: TcpListener,
     inside: SocketAddr,
     passage: watch::Receiver<Passage>,

@@ -27,8 +27,8 @@ pub mod switch;
 use switch::Action::{self, Isolate, Pause, Slow, Start, Stop, Wipe};
 
 /// Actions for a kvstore.
-pub const STORE_ACTIONS: &[Action] = &[Stop, Start, Pause, Isolate, Slow, Wipe];
+pub(crate) const STORE_ACTIONS: &[Action] = &[Stop, Start, Pause, Isolate, Slow, Wipe];
 /// Actions for kvfronts, gateways, the bus, the dispatcher and the fleet.
-pub const SERVICE_ACTIONS: &[Action] = &[Stop, Start, Pause, Isolate, Slow];
+pub(crate) const SERVICE_ACTIONS: &[Action] = &[Stop, Start, Pause, Isolate, Slow];
 /// Actions for a single drone.
-pub const DRONE_ACTIONS: &[Action] = &[Pause, Start];
+pub(crate) const DRONE_ACTIONS: &[Action] = &[Pause, Start];

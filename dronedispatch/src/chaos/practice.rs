@@ -25,7 +25,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 /// How many keys to write for this `REPAIR_KEYS_PER_SEC`.
 #[must_use]
-pub fn keys_for(keys_per_sec: u32) -> u32 {
+pub(crate) fn keys_for(keys_per_sec: u32) -> u32 {
     keys_per_sec.saturating_mul(WORK_SEC).clamp(KEYS_MIN, KEYS_MAX)
 }
 

@@ -24,7 +24,7 @@ const BIND_POLL: Duration = Duration::from_millis(20);
 /// The current or the requested state of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Mode {
+pub(crate) enum Mode {
     /// It runs.
     Running,
     /// It runs, but no byte gets to it or from it.
@@ -40,7 +40,7 @@ pub enum Mode {
 /// An action on a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Action {
+pub(crate) enum Action {
     /// End it.
     Stop,
     /// Run it again, unpaused and at full speed.
@@ -61,13 +61,13 @@ impl Action {
 
     /// The action of this name.
     #[must_use]
-    pub fn named(name: &str) -> Option<Self> {
+    pub(crate) fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|action| action.name() == name)
     }
 
     /// Its name in paths.
     #[must_use]
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Stop => "stop",
             Self::Start => "start",
@@ -93,7 +93,7 @@ impl Action {
 
 /// Why an action was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ActionError {
+pub(crate) enum ActionError {
     /// This service does not support the action.
     #[error("action: {name} does not support {action}; one of {expected} is expected", action = action.name())]
     NotPossible {
@@ -113,11 +113,11 @@ pub enum ActionError {
 }
 
 /// Starts a service on a listener.
-pub type Start = Box<dyn Fn(TcpListener, Shutdown) -> Running + Send + Sync>;
+pub(crate) type Start = Box<dyn Fn(TcpListener, Shutdown) -> Running + Send + Sync>;
 
 /// One service's switch.
 #[derive(Debug)]
-pub struct Switch {
+pub(crate) struct Switch {
     /// The service's name.
     pub name: String,
     /// `kvstore`, `gateway`, `bus`, …
@@ -151,7 +151,7 @@ impl Mode {
 impl Switch {
     /// A switch for a running service.
     #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         (name, kind): (String, &'static str),
         addr: Option<SocketAddr>,
         actions: &'static [Action],
@@ -172,18 +172,18 @@ impl Switch {
 
     /// Follows the requested mode.
     #[must_use]
-    pub fn subscribe(&self) -> watch::Receiver<Mode> {
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Mode> {
         self.wanted.subscribe()
     }
 
     /// Sets the current mode, for services that are not run by [`Self::run`].
-    pub fn reached(&self, mode: Mode) {
+    pub(crate) fn reached(&self, mode: Mode) {
         self.now.send_replace(mode);
     }
 
     /// How calls of the service to others pass.
     #[must_use]
-    pub fn outward(&self) -> watch::Receiver<Passage> {
+    pub(crate) fn outward(&self) -> watch::Receiver<Passage> {
         self.outward.subscribe()
     }
 
@@ -199,13 +199,13 @@ impl Switch {
 
     /// The current mode.
     #[must_use]
-    pub fn now(&self) -> Mode {
+    pub(crate) fn now(&self) -> Mode {
         *self.now.borrow()
     }
 
     /// The requested mode. [`Self::now`] changes when it is reached.
     #[must_use]
-    pub fn wanted(&self) -> Mode {
+    pub(crate) fn wanted(&self) -> Mode {
         *self.wanted.borrow()
     }
 
@@ -214,7 +214,7 @@ impl Switch {
     ///
     /// # Errors
     /// [`ActionError`].
-    pub fn request(&self, action: Action) -> Result<(), ActionError> {
+    pub(crate) fn request(&self, action: Action) -> Result<(), ActionError> {
         if !self.actions.contains(&action) {
             let expected: Vec<_> = self.actions.iter().map(|action| action.name()).collect();
             return Err(ActionError::NotPossible { name: self.name.clone(), action, expected: expected.join(", ") });
@@ -256,7 +256,7 @@ impl Switch {
 
     /// Runs the switch of something without a listener, until `stop`. Each requested mode takes effect at
     /// once, and a stopped service is cut off.
-    pub fn follow(self: &Arc<Self>, stop: Shutdown) -> watch::Receiver<Passage> {
+    pub(crate) fn follow(self: &Arc<Self>, stop: Shutdown) -> watch::Receiver<Passage> {
         let (switch, passage) = (Arc::clone(self), self.outward());
         tokio::spawn(async move {
             let mut wanted = switch.wanted.subscribe();
@@ -278,7 +278,12 @@ impl Switch {
     ///
     /// # Errors
     /// An error of the service, or its port could not be opened again.
-    pub async fn run(self: Arc<Self>, mut listener: TcpListener, start: Start, stop: Shutdown) -> anyhow::Result<()> {
+    pub(crate) async fn run(
+        self: Arc<Self>,
+        mut listener: TcpListener,
+        start: Start,
+        stop: Shutdown,
+    ) -> anyhow::Result<()> {
         let addr = listener.local_addr()?;
         loop {
             self.live(listener, &start, &stop).await?;

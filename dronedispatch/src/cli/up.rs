@@ -105,7 +105,7 @@ impl UpArgs {
     /// The etcd to use, if any. A `BACKENDS` that lists kvstores is ignored, because it is meant for a standalone
     /// kvfront.
     #[must_use]
-    pub fn etcd(&self) -> Option<String> {
+    pub(crate) fn etcd(&self) -> Option<String> {
         self.backends.clone().or_else(|| etcd(&std::env::var("BACKENDS").ok()?).ok())
     }
 }

@@ -87,7 +87,7 @@ mod tests {
                 ("alerts", "What is wrong now"),
                 cluster::TAG,
                 scenarios::TAG,
-                access::openapi::TAG,
+                access::TAG,
             ],
             errors: &LB_ERRORS,
         };

@@ -302,7 +302,7 @@ mod tests {
                 ("keys", "Values by key"),
                 ("locks", "Locks that expire. Their names are separate from keys"),
                 ("cluster", "Nodes, and where keys are stored"),
-                access::openapi::TAG,
+                access::TAG,
             ],
             errors: &[],
         };

@@ -323,7 +323,7 @@ pub(crate) mod tests {
         let clocks = Arc::new(Clocks::new(500, Limits::default(), system_clock()));
         let own = OwnCluster::new(Vec::new(), &Credentials::default(), clocks);
         let transport = Transport::start(own, NewestRing::first(ring, &EmbeddedSettings::default()), &metrics);
-        let responding = || (0..nodes.len()).filter(|&node| !transport.is_suspected(node)).count();
+        let responding = || (0..nodes.len()).filter(|&node| transport.view(node).responds()).count();
         let mut updates = transport.updates();
         let all = tokio::time::timeout(Duration::from_secs(10), updates.wait_for(|()| responding() == running));
         assert!(all.await.is_ok(), "they respond");

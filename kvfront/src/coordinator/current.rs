@@ -98,7 +98,7 @@ impl CoordinatorHandle {
     ///
     /// # Errors
     /// [`NotStarted::Busy`].
-    pub fn room_for(&self, operations: usize) -> Result<(), NotStarted> {
+    pub(crate) fn room_for(&self, operations: usize) -> Result<(), NotStarted> {
         self.with(|coordinator| coordinator.room_for(operations))
     }
 
@@ -106,7 +106,7 @@ impl CoordinatorHandle {
     ///
     /// # Errors
     /// As [`Backend::parse`].
-    pub fn parse_backend(&self, entry: &str) -> Result<Backend, RingError> {
+    pub(crate) fn parse_backend(&self, entry: &str) -> Result<Backend, RingError> {
         Backend::parse(&Backend::with_plain_scheme(entry, self.has_tls))
     }
 

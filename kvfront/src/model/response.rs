@@ -125,7 +125,7 @@ pub struct Found {
 
 /// The response to one operation of a batch.
 #[derive(Debug, Clone)]
-pub enum OpResponse {
+pub(crate) enum OpResponse {
     /// To a get.
     Found(Found),
     /// To a put.
@@ -143,7 +143,7 @@ pub enum OpResponse {
 impl OpResponse {
     /// True for a change that was rejected.
     #[must_use]
-    pub fn is_rejection(&self) -> bool {
+    pub(crate) fn is_rejection(&self) -> bool {
         match self {
             Self::Found(_) => false,
             Self::Put(body) => !body.ok,

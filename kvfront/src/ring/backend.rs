@@ -7,7 +7,7 @@ use cold::ColdSort;
 use register::reconfiguration::{Member, split_zone};
 
 /// More nodes than this are a mistake in `BACKENDS`.
-pub const NODES_MAX: usize = 256;
+pub(crate) const NODES_MAX: usize = 256;
 /// Characters of the longest name.
 pub(crate) const NAME_MAX_CHARS: usize = 64;
 

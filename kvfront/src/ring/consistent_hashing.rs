@@ -22,7 +22,7 @@ use super::backend::Backend;
 use super::hashring_adapter::{VNode, sort_clockwise};
 
 /// Virtual nodes per node: the shares of the nodes then differ by about a tenth.
-pub const VNODES_PER_NODE: usize = 128;
+pub(crate) const VNODES_PER_NODE: usize = 128;
 
 /// The preference lists of one ring layout. Nodes are numbered as in the backends of the whole document.
 #[derive(Debug)]

@@ -30,10 +30,11 @@ use register::{Epoch, Key, Lists};
 pub use register::hash::stable_hash;
 pub use register::partition::PARTITIONS;
 
-pub use self::backend::{Backend, NODES_MAX, RingError};
+pub(crate) use self::backend::NODES_MAX;
+pub use self::backend::{Backend, RingError};
 pub(crate) use self::backend::{NAME_MAX_CHARS, is_name};
 use self::consistent_hashing::Circle;
-pub use self::consistent_hashing::VNODES_PER_NODE;
+pub(crate) use self::consistent_hashing::VNODES_PER_NODE;
 pub use self::newest::EmbeddedSettings;
 pub use self::newest::NewestRing;
 
@@ -69,7 +70,7 @@ impl Preference {
 
     /// The nodes that vote: homes and spares.
     #[must_use]
-    pub fn voters(&self) -> &[usize] {
+    pub(crate) fn voters(&self) -> &[usize] {
         &self.nodes[..self.lists.voters()]
     }
 
@@ -82,21 +83,21 @@ impl Preference {
 
     /// Whether the nodes for which `counts` holds include a majority of each list that votes.
     #[must_use]
-    pub fn is_quorum(&self, counts: impl Fn(usize) -> bool) -> bool {
+    pub(crate) fn is_quorum(&self, counts: impl Fn(usize) -> bool) -> bool {
         let ranks = 0..self.lists.voters();
         self.lists.is_quorum(ranks.filter(|&rank| counts(self.nodes[rank])))
     }
 
     /// The rank of a node in this list.
     #[must_use]
-    pub fn rank_of(&self, node: usize) -> Option<usize> {
+    pub(crate) fn rank_of(&self, node: usize) -> Option<usize> {
         self.nodes.iter().position(|&n| n == node)
     }
 }
 
 /// A majority of `members`.
 #[must_use]
-pub fn quorum_of(members: usize) -> usize {
+pub(crate) fn quorum_of(members: usize) -> usize {
     members / 2 + 1
 }
 
@@ -180,19 +181,19 @@ impl Ring {
 
     /// The preference list of a partition; `None` for a number that is not below [`PARTITIONS`].
     #[must_use]
-    pub fn preference_of_partition(&self, partition: usize) -> Option<&Arc<Preference>> {
+    pub(crate) fn preference_of_partition(&self, partition: usize) -> Option<&Arc<Preference>> {
         self.table.get(partition)
     }
 
     /// The list of a partition in the settled ring alone. `partition` is below [`PARTITIONS`].
     #[must_use]
-    pub fn settled_list(&self, partition: usize) -> List<'_, usize> {
+    pub(crate) fn settled_list(&self, partition: usize) -> List<'_, usize> {
         self.settled.list(partition)
     }
 
     /// The list of a partition in the next ring; `None` unless a change is in progress.
     #[must_use]
-    pub fn next_list(&self, partition: usize) -> Option<List<'_, usize>> {
+    pub(crate) fn next_list(&self, partition: usize) -> Option<List<'_, usize>> {
         self.next.as_ref().map(|next| next.list(partition))
     }
 
@@ -216,31 +217,31 @@ impl Ring {
 
     /// The number of the node of this name.
     #[must_use]
-    pub fn node_named(&self, name: &str) -> Option<usize> {
+    pub(crate) fn node_named(&self, name: &str) -> Option<usize> {
         self.backends.binary_search_by(|backend| (*backend.name).cmp(name)).ok()
     }
 
     /// Whether the settled ring has this node.
     #[must_use]
-    pub fn is_in_settled(&self, node: usize) -> bool {
+    pub(crate) fn is_in_settled(&self, node: usize) -> bool {
         self.settled.has(node)
     }
 
     /// Whether a change is in progress whose ring has this node.
     #[must_use]
-    pub fn is_in_next(&self, node: usize) -> bool {
+    pub(crate) fn is_in_next(&self, node: usize) -> bool {
         self.next.as_ref().is_some_and(|next| next.has(node))
     }
 
     /// Whether this node counts for quorums. A newcomer does not while the ring is copying.
     #[must_use]
-    pub fn is_voter(&self, node: usize) -> bool {
+    pub(crate) fn is_voter(&self, node: usize) -> bool {
         self.voting().any(|circle| circle.has(node))
     }
 
     /// Whether the nodes for which `is_available` holds are a quorum of every list, wherever the lists' nodes are.
     #[must_use]
-    pub fn has_quorums(&self, is_available: impl Fn(usize) -> bool) -> bool {
+    pub(crate) fn has_quorums(&self, is_available: impl Fn(usize) -> bool) -> bool {
         self.voting().all(|circle| circle.has_quorums(&is_available))
     }
 
@@ -303,7 +304,7 @@ impl Ring {
 
     /// Nodes of a preference list of the settled ring: 2·RF − 1, or all there are.
     #[must_use]
-    pub fn list_len(&self) -> usize {
+    pub(crate) fn list_len(&self) -> usize {
         self.document.ring.list_len()
     }
 
@@ -313,16 +314,10 @@ impl Ring {
         quorum_of(self.list_len())
     }
 
-    /// How many nodes of the settled ring may be missing so that each of its lists still has a quorum, wherever its nodes are.
-    #[must_use]
-    pub fn may_be_missing(&self) -> usize {
-        self.document.ring.may_be_missing()
-    }
-
     /// For each node, the partitions in whose lists it is the first available voter. Every partition has such a node as long as
     /// [`Self::has_quorums`] holds.
     #[must_use]
-    pub fn first_of(&self, is_available: impl Fn(usize) -> bool) -> Vec<Partitions> {
+    pub(crate) fn first_of(&self, is_available: impl Fn(usize) -> bool) -> Vec<Partitions> {
         let mut first_partitions = vec![Partitions::default(); self.backends.len()];
         for (partition, list) in self.table.iter().enumerate() {
             if let Some(&first) = list.voters().iter().find(|&&node| is_available(node)) {
@@ -334,13 +329,13 @@ impl Ring {
 
     /// For each node, the number of partitions that it is a home of in the settled ring.
     #[must_use]
-    pub fn home_partitions(&self) -> Vec<usize> {
+    pub(crate) fn home_partitions(&self) -> Vec<usize> {
         self.settled.home_partitions(self.backends.len())
     }
 
     /// Like [`Self::home_partitions`], in the next ring; `None` unless a change is in progress.
     #[must_use]
-    pub fn next_home_partitions(&self) -> Option<Vec<usize>> {
+    pub(crate) fn next_home_partitions(&self) -> Option<Vec<usize>> {
         self.next.as_ref().map(|next| next.home_partitions(self.backends.len()))
     }
 }

@@ -88,7 +88,7 @@ impl NewestRing {
     }
 
     /// Waits until this ring is no longer the newest. Cancel-safe.
-    pub async fn superseded(&self, ring: &Arc<Ring>) {
+    pub(crate) async fn superseded(&self, ring: &Arc<Ring>) {
         // The sender is `self`, so the channel stays open.
         drop(self.ring.subscribe().wait_for(|newest| !Arc::ptr_eq(newest, ring)).await);
     }

@@ -166,7 +166,7 @@ impl Transport {
     ///
     /// # Errors
     /// There was no usable response in time; the node may have applied the request.
-    pub async fn call_node(&self, node: usize, request: NodeRequest) -> Result<NodeEnvelopeReply, CallError> {
+    pub(crate) async fn call_node(&self, node: usize, request: NodeRequest) -> Result<NodeEnvelopeReply, CallError> {
         self.call_amended(node, request, None).await
     }
 
@@ -208,7 +208,7 @@ impl Transport {
     ///
     /// # Errors
     /// There was no usable response in time.
-    pub async fn hashes(&self, node: usize, partitions: Option<Vec<u16>>) -> Result<HashReply, CallError> {
+    pub(crate) async fn hashes(&self, node: usize, partitions: Option<Vec<u16>>) -> Result<HashReply, CallError> {
         let request = HashRequest {
             clock: self.clocks.tick(),
             sender: self.clocks.incarnation(),

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::clocks::millis;
 
 /// The longest silence in an envelope whose response should be quick, or in a call that does not write.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest silence in any other envelope, or in a call that writes: just over an operation's deadline.
 pub(super) const EXCHANGE_TIMEOUT: Duration = Duration::from_millis(2_100);
 /// The longest time for the body of a response that cannot be made smaller.

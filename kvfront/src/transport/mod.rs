@@ -75,9 +75,9 @@ pub(crate) use self::endpoint::Endpoint;
 pub(crate) use self::error::{NodeError, check_source};
 pub(crate) use self::identity::cluster::ForeignNode;
 pub use self::identity::cluster::OwnCluster;
-pub use self::link::REQUEST_TIMEOUT;
 pub(crate) use self::link::{BULK_BYTES, SUSPECT_AFTER};
-pub use self::ring_results::{RingCallError, RingReport};
+pub use self::ring_results::RingCallError;
+pub(crate) use self::ring_results::RingReport;
 pub(crate) use self::scan::ScanPage;
 pub use self::send_queue::Mailbox;
 pub(crate) use self::send_queue::Ticket;
@@ -161,7 +161,7 @@ impl Transport {
 
     /// True once this kvfront knows a newer ring. That is so before a message fails because the node has one.
     #[must_use]
-    pub fn is_outdated(&self) -> bool {
+    pub(crate) fn is_outdated(&self) -> bool {
         !self.pool.newest.is(&self.ring)
     }
 
@@ -187,19 +187,19 @@ impl Transport {
     ///
     /// # Errors
     /// There was no usable response in time.
-    pub async fn push_ring(&self, node: usize) -> Result<RingReply, RingCallError> {
+    pub(crate) async fn push_ring(&self, node: usize) -> Result<RingReply, RingCallError> {
         self.nodes[node].fetch_ring(&self.ring, true).await
     }
 
     /// Whether the node must be sent this document even if it has it: it rejected the last one, or its name is unconfirmed.
     #[must_use]
-    pub fn needs_ring_push(&self, node: usize) -> bool {
+    pub(crate) fn needs_ring_push(&self, node: usize) -> bool {
         let node = &self.nodes[node];
         node.rejection().is_some() || node.is_unconfirmed(self.ring.document())
     }
 
     /// Waits until each node of the newest ring has responded or failed once, or for `limit`. Until then a new node counts as suspected.
-    pub async fn until_tried(self: &Arc<Self>, limit: Duration) {
+    pub(crate) async fn until_tried(self: &Arc<Self>, limit: Duration) {
         let mut updates = self.updates();
         let is_tried = |state: &KnownState| state.last_response.is_some() || state.failure.is_some();
         let are_tried = |(): &()| self.latest().nodes.iter().all(|node| is_tried(&node.state()));
@@ -210,13 +210,17 @@ impl Transport {
     ///
     /// # Errors
     /// There was no usable response in time.
-    pub async fn probe(&self, backend: &Backend, adoption: Option<Adoption>) -> Result<RingReply, RingCallError> {
+    pub(crate) async fn probe(
+        &self,
+        backend: &Backend,
+        adoption: Option<Adoption>,
+    ) -> Result<RingReply, RingCallError> {
         self.pool.own.probe(backend, self.ring.epoch(), adoption).await
     }
 
     /// A node's last response to a ring call, under whichever document. `None` before the first, and after a 404.
     #[must_use]
-    pub fn ring_report(&self, node: usize) -> Option<RingReport> {
+    pub(crate) fn ring_report(&self, node: usize) -> Option<RingReport> {
         self.nodes[node].state().ring_report.clone()
     }
 
@@ -266,21 +270,9 @@ impl Transport {
         self.nodes[node].state().clone()
     }
 
-    /// True while a node is suspected to be down.
-    #[must_use]
-    pub fn is_suspected(&self, node: usize) -> bool {
-        !self.view(node).responds()
-    }
-
-    /// True while messages to and from a node fail because the clocks are too far apart.
-    #[must_use]
-    pub fn is_skewed(&self, node: usize) -> bool {
-        self.view(node).is_skewed
-    }
-
     /// True once a node has voted, and its clock has been learnt.
     #[must_use]
-    pub fn is_clock_known(&self, node: usize) -> bool {
+    pub(crate) fn is_clock_known(&self, node: usize) -> bool {
         self.nodes[node].state().is_clock_known
     }
 
@@ -311,7 +303,7 @@ impl Transport {
 
     /// Notifies when a suspected node recovers, and when a node's incarnation or standing changes.
     #[must_use]
-    pub fn updates(&self) -> watch::Receiver<()> {
+    pub(crate) fn updates(&self) -> watch::Receiver<()> {
         self.pool.updates.subscribe()
     }
 

@@ -77,7 +77,7 @@ impl PostError {
 impl Transport {
     /// False for a node that may be of a release without ring documents. That would reject a whole envelope with one of the ring's keys.
     #[must_use]
-    pub fn knows_documents(&self, node: usize) -> bool {
+    pub(crate) fn knows_documents(&self, node: usize) -> bool {
         self.ring.document().number > 1 || self.ring_report(node).is_some()
     }
 

@@ -39,7 +39,7 @@ impl From<PostError> for RingCallError {
 
 /// A node's last [`RingReply`].
 #[derive(Debug, Clone)]
-pub struct RingReport {
+pub(crate) struct RingReport {
     /// The reply.
     pub reply: Arc<RingReply>,
     /// The time of the request.

@@ -107,7 +107,7 @@ impl ScriptedNode {
         });
         let transport = transport_to(addr);
         let mut updates = transport.updates();
-        updates.wait_for(|()| !transport.is_suspected(0)).await.unwrap();
+        updates.wait_for(|()| transport.view(0).responds()).await.unwrap();
         Self { transport, requests }
     }
 
@@ -169,14 +169,14 @@ fn ok(reply: &impl serde::Serialize) -> Option<(u16, Vec<u8>)> {
 
 #[tokio::test]
 async fn a_broken_request_makes_the_node_suspected() {
-    let found = exceptions(|_| None, async |_| (), async |node| node.transport.is_suspected(0)).await;
+    let found = exceptions(|_| None, async |_| (), async |node| !node.transport.view(0).responds()).await;
     let expected = ["long page", "raise", "refill", "expired", "changes", "ring", "identify", "set aside"];
     assert_eq!(found, expected);
 }
 
 #[tokio::test]
 async fn a_route_that_an_older_node_lacks_does_not_make_it_suspected() {
-    let is_trusted = async |node: &ScriptedNode| !node.transport.is_suspected(0);
+    let is_trusted = async |node: &ScriptedNode| node.transport.view(0).responds();
     assert_eq!(exceptions(|_| Some((404, Vec::new())), async |_| (), is_trusted).await, [""; 0]);
 }
 

@@ -18,12 +18,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, timeout};
 
+use super::link::REQUEST_TIMEOUT;
 use super::node::CALLS_PER_NODE;
 use super::send_queue::{
     ENVELOPE_MAX_BYTES, ENVELOPE_MAX_REQUESTS, EXTRA_LANE_REQUESTS, LaneRole, Pending, QUEUE_MAX_REQUESTS, Queue,
     Ticket,
 };
-use super::{CallError, Mailbox, OwnCluster, REQUEST_TIMEOUT, SUSPECT_AFTER, Transport};
+use super::{CallError, Mailbox, OwnCluster, SUSPECT_AFTER, Transport};
 use crate::clocks::Clocks;
 use crate::metrics::CoordinatorMetrics;
 use crate::ring::{Backend, EmbeddedSettings, NewestRing, Ring};
@@ -175,7 +176,7 @@ async fn a_refused_connection_is_certainly_not_delivered() {
         transport.send(0, Key::data("k"), Request::Read, &mailbox, round, 0);
         assert!(matches!(one_event(&mailbox).await, Event::Failed { delivered: false, .. }));
     }
-    assert!(transport.is_suspected(0));
+    assert!(!transport.view(0).responds());
     assert!(transport.status(0).0.error.is_some());
     transport.stop().await;
 }
@@ -319,7 +320,7 @@ async fn queued_calls_do_not_make_their_node_suspected() {
     slow_at_pages(listener, page_after);
     let transport = transport_to(addr);
     let mut updates = transport.updates();
-    timeout(Duration::from_secs(10), updates.wait_for(|()| !transport.is_suspected(0)))
+    timeout(Duration::from_secs(10), updates.wait_for(|()| transport.view(0).responds()))
         .await
         .expect("it responds")
         .unwrap();
@@ -337,7 +338,7 @@ async fn queued_calls_do_not_make_their_node_suspected() {
     assert!((in_time..2 * in_time).contains(&rejected.len()), "{} of {}", rejected.len(), pages.len());
     let waited = |error: &&&CallError| error.reason.to_string().contains("too many requests are queued");
     assert!(rejected.iter().any(|error| waited(&error)), "{rejected:?}");
-    assert!(!transport.is_suspected(0), "{rejected:?}");
+    assert!(transport.view(0).responds(), "{rejected:?}");
     transport.stop().await;
 }
 

@@ -22,10 +22,8 @@ use service::metrics::Metrics;
 
 use crate::node::Node;
 
-pub use node_api::limits::{
-    MAX_CHANGES, MAX_CHANGES_WAIT, MAX_ENVELOPE_BYTES, MAX_ENVELOPE_REQUESTS, MAX_PAGE_RECORDS, MAX_PEER_NAME_BYTES,
-    MAX_QUERY_BYTES, MAX_REPLY_BYTES,
-};
+pub use node_api::limits::{MAX_CHANGES, MAX_PAGE_RECORDS, MAX_REPLY_BYTES};
+pub(crate) use node_api::limits::{MAX_ENVELOPE_BYTES, MAX_QUERY_BYTES};
 
 /// Bytes a body may have besides its values: key, envelope, braces.
 const BODY_SLACK_BYTES: usize = 64 * 1024;
@@ -36,7 +34,7 @@ const EXCHANGE_ROUTE: &str = "/internal/exchange";
 const CHANGES_ROUTE: &str = "/internal/changes";
 
 /// All routes of a node. Its own KV API bypasses replication, so it is for administrators only.
-pub fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> FastPaths {
+pub(crate) fn all_routes(node: Arc<Node>, tasks: Tasks, metrics: Metrics) -> FastPaths {
     let guard = node.access.guard();
     // The same handlers as in the router below, without the router's overhead: coordinators call little else.
     let exchange = (Method::POST, EXCHANGE_ROUTE);

@@ -46,7 +46,7 @@ mod tests;
 mod write;
 
 pub use cluster::identity::StoppedNode;
-pub use cluster::membership::MAX_PEERS;
+pub(crate) use cluster::membership::MAX_PEERS;
 pub use cluster::placement::{Placement, RingState};
 pub use database::open::{OpenError, is_database};
 pub use database::rows::Stored;
@@ -56,7 +56,8 @@ pub use metrics::StoreMetrics;
 pub use read::cache::CacheLimits;
 pub use read::expiry::ExpiredQuery;
 pub use read::feed::FeedPage;
-pub use read::pages::{MAX_PAGE_BYTES, Page, ScanPage};
+pub(crate) use read::pages::MAX_PAGE_BYTES;
+pub use read::pages::{Page, ScanPage};
 pub use read::view::Progress;
 pub use register::identity::ClusterId;
 pub(crate) use space::FULL_CACHE_BYTES;

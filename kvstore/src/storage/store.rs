@@ -112,7 +112,7 @@ impl Store {
     ///
     /// # Errors
     /// Like [`Self::open`].
-    pub fn open_with_reserve(path: &Path, options: StoreOptions, reserve_bytes: u64) -> Result<Self, OpenError> {
+    pub(crate) fn open_with_reserve(path: &Path, options: StoreOptions, reserve_bytes: u64) -> Result<Self, OpenError> {
         let fingerprints = Fingerprints::default();
         let mut space = Space::new(path, reserve_bytes, options.metrics.clone());
         let mut opened = loop {
@@ -370,7 +370,7 @@ impl Store {
     ///
     /// # Errors
     /// If it belongs to another one.
-    pub fn compare_ring(&self, sender: Epoch) -> Result<(), RingError> {
+    pub(crate) fn compare_ring(&self, sender: Epoch) -> Result<(), RingError> {
         self.view.compare_ring(sender)
     }
 
@@ -378,7 +378,7 @@ impl Store {
     ///
     /// # Errors
     /// [`StoreError::Ring`] if the node has joined another ring meanwhile; otherwise the reason why it could not join.
-    pub async fn join_ring(&self, epoch: Epoch) -> Result<(), StoreError> {
+    pub(crate) async fn join_ring(&self, epoch: Epoch) -> Result<(), StoreError> {
         let progress = self.view.progress();
         if progress.epoch.is_none() && counts_in_quorums(progress.standing) {
             self.node(NodeRequest::Status, epoch).await?;

@@ -32,7 +32,7 @@ pub trait Resolver: Send + Sync + 'static {
 /// The system's resolver. A late lookup continues and serves the next call, as glibc turns to its second nameserver
 /// only after 5 s.
 #[derive(Debug, Clone, Copy)]
-pub struct SystemResolver;
+pub(crate) struct SystemResolver;
 
 impl Resolver for SystemResolver {
     fn resolve<'a>(&'a self, target: &'a Target) -> Lookup<'a> {

@@ -149,7 +149,7 @@ pub(super) fn suits(at: Point, order: &Delivery, drone: &Drone, zones: &ZonesCon
 /// Sends a drone to charge if it carries a parcel, is no longer busy with that order, and has too little battery to go on. It charges at
 /// the nearest charge point until the battery is enough, and takes part in no other plan until then.
 #[must_use]
-pub fn with_parcels(carriers: &[(&Drone, &Delivery)], zones: &ZonesConfig, rules: &Rules) -> Vec<DroneChange> {
+pub(crate) fn with_parcels(carriers: &[(&Drone, &Delivery)], zones: &ZonesConfig, rules: &Rules) -> Vec<DroneChange> {
     let low = carriers.iter().filter(|(drone, order)| !can_carry_on(drone, order.destination, zones, rules));
     low.filter_map(|(drone, _)| {
         let why = "parcel on board, but too little battery to deliver it";

@@ -290,7 +290,7 @@ impl<'a> Schedule<'a> {
 /// Whether `new` differs from what the record of `order` says by enough to be written; `written_ago_sec` is how long ago it was
 /// last written.
 #[must_use]
-pub fn is_news(order: &Delivery, new: &Outlook, now: f64, written_ago_sec: f64) -> bool {
+pub(crate) fn is_news(order: &Delivery, new: &Outlook, now: f64, written_ago_sec: f64) -> bool {
     let moved = |old: Option<f64>, new: Option<f64>| match (old, new) {
         (Some(old), Some(new)) => (old - new).abs() > OUTLOOK_SLACK_SEC.max(OUTLOOK_SLACK_SHARE * (new - now).max(0.0)),
         (old, new) => old.is_some() != new.is_some(),

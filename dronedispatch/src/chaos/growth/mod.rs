@@ -33,7 +33,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Where the fourth kvstore is to go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Goal {
+pub(crate) enum Goal {
     /// Into the ring. Done when the change has begun.
     Join,
     /// Out of it. Done when the node and its files are gone.
@@ -42,17 +42,17 @@ pub enum Goal {
 
 impl Goal {
     /// All there are.
-    pub const ALL: [Self; 2] = [Self::Join, Self::Leave];
+    pub(crate) const ALL: [Self; 2] = [Self::Join, Self::Leave];
 
     /// The goal of this name.
     #[must_use]
-    pub fn named(name: &str) -> Option<Self> {
+    pub(crate) fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|goal| goal.name() == name)
     }
 
     /// Its name in paths.
     #[must_use]
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Join => "join",
             Self::Leave => "leave",
@@ -62,7 +62,7 @@ impl Goal {
 
 /// The fourth kvstore while it exists.
 #[derive(Debug, Clone)]
-pub struct Present {
+pub(crate) struct Present {
     /// Its switch.
     pub switch: Arc<Switch>,
     /// Its last `join` or `leave`.
@@ -76,7 +76,7 @@ struct Request {
 
 /// The control port's end.
 #[derive(Clone)]
-pub struct Growth {
+pub(crate) struct Growth {
     requests: mpsc::Sender<Request>,
     present: watch::Receiver<Option<Present>>,
 }
@@ -84,7 +84,7 @@ pub struct Growth {
 impl Growth {
     /// Also returns the task's end, which must be [run](Grower::run). `ring` needs an administrator's rights.
     #[must_use]
-    pub fn new(node: Fourth, ring: RingClient, kv: Kv, practice_keys: u32) -> (Self, Grower) {
+    pub(crate) fn new(node: Fourth, ring: RingClient, kv: Kv, practice_keys: u32) -> (Self, Grower) {
         let (requests, queue) = mpsc::channel(QUEUE);
         let switch = node.switch().cloned();
         let (shown, present) = watch::channel(switch.map(|switch| Present { switch, task: None }));
@@ -94,7 +94,7 @@ impl Growth {
 
     /// The node, if it exists.
     #[must_use]
-    pub fn present(&self) -> Option<Present> {
+    pub(crate) fn present(&self) -> Option<Present> {
         self.present.borrow().clone()
     }
 
@@ -102,7 +102,7 @@ impl Growth {
     ///
     /// # Errors
     /// Why it cannot begin.
-    pub async fn request(&self, goal: Goal) -> anyhow::Result<Present> {
+    pub(crate) async fn request(&self, goal: Goal) -> anyhow::Result<Present> {
         let (reply, response) = oneshot::channel();
         let sent = self.requests.try_send(Request { goal, reply });
         ensure!(sent.is_ok(), "too many requests for {FOURTH_KVSTORE} are waiting");
@@ -111,7 +111,7 @@ impl Growth {
 }
 
 /// The task that owns the fourth kvstore.
-pub struct Grower {
+pub(crate) struct Grower {
     node: Fourth,
     queue: mpsc::Receiver<Request>,
     steps: Steps,
@@ -122,7 +122,7 @@ impl Grower {
     ///
     /// # Errors
     /// Never. The return type matches that of the other services.
-    pub async fn run(mut self, stop: Shutdown) -> anyhow::Result<()> {
+    pub(crate) async fn run(mut self, stop: Shutdown) -> anyhow::Result<()> {
         let mut interrupting = None;
         while !stop.is_stopping() {
             let request = match interrupting.take() {

@@ -107,18 +107,18 @@ impl Coordinator {
 
     /// See [`Transport::is_outdated`].
     #[must_use]
-    pub fn is_outdated(&self) -> bool {
+    pub(crate) fn is_outdated(&self) -> bool {
         self.transport.is_outdated()
     }
 
     /// Waits until [`Self::is_outdated`]. Cancel-safe.
-    pub async fn outdated(&self) {
+    pub(crate) async fn outdated(&self) {
         self.transport.newest().superseded(&self.ring).await;
     }
 
     /// The nodes for which `lacks` holds, with the last error of each, for messages.
     #[must_use]
-    pub fn describe_nodes(&self, lacks: impl Fn(usize) -> bool) -> String {
+    pub(crate) fn describe_nodes(&self, lacks: impl Fn(usize) -> bool) -> String {
         let names: Vec<_> = (0..self.transport.len())
             .filter(|&node| lacks(node))
             .map(|node| {
@@ -363,7 +363,7 @@ impl Coordinator {
     }
 
     /// Commits a key's current state again, by a Paxos round that changes nothing. Only under this document, like [`Self::run_pinned`].
-    pub async fn settle(&self, key: &Key) -> Outcome {
+    pub(crate) async fn settle(&self, key: &Key) -> Outcome {
         self.settle_sized(key, 0).await
     }
 

@@ -83,7 +83,7 @@ impl Coordinator {
     ///
     /// # Errors
     /// [`NotStarted::Busy`].
-    pub fn room_for(&self, operations: usize) -> Result<(), NotStarted> {
+    pub(crate) fn room_for(&self, operations: usize) -> Result<(), NotStarted> {
         self.slots.check(operations)
     }
 }

@@ -59,7 +59,7 @@ async fn skewed_and_unreadable_messages_are_rejected_whole() {
     let reply = bench.exchange(&envelope(vec![])).await;
     assert!(reply.clock < HlcTime::from_unix_ms(START_MS + 500), "the skewed clock was not merged");
 
-    let many = envelope(vec![(key.clone(), Request::Read); super::super::MAX_ENVELOPE_REQUESTS + 1]);
+    let many = envelope(vec![(key.clone(), Request::Read); crate::http::node_api::limits::MAX_ENVELOPE_REQUESTS + 1]);
     assert_eq!(rejection_of(many).await.0, 413);
     let unnamed: Key = postcard::from_bytes(&postcard::to_vec("xkey").unwrap()).unwrap();
     assert_eq!(rejection_of(envelope(vec![(unnamed, Request::Read)])).await.0, 400);

@@ -8,7 +8,7 @@ use register::repair::merkle::{LEAVES, LEAVES_PER_PARTITION, MerkleTree, leaf_of
 use register::scan::{Partitions, ScanRange, ScanRequest};
 
 use super::*;
-use crate::http::{MAX_PEER_NAME_BYTES, MAX_QUERY_BYTES};
+use crate::http::node_api::limits::{MAX_CHANGES_WAIT, MAX_PEER_NAME_BYTES, MAX_QUERY_BYTES};
 use crate::storage::MAX_PEERS;
 
 const CLOCK: HlcTime = HlcTime::from_unix_ms(START_MS);
@@ -238,7 +238,7 @@ async fn changes_are_waited_for() {
         assert!(started.elapsed() < TIMEOUT, "the node does not stop");
         tokio::task::yield_now().await;
     }
-    assert!(started.elapsed() < crate::http::MAX_CHANGES_WAIT, "it waited for the one who waits");
+    assert!(started.elapsed() < MAX_CHANGES_WAIT, "it waited for the one who waits");
 }
 
 #[tokio::test]

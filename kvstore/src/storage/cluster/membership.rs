@@ -14,7 +14,7 @@ use crate::storage::write::job::{CommitError, not_written};
 use crate::storage::write::writer::Writer;
 
 /// Maximum nodes remembered: far more than a cluster has.
-pub const MAX_PEERS: usize = 256;
+pub(crate) const MAX_PEERS: usize = 256;
 
 impl Writer {
     /// Decides one request. The flag is false if the request does not fit the node; then nothing was changed. `None` after a step

@@ -198,7 +198,7 @@ impl Store {
     }
 
     /// Ends all waits for changes and expiries, because the node is stopping.
-    pub fn end_waits(&self) {
+    pub(crate) fn end_waits(&self) {
         self.feed.end_waits();
         self.expiries.end_waits();
     }

@@ -48,7 +48,8 @@ pub struct NewEvent {
 #[derive(Debug, JsonSchema)]
 #[serde(untagged)]
 #[schemars(inline)]
-pub enum EventKey {
+#[expect(dead_code, reason = "it only gives a schema")]
+enum EventKey {
     Text(#[schemars(length(max = KEY_MAX), pattern(r"^[^\u0000-\u001f\u007f-\u009f]*$"))] String),
     Number(f64),
 }

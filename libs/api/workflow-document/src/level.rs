@@ -51,7 +51,7 @@ const FIRST_OF_STEP: &[&str] = &[
 
 impl Level {
     /// The level of new documents.
-    pub const CURRENT: Self = Self::Third;
+    pub(crate) const CURRENT: Self = Self::Third;
 
     /// The level at which a new document is stored. Without a field of the third level it means the same at the second, so it keeps
     /// the key that it has there.

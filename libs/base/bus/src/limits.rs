@@ -14,7 +14,7 @@ pub const TOPIC_NAME_MAX_BYTES: usize = 240;
 pub const WORK_QUEUE_MAX: usize = 10_000;
 
 /// Messages in a dead-letter queue. Beyond that, the oldest are dropped.
-pub const DEAD_QUEUE_MAX: usize = 10_000;
+pub(crate) const DEAD_QUEUE_MAX: usize = 10_000;
 
 /// Messages waiting for one subscriber of a broadcast. Beyond that, the oldest are dropped, because newer ones replace
 /// them.
@@ -25,13 +25,13 @@ pub const MAX_DELIVERIES: u32 = 5;
 
 /// Deliveries of a broadcast message to one subscriber. There is only one retry, because such a message is soon
 /// outdated.
-pub const BROADCAST_MAX_DELIVERIES: u32 = 2;
+pub(crate) const BROADCAST_MAX_DELIVERIES: u32 = 2;
 
 /// Pause before a message is delivered again after `retry`. Doubles each time.
-pub const RETRY_DELAY_MIN: Duration = Duration::from_millis(100);
+pub(crate) const RETRY_DELAY_MIN: Duration = Duration::from_millis(100);
 
 /// Longest pause before a redelivery.
-pub const RETRY_DELAY_MAX: Duration = Duration::from_secs(2);
+pub(crate) const RETRY_DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// How long the broker may take to confirm a message. A slower broker counts as away.
 pub const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,13 +41,13 @@ pub const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 pub const PUBLISH_CONCURRENCY: usize = 32;
 
 /// Resolving the broker's address and opening the TCP connection.
-pub const TCP_CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+pub(crate) const TCP_CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The whole connection setup: TCP, login, and negotiation.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Declaring a topic and starting to consume from it. A broker that has just started needs time to recover its queues.
-pub const ATTACH_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const ATTACH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Sending an answer (ack, reject, retry) to the broker. If it fails, the message is delivered once more.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -57,28 +57,28 @@ pub const HEARTBEAT_SEC: u16 = 5;
 
 /// First pause between attempts to reach the broker or to declare a topic. Doubles each time, up to
 /// [`RECONNECT_DELAY_MAX`].
-pub const RECONNECT_DELAY_MIN: Duration = Duration::from_millis(200);
+pub(crate) const RECONNECT_DELAY_MIN: Duration = Duration::from_millis(200);
 
 /// Longest pause between attempts. So the system notices within this time that the broker is back.
-pub const RECONNECT_DELAY_MAX: Duration = Duration::from_secs(5);
+pub(crate) const RECONNECT_DELAY_MAX: Duration = Duration::from_secs(5);
 
 /// How often the log repeats that the broker is away.
-pub const OUTAGE_REMINDER_EVERY: Duration = Duration::from_secs(60);
+pub(crate) const OUTAGE_REMINDER_EVERY: Duration = Duration::from_secs(60);
 
 /// After a connection that lasted this long, the pauses between attempts start again with the shortest.
-pub const STABLE_AFTER: Duration = Duration::from_secs(10);
+pub(crate) const STABLE_AFTER: Duration = Duration::from_secs(10);
 
 /// How long a failed declaration is remembered, so that not every publish repeats the request.
-pub const DECLARE_RETRY_AFTER: Duration = Duration::from_secs(5);
+pub(crate) const DECLARE_RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// At shutdown: how long open deliveries may still be answered and publishes confirmed.
-pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a program that ends waits for its connection to close.
-pub const CLOSED_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const CLOSED_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Closing the connection in order. After that it is cut.
-pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why a topic's name cannot be used, or `None`.
 pub(crate) fn name_error(topic: &Topic) -> Option<String> {

@@ -24,7 +24,7 @@ pub const CAREFUL: Places = Places { first: 1, most: 10 };
 
 /// The lanes with running jobs, and those that have more places than at first.
 #[derive(Debug)]
-pub struct Lanes {
+pub(crate) struct Lanes {
     lanes: HashMap<String, Lane>,
     limits: Places,
 }
@@ -61,18 +61,18 @@ impl Room {
 impl Lanes {
     /// Creates the state for a worker with no running jobs.
     #[must_use]
-    pub fn new(limits: Places) -> Self {
+    pub(crate) fn new(limits: Places) -> Self {
         Self { lanes: HashMap::new(), limits }
     }
 
     /// How many more jobs the lane may start.
     #[must_use]
-    pub fn free(&self, lane: &str) -> usize {
+    pub(crate) fn free(&self, lane: &str) -> usize {
         self.lanes.get(lane).map_or(self.limits.first, |lane| lane.places.saturating_sub(lane.running))
     }
 
     /// A job of the lane starts.
-    pub fn begin(&mut self, lane: &str) {
+    pub(crate) fn begin(&mut self, lane: &str) {
         let new = Lane { places: self.limits.first, running: 0, retries: 0 };
         self.lanes.entry(lane.to_owned()).or_insert(new).running += 1;
     }
@@ -100,7 +100,7 @@ impl Lanes {
     }
 
     /// A job of the lane has ended. `is_up` is false after an outage.
-    pub fn end(&mut self, lane: &str, is_up: bool) {
+    pub(crate) fn end(&mut self, lane: &str, is_up: bool) {
         let Places { first, most } = self.limits;
         let Some(state) = self.lanes.get_mut(lane) else { return };
         state.running = state.running.saturating_sub(1);

@@ -40,7 +40,7 @@ const SILENCED: [&str; 2] = ["lapin", "rskafka"];
 ///
 /// # Errors
 /// When `LOG` is not a valid filter.
-pub fn init(args: &CommonArgs) -> Result<(), SettingError> {
+pub(crate) fn init(args: &CommonArgs) -> Result<(), SettingError> {
     init_to(args, std::io::stderr)
 }
 
@@ -49,7 +49,7 @@ pub fn init(args: &CommonArgs) -> Result<(), SettingError> {
 ///
 /// # Errors
 /// If `LOG` is not a valid filter.
-pub fn init_to<W>(args: &CommonArgs, writer: W) -> Result<(), SettingError>
+pub(crate) fn init_to<W>(args: &CommonArgs, writer: W) -> Result<(), SettingError>
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {

@@ -10,7 +10,7 @@ use prometheus_client::registry::{Metric, Registry};
 pub use prometheus_client;
 
 /// Bounds of latency histograms, in seconds: 100 µs to 10 s, about four per decade.
-pub const LATENCY_BOUNDS_SEC: [f64; 16] =
+pub(crate) const LATENCY_BOUNDS_SEC: [f64; 16] =
     [0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0];
 
 /// The media type of [`Metrics::render`].

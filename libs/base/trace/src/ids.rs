@@ -4,7 +4,7 @@ use std::fmt;
 use std::num::{NonZeroU64, NonZeroU128};
 
 /// Bytes of a `traceparent` of version 00: `00-<32 hex>-<16 hex>-<2 hex>`.
-pub const TRACEPARENT_BYTES: usize = 55;
+pub(crate) const TRACEPARENT_BYTES: usize = 55;
 
 /// The only flag that level 1 knows.
 const SAMPLED: u8 = 1;

@@ -21,8 +21,7 @@ pub mod testing;
 mod tracer;
 
 pub use context::{Context, REQUEST_ID, REQUEST_ID_MAX_BYTES, TRACEPARENT, TRACESTATE};
-pub use ids::{ParseError, SpanContext, SpanId, TRACEPARENT_BYTES, TraceId, Traceparent};
+pub use ids::{ParseError, SpanContext, SpanId, TraceId, Traceparent};
 pub use scope::{Scope, carried, current, with_current, within};
 pub use span::{Kind, Sink, Span, SpanData, Value};
-pub use state::{TRACESTATE_MAX_BYTES, is_tracestate};
 pub use tracer::{Random, Tracer};

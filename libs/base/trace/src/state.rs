@@ -1,7 +1,7 @@
 //! `tracestate`: data of other tracing systems (W3C Trace Context, section 3.3). It is never changed here.
 
 /// Longest `tracestate` that is passed on, in bytes. The Recommendation requires at least this much.
-pub const TRACESTATE_MAX_BYTES: usize = 512;
+pub(crate) const TRACESTATE_MAX_BYTES: usize = 512;
 
 /// Most members of its list.
 const MEMBERS_MAX: usize = 32;
@@ -15,7 +15,7 @@ const VALUE_MAX_BYTES: usize = 256;
 /// Whether a text is a valid `tracestate`: at most [`TRACESTATE_MAX_BYTES`], and a list of at most 32 `key=value`
 /// members by the grammar of the Recommendation, without repeated keys. Empty members are allowed, but not alone.
 #[must_use]
-pub fn is_tracestate(text: &str) -> bool {
+pub(crate) fn is_tracestate(text: &str) -> bool {
     if text.len() > TRACESTATE_MAX_BYTES {
         return false;
     }

@@ -149,12 +149,12 @@ impl Kernel {
         &mut self.machines[usize::from(machine.0)]
     }
 
-    pub fn wall_time(&mut self) -> Duration {
+    pub(crate) fn wall_time(&mut self) -> Duration {
         let offset_ms = self.hardware().clock_offset_ms;
         Duration::from_millis((START.as_millis() as u64).saturating_add_signed(offset_ms)) + self.network.now
     }
 
-    pub fn monotonic_time(&mut self) -> Duration {
+    pub(crate) fn monotonic_time(&mut self) -> Duration {
         UPTIME + self.network.now - self.hardware().slept
     }
 
@@ -175,7 +175,7 @@ impl Kernel {
     }
 
     /// Wakes the processes whose sockets have changed.
-    pub fn notify(&mut self) {
+    pub(crate) fn notify(&mut self) {
         while let Some(id) = self.network.changed.pop() {
             let socket = self.network.socket(id);
             if let Some(&(pid, token)) = self.interests.get(&id)
@@ -204,7 +204,7 @@ impl Kernel {
 }
 
 /// `None` outside the simulation, and while the kernel itself makes a system call.
-pub fn try_kernel<T>(action: impl FnOnce(&mut Kernel) -> T) -> Option<T> {
+pub(crate) fn try_kernel<T>(action: impl FnOnce(&mut Kernel) -> T) -> Option<T> {
     Some(action(&mut *KERNEL.get()?.try_borrow_mut().ok()?))
 }
 
@@ -218,7 +218,7 @@ pub fn now() -> Duration {
 }
 
 /// The virtual time and the running process, for the start of a line.
-pub fn stamp() -> String {
+pub(crate) fn stamp() -> String {
     try_kernel(|kernel| format!("{:8.3} {:4}", kernel.network.now.as_secs_f64(), kernel.process().name))
         .unwrap_or_default()
 }

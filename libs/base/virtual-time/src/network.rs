@@ -256,13 +256,13 @@ impl Network {
     }
 
     /// Loses what a machine has not delivered, so its peers do not learn that their connections are gone.
-    pub fn drop_packets_of(&mut self, machine: Machine) {
+    pub(crate) fn drop_packets_of(&mut self, machine: Machine) {
         let own = self.sockets.iter_mut().filter(|(owner, _)| *owner == machine);
         own.for_each(|(_, socket)| socket.outbox.clear());
     }
 
     /// Tries the held packets again.
-    pub fn retransmit(&mut self) {
+    pub(crate) fn retransmit(&mut self) {
         for id in std::mem::take(&mut self.held) {
             let pause = self.random.random_range(Duration::ZERO..RETRANSMIT_WITHIN);
             self.arrivals.insert((self.now + pause, id));
@@ -292,7 +292,7 @@ impl Network {
         self.arrivals.insert((due, id));
     }
 
-    pub fn next_arrival(&self) -> Option<Duration> {
+    pub(crate) fn next_arrival(&self) -> Option<Duration> {
         self.arrivals.first().map(|(due, _)| *due)
     }
 

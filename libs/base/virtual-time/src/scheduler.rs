@@ -20,7 +20,7 @@ thread_local! {
 }
 
 /// The virtual time and the name of the running process, for the thread that looks for a spinning one.
-pub static CURRENT_TURN: Mutex<(Duration, String)> = Mutex::new((Duration::ZERO, String::new()));
+pub(crate) static CURRENT_TURN: Mutex<(Duration, String)> = Mutex::new((Duration::ZERO, String::new()));
 
 /// Runs `action` with the clocks of another process.
 fn as_process<T>(pid: Pid, action: impl FnOnce() -> T) -> T {
@@ -76,7 +76,7 @@ pub fn listen(port: u16) -> TcpListener {
 }
 
 /// Runs all processes until this one ends.
-pub fn run_until_end_of(test: Pid) {
+pub(crate) fn run_until_end_of(test: Pid) {
     while is_running(test) {
         let pid = kernel(next_turn);
         RUNTIMES.with_borrow(|runtimes| Rc::clone(&runtimes[&pid])).block_on(poll_fn(|context| {

@@ -6,7 +6,7 @@ const VERTEX_BITS: u32 = 22;
 const VERTEX_MASK: i64 = (1 << VERTEX_BITS) - 1;
 
 /// Most rows, and most columns: their numbers fit beside a cost.
-pub const VERTICES_MAX: usize = 1 << VERTEX_BITS;
+pub(crate) const VERTICES_MAX: usize = 1 << VERTEX_BITS;
 
 /// Largest absolute value of a cost. In milliseconds 17 years. Differences of two costs still fit beside a vertex in 64 bits, and the
 /// sum over [`VERTICES_MAX`] rows fits in an `i64`.

@@ -14,7 +14,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 /// Points per cell the grid aims at: few enough to find the nearest quickly, enough that most rings hold something.
-pub const POINTS_PER_CELL: usize = 2;
+pub(crate) const POINTS_PER_CELL: usize = 2;
 
 /// A point with a coordinate that is not finite or too large.
 #[derive(Debug, Clone, Copy, PartialEq, thiserror::Error)]

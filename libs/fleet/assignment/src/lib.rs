@@ -88,7 +88,7 @@ mod search;
 mod solver;
 
 pub use certificate::{Flaw, Instance, InstanceRow, Solution};
-pub use graph::{COST_MAX, VERTICES_MAX};
+pub use graph::COST_MAX;
 pub use grid::Grid;
 pub use ids::{ColumnId, RowId};
 pub use limit::Stopped;

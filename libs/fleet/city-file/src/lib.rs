@@ -39,7 +39,7 @@ pub const BYTES_MAX: usize = 32 << 20;
 pub const FEATURES_MAX: usize = 20_000;
 
 /// Maximum number of corners of all files together, including those outside the area. A circle counts with its polygon.
-pub const CORNERS_MAX: usize = 1_000_000;
+pub(crate) const CORNERS_MAX: usize = 1_000_000;
 
 /// The inputs of [`read`] besides the files.
 #[derive(Debug, Clone, Default, PartialEq)]

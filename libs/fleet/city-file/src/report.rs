@@ -111,7 +111,7 @@ pub enum NoteKind {
 impl NoteKind {
     /// Whether every note of this kind is a [`Warning`].
     #[must_use]
-    pub fn is_warning(self) -> bool {
+    pub(crate) fn is_warning(self) -> bool {
         matches!(self, Self::AllChargersClosed | Self::ChargerClosed | Self::NoGeometry | Self::RemoveUnused)
     }
 

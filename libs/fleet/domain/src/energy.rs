@@ -11,7 +11,7 @@ pub const FULL_PCT: f64 = 100.0;
 
 /// Kilometres added to a mission that is planned from a charge point: a drone counts as being there within
 /// [`crate::geo::AT_CHARGE_DEG`] on both axes, so it may start that much farther away. A no-fly zone in that square closes the charger.
-pub const START_SLACK_KM: f64 = 0.08;
+pub(crate) const START_SLACK_KM: f64 = 0.08;
 
 /// Battery consumption and safety margin.
 #[derive(Debug, Clone, Copy, PartialEq)]

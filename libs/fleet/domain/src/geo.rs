@@ -13,7 +13,7 @@ use crate::lenient::Readable;
 pub const EARTH_RADIUS_KM: f64 = 6371.0;
 
 /// Half the side, in degrees, of the square around a charge point inside which a drone counts as being there.
-pub const AT_CHARGE_DEG: f64 = 0.0005;
+pub(crate) const AT_CHARGE_DEG: f64 = 0.0005;
 
 /// Shifts `lon` by 360° if that brings it closer to `near`: near 179°, -179° becomes 181°. The two must be at most a full turn apart. With
 /// `near` = 0 the result is within ±180°.
@@ -91,7 +91,7 @@ impl Point {
 
     /// Whether both coordinates are within `tolerance_deg` degrees of `other`'s.
     #[must_use]
-    pub fn within_deg(self, other: Self, tolerance_deg: f64) -> bool {
+    pub(crate) fn within_deg(self, other: Self, tolerance_deg: f64) -> bool {
         let lon = lon_near(other.lon, self.lon);
         (self.lat - other.lat).abs() <= tolerance_deg && (self.lon - lon).abs() <= tolerance_deg
     }

@@ -43,7 +43,7 @@ struct Present<T> {
 
 impl<T> Lenient<T> {
     /// The field of a record that lacks it.
-    pub const ABSENT: Self = Self(None);
+    pub(crate) const ABSENT: Self = Self(None);
 
     /// The value, if it is present and readable.
     #[must_use]

@@ -16,7 +16,7 @@ use crate::no_fly::{NoFly, NoFlyZone};
 use crate::priority::{Priority, PriorityInput};
 
 /// Earliest and latest `deadline` and `not_before`, Unix seconds: a value outside this range is probably in another unit, such as milliseconds.
-pub const DEADLINE_RANGE_SEC: std::ops::RangeInclusive<f64> = 1e9..=1e11;
+pub(crate) const DEADLINE_RANGE_SEC: std::ops::RangeInclusive<f64> = 1e9..=1e11;
 
 /// Longest `reference`, bytes. A longer one, or one that is neither a text nor a number, is left out.
 pub const REFERENCE_MAX_BYTES: usize = 1_024;

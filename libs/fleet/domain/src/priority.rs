@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Number, Value};
 
 /// Highest number that is accepted as a priority.
-pub const PRIORITY_NUMBER_MAX: u8 = 9;
+pub(crate) const PRIORITY_NUMBER_MAX: u8 = 9;
 
 /// How urgent an order is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, JsonSchema)]

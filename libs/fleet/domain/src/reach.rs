@@ -15,7 +15,7 @@ impl EnergyModel {
     /// Whether `drone` gets to `charge`, if need be without the safety margin. Within the area a simulated drone flies on with an empty
     /// battery, so there the range of a full one counts.
     #[must_use]
-    pub fn gets_to(&self, drone: &Drone, charge: Point, zones: &ZonesConfig) -> bool {
+    pub(crate) fn gets_to(&self, drone: &Drone, charge: Point, zones: &ZonesConfig) -> bool {
         let has_reserve = drone.is_of_simulator() && zones.bounds.contains(drone.pos);
         let battery_pct = if has_reserve { FULL_PCT } else { drone.battery };
         let is_enough = |km: f64| km.is_finite() && km * self.battery_per_km <= battery_pct;

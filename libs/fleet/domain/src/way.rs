@@ -16,7 +16,7 @@ pub struct Way {
 impl Way {
     /// The straight route. It allocates nothing and computes only the distance.
     #[must_use]
-    pub fn straight(from: Point, to: Point) -> Self {
+    pub(crate) fn straight(from: Point, to: Point) -> Self {
         Self::through(from, Vec::new(), to)
     }
 

@@ -317,12 +317,6 @@ impl ZonesConfig {
         self.zone_of(point).map(|zone| zone.name.clone())
     }
 
-    /// Names of the neighbours of the zone called `name`; empty when there is no such zone.
-    #[must_use]
-    pub fn neighbors(&self, name: &str) -> &[String] {
-        self.adjacency.get(name).map_or(&[], Vec::as_slice)
-    }
-
     /// How near the zone of `from` is to the zone of `to`.
     #[must_use]
     pub fn rank(&self, from: Point, to: Point) -> ZoneRank {
@@ -460,9 +454,9 @@ mod tests {
         fn neighbours_are_mutual(rows in 1..8_u32, cols in 1..8_u32) {
             let grid = ZonesConfig::rome(rows, cols).unwrap();
             for zone in &grid.zones {
-                prop_assert_eq!(grid.neighbors(&zone.name), zone.neighbors.as_slice());
+                prop_assert_eq!(&grid.adjacency[&zone.name], &zone.neighbors);
                 for other in &zone.neighbors {
-                    prop_assert!(grid.neighbors(other).contains(&zone.name));
+                    prop_assert!(grid.adjacency[other].contains(&zone.name));
                 }
             }
         }

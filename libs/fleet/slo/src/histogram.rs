@@ -24,7 +24,7 @@ pub fn bucket(took: Tenths) -> u32 {
 
 /// The middle of a bucket, in milliseconds.
 #[must_use]
-pub fn middle_ms(bucket: u32) -> f64 {
+pub(crate) fn middle_ms(bucket: u32) -> f64 {
     if bucket < EXACT_BELOW {
         return f64::from(bucket) / 10.0;
     }
@@ -48,7 +48,7 @@ impl Histogram {
     }
 
     /// Counts `n` latencies of a bucket.
-    pub fn add_bucket(&mut self, bucket: u32, n: u64) {
+    pub(crate) fn add_bucket(&mut self, bucket: u32, n: u64) {
         let at = bucket as usize;
         if at >= self.counts.len() {
             self.counts.resize(at + 1, 0);

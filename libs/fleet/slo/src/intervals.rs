@@ -36,7 +36,7 @@ pub struct Thresholds {
 
 impl Thresholds {
     /// Sets the threshold for an objective about all requests. Returns false if no threshold can express it.
-    pub fn adopt(&mut self, objective: &Objective) -> bool {
+    pub(crate) fn adopt(&mut self, objective: &Objective) -> bool {
         if objective.of != Of::Requests || objective.method.is_some() || objective.path.is_some() {
             return false;
         }

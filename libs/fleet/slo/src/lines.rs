@@ -26,7 +26,7 @@ impl Default for Lines {
 impl Lines {
     /// Creates a reader with another limit than [`LINE_MAX_BYTES`].
     #[must_use]
-    pub fn with_max(max_bytes: usize) -> Self {
+    pub(crate) fn with_max(max_bytes: usize) -> Self {
         Self { max_bytes, partial: Vec::new(), skipping: false }
     }
 

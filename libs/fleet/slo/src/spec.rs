@@ -13,7 +13,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of objectives in a file.
-pub const OBJECTIVES_MAX: usize = 64;
+pub(crate) const OBJECTIVES_MAX: usize = 64;
 /// Longest of the two windows, seconds: a week.
 pub const WINDOW_MAX_SEC: u64 = 7 * 86_400;
 /// The `TIME_SCALE` at which the built-in objectives allow 40 s for an assignment and 180 s for a delivery.
@@ -133,7 +133,7 @@ impl Spec {
     /// The built-in objectives for a fleet that flies `time_scale` times as fast as the clock. Orders get the same flight time
     /// at any scale, rounded to whole seconds of the clock. The limits of requests do not depend on it.
     #[must_use]
-    pub fn at_time_scale(time_scale: f64) -> Self {
+    pub(crate) fn at_time_scale(time_scale: f64) -> Self {
         let requests = |name: &str, max_ms, target_percent| Objective {
             name: name.to_owned(),
             of: Of::Requests,
@@ -296,7 +296,7 @@ impl Objective {
 
     /// The allowed failures per million.
     #[must_use]
-    pub fn allowed_ppm(&self) -> u64 {
+    pub(crate) fn allowed_ppm(&self) -> u64 {
         per_million(100.0 - self.target_percent).max(1)
     }
 }

@@ -237,7 +237,7 @@ impl Tracker {
 
     /// Open orders, if orders were read.
     #[must_use]
-    pub fn open_orders(&self) -> Option<&OpenOrders> {
+    pub(crate) fn open_orders(&self) -> Option<&OpenOrders> {
         self.orders.as_ref()
     }
 

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 /// Numbered slots, of which only the newest `keep` are stored.
 #[derive(Debug, Clone)]
-pub struct Slots<T> {
+pub(crate) struct Slots<T> {
     keep: usize,
     /// Number of the first slot.
     first: u64,
@@ -14,12 +14,12 @@ pub struct Slots<T> {
 impl<T: Default> Slots<T> {
     /// Creates an empty list that stores `keep` slots, at least one.
     #[must_use]
-    pub fn new(keep: usize) -> Self {
+    pub(crate) fn new(keep: usize) -> Self {
         Self { keep: keep.max(1), first: 0, slots: VecDeque::new() }
     }
 
     /// The slot with this number. `None` if it is too old.
-    pub fn at(&mut self, number: u64) -> Option<&mut T> {
+    pub(crate) fn at(&mut self, number: u64) -> Option<&mut T> {
         let keep = self.keep as u64;
         if self.slots.is_empty() || number >= self.end() + keep {
             // All stored slots are too old.
@@ -47,7 +47,7 @@ impl<T: Default> Slots<T> {
     }
 
     /// The last `len` slots up to number `last`.
-    pub fn last(&self, last: u64, len: u64) -> impl Iterator<Item = &T> {
+    pub(crate) fn last(&self, last: u64, len: u64) -> impl Iterator<Item = &T> {
         let from = (last + 1).saturating_sub(len);
         (self.first..).zip(&self.slots).filter(move |(number, _)| (from..=last).contains(number)).map(|(_, slot)| slot)
     }

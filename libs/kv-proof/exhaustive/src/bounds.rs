@@ -51,7 +51,7 @@ impl Bounds {
 }
 
 /// The value of a bound that means "unlimited".
-pub const ANY: u8 = u8::MAX;
+pub(crate) const ANY: u8 = u8::MAX;
 
 /// Most messages in flight in a world.
-pub const MAX_MESSAGES: usize = 28;
+pub(crate) const MAX_MESSAGES: usize = 28;

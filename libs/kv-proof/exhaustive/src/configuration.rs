@@ -8,14 +8,14 @@ use crate::succession;
 use crate::verb::Verb;
 
 /// Most coordinators in a configuration.
-pub const MAX_COORDINATORS: usize = 4;
+pub(crate) const MAX_COORDINATORS: usize = 4;
 /// Most operations and background tasks together in a configuration.
-pub const MAX_PROCESSES: usize = 6;
+pub(crate) const MAX_PROCESSES: usize = 6;
 /// The value that exists at the start of [`Start::Holding`].
 pub const FIRST_VALUE: u32 = 1;
 /// How far [`Bounds::clock_jumps`] moves a clock, in milliseconds: beyond the end of a value put for [`TTL_MS`](crate::TTL_MS), but within
 /// the clock skew that coordinators accept.
-pub const JUMP_MS: u64 = 200;
+pub(crate) const JUMP_MS: u64 = 200;
 
 /// An operation of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -94,12 +94,10 @@ mod transitions;
 mod verb;
 mod world;
 
-pub use bounds::{ANY, Bounds, MAX_MESSAGES};
-pub use configuration::{
-    Chore, Configuration, FIRST_VALUE, JUMP_MS, MAX_COORDINATORS, MAX_PROCESSES, Planned, PlannedChore, Start,
-};
+pub use bounds::Bounds;
+pub use configuration::{Chore, Configuration, FIRST_VALUE, Planned, PlannedChore, Start};
 pub use mistake::Mistake;
 pub use ring_change::{FIRST_LIST, RingChange, RingStep};
 pub use search::{Counterexample, Report, explore, explore_with};
-pub use topology::{HOMES, MAX_NODES, NODES, SPARE};
-pub use verb::{TTL_MS, Verb};
+pub use topology::NODES;
+pub use verb::Verb;

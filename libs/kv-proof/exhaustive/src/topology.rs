@@ -3,8 +3,8 @@
 /// Nodes on the key's preference list.
 pub const NODES: usize = 3;
 /// Most nodes on all lists of a changing ring together.
-pub const MAX_NODES: usize = 5;
+pub(crate) const MAX_NODES: usize = 5;
 /// Number of homes. They come first; the last node is the spare.
-pub const HOMES: usize = 2;
+pub(crate) const HOMES: usize = 2;
 /// The rank of the spare.
-pub const SPARE: usize = 2;
+pub(crate) const SPARE: usize = 2;

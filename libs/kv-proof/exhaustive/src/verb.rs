@@ -6,7 +6,7 @@ use std::sync::Arc;
 use register::command::{Command, Expect};
 
 /// Time to live of [`Verb::PutEnding`], in milliseconds.
-pub const TTL_MS: u64 = 100;
+pub(crate) const TTL_MS: u64 = 100;
 
 /// An operation's command. The checker distinguishes writes by their values, so every write of a configuration needs a value of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -26,7 +26,7 @@ pub enum Verb {
 impl Verb {
     /// The command for the register.
     #[must_use]
-    pub fn command(self) -> Command {
+    pub(crate) fn command(self) -> Command {
         let text = |value: u32| Arc::from(value.to_string());
         match self {
             Self::Get => Command::Get,

@@ -74,6 +74,6 @@ mod violation;
 
 pub use history::{Entry, Holder, ModelKind, NEVER, Op, Time, Value};
 pub use holder::one_holder;
-pub use search::{Checker, DEFAULT_BUDGET_STEPS, Stats, check};
+pub use search::{Checker, Stats, check};
 pub use shrink::shrink;
 pub use violation::{Violation, ViolationKind};

@@ -46,7 +46,7 @@ pub use catalog::{MUTANTS, pinned};
 pub use kind::Kind;
 pub use measure::{Effort, Found, Measured, TABLE_HEAD, measure, repin};
 pub use mutants::{Catalogued, ShellMutant, Wrong};
-pub use nemesis::{LETTERS, Nemeses, Nemesis};
+pub use nemesis::{LETTERS, Nemeses};
 pub use overrides::{Burden, Sort, Tilt};
 pub use report::{Report, command, explain, write_svg};
 pub use ring::{Changes, RingCounts};

@@ -6,7 +6,7 @@ use crate::kind::Kind;
 
 /// A kind of fault, named by a letter.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Nemesis(u8);
+pub(crate) struct Nemesis(u8);
 
 /// The letters and their meanings, for `--list` and for the page on failing seeds.
 pub const LETTERS: [(char, &str); 15] = [

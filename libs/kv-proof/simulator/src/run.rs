@@ -75,7 +75,7 @@ impl fmt::Debug for Counts {
 
 impl Counts {
     /// Adds the other statistics.
-    pub fn add(&mut self, other: Self) {
+    pub(crate) fn add(&mut self, other: Self) {
         self.worlds += other.worlds;
         self.operations += other.operations;
         self.unknown += other.unknown;

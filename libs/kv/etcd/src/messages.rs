@@ -186,16 +186,16 @@ pub struct StatusResponse {
 
 /// Lists all alarms: the fields that are left out default to `GET`.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct AlarmRequest {}
+pub(crate) struct AlarmRequest {}
 
 #[derive(Clone, PartialEq, Message)]
-pub struct AlarmResponse {
+pub(crate) struct AlarmResponse {
     #[prost(message, repeated, tag = "2")]
     pub alarms: Vec<AlarmMember>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct AlarmMember {
+pub(crate) struct AlarmMember {
     #[prost(int32, tag = "2")]
     pub alarm: i32,
 }
@@ -203,7 +203,7 @@ pub struct AlarmMember {
 impl AlarmMember {
     /// The name of its `AlarmType`.
     #[must_use]
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self.alarm {
             1 => "NOSPACE",
             2 => "CORRUPT",
@@ -213,7 +213,7 @@ impl AlarmMember {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct AuthenticateRequest {
+pub(crate) struct AuthenticateRequest {
     #[prost(string, tag = "1")]
     pub name: String,
     #[prost(string, tag = "2")]
@@ -221,13 +221,13 @@ pub struct AuthenticateRequest {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct AuthenticateResponse {
+pub(crate) struct AuthenticateResponse {
     #[prost(string, tag = "2")]
     pub token: String,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct WatchRequest {
+pub(crate) struct WatchRequest {
     #[prost(message, optional, tag = "1")]
     pub create_request: Option<WatchCreateRequest>,
 }

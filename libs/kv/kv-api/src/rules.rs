@@ -20,9 +20,9 @@ pub const DEFAULT_LOCK_TTL_SEC: f64 = 30.0;
 /// Longest `wait_sec` of an acquisition, in seconds.
 pub const MAX_LOCK_WAIT_SEC: f64 = 60.0;
 /// Longest time to live of a value or a lock, in seconds: ten years.
-pub const MAX_TTL_SEC: f64 = 315_360_000.0;
+pub(crate) const MAX_TTL_SEC: f64 = 315_360_000.0;
 /// Longest `owner` or `token`, in bytes.
-pub const MAX_OWNER_BYTES: usize = 256;
+pub(crate) const MAX_OWNER_BYTES: usize = 256;
 
 /// The error message for an absent key. Existing scripts match it.
 pub const KEY_NOT_FOUND: &str = "Key not found";

@@ -35,7 +35,7 @@ impl<S: Send + Sync> FromRequest<S> for NoBody {
 impl Input for NoBody {}
 
 /// The options of a lock call.
-pub trait LockOptions: DeserializeOwned + Send {
+pub(crate) trait LockOptions: DeserializeOwned + Send {
     /// Their names.
     const NAMES: &[&str];
     /// The call.

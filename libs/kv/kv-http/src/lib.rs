@@ -10,9 +10,9 @@ mod preconditions;
 mod set_back;
 mod wrappers;
 
-pub use body::{LockOptions, NoBody, QueryOrBody};
+pub use body::{NoBody, QueryOrBody};
 pub use checks::Checks;
 pub use limits::Call;
 pub use preconditions::{VERSION_AND_PRECONDITION, etag, precondition_failed};
 pub use set_back::{SET_ASIDE_PATH, SetAside, SetBack, WALL_CLOCK_HEADER};
-pub use wrappers::{ChangeBody, CheckedJson};
+pub use wrappers::CheckedJson;

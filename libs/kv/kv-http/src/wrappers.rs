@@ -16,7 +16,7 @@ use crate::limits::Call;
 const DEPTH_MAX: usize = 4;
 
 /// The JSON body of a call that changes keys.
-pub trait ChangeBody: DeserializeOwned + Send {
+pub(crate) trait ChangeBody: DeserializeOwned + Send {
     /// The call.
     const CALL: Call;
 

@@ -21,8 +21,8 @@ mod tests;
 
 pub use self::answer::{Answer, Applied, RESULT_FORGOTTEN};
 pub(crate) use self::apply::read;
-pub use self::apply::{apply, repeated, timeless_rejection};
-pub use self::cas::json_equal;
+pub(crate) use self::apply::timeless_rejection;
+pub use self::apply::{apply, repeated};
 pub use self::exact::ExactJson;
 pub use self::holder::LockHolder;
 pub use self::lww::blind_state;

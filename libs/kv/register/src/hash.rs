@@ -65,7 +65,7 @@ impl Digest {
 
     /// Adds optional bytes. `None` differs from an empty slice.
     #[must_use]
-    pub fn maybe(self, bytes: Option<&[u8]>) -> Self {
+    pub(crate) fn maybe(self, bytes: Option<&[u8]>) -> Self {
         match bytes {
             Some(bytes) => self.number(1).bytes(bytes),
             None => self.number(0),

@@ -113,7 +113,7 @@ pub struct RequestId(pub u64);
 
 impl RequestId {
     /// In a lineage: a change without a request, as when a value expires. No request may have this id.
-    pub const NOBODY: Self = Self(0);
+    pub(crate) const NOBODY: Self = Self(0);
 }
 
 /// The value of a register with its metadata. Replicas that accepted the same ballot hold equal states.
@@ -201,7 +201,7 @@ impl Lineage {
 
     /// The ballot of the blind write that this state descends from, if that write is still in `changes`.
     #[must_use]
-    pub fn blind_root(&self) -> Option<Ballot> {
+    pub(crate) fn blind_root(&self) -> Option<Ballot> {
         (self.descent(self.since) == Descent::Part).then_some(self.since)
     }
 

@@ -18,7 +18,6 @@ mod guard;
 mod jwt;
 mod mirror;
 #[cfg(feature = "testing")]
-pub mod openapi;
 mod record;
 mod secret;
 mod store;

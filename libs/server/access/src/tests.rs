@@ -398,21 +398,3 @@ async fn the_entry_of_a_prefix_delete_has_the_prefix_and_no_other_parameter() {
     .await;
     assert_eq!(log["items"][0]["what"], "DELETE /kv?prefix=app%3A%1B");
 }
-
-#[cfg(feature = "testing")]
-#[test]
-fn a_document_built_by_hand_gets_these_routes() {
-    use service::http::openapi::testing::{described, served};
-    use service::http::openapi::{About, Document, error};
-
-    use crate::openapi::{TAG, with_paths, with_schemas};
-
-    let about = About { title: "Test", version: "1", summary: "", description: "", tags: &[TAG], errors: &[] };
-    let schemas = with_schemas(json!({"Error": error(json!({"own": {}}))}));
-    assert_eq!(schemas["Error"]["required"], json!(["detail"]));
-    assert!(schemas["Error"]["properties"]["own"].is_object() && schemas["ApiKey"].is_object());
-    let document = Document::new(&about, with_paths(json!({})), schemas);
-    let mut expected = served(&crate::Access::default().routes());
-    expected.extend(["GET /ready", "GET /metrics", "GET /openapi.json"].map(str::to_owned));
-    assert_eq!(described(&document), expected);
-}

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// Largest [`Page`] as JSON. With the rest of its request it stays below lb's default limit.
 pub const PAGE_MAX_BYTES: usize = 60 << 20;
 /// Longest hold, because all deliveries and workflows wait for it.
-pub const HOLD_MAX_SEC: u64 = 10;
+pub(crate) const HOLD_MAX_SEC: u64 = 10;
 
 /// A service with a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -82,7 +82,7 @@ pub struct Restore {
 /// Asks the service to record no result of a job for a while.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "BackupHold")]
-pub struct HoldRequest {
+pub(crate) struct HoldRequest {
     /// The hold ends by itself after this time.
     #[schemars(range(min = 1, max = HOLD_MAX_SEC))]
     pub timeout_sec: u64,

@@ -30,7 +30,7 @@ pub fn json(about: &str, summaries: &[Summary]) -> serde_json::Result<String> {
 
 /// A header, and a line per policy and seed.
 #[must_use]
-pub fn csv(summaries: &[Summary]) -> String {
+pub(crate) fn csv(summaries: &[Summary]) -> String {
     let mut text = COLUMNS.to_owned();
     for run in summaries.iter().flat_map(|summary| &summary.runs) {
         let (report, flown, charging) = (&run.report, &run.report.flown, &run.report.charging);

@@ -37,9 +37,10 @@ use dispatch_sim::pdptw::Instance;
 use dispatch_sim::{Bounds, Greedy, Matching, MatchingSettings, Optimal, OptimalSettings, Policy, world};
 
 pub use self::args::{Args, Battery, Classes, Orders, PolicyChoice};
-pub use self::origins::Origins;
-pub use self::report::{Outcome, Run, Spread, Summary, summaries, table};
-pub use self::scenario::Scenario;
+pub(crate) use self::origins::Origins;
+pub(crate) use self::report::summaries;
+pub use self::report::{Outcome, Run, Spread, Summary, table};
+pub(crate) use self::scenario::Scenario;
 
 use self::input::FileOrders;
 use self::progress::Bar;

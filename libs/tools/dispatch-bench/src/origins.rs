@@ -8,7 +8,7 @@ use dispatch_sim::{Demand, Point};
 
 /// The distribution of the origins of random orders.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Origins {
+pub(crate) enum Origins {
     /// Anywhere in the square.
     #[default]
     Uniform,

@@ -121,7 +121,7 @@ pub struct Summary {
 
 /// Sums up the runs of each policy, in the order in which they come.
 #[must_use]
-pub fn summaries(runs: &[Run]) -> Vec<Summary> {
+pub(crate) fn summaries(runs: &[Run]) -> Vec<Summary> {
     runs.chunk_by(|a, b| a.policy == b.policy).map(Summary::new).collect()
 }
 

@@ -56,7 +56,7 @@ pub(crate) enum OrderSource<'a> {
 
 /// A world to simulate.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Scenario {
+pub(crate) struct Scenario {
     /// The orders, by time; ids count from 0 up.
     pub orders: Vec<Order>,
     /// Where drones are in the beginning.

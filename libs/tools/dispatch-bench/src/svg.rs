@@ -24,7 +24,7 @@ const BEYOND_P95: f64 = 1.5;
 /// Draws the share of orders delivered (y) against the delivery time (x), and the lower bound. Each policy has one curve, over all its
 /// seeds.
 #[must_use]
-pub fn draw(about: &str, summaries: &[Summary]) -> String {
+pub(crate) fn draw(about: &str, summaries: &[Summary]) -> String {
     let end = end_min(summaries);
     let x = |min: f64| LEFT + (min / end).clamp(0.0, 1.0) * (WIDTH - LEFT - RIGHT);
     let y = |share: f64| HEIGHT - BOTTOM - share * (HEIGHT - TOP - BOTTOM);

@@ -22,7 +22,7 @@ impl Report {
     /// Draws the ratios of operations a second to etcd's, or of 99th percentiles in an open loop. `None` without
     /// results of etcd.
     #[must_use]
-    pub fn svg(&self) -> Option<String> {
+    pub(crate) fn svg(&self) -> Option<String> {
         let mut body = String::new();
         let mut y = 16.0;
         for (load, group) in self.by_load() {

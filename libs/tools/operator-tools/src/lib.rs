@@ -64,7 +64,7 @@ use std::process::ExitCode;
 use service::Shutdown;
 
 /// Exit code of a tool that could not do its work, if the smaller codes have other meanings.
-pub const COULD_NOT_RUN: u8 = 4;
+pub(crate) const COULD_NOT_RUN: u8 = 4;
 
 /// Runs a tool until it ends by itself. The tool is informed of Ctrl-C.
 ///

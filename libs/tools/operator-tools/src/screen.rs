@@ -56,7 +56,7 @@ pub fn name(text: &str) -> Cow<'_, str> {
 ///
 /// # Errors
 /// Like [`print`].
-pub fn redraw(text: &str) -> io::Result<()> {
+pub(crate) fn redraw(text: &str) -> io::Result<()> {
     if io::stdout().is_terminal() {
         // The text is overwritten instead of cleared first, which would flicker.
         let text = visible(text).replace('\n', END_OF_LINE);
@@ -82,7 +82,7 @@ pub(crate) fn complain_verbatim(lines: &str) {
 
 /// Whether this is the error of [`print`] for a closed pipe, as `head` causes.
 #[must_use]
-pub fn is_closed(error: &anyhow::Error) -> bool {
+pub(crate) fn is_closed(error: &anyhow::Error) -> bool {
     let error = error.downcast_ref::<io::Error>();
     error.is_some_and(|error| error.kind() == ErrorKind::BrokenPipe)
 }

@@ -282,7 +282,7 @@ impl Args {
         let Some(url) = &self.url else { return Ok(thresholds) };
         let target = Target::choose(&Lookup::LB, Some(url), PortBase::DEFAULT)?;
         target.announce();
-        let gateway = Gateway::with_credentials(&target.url, &self.client.credentials()?)?;
+        let gateway = Gateway::new(&target.url, &self.client.credentials()?)?;
         let objectives = gateway.objectives().await?.objectives;
         // Only what the installation promises is asserted.
         thresholds.max_error_percent = 100.0;

@@ -28,7 +28,7 @@ use crate::storage::heap::{Fingerprint, HeapError, IndexEntry, ReadBuffer, Recor
 use key_range::KeyRange;
 
 /// A page ends early once its values exceed this many bytes, so that no response grows without bound.
-pub const MAX_PAGE_BYTES: usize = 4 * 1024 * 1024;
+pub(crate) const MAX_PAGE_BYTES: usize = 4 * 1024 * 1024;
 
 /// Keys per lookup in the heap's index.
 const LOOKED_UP_KEYS: usize = if cfg!(test) { 2 } else { 256 };

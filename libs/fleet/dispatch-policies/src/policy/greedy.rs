@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 use crate::snapshot::{Drone, Heading, Order, Pairs, Plan, Policy, Snapshot};
 
 /// Default of the dispatcher's `NEAR_EPS_KM`: the width of the rings of [`Score::new`].
-pub const RING_KM: f64 = 0.2;
+pub(crate) const RING_KM: f64 = 0.2;
 
 /// How well a drone suits an order. The least is the best: the nearest ring, then the nearest zone, the emptiest battery, the highest speed.
 #[derive(Debug, Clone, Copy)]

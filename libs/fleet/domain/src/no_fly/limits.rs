@@ -7,7 +7,7 @@ pub const NO_FLY_MAX: usize = 5_000;
 pub const CORNERS_MAX: usize = 200_000;
 
 /// Maximum number of vertices of one zone.
-pub const VERTICES_MAX: usize = CORNERS_MAX;
+pub(crate) const VERTICES_MAX: usize = CORNERS_MAX;
 
 /// Maximum number of places where edges cross. Each becomes a corner when zones are merged.
 pub const CROSSINGS_MAX: usize = 200_000;
@@ -16,10 +16,10 @@ pub const CROSSINGS_MAX: usize = 200_000;
 pub const PERIODS_MAX: usize = 20_000;
 
 /// The zones' maximum span of longitude, so that one flat map holds them.
-pub const SPAN_MAX_DEG: f64 = 180.0;
+pub(crate) const SPAN_MAX_DEG: f64 = 180.0;
 
 /// A metre, in km. Zones and edges that are nearer to one another count as touching: no route leads between them.
-pub const APART_KM: f64 = 0.001;
+pub(crate) const APART_KM: f64 = 0.001;
 
 /// A zone is avoided this many seconds before it applies, so that no flight is under way there when it begins.
 pub const LEAD_SEC: f64 = 1_800.0;

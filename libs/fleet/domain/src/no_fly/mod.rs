@@ -59,8 +59,7 @@ pub use error::NoFlyError;
 use fence::{Fence, FencedRouter, Routing};
 use in_force::SubsetCache;
 pub use limits::{
-    APART_KM, CLEARANCE_DETOUR_MAX_KM, CLEARANCE_KM, CORNERS_MAX, CROSSINGS_MAX, LEAD_SEC, NO_FLY_MAX, PERIODS_MAX,
-    SPAN_MAX_DEG, VERTICES_MAX,
+    CLEARANCE_DETOUR_MAX_KM, CLEARANCE_KM, CORNERS_MAX, CROSSINGS_MAX, LEAD_SEC, NO_FLY_MAX, PERIODS_MAX,
 };
 use router::Router;
 pub use validity::{Period, PeriodError, Weekday, WeeklyWindow};
@@ -264,7 +263,7 @@ impl NoFly {
 
     /// The index among all zones of the city of the one at `zone` here. The two differ in the result of [`in_force`](Self::in_force).
     #[must_use]
-    pub fn city_index(&self, zone: usize) -> usize {
+    pub(crate) fn city_index(&self, zone: usize) -> usize {
         let index = self.checked.as_deref().and_then(|checked| checked.city_indices.get(zone));
         index.copied().unwrap_or(zone)
     }

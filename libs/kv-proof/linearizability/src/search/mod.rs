@@ -15,7 +15,7 @@ use crate::history::{Entry, ModelKind, NEVER};
 use crate::violation::{Violation, ViolationKind};
 
 /// Operations tried per key before a search gives up. This takes some seconds.
-pub const DEFAULT_BUDGET_STEPS: u64 = 10_000_000;
+pub(crate) const DEFAULT_BUDGET_STEPS: u64 = 10_000_000;
 
 /// Statistics of a check that found nothing wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -111,7 +111,7 @@ pub const RESULT_FORGOTTEN: &str = "the key remembers an earlier attempt, but no
 impl Answer {
     /// Whether it reports that the command changed the key. Such a command must not be applied twice.
     #[must_use]
-    pub fn reports_change(&self) -> bool {
+    pub(crate) fn reports_change(&self) -> bool {
         matches!(
             self,
             Self::Written { .. }

@@ -60,7 +60,7 @@ pub(crate) fn read(command: &Command, live: Option<&State>, now_ms: u64) -> Answ
 /// The rejection that `command` gets on this state at any time. None if the command is not rejected, if the command or the state depends on
 /// time, or if this request is already in the state's lineage.
 #[must_use]
-pub fn timeless_rejection(command: &Command, state: &State, request: RequestId) -> Option<Answer> {
+pub(crate) fn timeless_rejection(command: &Command, state: &State, request: RequestId) -> Option<Answer> {
     let timeless = command.is_timeless_change() && state.expires_at_ms.is_none();
     if !timeless || state.lineage.made_by(request).is_some() {
         return None;

@@ -50,7 +50,7 @@ fn meets(expect: &Expect, found: Option<&(Arc<str>, Ballot)>) -> bool {
 
 /// Equality as existing scripts expect it: numbers by value (`80` equals `80.0`), objects without order.
 #[must_use]
-pub fn json_equal(a: &serde_json::Value, b: &serde_json::Value) -> bool {
+pub(crate) fn json_equal(a: &serde_json::Value, b: &serde_json::Value) -> bool {
     use serde_json::Value::{Array, Number, Object};
     match (a, b) {
         (Number(a), Number(b)) => numbers_equal(a, b),

@@ -89,7 +89,7 @@ impl Command {
 
     /// True for a change whose outcome does not depend on the time at which it is made: it is not a lock command and sets no expiry.
     #[must_use]
-    pub fn is_timeless_change(&self) -> bool {
+    pub(crate) fn is_timeless_change(&self) -> bool {
         matches!(
             self,
             Self::Put { ttl_ms: None, .. }

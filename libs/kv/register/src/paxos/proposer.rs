@@ -54,7 +54,7 @@ pub use operation::Operation;
 pub use retry::Retry;
 
 /// The factor by which a coordinator's backoff grows when its competitor is preferred for the key.
-pub const YIELD_BACKOFF_FACTOR: u64 = 4;
+pub(crate) const YIELD_BACKOFF_FACTOR: u64 = 4;
 
 /// The maximum number of times that the backoff is doubled.
 const MAX_DOUBLINGS: u32 = 3;

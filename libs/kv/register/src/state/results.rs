@@ -19,7 +19,7 @@ impl Lineage {
 
     /// The value that the increment at `made` has returned, if it is remembered.
     #[must_use]
-    pub fn result_of(&self, made: Ballot) -> Option<i64> {
+    pub(crate) fn result_of(&self, made: Ballot) -> Option<i64> {
         let index = self.changes.iter().position(|(ballot, _)| *ballot == made)?;
         let entry @ (_, RequestId(bits)) = self.changes.get(index.checked_sub(1)?)?;
         is_result(entry).then_some(bits.cast_signed())

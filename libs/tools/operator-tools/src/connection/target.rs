@@ -112,7 +112,7 @@ impl Target {
     }
 
     pub(crate) fn client(&self, credentials: &Credentials) -> anyhow::Result<Gateway> {
-        Gateway::with_credentials(&self.url, credentials).with_context(|| self.setting.clone())
+        Gateway::new(&self.url, credentials).with_context(|| self.setting.clone())
     }
 }
 

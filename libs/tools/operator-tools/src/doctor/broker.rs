@@ -78,7 +78,7 @@ async fn gateway_urls(location: Location<'_>, first: String, credentials: &Crede
 
 /// A gateway that does not respond says nothing about the broker.
 async fn get<T: DeserializeOwned>(url: &str, path: &str, credentials: &Credentials) -> Option<T> {
-    let gateway = Gateway::with_credentials(url, credentials).ok()?;
+    let gateway = Gateway::new(url, credentials).ok()?;
     gateway.with_timeout(PROBE_TIMEOUT).get(path).await.ok()
 }
 

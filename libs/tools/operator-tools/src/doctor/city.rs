@@ -18,7 +18,7 @@ pub(super) async fn examine(
 ) -> Option<Finding> {
     let url = location.url_or_lb("gateway", running)?;
     let request = async || {
-        let server = Gateway::with_credentials(&url, credentials)?;
+        let server = Gateway::new(&url, credentials)?;
         server.get::<Status>("/zones/status").await
     };
     Some(match request().await {

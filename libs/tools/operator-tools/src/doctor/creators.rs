@@ -19,7 +19,7 @@ pub(super) async fn examine(
         return Vec::new();
     };
     let request = async || {
-        let server = Gateway::with_credentials(&url, credentials)?;
+        let server = Gateway::new(&url, credentials)?;
         server.get::<WithoutCreator>(PATH).await
     };
     match request().await {

@@ -16,7 +16,7 @@ pub enum State {
 
 /// The result of one check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Finding {
+pub(crate) struct Finding {
     /// The subject of the check, such as a service or the disk.
     pub what: String,
     /// Its state.

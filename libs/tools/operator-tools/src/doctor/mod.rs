@@ -30,7 +30,8 @@ use serde::Serialize;
 use service::auth::ClientArgs;
 
 use self::compose_project::Project;
-pub use self::finding::{Finding, State};
+pub(crate) use self::finding::Finding;
+pub use self::finding::State;
 use self::location::{DEFAULT_HOST, Location};
 use self::scope::Scope;
 use self::services::Probes;

@@ -173,7 +173,7 @@ impl Probes {
             results.push((service.name, port, probe(&client, location, service.name, port).await));
         }
         let kvfront = location.url("kvfront", location.port(ports::KVFRONT, port_base));
-        let kvfront = gateway::Gateway::with_credentials(&kvfront, credentials)?;
+        let kvfront = gateway::Gateway::new(&kvfront, credentials)?;
         let cluster = nodes::fetch_cluster(&kvfront).await;
         Ok(Self {
             results,

@@ -28,11 +28,11 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Orders per page. This is the largest page of a gateway.
 const PAGE: usize = 1_000;
 /// Most pages of orders that are read, the newest first.
-pub const PAGES_MAX: usize = 50;
+pub(crate) const PAGES_MAX: usize = 50;
 
 /// lb, or one of the services behind it.
 #[derive(Debug, Clone)]
-pub struct Gateway {
+pub(crate) struct Gateway {
     client: Client,
     base: String,
     /// The URL for messages, without its password.
@@ -65,15 +65,7 @@ impl Gateway {
     ///
     /// # Errors
     /// If the URL is not `http://host:port`.
-    pub fn new(url: &str) -> anyhow::Result<Self> {
-        Self::with_credentials(url, &Credentials::default())
-    }
-
-    /// Like [`Self::new`], for a closed installation.
-    ///
-    /// # Errors
-    /// Like [`Self::new`].
-    pub fn with_credentials(url: &str, credentials: &Credentials) -> anyhow::Result<Self> {
+    pub(crate) fn new(url: &str, credentials: &Credentials) -> anyhow::Result<Self> {
         let parsed =
             http_client::Url::parse(url).with_context(|| format!("URL {url:?}: http://host:port is expected"))?;
         if !matches!(parsed.scheme(), "http" | "https") {
@@ -134,7 +126,7 @@ impl Gateway {
     ///
     /// # Errors
     /// If there is no valid answer in time.
-    pub async fn stats(&self) -> anyhow::Result<Value> {
+    pub(crate) async fn stats(&self) -> anyhow::Result<Value> {
         self.get("/stats").await
     }
 
@@ -142,7 +134,7 @@ impl Gateway {
     ///
     /// # Errors
     /// If there is no valid response in time.
-    pub async fn objectives(&self) -> anyhow::Result<Spec> {
+    pub(crate) async fn objectives(&self) -> anyhow::Result<Spec> {
         let text = self.text("/slo").await?;
         Spec::parse(&text).with_context(|| format!("the response to GET {}/slo cannot be read", self.shown))
     }
@@ -152,7 +144,7 @@ impl Gateway {
     ///
     /// # Errors
     /// If the gateway does not answer.
-    pub async fn orders(&self, since: impl Fn(f64) -> f64) -> anyhow::Result<Orders> {
+    pub(crate) async fn orders(&self, since: impl Fn(f64) -> f64) -> anyhow::Result<Orders> {
         let stats = self.stats().await?;
         let now_sec = stats["now"].as_f64().context("/stats has no `now`")?;
         let (since_sec, counts) = (since(now_sec), &stats["deliveries"]);
@@ -178,7 +170,7 @@ impl Gateway {
     ///
     /// # Errors
     /// If there is no valid answer in time.
-    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
+    pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
         self.request(Method::GET, path).send().await
     }
 
@@ -186,7 +178,7 @@ impl Gateway {
     ///
     /// # Errors
     /// If there is no answer in time.
-    pub async fn text(&self, path: &str) -> anyhow::Result<String> {
+    pub(crate) async fn text(&self, path: &str) -> anyhow::Result<String> {
         let body = self.request(Method::GET, path).bytes().await?;
         Ok(String::from_utf8_lossy(&body).into_owned())
     }
@@ -195,7 +187,7 @@ impl Gateway {
     ///
     /// # Errors
     /// If there is no answer in time, or it is a refusal.
-    pub async fn call(&self, method: Method, path: &str, body: &Value) -> anyhow::Result<Value> {
+    pub(crate) async fn call(&self, method: Method, path: &str, body: &Value) -> anyhow::Result<Value> {
         let mut request = self.request(method, path).timeout(CHANGE_TIMEOUT);
         if !body.is_null() {
             request = request.json(body);

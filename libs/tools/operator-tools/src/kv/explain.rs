@@ -100,7 +100,7 @@ pub(super) async fn explain(
     let path = format!("/explain/{}{query}", encode_key(&args.key));
     let mut asked = Err(anyhow::anyhow!("no kvfront is named"));
     for url in urls.split(',').map(|url| url.trim().trim_end_matches('/')) {
-        asked = match Gateway::with_credentials(url, credentials) {
+        asked = match Gateway::new(url, credentials) {
             Ok(front) => front.get::<KvfrontAnswer>(&path).await,
             Err(error) => Err(error),
         };

@@ -169,7 +169,7 @@ async fn gateway(count: usize) -> String {
 #[tokio::test]
 async fn orders_are_read_as_far_as_needed() {
     let url = gateway(2_500).await;
-    let gateway = Gateway::new(&url).unwrap();
+    let gateway = Gateway::new(&url, &http_client::Credentials::default()).unwrap();
     let found = gateway.orders(|now_sec| now_sec - 100.0).await.unwrap();
     // The orders of 100 s, and the much older open one.
     assert_eq!((found.orders.len(), found.truncated), (102, false));
@@ -202,7 +202,7 @@ async fn orders_that_cannot_be_read_keep_no_promise() {
         let mut watcher = Watcher {
             args: &args(&["-", "--follow"]),
             tracker: slo::Tracker::new(slo::Spec::default(), None),
-            gateway: Some(Gateway::new(&url).unwrap()),
+            gateway: Some(Gateway::new(&url, &http_client::Credentials::default()).unwrap()),
             clock: service::clock::system_clock(),
             is_spec_assumed: true,
             is_log_cut: false,

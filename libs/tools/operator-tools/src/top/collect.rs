@@ -128,10 +128,7 @@ struct Items<T> {
 impl Collector {
     pub(super) fn new(lb: &str, kvfront: &str, credentials: &Credentials) -> anyhow::Result<Self> {
         let kvfront = kvfront.split(',').next().unwrap_or_default().trim();
-        Ok(Self {
-            lb: Gateway::with_credentials(lb, credentials)?,
-            kvfront: Gateway::with_credentials(kvfront, credentials)?,
-        })
+        Ok(Self { lb: Gateway::new(lb, credentials)?, kvfront: Gateway::new(kvfront, credentials)? })
     }
 
     /// The current answers of all services.

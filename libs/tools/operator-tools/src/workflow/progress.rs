@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn a_step_shows_what_it_waits_for_and_foreign_text_stays_in_its_line() {
-        let api = Gateway::new("http://127.0.0.1:8080").unwrap();
+        let api = Gateway::new("http://127.0.0.1:8080", &http_client::Credentials::default()).unwrap();
         let shown = |mut step: serde_json::Value| {
             step["status"] = json!("running");
             let step = Json::from_serialize(&step).unwrap().deserialize_into().unwrap();

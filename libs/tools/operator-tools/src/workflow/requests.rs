@@ -76,7 +76,9 @@ mod tests {
 
     #[test]
     fn a_command_can_be_pasted() {
-        let command = |url, option| command(&Gateway::new(url).unwrap(), &["decide", "1", "ask", option]);
+        let command = |url, option| {
+            command(&Gateway::new(url, &http_client::Credentials::default()).unwrap(), &["decide", "1", "ask", option])
+        };
         assert_eq!(command(USUAL_URL, "yes"), "dronedispatch workflow decide 1 ask yes");
         assert_eq!(command(USUAL_URL, "-1"), "dronedispatch workflow decide 1 ask -- -1");
         assert_eq!(

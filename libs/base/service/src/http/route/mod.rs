@@ -12,5 +12,6 @@ pub(super) mod spec;
 pub(super) use boxed::Boxed;
 pub use builder::Route;
 pub use common::{document, health, metrics, ready};
+pub use signature::Signature;
 pub(super) use signature::undescribed;
-pub use signature::{Accepted, Created, Input, Output, Signature, delete, get, patch, post, put};
+pub use signature::{Accepted, Created, Input, Output, delete, get, patch, post, put};

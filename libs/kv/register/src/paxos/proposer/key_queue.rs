@@ -25,13 +25,13 @@ use crate::state::{Key, RequestId, State};
 
 /// The maximum number of changes that one turn rejects. The rejected clients retry, and compete for the next turn with the client that had
 /// this one. A small number is fair to both sides, and each further rejection only adds a request that fails.
-pub const MAX_REJECTED_PER_TURN: usize = 3;
+pub(crate) const MAX_REJECTED_PER_TURN: usize = 3;
 
 /// The number of changes at the head of the queue that are examined when a turn ends.
 const SCAN_MAX: usize = 64;
 
 /// The maximum number of blind writes that share a turn.
-pub const MAX_WRITES_PER_TURN: usize = 256;
+pub(crate) const MAX_WRITES_PER_TURN: usize = 256;
 
 /// Whether a change is sent as a blind write, and so may share a turn with others.
 #[must_use]

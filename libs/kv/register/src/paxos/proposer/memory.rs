@@ -16,7 +16,7 @@ use crate::paxos::ballot::Ballot;
 use crate::state::{Key, State};
 
 /// A reservation older than this, in milliseconds, is not used: a change's ballot says when it was made.
-pub const FRESH_MS: u64 = 1_000;
+pub(crate) const FRESH_MS: u64 = 1_000;
 
 /// Limits of the cache. The least recently changed key is evicted first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -272,7 +272,7 @@ impl Operation {
     /// A quorum held that state at some moment during this operation. So the rejection is valid only for a change that was requested before
     /// this operation started, and is still waiting.
     #[must_use]
-    pub fn rejection_for(&self, change: &Command, request: RequestId) -> Option<Answer> {
+    pub(crate) fn rejection_for(&self, change: &Command, request: RequestId) -> Option<Answer> {
         let state = match &self.chosen {
             ChosenState::Found(state) => Some(state),
             _ => self.wrote(),
@@ -282,7 +282,7 @@ impl Operation {
 
     /// The state that the last round wrote to a quorum, if it is small enough for [`Self::rejection_for`].
     #[must_use]
-    pub fn wrote(&self) -> Option<&State> {
+    pub(crate) fn wrote(&self) -> Option<&State> {
         match (&self.chosen, &self.round.request) {
             (ChosenState::Accepted, Request::Accept { state, .. }) => {
                 Some(state).filter(|state| is_quick_to_compare(state))
