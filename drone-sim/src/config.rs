@@ -131,7 +131,7 @@ pub struct Config {
 ///
 /// # Errors
 /// A description of the expected value.
-pub fn pool(text: &str) -> Result<u32, String> {
+fn pool(text: &str) -> Result<u32, String> {
     match text.trim().parse() {
         Ok(drones) if (1..=DRONE_POOL_LIMIT).contains(&drones) => Ok(drones),
         _ => Err(format!("a whole number from 1 to {DRONE_POOL_LIMIT} is expected")),
@@ -163,19 +163,19 @@ impl Config {
 
     /// The part of the fleet that is flown.
     #[must_use]
-    pub fn part(&self) -> Part {
+    pub(crate) fn part(&self) -> Part {
         Part::of(self.shard, self.drone_pool_max)
     }
 
     /// Time between two ticks.
     #[must_use]
-    pub fn tick(&self) -> Duration {
+    pub(crate) fn tick(&self) -> Duration {
         Duration::from_secs_f64(self.drone_tick_sec)
     }
 
     /// How a drone of this fleet flies and charges.
     #[must_use]
-    pub fn flight(&self) -> Flight {
+    pub(crate) fn flight(&self) -> Flight {
         let model = match self.motion {
             Motion::Cruise => Model::Cruise { base_km_per_sec: self.speed_base_kmh * self.time_scale / 3_600.0 },
             Motion::Fraction => Model::Fraction,

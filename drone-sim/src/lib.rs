@@ -40,7 +40,7 @@ use tokio::net::TcpListener;
 use trace::Tracer;
 
 pub use clock::{Clock, Now, SystemClock};
-pub use config::{Config, DRONE_POOL_LIMIT, Motion, pool};
+pub use config::{Config, DRONE_POOL_LIMIT, Motion};
 pub use metrics::FleetMetrics;
 pub use shard::{Part, Shard};
 pub use simulator::{Simulator, TickReport};

@@ -132,7 +132,7 @@ impl FleetMetrics {
     }
 
     /// Sets how many drones there are of each status.
-    pub fn set_drones(&self, statuses: impl Iterator<Item = DroneStatus>) {
+    pub(crate) fn set_drones(&self, statuses: impl Iterator<Item = DroneStatus>) {
         let mut counts = DroneStatus::ALL.map(|status| (status, 0));
         for status in statuses {
             counts.iter_mut().filter(|(other, _)| *other == status).for_each(|(_, count)| *count += 1);

@@ -28,7 +28,7 @@ impl Shard {
 
     /// The number of shards.
     #[must_use]
-    pub const fn count(self) -> u32 {
+    pub(crate) const fn count(self) -> u32 {
         self.count
     }
 }
@@ -112,7 +112,7 @@ impl Part {
 
     /// Whether it is the whole fleet.
     #[must_use]
-    pub fn is_whole(&self) -> bool {
+    pub(crate) fn is_whole(&self) -> bool {
         self.is_whole
     }
 

@@ -168,14 +168,14 @@ impl Simulator {
 
     /// Reuses the city that `city` has read, so that a large one is not prepared twice.
     #[must_use]
-    pub fn following(self, city: Follower) -> Self {
+    pub(crate) fn following(self, city: Follower) -> Self {
         let zones = Arc::clone(&city.snapshot().in_force);
         Self { city, zones, ..self }
     }
 
     /// Records trace spans for the flights of traced orders.
     #[must_use]
-    pub fn traced(self, tracer: Tracer) -> Self {
+    pub(crate) fn traced(self, tracer: Tracer) -> Self {
         Self { flights: Flights::new(tracer), ..self }
     }
 

@@ -90,7 +90,7 @@ impl BoardEntry {
 }
 
 /// Boards and their versions by key; the version is `None` for a new board.
-pub type Boards = BTreeMap<String, (Option<Version>, Board)>;
+pub(crate) type Boards = BTreeMap<String, (Option<Version>, Board)>;
 
 /// One compare-and-swap of a board.
 #[derive(Debug, Clone, PartialEq)]
@@ -412,7 +412,7 @@ impl Slots {
 
 /// Drones on the lists that have left: `since` has the times of arrival in the records that were read.
 #[must_use]
-pub fn gone(boards: &Boards, since: &BTreeMap<String, Option<f64>>) -> Vec<(String, f64)> {
+pub(crate) fn gone(boards: &Boards, since: &BTreeMap<String, Option<f64>>) -> Vec<(String, f64)> {
     let all = boards.values().flat_map(|(_, board)| &board.standing);
     let left = all.filter(|entry| since.get(&entry.drone).is_some_and(|since| *since != Some(entry.since)));
     left.map(|entry| (entry.drone.clone(), entry.since)).collect()

@@ -130,7 +130,7 @@ impl Telemetry {
     }
 
     /// Publishes queued events until `shutdown`.
-    pub async fn publish(
+    pub(crate) async fn publish(
         self: Arc<Self>,
         bus: Arc<dyn Bus>,
         topic: Topic,

@@ -42,7 +42,7 @@ pub(crate) fn is_final(error: &anyhow::Error) -> bool {
 
 /// The ring's status, and the kvfront that reported it.
 #[derive(Debug)]
-pub struct Reported {
+pub(crate) struct Reported {
     /// What it reported.
     pub status: RingStatus,
     kv_url: String,
@@ -60,7 +60,7 @@ impl RingClient {
     ///
     /// # Errors
     /// No kvfront responds.
-    pub async fn status(&self) -> anyhow::Result<Reported> {
+    pub(crate) async fn status(&self) -> anyhow::Result<Reported> {
         let ask = async |kv_url: &String| {
             let request = self.client.get(format!("{kv_url}/ring/change"));
             let status = read(request.timeout(STATUS_TIMEOUT)).await?;

@@ -108,7 +108,7 @@ impl Clocks {
 
     /// A new reading of the hybrid clock, for an envelope (a batch of messages to a node).
     #[must_use]
-    pub fn tick(&self) -> HlcTime {
+    pub(crate) fn tick(&self) -> HlcTime {
         let mut state = self.current();
         let now = state.trusted_ms();
         // Envelopes are frequent enough to free a few states at a time, and far rarer than steps.
@@ -133,7 +133,7 @@ impl Clocks {
 
     /// The random id of this process, which is part of its ballots and messages.
     #[must_use]
-    pub fn incarnation(&self) -> u64 {
+    pub(crate) fn incarnation(&self) -> u64 {
         self.lock().coordinator.clock.incarnation()
     }
 

@@ -13,7 +13,7 @@ use service::settings::{CommonArgs, SettingError, at_least_one, positive, switch
 use service::traces::TraceArgs;
 
 use self::etcd::EtcdArgs;
-use crate::ring::{Backend, Ring, RingError};
+use crate::ring::{Backend, RingError};
 
 /// The largest `MAX_VALUE_BYTES`: a batch or page with a few such values still fits every limit on the way.
 const MAX_VALUE_BYTES_MAX: usize = 4 << 20;
@@ -163,16 +163,8 @@ impl Config {
     ///
     /// # Errors
     /// `BACKENDS` cannot be used.
-    pub fn nodes(&self) -> Result<Vec<Backend>, RingError> {
+    pub(crate) fn nodes(&self) -> Result<Vec<Backend>, RingError> {
         Backend::parse_list(&Backend::with_plain_scheme(&self.backends, self.has_tls()))
-    }
-
-    /// The ring that these settings describe: that of document 1.
-    ///
-    /// # Errors
-    /// `BACKENDS` or `RF` cannot be used.
-    pub fn ring(&self) -> Result<Ring, RingError> {
-        Ring::new(self.nodes()?, self.rf)
     }
 
     pub(crate) fn later_nodes(&self) -> Result<Vec<Backend>, RingError> {
@@ -208,7 +200,7 @@ impl Config {
 
     /// How long tombstones are kept.
     #[must_use]
-    pub fn tombstone_keep(&self) -> Duration {
+    pub(crate) fn tombstone_keep(&self) -> Duration {
         Duration::from_secs_f64(self.tombstone_keep_sec.clamp(0.0, BACKGROUND_SEC_MAX))
     }
 }

@@ -9,7 +9,7 @@ use service::clock::WallClock;
 
 /// A node's clock. Clones share it.
 #[derive(Clone)]
-pub struct NodeClock {
+pub(crate) struct NodeClock {
     wall: WallClock,
     max_skew_ms: u64,
     clock: Arc<Mutex<Clock>>,
@@ -24,13 +24,13 @@ impl std::fmt::Debug for NodeClock {
 impl NodeClock {
     /// A clock that stamps `incarnation` into its ballots and resumes above what was stored before.
     #[must_use]
-    pub fn new(incarnation: u64, max_skew_ms: u64, resume_above: HlcTime, wall: WallClock) -> Self {
+    pub(crate) fn new(incarnation: u64, max_skew_ms: u64, resume_above: HlcTime, wall: WallClock) -> Self {
         Self { wall, max_skew_ms, clock: Arc::new(Mutex::new(Clock::new(incarnation, max_skew_ms, resume_above))) }
     }
 
     /// Unix milliseconds of the wall clock.
     #[must_use]
-    pub fn now_unix_ms(&self) -> u64 {
+    pub(crate) fn now_unix_ms(&self) -> u64 {
         (self.wall)()
     }
 
@@ -40,14 +40,14 @@ impl NodeClock {
     /// The wall clock's part of the reading is not stored, neither in memory nor on disk. So a wrong wall clock leaves no trace once it is
     /// corrected. The node itself orders nothing by these readings.
     #[must_use]
-    pub fn read(&self) -> HlcTime {
+    pub(crate) fn read(&self) -> HlcTime {
         let now = HlcTime::from_unix_ms(self.now_unix_ms());
         now.max(self.last())
     }
 
     /// The incarnation stamped into ballots.
-    #[must_use]
-    pub fn incarnation(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn incarnation(&self) -> u64 {
         self.lock().incarnation()
     }
 
@@ -59,13 +59,13 @@ impl NodeClock {
 
     /// How far ahead of the wall clock another clock may be, in milliseconds.
     #[must_use]
-    pub fn max_skew_ms(&self) -> u64 {
+    pub(crate) fn max_skew_ms(&self) -> u64 {
         self.max_skew_ms
     }
 
     /// The highest reading drawn or merged so far.
     #[must_use]
-    pub fn last(&self) -> HlcTime {
+    pub(crate) fn last(&self) -> HlcTime {
         self.lock().last()
     }
 
@@ -84,14 +84,14 @@ impl NodeClock {
     ///
     /// # Errors
     /// When it is further ahead of the wall clock than the skew bound. Nothing is merged then.
-    pub fn observe(&self, other: HlcTime) -> Result<(), SkewError> {
+    pub(crate) fn observe(&self, other: HlcTime) -> Result<(), SkewError> {
         let now_unix_ms = self.now_unix_ms();
         self.lock().observe(other, now_unix_ms)
     }
 
     /// A ballot above everything seen.
     #[must_use]
-    pub fn ballot(&self) -> Ballot {
+    pub(crate) fn ballot(&self) -> Ballot {
         let now_unix_ms = self.now_unix_ms();
         self.lock().ballot(now_unix_ms)
     }
@@ -100,7 +100,7 @@ impl NodeClock {
     ///
     /// # Errors
     /// When `other` is further ahead of the wall clock than the skew bound.
-    pub fn ballot_above(&self, other: Ballot) -> Result<Ballot, SkewError> {
+    pub(crate) fn ballot_above(&self, other: Ballot) -> Result<Ballot, SkewError> {
         let now_unix_ms = self.now_unix_ms();
         self.lock().ballot_above(other, now_unix_ms)
     }

@@ -47,7 +47,7 @@ impl Node {
     ///
     /// # Errors
     /// [`OpenError`], which names the file and what to do.
-    pub fn open(config: &Config, wall: WallClock) -> Result<Self, OpenError> {
+    pub(crate) fn open(config: &Config, wall: WallClock) -> Result<Self, OpenError> {
         let access = Access::new("kvstore", &config.door, KeySource::Optional(config.kv_url.as_deref()))?;
         let metrics = Metrics::new("kvstore");
         let options = StoreOptions {
@@ -56,11 +56,12 @@ impl Node {
             wall,
             new_incarnation: rand::random(),
             adopt_ring: config.adopt_ring,
+            reserve_bytes: config.disk_reserve_bytes,
             metrics: StoreMetrics::new(&metrics),
         };
         // The heap keeps one file open for every few megabytes of records.
         let _most = service::files::raise_limit();
-        let store = Store::open_or_rebuild(&config.db_file, &options, config.disk_reserve_bytes)?;
+        let store = Store::open_or_rebuild(&config.db_file, &options)?;
         let skew_rejections =
             metrics.register("skew_refusals", "Messages whose clock was too far ahead", Counter::default());
         let ring_rejections = metrics.register(
@@ -91,7 +92,7 @@ impl Node {
 
     /// The node's store.
     #[must_use]
-    pub fn store(&self) -> &Store {
+    pub(crate) fn store(&self) -> &Store {
         &self.store
     }
 
@@ -140,7 +141,7 @@ impl Node {
     ///
     /// # Errors
     /// When it is too far ahead. The rejection is counted, because many of them mean that one of the clocks is wrong.
-    pub fn observe(&self, sender: HlcTime) -> Result<(), SkewError> {
+    pub(crate) fn observe(&self, sender: HlcTime) -> Result<(), SkewError> {
         self.store.clock().observe(sender).inspect_err(|_| {
             self.skew_rejections.inc();
         })
@@ -159,7 +160,7 @@ impl Node {
 
     /// Largest value accepted, in bytes of JSON text.
     #[must_use]
-    pub fn max_value_bytes(&self) -> usize {
+    pub(crate) fn max_value_bytes(&self) -> usize {
         self.max_value_bytes
     }
 }

@@ -32,7 +32,7 @@ const MAX_START_DELAY: Duration = Duration::from_secs(2);
 
 impl Node {
     /// Serves until `shutdown`, then finishes the requests in progress and closes the database.
-    pub async fn serve(self, listener: TcpListener, shutdown: Shutdown) {
+    pub(crate) async fn serve(self, listener: TcpListener, shutdown: Shutdown) {
         wait_out_brief_lead(self.store.clock()).await;
         let tasks = Tasks::new(shutdown.child());
         self.watch_storage(&tasks);

@@ -74,7 +74,7 @@ impl Report {
 
     /// The results as a table.
     #[must_use]
-    pub fn table(&self) -> String {
+    pub(crate) fn table(&self) -> String {
         let mut out = String::new();
         let summary = &self.summary;
         for (name, count) in [

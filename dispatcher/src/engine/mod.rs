@@ -144,7 +144,7 @@ impl Engine {
 
     /// The same engine with a tracer that records the steps of traced orders.
     #[must_use]
-    pub fn traced(mut self, tracer: Tracer) -> Self {
+    pub(crate) fn traced(mut self, tracer: Tracer) -> Self {
         self.state.traces.tracer = tracer;
         self
     }

@@ -33,7 +33,7 @@ pub(crate) fn keys_for(keys_per_sec: u32) -> u32 {
 ///
 /// # Errors
 /// Not one batch could be written.
-pub async fn write(kv: &Kv, keys: u32, report: impl Fn(u32)) -> anyhow::Result<()> {
+pub(crate) async fn write(kv: &Kv, keys: u32, report: impl Fn(u32)) -> anyhow::Result<()> {
     let deadline = Instant::now() + WRITE_WITHIN;
     let mut written = 0;
     while written < keys && Instant::now() < deadline {

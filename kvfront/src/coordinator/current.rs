@@ -59,13 +59,13 @@ impl CoordinatorHandle {
 
     /// The clock, which all documents share.
     #[must_use]
-    pub fn clocks(&self) -> &Arc<Clocks> {
+    pub(crate) fn clocks(&self) -> &Arc<Clocks> {
         &self.clocks
     }
 
     /// The replication factor.
     #[must_use]
-    pub fn rf(&self) -> usize {
+    pub(crate) fn rf(&self) -> usize {
         self.rf.load(Ordering::Relaxed)
     }
 
@@ -73,7 +73,7 @@ impl CoordinatorHandle {
     ///
     /// # Errors
     /// [`NotStarted`].
-    pub async fn admit(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
+    pub(crate) async fn admit(&self, operations: usize) -> Result<OwnedSemaphorePermit, NotStarted> {
         if self.with(|coordinator| coordinator.is_serving()) {
             return self.take_slots(operations);
         }

@@ -64,7 +64,7 @@ impl Preference {
 
     /// How many of the nodes are homes.
     #[must_use]
-    pub fn homes(&self) -> usize {
+    pub(crate) fn homes(&self) -> usize {
         self.lists.homes()
     }
 
@@ -197,18 +197,6 @@ impl Ring {
         self.next.as_ref().map(|next| next.list(partition))
     }
 
-    /// The ring as runs of partitions with the same list: where each begins, in order. The first begins at 0.
-    #[must_use]
-    pub fn ranges(&self) -> Vec<(usize, &Preference)> {
-        let mut ranges: Vec<(usize, &Preference)> = Vec::new();
-        for (partition, list) in self.table.iter().enumerate() {
-            if ranges.last().is_none_or(|(_, last)| **last != **list) {
-                ranges.push((partition, list));
-            }
-        }
-        ranges
-    }
-
     /// The nodes of both rings, sorted by name. A node's number is its index here, and is valid only under this document.
     #[must_use]
     pub fn backends(&self) -> &[Backend] {
@@ -310,7 +298,7 @@ impl Ring {
 
     /// A majority of a preference list of the settled ring.
     #[must_use]
-    pub fn quorum(&self) -> usize {
+    pub(crate) fn quorum(&self) -> usize {
         quorum_of(self.list_len())
     }
 

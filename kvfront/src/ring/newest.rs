@@ -83,7 +83,7 @@ impl NewestRing {
 
     /// Whether this ring is still the newest.
     #[must_use]
-    pub fn is(&self, ring: &Arc<Ring>) -> bool {
+    pub(crate) fn is(&self, ring: &Arc<Ring>) -> bool {
         self.address.load(Ordering::Acquire) == Arc::as_ptr(ring).addr()
     }
 

@@ -20,6 +20,17 @@ fn ring(list: &str, rf: usize) -> Ring {
 const THREE: &str = "http://kvstore_a:9000,http://kvstore_b:9000,http://kvstore_c:9000";
 
 // The golden values of both tests come from a program of its own, in another language, written from the description above.
+/// The ring as runs of partitions with the same list: where each begins, in order. The first begins at 0.
+fn ranges(ring: &Ring) -> Vec<(usize, &Preference)> {
+    let mut ranges: Vec<(usize, &Preference)> = Vec::new();
+    for (partition, list) in ring.table.iter().enumerate() {
+        if ranges.last().is_none_or(|(_, last)| **last != **list) {
+            ranges.push((partition, list));
+        }
+    }
+    ranges
+}
+
 #[test]
 fn the_hash_is_pinned() {
     assert_eq!(stable_hash(b""), 0xefd0_1f60_ba99_2926);
@@ -68,7 +79,7 @@ fn another_ring_has_another_epoch() {
 #[test]
 fn ranges_give_the_list_of_every_partition() {
     let ring = ring(THREE, 2);
-    let ranges = ring.ranges();
+    let ranges = self::ranges(&ring);
     assert_eq!(ranges[0].0, 0);
     assert!(ranges.len() > 3 && ranges.len() <= 3 * super::VNODES_PER_NODE);
     let ends = ranges.iter().skip(1).map(|(from, _)| *from).chain([PARTITIONS]);
@@ -183,7 +194,7 @@ fn every_list_has_a_quorum_without_any_tolerated_nodes() {
     for seats in ["x/a x/b y/c y/d z/e", "x/a x/b x/c y/d y/e z/f z/g", "v/a v/b v/c w/d w/e x/f y/g z/h"] {
         for rf in 2..=4 {
             let ring = zoned(seats, rf);
-            let (nodes, ranges) = (ring.backends().len(), ring.ranges());
+            let (nodes, ranges) = (ring.backends().len(), self::ranges(&ring));
             assert!(ring.has_quorums(|node| !ring.zones().are_in_one_zone(0, node)));
             for present in (0..1 << nodes).filter(|present| ring.has_quorums(|node| present >> node & 1 == 1)) {
                 let mut lists = ranges.iter().map(|(_, list)| *list).chain([&*ring.own]);

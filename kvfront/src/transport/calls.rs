@@ -44,7 +44,7 @@ const SMALL_PAGE_BYTES: usize = 32 << 10;
 /// The failure of a call.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{node}: {reason}")]
-pub struct CallError {
+pub(crate) struct CallError {
     /// Number of the node.
     pub node: usize,
     /// The cause.
@@ -99,7 +99,7 @@ impl Transport {
     /// # Errors
     /// There was no usable response in time.
     /// A page in key order also fails if it meets a damaged record.
-    pub async fn page(&self, node: usize, list: List, limit: u32) -> Result<PageReply, CallError> {
+    pub(crate) async fn page(&self, node: usize, list: List, limit: u32) -> Result<PageReply, CallError> {
         Ok(self.request_page(node, list, limit, None).await?.reply.readable)
     }
 

@@ -68,7 +68,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::TaskTracker;
 
-pub use self::calls::CallError;
+pub(crate) use self::calls::CallError;
 pub(crate) use self::calls::KeyPage;
 pub(crate) use self::congestion::{LinkPermit, Traffic};
 pub(crate) use self::endpoint::Endpoint;
@@ -79,7 +79,7 @@ pub(crate) use self::link::{BULK_BYTES, SUSPECT_AFTER};
 pub use self::ring_results::RingCallError;
 pub(crate) use self::ring_results::RingReport;
 pub(crate) use self::scan::ScanPage;
-pub use self::send_queue::Mailbox;
+pub(crate) use self::send_queue::Mailbox;
 pub(crate) use self::send_queue::Ticket;
 pub use self::state::NodeStatus;
 pub(crate) use self::view::{Contact, Lifecycle, NodeView, SpaceStatus, check_voting};
@@ -145,13 +145,13 @@ impl Transport {
 
     /// The ring that it sends under.
     #[must_use]
-    pub fn ring(&self) -> &Arc<Ring> {
+    pub(crate) fn ring(&self) -> &Arc<Ring> {
         &self.ring
     }
 
     /// The newest ring that this kvfront knows.
     #[must_use]
-    pub fn newest(&self) -> &NewestRing {
+    pub(crate) fn newest(&self) -> &NewestRing {
         &self.pool.newest
     }
 
@@ -167,7 +167,7 @@ impl Transport {
 
     /// The transport of the newest ring.
     #[must_use]
-    pub fn latest(self: &Arc<Self>) -> Arc<Self> {
+    pub(crate) fn latest(self: &Arc<Self>) -> Arc<Self> {
         let mut latest = self;
         while latest.is_outdated() {
             latest = latest.next.get_or_init(|| Self::of_newest(Arc::clone(&latest.pool), &latest.nodes));
@@ -231,7 +231,15 @@ impl Transport {
     }
 
     /// Queues one message of background work. Its reply or failure arrives in `mailbox`, exactly once.
-    pub fn send(&self, node: usize, key: Key, request: Request, mailbox: &Arc<Mailbox>, round: u32, rank: usize) {
+    pub(crate) fn send(
+        &self,
+        node: usize,
+        key: Key,
+        request: Request,
+        mailbox: &Arc<Mailbox>,
+        round: u32,
+        rank: usize,
+    ) {
         let ticket = Ticket::new(Arc::clone(mailbox), 0, round, rank);
         self.send_ticket(node, key, request, ticket, Sender::Background);
     }
@@ -256,7 +264,7 @@ impl Transport {
 
     /// The clock that stamps and checks what is exchanged.
     #[must_use]
-    pub fn clocks(&self) -> &Arc<Clocks> {
+    pub(crate) fn clocks(&self) -> &Arc<Clocks> {
         &self.clocks
     }
 
@@ -290,7 +298,7 @@ impl Transport {
 
     /// A node's status, and the number of messages queued for it.
     #[must_use]
-    pub fn status(&self, node: usize) -> (NodeStatus, usize) {
+    pub(crate) fn status(&self, node: usize) -> (NodeStatus, usize) {
         let is_time_confirmed = self.clocks.is_confirmed();
         let status = self.nodes[node].state().status(Instant::now(), is_time_confirmed);
         (status, self.queued(node))

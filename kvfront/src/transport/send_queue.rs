@@ -24,7 +24,7 @@ pub(super) const ENVELOPE_MAX_BYTES: usize = 8 << 20;
 
 /// The incoming events of the operations that one task drives. Holds at most one event per message that was sent.
 #[derive(Debug, Default)]
-pub struct Mailbox {
+pub(crate) struct Mailbox {
     events: Mutex<Vec<(u32, Event)>>,
     arrived: Notify,
 }
@@ -32,7 +32,7 @@ pub struct Mailbox {
 impl Mailbox {
     /// An empty mailbox.
     #[must_use]
-    pub fn new() -> Arc<Self> {
+    pub(crate) fn new() -> Arc<Self> {
         Arc::default()
     }
 
@@ -51,7 +51,7 @@ impl Mailbox {
     }
 
     /// Waits for an event, then takes all. Cancel-safe; for one task at a time, which has one operation.
-    pub async fn take(&self) -> Vec<Event> {
+    pub(crate) async fn take(&self) -> Vec<Event> {
         let mut events = Vec::new();
         self.take_into(&mut events).await;
         events.into_iter().map(|(_, event)| event).collect()

@@ -172,6 +172,7 @@ impl Store {
             wall: service::clock::system_clock(),
             new_incarnation: 1,
             adopt_ring: false,
+            reserve_bytes: 0,
             metrics: StoreMetrics::new(&Metrics::new("kvstore")),
         };
         Storage::open(self.file(), options).unwrap()

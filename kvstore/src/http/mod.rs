@@ -22,7 +22,6 @@ use service::metrics::Metrics;
 
 use crate::node::Node;
 
-pub use node_api::limits::{MAX_CHANGES, MAX_PAGE_RECORDS, MAX_REPLY_BYTES};
 pub(crate) use node_api::limits::{MAX_ENVELOPE_BYTES, MAX_QUERY_BYTES};
 
 /// Bytes a body may have besides its values: key, envelope, braces.

@@ -33,7 +33,7 @@ impl Inner {
 
 /// A disk fault.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Trouble {
+pub(crate) enum Trouble {
     /// The last commit failed for this reason, or something that commits depend on did. Another commit may succeed:
     /// [`crate::storage::Store::probe`].
     #[error("{0}")]

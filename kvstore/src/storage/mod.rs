@@ -47,15 +47,14 @@ mod write;
 
 pub use cluster::identity::StoppedNode;
 pub(crate) use cluster::membership::MAX_PEERS;
-pub use cluster::placement::{Placement, RingState};
+pub use cluster::placement::Placement;
 pub use database::open::{OpenError, is_database};
 pub use database::rows::Stored;
 pub use error::{RingError, StoreError};
-pub use health::Trouble;
+pub(crate) use health::Trouble;
 pub use metrics::StoreMetrics;
 pub use read::cache::CacheLimits;
-pub use read::expiry::ExpiredQuery;
-pub use read::feed::FeedPage;
+pub(crate) use read::expiry::ExpiredQuery;
 pub(crate) use read::pages::MAX_PAGE_BYTES;
 pub use read::pages::{Page, ScanPage};
 pub use read::view::Progress;

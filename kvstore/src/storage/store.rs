@@ -68,6 +68,8 @@ pub struct StoreOptions {
     pub new_incarnation: u64,
     /// Forget the ring that the node belongs to, and join that of the next coordinator. An error for a node with a ring document.
     pub adopt_ring: bool,
+    /// The most disk space to set aside, to keep serving when the disk is full.
+    pub reserve_bytes: u64,
     /// The metrics to update.
     pub metrics: StoreMetrics,
 }
@@ -105,16 +107,8 @@ impl Store {
     /// # Errors
     /// [`OpenError`], which names the file and what to do.
     pub fn open(path: &Path, options: StoreOptions) -> Result<Self, OpenError> {
-        Self::open_with_reserve(path, options, 0)
-    }
-
-    /// Like [`Self::open`], and sets up to `reserve_bytes` of the disk aside, to keep serving when it is full.
-    ///
-    /// # Errors
-    /// Like [`Self::open`].
-    pub(crate) fn open_with_reserve(path: &Path, options: StoreOptions, reserve_bytes: u64) -> Result<Self, OpenError> {
         let fingerprints = Fingerprints::default();
-        let mut space = Space::new(path, reserve_bytes, options.metrics.clone());
+        let mut space = Space::new(path, options.reserve_bytes, options.metrics.clone());
         let mut opened = loop {
             match open::open(path, &fingerprints, options.new_incarnation, options.adopt_ring) {
                 Err(error) if error.is_out_of_space() && space.release() => {}
@@ -208,13 +202,13 @@ impl Store {
 
     /// The node's clock.
     #[must_use]
-    pub fn clock(&self) -> &NodeClock {
+    pub(crate) fn clock(&self) -> &NodeClock {
         &self.clock
     }
 
     /// The node's commit number, floor and membership state as of the last commit.
     #[must_use]
-    pub fn progress(&self) -> Progress {
+    pub(crate) fn progress(&self) -> Progress {
         self.view.progress()
     }
 
@@ -225,13 +219,13 @@ impl Store {
 
     /// The node's place in the ring as of the last commit.
     #[must_use]
-    pub fn placement(&self) -> Arc<Placement> {
+    pub(crate) fn placement(&self) -> Arc<Placement> {
         self.view.placement()
     }
 
     /// How many records the node stores as of the last commit, stale ones included.
     #[must_use]
-    pub fn records(&self) -> u64 {
+    pub(crate) fn records(&self) -> u64 {
         self.view.unapplied().node.records
     }
 
@@ -247,13 +241,13 @@ impl Store {
 
     /// The current disk fault. `None` if the last commit succeeded and none hangs.
     #[must_use]
-    pub fn trouble(&self) -> Option<Trouble> {
+    pub(crate) fn trouble(&self) -> Option<Trouble> {
         self.health.trouble()
     }
 
     /// The space on the disk as of the last batch. `None` if the file system reports no size.
     #[must_use]
-    pub fn disk(&self) -> Option<DiskStatus> {
+    pub(crate) fn disk(&self) -> Option<DiskStatus> {
         *self.disk.borrow()
     }
 
@@ -269,7 +263,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Closed`]; [`StoreError::Ring`] if the node has another ring document than the sender when the writer reaches them; or
     /// [`StoreError::Unknown`] if the requests may have taken effect. Otherwise a request that was not stored is a [`Reply::Failed`].
-    pub async fn decide(&self, sender: Epoch, requests: Vec<(Key, Request)>) -> Result<Vec<Reply>, StoreError> {
+    pub(crate) async fn decide(&self, sender: Epoch, requests: Vec<(Key, Request)>) -> Result<Vec<Reply>, StoreError> {
         self.decide_for(Origin::Coordinator(sender), requests).await
     }
 
@@ -299,7 +293,7 @@ impl Store {
     ///
     /// # Errors
     /// [`StoreError`]; only [`StoreError::Unknown`] may have taken effect.
-    pub async fn change(&self, key: Key, command: Command, request: RequestId) -> Result<Answer, StoreError> {
+    pub(crate) async fn change(&self, key: Key, command: Command, request: RequestId) -> Result<Answer, StoreError> {
         self.submit(|responder| Job::Change { key, command, request, responder }).await
     }
 
@@ -309,7 +303,7 @@ impl Store {
     /// # Errors
     /// [`StoreError::Ring`] for a sender of another ring. [`StoreError::Unknown`] if the request may have taken effect. After any other
     /// error it is not done, though it may have raised the floor and dropped some records.
-    pub async fn node(&self, request: NodeRequest, epoch: Epoch) -> Result<(bool, NodeStatus), StoreError> {
+    pub(crate) async fn node(&self, request: NodeRequest, epoch: Epoch) -> Result<(bool, NodeStatus), StoreError> {
         self.amended_node(request, None, epoch).await
     }
 
@@ -342,14 +336,14 @@ impl Store {
     ///
     /// # Errors
     /// [`StoreError::Unknown`] if the document may have been adopted. After any other error nothing was changed.
-    pub async fn ring(&self, adoption: Option<Adoption>) -> Result<RingState, StoreError> {
+    pub(crate) async fn ring(&self, adoption: Option<Adoption>) -> Result<RingState, StoreError> {
         let adoption = adoption.map(Box::new);
         self.submit(|responder| Job::Ring { adoption, responder }).await
     }
 
     /// The node's cluster and name, once it has them.
     #[must_use]
-    pub fn identity(&self) -> Option<Identity> {
+    pub(crate) fn identity(&self) -> Option<Identity> {
         self.identity.get()
     }
 
@@ -357,7 +351,7 @@ impl Store {
     ///
     /// # Errors
     /// It could not be stored. Repeating it is harmless.
-    pub async fn assign(&self, assignment: Assignment) -> Result<bool, StoreError> {
+    pub(crate) async fn assign(&self, assignment: Assignment) -> Result<bool, StoreError> {
         self.submit(|responder| Job::Identity { assignment, responder }).await
     }
 
@@ -390,7 +384,7 @@ impl Store {
     ///
     /// # Errors
     /// The reason why they do not.
-    pub async fn probe(&self) -> Result<(), StoreError> {
+    pub(crate) async fn probe(&self) -> Result<(), StoreError> {
         self.submit(|responder| Job::Probe { responder }).await
     }
 

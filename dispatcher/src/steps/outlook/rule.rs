@@ -79,7 +79,7 @@ pub(super) fn queued(order: &Delivery) -> Outlook {
 
 /// The outlook of an order that is not due yet: a drone of its class starts at that time from the nearest charge point.
 #[must_use]
-pub fn scheduled(order: &Delivery, zones: &ZonesConfig, rules: &Rules) -> Outlook {
+pub(crate) fn scheduled(order: &Delivery, zones: &ZonesConfig, rules: &Rules) -> Outlook {
     let after = |km: f64| order.due_at() + rules.pace.clock_sec(km / rules.pace.km_per_min(order.drone_type()));
     let pickup_km = zones.nearest_charge(order.origin).map_or(0.0, |(_, km)| km);
     Outlook {

@@ -174,7 +174,7 @@ impl Pass<'_> {
             return RefillOutcome::Done;
         };
         self.throttle.acquire(self.beat).await;
-        let refill = Refill::in_lists(self.floor, preference.lists.clone(), rank);
+        let refill = Refill::new(self.floor, preference.lists.clone(), rank);
         let filled = maintenance::refill(coordinator, key, preference, refill, bytes).await;
         if filled == RefillOutcome::Done {
             self.count_filled(1);

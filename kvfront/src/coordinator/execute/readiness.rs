@@ -18,7 +18,7 @@ impl Coordinator {
     /// Nodes that stay down must not stop the keys of the others, so most nodes are enough after a moment. A ballot that is too low for
     /// the rest is rejected by their quorums, as one of another kvfront would be.
     #[must_use]
-    pub fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         if self.serving.load(Ordering::Relaxed) {
             return true;
         }

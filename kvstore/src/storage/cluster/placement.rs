@@ -31,7 +31,7 @@ pub struct Placement {
 
 /// A consistent snapshot of a node's ring state.
 #[derive(Debug, Clone)]
-pub struct RingState {
+pub(crate) struct RingState {
     /// The reason why it did not adopt the offered document.
     pub rejected: Option<AdoptionError>,
     /// Its status.
@@ -51,31 +51,31 @@ impl Placement {
 
     /// The stored value; none under document 1.
     #[must_use]
-    pub fn place(&self) -> Option<&NodeRingState> {
+    pub(crate) fn place(&self) -> Option<&NodeRingState> {
         self.place.as_ref()
     }
 
     /// The number of the node's document.
     #[must_use]
-    pub fn number(&self) -> u64 {
+    pub(crate) fn number(&self) -> u64 {
         self.place().map_or(FIRST_DOCUMENT, |place| place.document.number)
     }
 
     /// The acceptor's rules under this document.
     #[must_use]
-    pub fn rules(&self) -> RingRules {
+    pub(crate) fn rules(&self) -> RingRules {
         self.rules
     }
 
     /// How many partitions are [stale](NodeRingState::stale).
     #[must_use]
-    pub fn stale_partitions(&self) -> u32 {
+    pub(crate) fn stale_partitions(&self) -> u32 {
         self.stale_partitions
     }
 
     /// Whether the node was in a ring, and its document no longer names it.
     #[must_use]
-    pub fn has_left(&self) -> bool {
+    pub(crate) fn has_left(&self) -> bool {
         self.place().is_some_and(|place| !place.is_member())
     }
 

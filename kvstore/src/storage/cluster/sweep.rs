@@ -39,7 +39,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 impl Store {
     /// Sweeps whenever partitions are stale, until `shutdown`. Each step is followed by a longer pause, which leaves the
     /// writer to requests for most of the time.
-    pub async fn keep_sweeping(&self, shutdown: Shutdown) {
+    pub(crate) async fn keep_sweeping(&self, shutdown: Shutdown) {
         loop {
             let began = Instant::now();
             let pause = match self.sweep_step().await {

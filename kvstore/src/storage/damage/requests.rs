@@ -12,17 +12,16 @@ use crate::storage::write::job::Job;
 use crate::storage::{Store, StoreOptions};
 
 impl Store {
-    /// Like [`Self::open_with_reserve`], but [rebuilds](super::rebuild) a damaged database instead of rejecting it.
-    pub(crate) fn open_or_rebuild(path: &Path, options: &StoreOptions, reserve_bytes: u64) -> Result<Self, OpenError> {
-        let (store, was_damaged) =
-            open_or_rebuild(path, || Self::open_with_reserve(path, options.clone(), reserve_bytes))?;
+    /// Like [`Self::open`], but [rebuilds](super::rebuild) a damaged database instead of rejecting it.
+    pub(crate) fn open_or_rebuild(path: &Path, options: &StoreOptions) -> Result<Self, OpenError> {
+        let (store, was_damaged) = open_or_rebuild(path, || Self::open(path, options.clone()))?;
         store.metrics.damage_found.inc_by(was_damaged.into());
         Ok(store)
     }
 
     /// The damage that the node knows of. It does not wait for the disk.
     #[must_use]
-    pub fn damage(&self) -> DamageStatus {
+    pub(crate) fn damage(&self) -> DamageStatus {
         DamageStatus {
             keys: self.view.damaged_count(),
             found: self.metrics.damage_found.get(),

@@ -31,7 +31,7 @@ impl Store {
     ///
     /// # Errors
     /// When the node has another ring document than the sender.
-    pub async fn read(&self, sender: Epoch, reads: &[(Key, Request)]) -> Result<Vec<Reply>, RingError> {
+    pub(crate) async fn read(&self, sender: Epoch, reads: &[(Key, Request)]) -> Result<Vec<Reply>, RingError> {
         let Lookups { digests, found, floor, standing, placement } = self.view.look_up(sender, reads)?;
         let in_full = reads.iter().zip(&digests).filter(|(_, digest)| digest.is_none());
         let mut records = self.read_found(in_full.map(|((key, _), _)| key), found).await.into_iter();
@@ -88,7 +88,7 @@ impl Store {
     ///
     /// # Errors
     /// When it cannot be read.
-    pub async fn record(&self, key: &Key) -> Result<Option<Arc<Stored>>, StoreError> {
+    pub(crate) async fn record(&self, key: &Key) -> Result<Option<Arc<Stored>>, StoreError> {
         let mut read = self.read_found(std::iter::once(key), vec![self.view.look_up_key(key)]).await;
         read.pop().unwrap_or(Err(StoreError::Closed))
     }
@@ -117,7 +117,7 @@ impl Store {
     ///
     /// # Errors
     /// When the database cannot be read.
-    pub async fn scan(&self, range: ScanRange, limit: usize) -> Result<ScanPage, StoreError> {
+    pub(crate) async fn scan(&self, range: ScanRange, limit: usize) -> Result<ScanPage, StoreError> {
         self.readers.scan(&self.view, range, limit).await
     }
 
@@ -158,7 +158,7 @@ impl Store {
 
     /// The root of every partition of the Merkle tree, or the leaves of the given partitions, in their order.
     #[must_use]
-    pub fn hashes(&self, partitions: Option<&[u16]>) -> Vec<u64> {
+    pub(crate) fn hashes(&self, partitions: Option<&[u16]>) -> Vec<u64> {
         // Read the placement first: the sweep clears the tree before it publishes that nothing is stale.
         let placement = self.view.placement();
         self.tree.hashes(partitions, placement.stale(), &self.view.damaged_leaves())
@@ -169,7 +169,7 @@ impl Store {
     ///
     /// # Errors
     /// As soon as the node has another ring document than the sender.
-    pub async fn changes(
+    pub(crate) async fn changes(
         &self,
         sender: Epoch,
         incarnation: u64,

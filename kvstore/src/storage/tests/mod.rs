@@ -76,6 +76,7 @@ impl Bench {
             wall: system_clock(),
             new_incarnation: rand::random(),
             adopt_ring: false,
+            reserve_bytes: 0,
             metrics: StoreMetrics::new(&Metrics::new("kvstore")),
         }
     }
@@ -89,7 +90,7 @@ fn own_epoch(store: &Store) -> Epoch {
     store.progress().epoch.unwrap_or(EPOCH)
 }
 
-async fn adopt(store: &Store, adoption: Adoption) -> RingState {
+async fn adopt(store: &Store, adoption: Adoption) -> super::cluster::placement::RingState {
     let state = store.ring(Some(adoption)).await.unwrap();
     assert_eq!(state.rejected, None);
     state

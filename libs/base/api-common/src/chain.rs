@@ -20,7 +20,7 @@ pub const WORKFLOWS_MAX: usize = 20;
 /// Most webhooks that cause one another without a workflow in between. Nothing counts their branches, so it is small.
 pub const WEBHOOKS_MAX: u8 = 3;
 /// Longest chain as text, in bytes.
-pub const TEXT_MAX_BYTES: usize = 256;
+pub(crate) const TEXT_MAX_BYTES: usize = 256;
 /// Longest id of a workflow, in bytes: a UUID.
 const ID_MAX_BYTES: usize = 36;
 /// Hexadecimal digits of the hash that stands for a definition. Receivers of the header do not learn its name.

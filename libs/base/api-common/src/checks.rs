@@ -86,7 +86,7 @@ pub fn check_name(field: &str, name: &str) -> Result<()> {
 ///
 /// # Errors
 /// [`Error::invalid`]
-pub fn check_key(key: Option<&str>) -> Result<()> {
+pub(crate) fn check_key(key: Option<&str>) -> Result<()> {
     if key.is_some_and(|key| !is_line(key, KEY_MAX)) {
         let issue = format!("expected 1 to {KEY_MAX} characters in one line");
         return Err(Error::invalid("options.idempotency_key", issue));

@@ -44,16 +44,16 @@ pub const PUBLISH_CONCURRENCY: usize = 32;
 pub(crate) const TCP_CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The whole connection setup: TCP, login, and negotiation.
-pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Declaring a topic and starting to consume from it. A broker that has just started needs time to recover its queues.
 pub(crate) const ATTACH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Sending an answer (ack, reject, retry) to the broker. If it fails, the message is delivered once more.
-pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// AMQP heartbeat in seconds unless the URL has its own `heartbeat=`. A broker silent for twice as long is away.
-pub const HEARTBEAT_SEC: u16 = 5;
+pub(crate) const HEARTBEAT_SEC: u16 = 5;
 
 /// First pause between attempts to reach the broker or to declare a topic. Doubles each time, up to
 /// [`RECONNECT_DELAY_MAX`].

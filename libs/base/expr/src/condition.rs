@@ -71,12 +71,6 @@ impl Condition {
     pub fn check(&self, values: &Values) -> Result<bool, NoValue> {
         self.evaluate(values).result
     }
-
-    /// Like [`check`](Self::check), but false if the condition cannot be evaluated.
-    #[must_use]
-    pub fn holds(&self, values: &Values) -> bool {
-        self.check(values).unwrap_or(false)
-    }
 }
 
 fn parse(text: &str) -> Result<Node, NoExpression> {
@@ -107,11 +101,11 @@ mod tests {
             ("'x' * 1000000000 == ''", false),
         ] {
             let condition = Condition::new(text, &["type", "data"]).unwrap();
-            assert_eq!(condition.holds(&Values::new(&values)), expected, "{text}");
+            assert_eq!(condition.check(&Values::new(&values)).unwrap_or(false), expected, "{text}");
         }
         let values = Values::object([("steps", Values::object([("a", Values::new(&json!({ "n": 5 })))]))]);
         for text in ["steps.a.n == 5", "steps|length == 1", "steps['a'].n == 5"] {
-            assert!(Condition::new(text, &["steps.a"]).unwrap().holds(&values), "{text}");
+            assert!(Condition::new(text, &["steps.a"]).unwrap().check(&values).unwrap(), "{text}");
         }
     }
 

@@ -23,7 +23,7 @@ pub use self::readiness::{BROKER_BLOCKED, CheckReport, FAILED, RESTORE_ONLY_HEAD
 use crate::shutdown::Shutdown;
 
 /// How long [`Tasks::stop`] waits for loops to end before it abandons them.
-pub const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
 type Checks = BTreeMap<&'static str, Check>;
 

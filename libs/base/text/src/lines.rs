@@ -60,7 +60,7 @@ impl<R: BufRead> Lines<R> {
     ///
     /// # Errors
     /// If reading the stream fails.
-    pub fn next_line(&mut self) -> io::Result<Option<Line<'_>>> {
+    pub(crate) fn next_line(&mut self) -> io::Result<Option<Line<'_>>> {
         self.line.clear();
         let (mut is_cut, mut is_any) = (false, false);
         loop {

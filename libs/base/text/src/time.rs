@@ -98,7 +98,7 @@ fn days(year: i64, month: i64, day: i64) -> Option<i64> {
 
 /// Converts days since 1970-01-01 to year, month (1 to 12) and day.
 #[must_use]
-pub fn civil(days: u64) -> (u64, u64, u64) {
+pub(crate) fn civil(days: u64) -> (u64, u64, u64) {
     // jiff ends with the year 9999, but the calendar repeats every 400 years.
     const DAYS_PER_400_YEARS: u64 = 146_097;
     let (cycles, days) = (days / DAYS_PER_400_YEARS, days % DAYS_PER_400_YEARS);

@@ -12,7 +12,7 @@ pub const TRACESTATE: &str = "tracestate";
 /// The header for the id of a request in logs.
 pub const REQUEST_ID: &str = "x-request-id";
 /// Longest request id, in bytes.
-pub const REQUEST_ID_MAX_BYTES: usize = 128;
+pub(crate) const REQUEST_ID_MAX_BYTES: usize = 128;
 
 /// A request's trace, if it has one, and its id, if it has one. Cheap to clone.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

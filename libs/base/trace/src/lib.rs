@@ -20,7 +20,7 @@ mod state;
 pub mod testing;
 mod tracer;
 
-pub use context::{Context, REQUEST_ID, REQUEST_ID_MAX_BYTES, TRACEPARENT, TRACESTATE};
+pub use context::{Context, REQUEST_ID, TRACEPARENT, TRACESTATE};
 pub use ids::{ParseError, SpanContext, SpanId, TraceId, Traceparent};
 pub use scope::{Scope, carried, current, with_current, within};
 pub use span::{Kind, Sink, Span, SpanData, Value};

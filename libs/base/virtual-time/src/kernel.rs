@@ -45,7 +45,7 @@ pub struct Hardware {
 
 impl Hardware {
     /// With a correct clock and a fast disk.
-    pub fn fast() -> Self {
+    pub(crate) fn fast() -> Self {
         Self {
             read_time: Duration::from_micros(10),
             sync_time: Duration::from_millis(1),
@@ -107,7 +107,7 @@ pub struct Kernel {
 
 impl Kernel {
     /// Simulates the calling thread from here on, as the first process of the first machine.
-    pub fn install(seed: u64) -> Pid {
+    pub(crate) fn install(seed: u64) -> Pid {
         let mut random = SmallRng::seed_from_u64(seed);
         let mut kernel = Self {
             network: Network::new(random.random()),
@@ -144,7 +144,7 @@ impl Kernel {
         &mut self.processes[self.current.0]
     }
 
-    pub fn hardware(&mut self) -> &mut Hardware {
+    pub(crate) fn hardware(&mut self) -> &mut Hardware {
         let machine = self.process().machine;
         &mut self.machines[usize::from(machine.0)]
     }
@@ -158,7 +158,7 @@ impl Kernel {
         UPTIME + self.network.now - self.hardware().slept
     }
 
-    pub fn send(&mut self, id: SocketId, parts: &[&[u8]]) -> CallResult<usize> {
+    pub(crate) fn send(&mut self, id: SocketId, parts: &[&[u8]]) -> CallResult<usize> {
         if let (Some(saboteur), Some(bytes)) = (&mut self.saboteur, parts.first())
             && let Some(listener) = self.network.socket(id).listener
             && let Some((server, _)) = self.interests.get(&listener)
@@ -188,7 +188,7 @@ impl Kernel {
     }
 
     /// `epoll_wait`: returns the tokens of changed sockets. Instead of blocking, it ends the turn.
-    pub fn poll(&mut self, max_events: usize, timeout: Option<Duration>) -> Vec<u64> {
+    pub(crate) fn poll(&mut self, max_events: usize, timeout: Option<Duration>) -> Vec<u64> {
         self.notify();
         self.turn.polls += 1;
         assert!(self.turn.polls < MAX_POLLS, "{} is in a busy loop", self.process().name);

@@ -68,7 +68,7 @@ enum Packet {
 }
 
 #[derive(Default)]
-pub struct Socket {
+pub(crate) struct Socket {
     pub is_connected: bool,
     pub error: Option<i32>,
     /// Without a port for the end that has connected.
@@ -133,15 +133,15 @@ impl Network {
         }
     }
 
-    pub fn link(&mut self, machine: Machine) -> &mut Link {
+    pub(crate) fn link(&mut self, machine: Machine) -> &mut Link {
         self.links.entry(machine).or_default()
     }
 
-    pub fn sent_bytes(&self) -> u64 {
+    pub(crate) fn sent_bytes(&self) -> u64 {
         self.links.values().map(|link| link.sent_bytes).sum()
     }
 
-    pub fn socket(&mut self, id: SocketId) -> &mut Socket {
+    pub(crate) fn socket(&mut self, id: SocketId) -> &mut Socket {
         &mut self.sockets[id.0].1
     }
 
@@ -151,7 +151,7 @@ impl Network {
     }
 
     /// The addresses of a socket and of its peer.
-    pub fn addresses(&self, id: SocketId) -> [SocketAddrV4; 2] {
+    pub(crate) fn addresses(&self, id: SocketId) -> [SocketAddrV4; 2] {
         [id, id.peer()].map(|end| self.sockets[end.0].1.address.expect("set for each pair"))
     }
 
@@ -164,7 +164,7 @@ impl Network {
     }
 
     /// The address itself, or for port 0 one with a new port.
-    pub fn bind(&mut self, mut address: SocketAddrV4) -> CallResult<SocketAddrV4> {
+    pub(crate) fn bind(&mut self, mut address: SocketAddrV4) -> CallResult<SocketAddrV4> {
         while address.port() == 0 {
             let port = self.random.random_range(EPHEMERAL_PORTS);
             // A stopped server may return to its port.
@@ -175,14 +175,14 @@ impl Network {
         if self.listeners.contains_key(&address) { Err(libc::EADDRINUSE) } else { Ok(address) }
     }
 
-    pub fn listen(&mut self, machine: Machine, address: SocketAddrV4) -> SocketId {
+    pub(crate) fn listen(&mut self, machine: Machine, address: SocketAddrV4) -> SocketId {
         let id = self.new_pair([(machine, address); 2]);
         self.socket(id).is_connected = true;
         self.listeners.insert(address, id);
         id
     }
 
-    pub fn connect(&mut self, from: Machine, to: SocketAddrV4) -> SocketId {
+    pub(crate) fn connect(&mut self, from: Machine, to: SocketAddrV4) -> SocketId {
         let id = self.new_pair(if to.ip().is_loopback() {
             [(from, SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0)), (from, to)]
         } else {
@@ -192,11 +192,11 @@ impl Network {
         id
     }
 
-    pub fn accept(&mut self, listener: SocketId) -> CallResult<SocketId> {
+    pub(crate) fn accept(&mut self, listener: SocketId) -> CallResult<SocketId> {
         self.socket(listener).backlog.pop_front().ok_or(libc::EAGAIN)
     }
 
-    pub fn send(&mut self, id: SocketId, parts: &[&[u8]]) -> CallResult<usize> {
+    pub(crate) fn send(&mut self, id: SocketId, parts: &[&[u8]]) -> CallResult<usize> {
         let socket = self.socket(id);
         socket.error.map_or(Ok(()), Err)?;
         let (room, mut bytes) = (WINDOW_BYTES - socket.unread_bytes, Vec::new());
@@ -235,11 +235,11 @@ impl Network {
         Ok(bytes)
     }
 
-    pub fn finish(&mut self, id: SocketId) {
+    pub(crate) fn finish(&mut self, id: SocketId) {
         self.transmit(id, Packet::Finish);
     }
 
-    pub fn close(&mut self, id: SocketId) {
+    pub(crate) fn close(&mut self, id: SocketId) {
         self.listeners.retain(|_, listener| *listener != id);
         while let Some(waiting) = self.socket(id).backlog.pop_front() {
             self.close(waiting);
@@ -297,7 +297,7 @@ impl Network {
     }
 
     /// Delivers the packets that are due.
-    pub fn deliver(&mut self) {
+    pub(crate) fn deliver(&mut self) {
         let now = self.now;
         while self.next_arrival().is_some_and(|due| due <= now) {
             let (_, id) = self.arrivals.pop_first().expect("one is due");

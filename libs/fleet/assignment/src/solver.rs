@@ -214,12 +214,12 @@ impl Solver {
     }
 
     /// The rows, by their slots.
-    pub fn rows(&self) -> impl Iterator<Item = RowId> + '_ {
+    pub(crate) fn rows(&self) -> impl Iterator<Item = RowId> + '_ {
         self.rows.numbers().map(RowId)
     }
 
     /// The columns, by their slots.
-    pub fn columns(&self) -> impl Iterator<Item = ColumnId> + '_ {
+    pub(crate) fn columns(&self) -> impl Iterator<Item = ColumnId> + '_ {
         self.columns.numbers().map(ColumnId)
     }
 

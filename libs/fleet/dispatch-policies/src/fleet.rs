@@ -45,7 +45,7 @@ impl Classes {
 
     /// Speed of the fastest drone that may carry the order; 0 without any. Heavier ones count: a bound must hold for every policy.
     #[must_use]
-    pub fn fastest_km_per_min(&self, order: &Order) -> f64 {
+    pub(crate) fn fastest_km_per_min(&self, order: &Order) -> f64 {
         let needs = self.orders[index(order.id)];
         (self.drones.iter().filter(|&&has| has >= needs))
             .map(|&has| self.km_per_min[usize::from(has)])

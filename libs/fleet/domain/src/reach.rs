@@ -53,7 +53,7 @@ impl EnergyModel {
     /// As [`Self::strands`], but a drone that is marked as stranded stays so until it has some battery to spare. One that may be
     /// hovering cannot wait for that.
     #[must_use]
-    pub fn is_stranded(&self, drone: &Drone, zones: &ZonesConfig) -> bool {
+    pub(crate) fn is_stranded(&self, drone: &Drone, zones: &ZonesConfig) -> bool {
         let may_be_hovering = drone.self_reporting && !drone.is_on_ground(zones);
         if !drone.stranded || may_be_hovering {
             return self.strands(drone, zones);

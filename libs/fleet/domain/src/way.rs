@@ -22,7 +22,7 @@ impl Way {
 
     /// The route over `bends`, in their order.
     #[must_use]
-    pub fn through(from: Point, bends: Vec<Point>, to: Point) -> Self {
+    pub(crate) fn through(from: Point, bends: Vec<Point>, to: Point) -> Self {
         let mut way = Self { from, bends, to, km: 0.0, exists: true };
         way.km = way.pieces().map(|(from, to)| from.distance_km(to)).sum();
         way
@@ -30,7 +30,7 @@ impl Way {
 
     /// No route to the goal. A drone flies from `from` to `hold` and stays there. The two differ only if it must leave a zone.
     #[must_use]
-    pub fn none(from: Point, hold: Point) -> Self {
+    pub(crate) fn none(from: Point, hold: Point) -> Self {
         Self { exists: false, ..Self::straight(from, hold) }
     }
 

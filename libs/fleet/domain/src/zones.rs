@@ -298,7 +298,7 @@ impl ZonesConfig {
 
     /// The zone that holds `point`, or `None` outside the bounds.
     #[must_use]
-    pub fn zone_of(&self, point: Point) -> Option<&Zone> {
+    pub(crate) fn zone_of(&self, point: Point) -> Option<&Zone> {
         if !self.bounds.contains(point) {
             return None;
         }

@@ -13,7 +13,7 @@ const PER_OCTAVE: u32 = EXACT_BELOW / 2;
 
 /// The bucket of a latency.
 #[must_use]
-pub fn bucket(took: Tenths) -> u32 {
+pub(crate) fn bucket(took: Tenths) -> u32 {
     if took < EXACT_BELOW {
         return took;
     }
@@ -58,22 +58,10 @@ impl Histogram {
     }
 
     /// Adds the counts of another histogram.
-    pub fn merge(&mut self, sparse: &Sparse) {
+    pub(crate) fn merge(&mut self, sparse: &Sparse) {
         for (&bucket, &n) in &sparse.0 {
             self.add_bucket(bucket, u64::from(n));
         }
-    }
-
-    /// Latencies counted.
-    #[must_use]
-    pub fn total(&self) -> u64 {
-        self.total
-    }
-
-    /// Removes all counts.
-    pub fn clear(&mut self) {
-        self.counts.clear();
-        self.total = 0;
     }
 
     /// The smallest latency, in milliseconds, that at least `percent` of all latencies do not exceed ("nearest rank").
@@ -94,11 +82,11 @@ impl Histogram {
 
 /// A histogram for few latencies. It stores only buckets that are not empty.
 #[derive(Debug, Clone, Default)]
-pub struct Sparse(HashMap<u32, u32>);
+pub(crate) struct Sparse(HashMap<u32, u32>);
 
 impl Sparse {
     /// Counts one latency.
-    pub fn add(&mut self, took: Tenths) {
+    pub(crate) fn add(&mut self, took: Tenths) {
         let n = self.0.entry(bucket(took)).or_default();
         *n = n.saturating_add(1);
     }

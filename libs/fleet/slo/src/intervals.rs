@@ -249,7 +249,7 @@ impl Intervals {
     }
 
     /// Ends an interval and returns its statistics.
-    pub fn tick(&mut self, name: &str) -> Row {
+    pub(crate) fn tick(&mut self, name: &str) -> Row {
         std::mem::take(&mut self.now).row(name)
     }
 

@@ -63,7 +63,7 @@ pub(crate) fn is_rejection(status: u16) -> bool {
 impl Request<'_> {
     /// Whether it failed: a response with status 500 or above, or none (499: the client disconnected first).
     #[must_use]
-    pub fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         self.status >= CLIENT_DISCONNECTED
     }
 

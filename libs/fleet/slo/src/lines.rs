@@ -4,7 +4,7 @@ use memchr::memchr_iter;
 
 /// The longest line that is stored while its end is missing, in bytes. lb's lines are below 4 KiB, so a longer line is
 /// not from lb.
-pub const LINE_MAX_BYTES: usize = 64 << 10;
+pub(crate) const LINE_MAX_BYTES: usize = 64 << 10;
 
 /// Joins lines that were split between two pieces.
 #[derive(Debug)]
@@ -54,7 +54,7 @@ impl Lines {
     }
 
     /// Passes the last line to `each`, if it has no line feed.
-    pub fn finish(&mut self, mut each: impl FnMut(&[u8])) {
+    pub(crate) fn finish(&mut self, mut each: impl FnMut(&[u8])) {
         if !self.partial.is_empty() {
             each(&self.partial);
         }

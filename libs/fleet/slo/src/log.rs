@@ -82,7 +82,7 @@ impl Log {
 
     /// Why no line could be read so far. `None` if one could, or if all lines were empty.
     #[must_use]
-    pub fn unreadable(&self) -> Option<Unreadable> {
+    pub(crate) fn unreadable(&self) -> Option<Unreadable> {
         let (number, found) = self.seen.first_unread.clone().filter(|_| !self.seen.has_read)?;
         Some(Unreadable { lines: self.seen.lines, number, found })
     }

@@ -26,7 +26,7 @@ pub enum Verdict {
 impl Verdict {
     /// The program's exit code: 0 kept, 1 at risk, 2 broken, 3 not enough data.
     #[must_use]
-    pub fn exit_code(self) -> u8 {
+    pub(crate) fn exit_code(self) -> u8 {
         match self {
             Self::Kept => 0,
             Self::AtRisk => 1,

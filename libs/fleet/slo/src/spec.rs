@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 /// Maximum number of objectives in a file.
 pub(crate) const OBJECTIVES_MAX: usize = 64;
 /// Longest of the two windows, seconds: a week.
-pub const WINDOW_MAX_SEC: u64 = 7 * 86_400;
+pub(crate) const WINDOW_MAX_SEC: u64 = 7 * 86_400;
 /// The `TIME_SCALE` at which the built-in objectives allow 40 s for an assignment and 180 s for a delivery.
 pub const DEMO_TIME_SCALE: f64 = 28.0;
 /// Longest time limit of an objective, milliseconds.

@@ -243,7 +243,7 @@ impl Tracker {
 
     /// The length of the window, if only that much of the past counts.
     #[must_use]
-    pub fn window_sec(&self) -> Option<u64> {
+    pub(crate) fn window_sec(&self) -> Option<u64> {
         self.window_sec
     }
 

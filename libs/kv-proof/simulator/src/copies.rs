@@ -35,7 +35,7 @@ impl World<'_> {
     fn commit_again(&mut self, front: usize, survey: &Survey) {
         let Survey { filling, key, .. } = *survey;
         if let Some(current) = self.fronts[front].filling.as_ref().filter(|current| current.number == filling) {
-            let machine = Refill::in_lists(current.above, survey.lists.clone(), survey.target);
+            let machine = Refill::new(current.above, survey.lists.clone(), survey.target);
             self.begin_soon(front, small_key(key), Task::Refill { machine, filling, key });
         }
     }

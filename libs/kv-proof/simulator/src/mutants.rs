@@ -45,7 +45,7 @@ pub enum ShellMutant {
 
 impl ShellMutant {
     /// All of these mutants.
-    pub const ALL: [Self; 16] = [
+    pub(crate) const ALL: [Self; 16] = [
         Self::PromiseNotPersisted,
         Self::AckBeforeFsync,
         Self::FloorNotPersisted,

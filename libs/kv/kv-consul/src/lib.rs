@@ -27,8 +27,8 @@ mod tests;
 
 pub use self::adapter::{Adapter, Options};
 pub use self::api::serve;
+pub use self::model::SESSION_PREFIX;
 pub use self::model::record::{is_delete_marker, with_ended_holder};
-pub use self::model::{KEY_PREFIX, SESSION_PREFIX};
 pub use self::store::{Observer, Page, Store, StoreError, Swap, Version, Versioned};
 
 /// Locks data that is consistent after every change, so that poisoning does not matter.

@@ -19,7 +19,8 @@ mod request;
 #[cfg(test)]
 mod tests;
 
-pub use self::answer::{Answer, Applied, RESULT_FORGOTTEN};
+pub use self::answer::RESULT_FORGOTTEN;
+pub use self::answer::{Answer, Applied};
 pub(crate) use self::apply::read;
 pub(crate) use self::apply::timeless_rejection;
 pub use self::apply::{apply, repeated};

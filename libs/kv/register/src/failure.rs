@@ -42,7 +42,7 @@ impl Failure {
 
     /// Whether the node has lost its record or its whole disk. Waiting does not help then: only the other nodes can give it the key.
     #[must_use]
-    pub const fn is_loss(self) -> bool {
+    pub(crate) const fn is_loss(self) -> bool {
         matches!(self, Self::Damaged | Self::NotRefilled)
     }
 }

@@ -48,7 +48,7 @@ impl Digest {
 
     /// Adds a ballot.
     #[must_use]
-    pub fn ballot(self, ballot: Ballot) -> Self {
+    pub(crate) fn ballot(self, ballot: Ballot) -> Self {
         self.number(ballot.time.to_bits()).number(ballot.incarnation)
     }
 

@@ -147,12 +147,6 @@ impl<'a> BallotBytes<'a> {
         if *bytes == [0; 16] { Self::ZERO } else { Self(bytes) }
     }
 
-    /// The raw bytes.
-    #[must_use]
-    pub fn as_bytes(self) -> &'a [u8] {
-        self.0
-    }
-
     /// True for [`Ballot::ZERO`].
     #[must_use]
     pub fn is_zero(self) -> bool {

@@ -212,7 +212,7 @@ impl Args {
 
     /// The world that the settings describe, with random orders.
     #[must_use]
-    pub fn reference(&self, seed: u64) -> Reference {
+    pub(crate) fn reference(&self, seed: u64) -> Reference {
         let (arrivals, orders) = match self.orders {
             Orders::Random(arrivals, orders) => (arrivals, orders),
             Orders::File(_) => (Arrivals::Poisson, ORDERS),
@@ -240,7 +240,7 @@ impl Args {
     ///
     /// # Errors
     /// If two settings conflict. The message names both.
-    pub fn validate(&self, is_benchmark: bool) -> anyhow::Result<()> {
+    pub(crate) fn validate(&self, is_benchmark: bool) -> anyhow::Result<()> {
         let is_solution = self.routes.is_some() || self.check.is_some();
         if is_solution && !is_benchmark {
             bail!("--routes and --check: need --orders FILE with a benchmark of Li and Lim");

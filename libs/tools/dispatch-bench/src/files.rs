@@ -18,7 +18,7 @@ const COLUMNS: &str = "policy,seed,orders,stable,lower_bound_min,gap_pct,\
 ///
 /// # Errors
 /// None in practice, because all our numbers are finite.
-pub fn json(about: &str, summaries: &[Summary]) -> serde_json::Result<String> {
+pub(crate) fn json(about: &str, summaries: &[Summary]) -> serde_json::Result<String> {
     #[derive(Serialize)]
     struct Document<'a> {
         world: &'a str,

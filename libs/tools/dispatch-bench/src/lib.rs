@@ -39,7 +39,8 @@ use dispatch_sim::{Bounds, Greedy, Matching, MatchingSettings, Optimal, OptimalS
 pub use self::args::{Args, Battery, Classes, Orders, PolicyChoice};
 pub(crate) use self::origins::Origins;
 pub(crate) use self::report::summaries;
-pub use self::report::{Outcome, Run, Spread, Summary, table};
+pub(crate) use self::report::table;
+pub use self::report::{Outcome, Run};
 pub(crate) use self::scenario::Scenario;
 
 use self::input::FileOrders;

@@ -62,7 +62,7 @@ pub struct Outcome {
 
 /// The mean, percentiles and maximum of a duration. With several seeds, the maximum is over all of them and the rest are averaged.
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize)]
-pub struct Spread {
+pub(crate) struct Spread {
     /// The mean.
     pub mean: f64,
     /// The median.
@@ -82,7 +82,7 @@ impl From<Times> for Spread {
 
 /// All results of a policy, over all seeds.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct Summary {
+pub(crate) struct Summary {
     /// What `--json` prints.
     #[serde(flatten)]
     pub outcome: Outcome,
@@ -246,7 +246,7 @@ pub(crate) fn legend(args: &Args, summaries: &[Summary]) -> String {
 
 /// The summaries as a table for people, with the gap to the bound.
 #[must_use]
-pub fn table(about: &str, summaries: &[Summary]) -> String {
+pub(crate) fn table(about: &str, summaries: &[Summary]) -> String {
     let mut text = format!(
         "{about}\nMinutes from placing an order:\n\n{:<10}{:<10}{:>10}{:>10}{:>10}{:>10}\n",
         "policy", "until", "mean", "p50", "p95", "longest"

@@ -7,11 +7,12 @@ use clap::Parser;
 use dispatch_sim::pdptw::{Instance, Solution};
 use dispatch_sim::{Arrivals, Bounds, world};
 
+use super::report::Summary;
 use super::report::about;
 
 use super::{
-    Args, OrderSource, Orders, Origins, PolicyChoice, Run, Scenario, Summary, benchmark, files, input, output,
-    policies, summaries, svg, table,
+    Args, OrderSource, Orders, Origins, PolicyChoice, Run, Scenario, benchmark, files, input, output, policies,
+    summaries, svg, table,
 };
 
 const UNIFORM: OrderSource<'_> = OrderSource::Random(Origins::Uniform);

@@ -102,7 +102,7 @@ impl Args {
     ///
     /// # Errors
     /// The first setting that cannot be used.
-    pub fn validate(&self) -> anyhow::Result<()> {
+    pub(crate) fn validate(&self) -> anyhow::Result<()> {
         let seconds = |name: &str, value: f64, least: f64| {
             if (least..=3_600.0).contains(&value) {
                 return Ok(());

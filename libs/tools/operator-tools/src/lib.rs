@@ -70,7 +70,7 @@ pub(crate) const COULD_NOT_RUN: u8 = 4;
 ///
 /// # Errors
 /// The tool's own, or if no runtime can be created.
-pub fn run<Fut>(tool: impl FnOnce(Shutdown) -> Fut) -> anyhow::Result<u8>
+pub(crate) fn run<Fut>(tool: impl FnOnce(Shutdown) -> Fut) -> anyhow::Result<u8>
 where
     Fut: Future<Output = anyhow::Result<u8>>,
 {

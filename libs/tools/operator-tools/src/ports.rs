@@ -56,7 +56,7 @@ impl Port {
 
     /// The port number, after the settings that move it.
     #[must_use]
-    pub fn number(self, port_base: u16) -> u16 {
+    pub(crate) fn number(self, port_base: u16) -> u16 {
         let moved = self.variable.and_then(|name| std::env::var(name).ok()?.trim().parse().ok());
         moved.unwrap_or(port_base.saturating_add(self.offset))
     }
@@ -85,7 +85,7 @@ impl PortBase {
     ///
     /// # Errors
     /// Like [`PortBase::url`].
-    pub fn known(self) -> anyhow::Result<u16> {
+    pub(crate) fn known(self) -> anyhow::Result<u16> {
         match self.port_base {
             0 => bail!(
                 "PORT_BASE (--port-base): 0 means free ports, which are not known here; give the URL that `dronedispatch up` has printed"

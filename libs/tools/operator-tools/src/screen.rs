@@ -95,7 +95,7 @@ fn write(text: &str) -> io::Result<()> {
 
 /// Objects as a table with these fields as its columns. `at` and fields that end with `_at` are Unix seconds.
 #[must_use]
-pub fn table(items: &[Value], fields: &[&str]) -> String {
+pub(crate) fn table(items: &[Value], fields: &[&str]) -> String {
     let cell = |item: &Value, field: &str| match &item[field] {
         Value::Null => "-".to_owned(),
         Value::String(text) if text.is_empty() => "-".to_owned(),

@@ -29,7 +29,7 @@ const MAX_VISITED: usize = 4_096;
 
 /// A coordinator's query for expired keys.
 #[derive(Debug, Clone)]
-pub struct ExpiredQuery {
+pub(crate) struct ExpiredQuery {
     /// Its wall clock, in Unix milliseconds.
     pub now_ms: u64,
     /// The partitions that this node reports first.

@@ -18,7 +18,7 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 use self::distribution::Distribution;
-pub use self::distribution::ExpiredQuery;
+pub(crate) use self::distribution::ExpiredQuery;
 
 /// State shared by the writer and the callers of [`crate::storage::Store::expired`].
 #[derive(Debug)]

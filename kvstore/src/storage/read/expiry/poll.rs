@@ -21,7 +21,12 @@ impl Store {
     ///
     /// # Errors
     /// When the database cannot be read, or the node has another ring document than the sender.
-    pub async fn expired(&self, sender: Epoch, query: ExpiredQuery, wait: Duration) -> Result<Vec<Key>, StoreError> {
+    pub(crate) async fn expired(
+        &self,
+        sender: Epoch,
+        query: ExpiredQuery,
+        wait: Duration,
+    ) -> Result<Vec<Key>, StoreError> {
         let next = self.next_expired(sender, query, wait);
         let keys = self.expiries.stop.token().run_until_cancelled(next).await;
         keys.unwrap_or(Ok(Vec::new()))

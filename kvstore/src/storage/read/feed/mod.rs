@@ -45,7 +45,7 @@ const BLOCK_BYTES: usize = 128 * 1024;
 
 /// A range of consecutive changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FeedPage {
+pub(crate) struct FeedPage {
     /// The node's incarnation. Commit numbers are only comparable within one.
     pub incarnation: u64,
     /// The last commit covered: every change up to it is in this response or an earlier one.

@@ -77,7 +77,7 @@ async fn repair_until(store: &Store, is_done: impl Fn() -> bool) {
 }
 
 async fn restart(bench: &Bench, path: &Path) -> Store {
-    let store = Store::open_or_rebuild(path, &bench.options(), 0).unwrap();
+    let store = Store::open_or_rebuild(path, &bench.options()).unwrap();
     if !store.is_salvaged() {
         admit(&store).await;
     }

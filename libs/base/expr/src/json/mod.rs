@@ -139,7 +139,7 @@ impl Json {
 
     /// The number, if it is one.
     #[must_use]
-    pub fn as_number(&self) -> Option<&Number> {
+    pub(crate) fn as_number(&self) -> Option<&Number> {
         match self {
             Self::Number(number) => Some(number),
             _ => None,

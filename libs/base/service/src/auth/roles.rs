@@ -73,7 +73,7 @@ pub enum Role {
 impl Role {
     /// The table of who may do what.
     #[must_use]
-    pub fn grants(&self, right: Right) -> bool {
+    pub(crate) fn grants(&self, right: Right) -> bool {
         use Right::{ChangeOwn, Kv, Metrics, Operate, Order, ReadOne, ReadOwn, Replicate, View};
         match self {
             _ if matches!(right, Right::Public | Right::AnyKey) => true,
@@ -123,7 +123,7 @@ impl Role {
 impl Right {
     /// The roles that grant it, with placeholders for ids and prefixes.
     #[must_use]
-    pub fn roles(self) -> Vec<Role> {
+    pub(crate) fn roles(self) -> Vec<Role> {
         Role::all().into_iter().filter(|role| role.grants(self)).collect()
     }
 }

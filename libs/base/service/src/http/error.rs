@@ -138,7 +138,7 @@ impl ApiError {
 
     /// The path of the invalid field, if the error names one.
     #[must_use]
-    pub fn field(&self) -> Option<&str> {
+    pub(crate) fn field(&self) -> Option<&str> {
         self.parts.field.as_deref()
     }
 

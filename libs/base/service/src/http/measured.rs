@@ -116,7 +116,7 @@ impl RequestMetrics {
 
     /// The same metrics, with tracing.
     #[must_use]
-    pub fn traced(self, traced: Traced) -> Self {
+    pub(crate) fn traced(self, traced: Traced) -> Self {
         Self { traced, ..self }
     }
 

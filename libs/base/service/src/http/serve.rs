@@ -113,7 +113,7 @@ pub fn serve_handler(
 }
 
 /// Like [`serve_router`], for a hyper service that is created for each connection from the client's address.
-pub async fn serve<M, S, B>(listener: TcpListener, make: M, limits: Limits, shutdown: Shutdown)
+pub(crate) async fn serve<M, S, B>(listener: TcpListener, make: M, limits: Limits, shutdown: Shutdown)
 where
     M: Fn(SocketAddr) -> S,
     S: Service<Request<Incoming>, Response = Response<B>, Error = Infallible> + Send + 'static,

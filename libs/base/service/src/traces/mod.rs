@@ -28,9 +28,9 @@ use crate::tasks::{Heartbeat, Tasks};
 use crate::{Shutdown, settings};
 
 /// Most spans in the queue. Each takes about one KiB.
-pub const QUEUE_MAX: usize = 8_192;
+pub(crate) const QUEUE_MAX: usize = 8_192;
 /// Spans sent in one request.
-pub const BATCH_MAX: usize = 512;
+pub(crate) const BATCH_MAX: usize = 512;
 /// How long the first span of a batch waits for others.
 const LINGER: Duration = Duration::from_secs(1);
 /// Longest wait for the collector's answer.

@@ -10,7 +10,7 @@ pub const CORNERS_MAX: usize = 200_000;
 pub(crate) const VERTICES_MAX: usize = CORNERS_MAX;
 
 /// Maximum number of places where edges cross. Each becomes a corner when zones are merged.
-pub const CROSSINGS_MAX: usize = 200_000;
+pub(crate) const CROSSINGS_MAX: usize = 200_000;
 
 /// Maximum number of periods and weekly windows of all zones together. All are evaluated to find the zones in force.
 pub const PERIODS_MAX: usize = 20_000;
@@ -28,7 +28,7 @@ pub const LEAD_SEC: f64 = 1_800.0;
 pub(super) const TEMPORARY_SEC: f64 = 86_400.0;
 
 /// The distance from the zones that waypoints for real drones keep, km: twice the usual error of a satellite fix.
-pub const CLEARANCE_KM: f64 = 0.010;
+pub(crate) const CLEARANCE_KM: f64 = 0.010;
 
 /// The maximum km that the clearance may add to a route. Batteries are budgeted for the shortest route, so this comes out of the safety margin.
 pub const CLEARANCE_DETOUR_MAX_KM: f64 = 0.5;

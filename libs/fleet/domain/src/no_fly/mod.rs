@@ -58,9 +58,8 @@ pub use args::NoFlyArgs;
 pub use error::NoFlyError;
 use fence::{Fence, FencedRouter, Routing};
 use in_force::SubsetCache;
-pub use limits::{
-    CLEARANCE_DETOUR_MAX_KM, CLEARANCE_KM, CORNERS_MAX, CROSSINGS_MAX, LEAD_SEC, NO_FLY_MAX, PERIODS_MAX,
-};
+pub(crate) use limits::CLEARANCE_KM;
+pub use limits::{CLEARANCE_DETOUR_MAX_KM, CORNERS_MAX, LEAD_SEC, NO_FLY_MAX, PERIODS_MAX};
 use router::Router;
 pub use validity::{Period, PeriodError, Weekday, WeeklyWindow};
 pub use zone::NoFlyZone;
@@ -327,7 +326,7 @@ impl NoFly {
 
     /// The length of that route, kilometres; infinite if there is none.
     #[must_use]
-    pub fn way_km(&self, from: Point, to: Point) -> f64 {
+    pub(crate) fn way_km(&self, from: Point, to: Point) -> f64 {
         // Cached lengths do not depend on which zones apply already.
         if self.applying_around(from).is_some() {
             return self.way(from, to).km();

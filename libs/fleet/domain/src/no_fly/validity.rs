@@ -111,7 +111,7 @@ impl Period {
 
     /// Whether the zone applies at some moment from `begin` to `end`, Unix seconds.
     #[must_use]
-    pub fn meets(&self, begin: f64, end: f64) -> bool {
+    pub(crate) fn meets(&self, begin: f64, end: f64) -> bool {
         self.applies_until(begin, end).is_some()
     }
 

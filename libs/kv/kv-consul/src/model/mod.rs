@@ -15,7 +15,7 @@ use crate::error::{Error, Result};
 /// The prefix of everything that the adapter stores.
 pub(crate) const ROOT_PREFIX: &str = "consul:";
 /// The store's key for a Consul key is this prefix and its name.
-pub const KEY_PREFIX: &str = kv_api::consul::KEY_PREFIX;
+pub(crate) const KEY_PREFIX: &str = kv_api::consul::KEY_PREFIX;
 /// The store's key for a session is this prefix and its id.
 pub const SESSION_PREFIX: &str = kv_api::consul::SESSION_PREFIX;
 

@@ -14,13 +14,14 @@ use tokio::time::{sleep, timeout};
 use super::rig::{Rig, SEC, TestAdapter, acquire, content, key, set, under};
 use crate::error::{Error, Result};
 use crate::keys::{Consistency, Format};
+use crate::model::KEY_PREFIX;
 use crate::model::record::Record;
 use crate::model::session::{Behavior, Scope, SessionId};
 use crate::model::write::{Content, Outcome, Write};
 use crate::model::{decode, encode};
 use crate::queries::Query;
 use crate::sessions::Update;
-use crate::{KEY_PREFIX, StoreError, locked};
+use crate::{StoreError, locked};
 
 const SEEDS: u64 = 20;
 const CLIENTS: u64 = 6;

@@ -42,7 +42,7 @@ impl Context<'_> {
 impl Command {
     /// True for a write that does not depend on the state: it can be accepted without a prepare.
     #[must_use]
-    pub fn is_blind(&self) -> bool {
+    pub(crate) fn is_blind(&self) -> bool {
         matches!(self, Self::Put { fence: None, .. } | Self::Delete { version: None, fence: None })
     }
 }

@@ -3,6 +3,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use serde_json::json;
 
+use super::cas::json_equal;
 use super::*;
 use crate::paxos::ballot::{Ballot, HlcTime};
 use crate::state::{LINEAGE_MAX, RequestId, State};

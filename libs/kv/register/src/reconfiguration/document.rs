@@ -218,7 +218,7 @@ impl Document {
 
     /// The stored form.
     #[must_use]
-    pub fn to_json(&self) -> String {
+    pub(crate) fn to_json(&self) -> String {
         serde_json::to_string(self).expect("a document has no map, so it always has a JSON form")
     }
 

@@ -56,15 +56,9 @@ pub struct Refill {
 }
 
 impl Refill {
-    /// A key with a list of `nodes`, the first `homes` of which are homes; the node of rank `target` is being filled above `above`.
+    /// A key with these lists, of a ring that is settled or copying. The node of rank `target` is being filled above `above`.
     #[must_use]
-    pub fn new(above: Ballot, homes: usize, nodes: usize, target: usize) -> Self {
-        Self::in_lists(above, Lists::one(homes, nodes), target)
-    }
-
-    /// Like [`Self::new`], for the lists of a ring that is settled or copying.
-    #[must_use]
-    pub fn in_lists(above: Ballot, lists: Lists, target: usize) -> Self {
+    pub fn new(above: Ballot, lists: Lists, target: usize) -> Self {
         Self {
             loss: Loss::Disk,
             above,
@@ -80,7 +74,7 @@ impl Refill {
     #[must_use]
     pub fn of_damaged(above: Ballot, lists: Lists, target: usize) -> Self {
         let above = damage::restore_above(above);
-        Self { loss: Loss::Record, ..Self::in_lists(above, lists, target) }
+        Self { loss: Loss::Record, ..Self::new(above, lists, target) }
     }
 
     /// Whether the job has failed because damaged records leave the other nodes without a quorum, even if all silent ones return.
@@ -263,7 +257,7 @@ mod tests {
     }
 
     fn run(nodes: &mut [Node], target: usize, dead: Option<usize>) -> Ended {
-        let machine = Refill::new(ballot(10), 2, 3, target);
+        let machine = Refill::new(ballot(10), Lists::one(2, 3), target);
         maintenance::run(machine, |rank, request| (dead != Some(rank)).then(|| nodes[rank].serve(request)))
     }
 
@@ -382,7 +376,7 @@ mod tests {
         for is_silent in [false, true] {
             let mut nodes = nodes(2);
             nodes[0].damaged_above = Some(ballot(5));
-            let mut job = Refill::new(ballot(10), 2, 3, 2);
+            let mut job = Refill::new(ballot(10), Lists::one(2, 3), 2);
             let serve = |rank: usize, request: &Request| (rank > 0 || !is_silent).then(|| nodes[rank].serve(request));
             assert_eq!(maintenance::run(&mut job, serve), Ended::Done(false));
             assert_eq!(job.is_blocked_by_damage(), !is_silent);

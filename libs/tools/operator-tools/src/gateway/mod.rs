@@ -198,6 +198,6 @@ impl Gateway {
 
 /// An HTTP client for short requests.
 #[must_use]
-pub fn client(credentials: &Credentials, timeout: Duration) -> Client {
+pub(crate) fn client(credentials: &Credentials, timeout: Duration) -> Client {
     Client::new(credentials, Options::new(CONNECT_TIMEOUT, timeout).with_redirects())
 }

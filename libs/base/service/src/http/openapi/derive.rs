@@ -10,14 +10,6 @@ use crate::http::table::Table;
 use crate::http::warnings::Effect;
 
 /// The `paths` of these routes, and the schemas that they refer to.
-///
-/// # Panics
-/// If a route is neither described nor hidden, or if two types have the same schema name.
-#[must_use]
-pub fn paths_and_schemas(table: &Table) -> (Value, Value) {
-    describe(table, Schemas::new())
-}
-
 pub(super) fn describe(table: &Table, mut schemas: Schemas) -> (Value, Value) {
     let mut paths = json!({});
     for entry in table.0.iter().filter(|entry| !entry.spec.is_hidden) {

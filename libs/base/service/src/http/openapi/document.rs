@@ -1,13 +1,12 @@
 //! A document, and the parts that all servers share.
 
-use api_common::ErrorBody;
 use cold::ColdSort;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
-use super::derive::{describe, paths_and_schemas};
+use super::derive::describe;
 use super::operation::{self, response_name};
-use super::schemas::{self, Schemas};
+use super::schemas::Schemas;
 use super::{SERVICE_TAG, fields};
 use crate::http::route;
 use crate::http::table::{Routes, Table};
@@ -52,18 +51,7 @@ impl Document {
         let tables = [common_routes()].into_iter().chain(tables);
         let mut schemas = Schemas::new();
         schemas.response(SchemaGenerator::subschema_for::<E>);
-        let (paths, schemas) = describe(&Table(tables.flat_map(|table| table.0).collect()), schemas);
-        Self::assemble(about, paths, &schemas)
-    }
-
-    /// Like [`Self::derive`], from finished paths and schemas. `schemas` need an `Error`, made with [`error`].
-    #[must_use]
-    pub fn new(about: &About<'_>, paths: Value, schemas: Value) -> Self {
-        let (common_paths, common_schemas) = paths_and_schemas(&common_routes());
-        Self::assemble(about, merged(common_paths, paths), &merged(common_schemas, schemas))
-    }
-
-    fn assemble(about: &About<'_>, mut paths: Value, schemas: &Value) -> Self {
+        let (mut paths, schemas) = describe(&Table(tables.flat_map(|table| table.0).collect()), schemas);
         let mut common_errors = [&ERRORS, about.errors].concat();
         common_errors.cold_sort();
         let mut responses = Map::new();
@@ -110,25 +98,8 @@ impl Document {
 
 /// A reference to one of the document's schemas.
 #[must_use]
-pub fn named(name: &str) -> Value {
+pub(crate) fn named(name: &str) -> Value {
     json!({"$ref": format!("#/components/schemas/{name}")})
-}
-
-/// The schema of an object that always has all of these fields.
-#[must_use]
-pub fn object(properties: Value) -> Value {
-    let names: Vec<&String> = fields(&properties).map(|(name, _)| name).collect();
-    let mut object = json!({"type": "object", "required": names});
-    object["properties"] = properties;
-    object
-}
-
-/// The schema of an error response, with the additional fields of this server.
-#[must_use]
-pub fn error(own_fields: Value) -> Value {
-    let mut error = schemas::inlined(SchemaGenerator::subschema_for::<ErrorBody>);
-    error["properties"] = merged(error["properties"].take(), own_fields);
-    error
 }
 
 fn common_routes() -> Table {
@@ -191,13 +162,4 @@ fn meaning(status: u16) -> &'static str {
 
 fn values_mut(object: &mut Value) -> impl Iterator<Item = &mut Value> {
     object.as_object_mut().into_iter().flat_map(Map::values_mut)
-}
-
-/// Merges the fields of two objects.
-#[must_use]
-pub fn merged(mut one: Value, other: Value) -> Value {
-    if let (Value::Object(one), Value::Object(other)) = (&mut one, other) {
-        one.extend(other);
-    }
-    one
 }

@@ -19,12 +19,9 @@ mod tests;
 use serde_json::{Map, Value};
 
 #[cfg(feature = "testing")]
-pub use self::{
-    derive::paths_and_schemas,
-    document::{About, Document, error, merged, named, object},
-    operation::Operation,
-};
-pub use super::route::common::answer;
+pub use self::document::{About, Document};
+#[cfg(feature = "testing")]
+pub use self::operation::Operation;
 
 /// The tag of the routes that every server has.
 pub const SERVICE_TAG: &str = "service";

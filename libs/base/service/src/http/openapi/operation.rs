@@ -33,7 +33,7 @@ impl Operation {
 
     /// Adds a required body of this shape.
     #[must_use]
-    pub fn takes(mut self, schema: Value) -> Self {
+    pub(crate) fn takes(mut self, schema: Value) -> Self {
         let mut body = json!({"required": true, "content": {"application/json": {}}});
         body["content"]["application/json"]["schema"] = schema;
         self.0["requestBody"] = body;
@@ -42,13 +42,13 @@ impl Operation {
 
     /// Adds a response in JSON.
     #[must_use]
-    pub fn json(self, status: u16, description: &str, schema: Value) -> Self {
+    pub(crate) fn json(self, status: u16, description: &str, schema: Value) -> Self {
         self.body(status, description, "application/json", schema)
     }
 
     /// Adds a response.
     #[must_use]
-    pub fn body(mut self, status: u16, description: &str, media_type: &str, schema: Value) -> Self {
+    pub(crate) fn body(mut self, status: u16, description: &str, media_type: &str, schema: Value) -> Self {
         let mut response = json!({"description": description, "content": {media_type: {}}});
         response["content"][media_type]["schema"] = schema;
         self.0["responses"][status.to_string()] = response;
@@ -70,7 +70,7 @@ impl Operation {
 
     /// Finishes the description with the errors that this operation may return.
     #[must_use]
-    pub fn done(mut self, errors: &[u16]) -> Value {
+    pub(crate) fn done(mut self, errors: &[u16]) -> Value {
         for &status in errors {
             add_error(&mut self.0, status);
         }

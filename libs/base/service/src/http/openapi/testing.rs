@@ -1,7 +1,6 @@
 //! Checks that the tests of all documents share.
 
 use std::collections::BTreeSet;
-use std::fmt::Debug;
 use std::path::Path;
 
 use serde_json::Value;
@@ -49,65 +48,5 @@ fn gather_references<'a>(value: &'a Value, found: &mut BTreeSet<&'a str>) {
         }
         Value::Array(items) => items.iter().for_each(|value| gather_references(value, found)),
         _ => {}
-    }
-}
-
-/// The calls that a document describes, such as `GET /health`.
-#[must_use]
-pub fn described(document: &Document) -> BTreeSet<String> {
-    let paths = fields(&document.json["paths"]);
-    paths.flat_map(|(path, operations)| fields(operations).map(move |(method, _)| call(method, path))).collect()
-}
-
-/// The calls that an axum router, or a service around it, has routes for. HEAD is left out, because every GET route has
-/// it.
-///
-/// It is for documents made with [`Document::new`]; a derived one cannot miss a route. axum lists its routes only in its
-/// debug text: for each route number first the methods, then the path.
-///
-/// # Panics
-/// If that text has an unexpected format.
-#[must_use]
-pub fn served(router: &impl Debug) -> BTreeSet<String> {
-    let text = format!("{router:?}");
-    let (routes, _) = text.split_once("fallback_router").expect("a router's debug text");
-    let entries = || routes.split("RouteId(").filter_map(|entry| entry.split_once("): "));
-    let mut calls = BTreeSet::new();
-    for (id, entry) in entries() {
-        let Some((_, methods)) = entry.split_once("allow_header: Bytes(b\"") else {
-            continue;
-        };
-        let (methods, _) = methods.split_once('"').expect("the methods end");
-        let path = entries().find_map(|(other, entry)| {
-            let path = entry.strip_prefix('"')?.split('"').next()?;
-            (other == id).then_some(path)
-        });
-        let path = path.expect("the route has a path").replace("{*", "{");
-        let methods = methods.split(',').filter(|&method| method != "HEAD");
-        calls.extend(methods.map(|method| call(method, &path)));
-    }
-    assert!(!calls.is_empty(), "no routes in {text}");
-    calls
-}
-
-fn call(method: &str, path: &str) -> String {
-    format!("{} {path}", method.to_uppercase())
-}
-
-#[cfg(test)]
-mod tests {
-    use axum::Router;
-    use axum::routing::{get, post};
-
-    use super::*;
-
-    #[test]
-    fn routes_are_found_in_a_router() {
-        let router: Router = Router::new()
-            .route("/a", get(|| async {}).post(|| async {}))
-            .merge(Router::new().route("/b/{*rest}", post(|| async {})))
-            .fallback(|| async {});
-        let expected = ["GET /a", "POST /a", "POST /b/{rest}"].map(str::to_owned);
-        assert_eq!(served(&router), BTreeSet::from(expected));
     }
 }

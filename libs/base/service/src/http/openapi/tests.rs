@@ -5,7 +5,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{About, Document, named};
+use super::document::named;
+use super::{About, Document};
 use crate::auth::Right;
 use crate::http::route::{Route, get, post, put};
 use crate::http::{ApiError, Created, Effect, Json, Path, Query, Routes};

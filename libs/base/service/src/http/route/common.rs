@@ -59,20 +59,20 @@ pub fn document<S: Clone + Send + Sync + 'static>(path: &str, text: &'static str
 }
 
 /// The response to `GET /ready`: the state of each check, with 503 unless all of them succeed.
-pub async fn readiness(tasks: Tasks, principal: Principal) -> Response {
+pub(crate) async fn readiness(tasks: Tasks, principal: Principal) -> Response {
     let readiness = tasks.readiness();
     let body = readiness.json(principal.may(Right::Metrics));
     (readiness.status_code(), [(CONTENT_TYPE, "application/json")], body).into_response()
 }
 
 /// The response to `GET /metrics`.
-pub async fn rendered(metrics: Metrics) -> Response {
+pub(crate) async fn rendered(metrics: Metrics) -> Response {
     ([(CONTENT_TYPE, crate::metrics::CONTENT_TYPE)], metrics.render()).into_response()
 }
 
 /// The response to `GET /openapi.json`.
 #[must_use]
-pub fn answer(document: &'static str) -> Response {
+pub(crate) fn answer(document: &'static str) -> Response {
     let headers = [("content-type", "application/json"), ("cache-control", "no-cache")];
     (headers, axum::Extension(FixedBody), document).into_response()
 }

@@ -39,7 +39,7 @@ impl Default for MemoryLimits {
 }
 
 /// An entry's overhead beside its key's text and its state: two key pointers, the reserved ballot and the sequence numbers.
-pub const ENTRY_BYTES: usize = 2 * size_of::<Key>() + size_of::<Ballot>() + 2 * size_of::<u64>();
+pub(crate) const ENTRY_BYTES: usize = 2 * size_of::<Key>() + size_of::<Ballot>() + 2 * size_of::<u64>();
 
 /// A key's last chosen state, and the ballot that a quorum reserved for the next change.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

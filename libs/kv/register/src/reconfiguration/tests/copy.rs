@@ -79,7 +79,7 @@ fn it_needs_an_old_quorum_and_is_done_only_when_every_future_home_has_the_state(
 fn refilled(lists: Lists, target: usize, times: [u64; 5], dead: &[usize]) -> (Ended, u64) {
     let mut nodes = holding(times);
     nodes[target].standing = Standing::Filling { above: ballot(10) };
-    let ended = maintenance::run(Refill::in_lists(ballot(10), lists, target), |rank, request| {
+    let ended = maintenance::run(Refill::new(ballot(10), lists, target), |rank, request| {
         (!dead.contains(&rank)).then(|| nodes[rank].serve(request))
     });
     (ended, nodes[target].accepted())
