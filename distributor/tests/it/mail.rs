@@ -57,6 +57,23 @@ async fn without_the_encryption_that_is_needed_mail_waits_and_says_why() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_mail_waits_while_the_server_is_out_of_step() {
+    for (to, hint) in [
+        ("early@shop.example", "it replied 250 to DATA; expected 3xx"),
+        ("late@shop.example", "it replied 354 to the content; expected 2xx"),
+    ] {
+        let server = MailServer::start(Security::Plain).await;
+        let url = format!("--smtp-url=smtp://{}", server.address);
+        let distributor = Distributor::start_with(&[&url, "--mail-from=fleet@shop.example"]).await;
+        let id = distributor.submit_to("EMAIL", to, json!({ "note": "late" })).await;
+        let error = distributor.error_of(&id).await;
+        assert!(error.contains(hint), "{error}");
+        distributor.status(&id, "processing").await;
+        assert!(server.commands("Subject:").is_empty(), "the mail's lines were taken for commands");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn plain_smtp_is_used_on_request_and_for_a_relay_without_login_whose_certificate_is_unknown() {
     for url in ["smtp://user:pw@HOST?tls=none", "smtp://HOST"] {
         let server = MailServer::start(Security::StartTls).await;

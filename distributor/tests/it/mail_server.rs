@@ -1,4 +1,6 @@
 //! A mail server that records what it gets. It rejects `nobody` with 550, and `full` with 452.
+//!
+//! It is out of step in a mail to `early`, where it replies 250 to `DATA`, and in one to `late`, where it replies 354 to the content.
 
 use std::io;
 use std::net::SocketAddr;
@@ -92,7 +94,11 @@ impl MailServer {
     /// Answers commands until `STARTTLS`, or until the client closes the connection.
     async fn converse(&self, client: impl AsyncRead + AsyncWrite + Unpin, is_encrypted: bool) -> io::Result<()> {
         let mut lines = BufReader::new(client).lines();
+        let mut recipient = String::new();
         while let Some(line) = lines.next_line().await? {
+            if line.starts_with("RCPT") {
+                recipient.clone_from(&line);
+            }
             let response = match line.split(' ').next().unwrap() {
                 "EHLO" if self.security == Security::StartTls && !is_encrypted => {
                     "250-test\r\n250-STARTTLS\r\n250 AUTH PLAIN"
@@ -102,6 +108,7 @@ impl MailServer {
                 "AUTH" => "235 welcome",
                 "RCPT" if line.contains("nobody") => "550 no such user",
                 "RCPT" if line.contains("full") => "452 mailbox is full",
+                "DATA" if recipient.contains("<early@") => "250 fine",
                 "DATA" => {
                     lines.get_mut().write_all(b"354 go on\r\n").await?;
                     let mut mail = Vec::new();
@@ -109,7 +116,7 @@ impl MailServer {
                         mail.push(line);
                     }
                     self.mails.lock().unwrap().push(mail);
-                    "250 kept"
+                    if recipient.contains("<late@") { "354 go on" } else { "250 kept" }
                 }
                 _ => "250 fine",
             };

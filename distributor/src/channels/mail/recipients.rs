@@ -9,7 +9,7 @@ use lettre::transport::smtp;
 use lettre::transport::smtp::client::AsyncSmtpConnection;
 use lettre::transport::smtp::commands::{Data, Mail, Rcpt};
 use lettre::transport::smtp::extension::{Extension, MailBodyParameter, MailParameter};
-use lettre::transport::smtp::response::Response;
+use lettre::transport::smtp::response::{Response, Severity};
 
 use crate::channels::failure::{Failure, bad_endpoint};
 
@@ -41,7 +41,7 @@ pub(super) fn fingerprint(address: &Address) -> String {
     hash_of(&address.to_string().to_lowercase())
 }
 
-/// Sends a mail to those recipients of `envelope` that the server accepts.
+/// Sends a mail to those recipients of `envelope` that the server accepts. lettre's own `send` does not say which it has rejected.
 pub(super) async fn send(
     connection: &mut AsyncSmtpConnection,
     envelope: &Envelope,
@@ -63,12 +63,24 @@ pub(super) async fn send(
     if let Some(failure) = failure.clone().filter(|_| reached.is_empty()) {
         return Err(failure);
     }
-    connection.command(Data).await.map_err(|error| classify(&error))?;
-    let response = connection.message(mail).await.map_err(|error| classify(&error))?;
+    // A server that does not ask for the content would read its lines as commands.
+    expect_reply(connection.command(Data).await, "DATA", Severity::PositiveIntermediate)?;
+    let response = expect_reply(connection.message(mail).await, "the content", Severity::PositiveCompletion)?;
     match failure.map(Box::new) {
         Some(failure) => Err(Failure::Partial { reached, failure }),
         None => Ok(response),
     }
+}
+
+/// Fails unless the reply to `sent` is of this class. lettre takes both 2xx and 3xx for a success.
+fn expect_reply(reply: Result<Response, smtp::Error>, sent: &str, class: Severity) -> Result<Response, Failure> {
+    let response = reply.map_err(|error| classify(&error))?;
+    let code = response.code();
+    if code.severity != class {
+        // The connection is out of step, which is not the message's fault.
+        return Err(Failure::Outage(format!("the mail server: it replied {code} to {sent}; expected {class}xx")));
+    }
+    Ok(response)
 }
 
 /// The extensions that addresses or content beyond ASCII need.
