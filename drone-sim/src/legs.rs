@@ -41,7 +41,11 @@ impl Legs {
         self.known.retain(|id, _| wanted.contains(id.as_str()));
     }
 
-    /// [`Self::refresh`] for a part of the busy drones: it forgets nothing.
+    /// Reads the due deliveries of `busy` drones in as few requests as possible. `changed` says whether another process changed the
+    /// drone's record since the last tick.
+    ///
+    /// # Errors
+    /// When the KV does not respond. The known targets stay.
     pub(crate) async fn read<'a>(
         &mut self,
         kv: &Kv,

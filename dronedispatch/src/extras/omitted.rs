@@ -29,7 +29,7 @@ fn lacks(what: &str) -> String {
 /// Not in this demo build
 #[derive(Debug, clap::Args)]
 #[command(disable_help_flag = true)]
-pub(crate) struct AnyArgs {
+pub struct AnyArgs {
     #[arg(trailing_var_arg = true, allow_hyphen_values = true, hide = true)]
     words: Vec<OsString>,
 }

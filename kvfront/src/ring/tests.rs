@@ -21,8 +21,8 @@ const THREE: &str = "http://kvstore_a:9000,http://kvstore_b:9000,http://kvstore_
 
 // The golden values of both tests come from a program of its own, in another language, written from the description above.
 /// The ring as runs of partitions with the same list: where each begins, in order. The first begins at 0.
-fn ranges(ring: &Ring) -> Vec<(usize, &Preference)> {
-    let mut ranges: Vec<(usize, &Preference)> = Vec::new();
+fn ranges(ring: &Ring) -> Vec<(usize, &super::Preference)> {
+    let mut ranges: Vec<(usize, &super::Preference)> = Vec::new();
     for (partition, list) in ring.table.iter().enumerate() {
         if ranges.last().is_none_or(|(_, last)| **last != **list) {
             ranges.push((partition, list));

@@ -193,7 +193,7 @@ mod tests {
         let beat = tasks.check("kv", Duration::from_secs(5));
         assert_eq!(code(), "starting");
         beat.ok();
-        assert_eq!(tasks.readiness().json(true), tasks.readiness().json(true), "no code");
+        assert_eq!(serde_json::json!(tasks.readiness())["checks"]["kv"].get("code"), None);
         tokio::time::advance(Duration::from_secs(6)).await;
         assert_eq!(code(), "stalled");
         beat.failed_as("disk_hanging", String::new());

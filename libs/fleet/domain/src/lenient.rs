@@ -1,4 +1,4 @@
-//! Optional fields that never make a record invalid.
+//! Optional fields whose value never makes a record invalid.
 //!
 //! Users' drones and scripts write the records too. Rejecting a record for one odd value would lose a drone or an order that is otherwise
 //! sound, and writing back only what was understood would lose the user's data.

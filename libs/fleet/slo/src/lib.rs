@@ -5,7 +5,6 @@
 //! the length of the log. All counts are whole numbers, so each verdict changes at an exact line.
 //!
 //! - [`log`]: the log, in pieces and in all its forms. [`line`]: one line in each format, behind any `prefix`.
-//! - [`time`]: parses the times in logs.
 //! - [`lines`]: assembles whole lines from pieces of any size.
 //! - [`histogram`]: latencies. [`window`]: counts of the last seconds.
 //! - [`spec`]: the objectives, from a file or the built-in ones.

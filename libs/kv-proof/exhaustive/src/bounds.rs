@@ -18,7 +18,7 @@ pub struct Bounds {
     pub transport_repeats: u8,
     /// Requests that a node does not accept because it is down. The sender learns of it.
     pub refused_connections: u8,
-    /// Coordinators whose clock jumps ahead by [`JUMP_MS`](crate::JUMP_MS), once each.
+    /// Coordinators whose clock jumps ahead by `JUMP_MS`, once each.
     pub clock_jumps: u8,
     /// Messages in flight that can still change something. Worlds with more are not explored.
     pub messages: usize,

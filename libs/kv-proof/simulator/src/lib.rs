@@ -1,6 +1,6 @@
 //! Deterministic simulation of a KV cluster: the real protocol code on a simulated network, disks and clocks, in one thread.
 //!
-//! A [`Kind`] is a scenario, and a *world* is the cluster that one seed generates from it. A [`Nemesis`] is a type of fault, as in Jepsen.
+//! A [`Kind`] is a scenario, and a *world* is the cluster that one seed generates from it. A `Nemesis` is a type of fault, as in Jepsen.
 //! A world passes if its clients' history is linearizable and its replicas converge. Some must also make progress on slow
 //! hardware (`liveness.rs`). Start reading at `run.rs` and `world.rs`.
 

@@ -36,7 +36,7 @@ fn run(args: &Args) -> Vec<Run> {
     super::run(args, UNIFORM, &policies(args), |_| {}).unwrap()
 }
 
-fn depots(count: &str) -> Result<Origins, impl std::fmt::Debug + std::fmt::Display> {
+fn depots(count: &str) -> Result<Origins, String> {
     parse(&["--depots", count]).map(|args| args.origins())
 }
 
@@ -458,7 +458,7 @@ fn depots_avoid_no_fly_zones() {
 #[test]
 fn depots_need_a_valid_count_and_random_orders() {
     for count in ["0", "1001"] {
-        assert!(depots(count).unwrap_err().to_string().contains("1..=1000"));
+        assert!(depots(count).unwrap_err().contains("1..=1000"));
     }
     let orders = file("");
     let args = parse(&["--orders", orders.path().to_str().unwrap(), "--depots", "3"]).unwrap();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use assignment::{ColumnId, RowId, Solver};
-use proptest::prelude::{ProptestConfig, Strategy, any, prop, prop_assert_eq, prop_oneof, proptest};
+use proptest::prelude::{ProptestConfig, Strategy, any, prop, prop_assert, prop_assert_eq, prop_oneof, proptest};
 
 use crate::problems::Costs;
 use crate::problems::{costs, problem, problems, some_of, told};
@@ -206,4 +206,23 @@ fn a_small_change_is_little_work() {
         assert_eq!(solver.verify(), Ok(()));
     }
     assert!(warm < cold, "20 times {} edges, {cold} from cold", warm / 20);
+}
+
+proptest! {
+    #[test]
+    fn prices_are_what_one_more_column_saves(kind in costs(), seed in any::<u64>()) {
+        // Weak duality: a copy of a column saves at most that column's price.
+        let instance = problem(kind, 12, 8, 0.5, seed);
+        let (mut solver, rows, columns) = told(&instance);
+        let before = solver.solve().cost;
+        let price = solver.price(columns[0]);
+        let twin = solver.add_column().unwrap();
+        for (&id, row) in rows.iter().zip(&instance.rows) {
+            if let Some(&(_, cost)) = row.candidates.iter().find(|candidate| candidate.0 == 0) {
+                solver.add_candidates(id, &[(twin, cost)]).unwrap();
+            }
+        }
+        let saved = before - solver.solve().cost;
+        prop_assert!((0..=price).contains(&saved));
+    }
 }
