@@ -213,7 +213,10 @@ fn after_a_restart_a_node_votes_once_its_commits_were_compared() {
     cluster.settle(|_| false);
     cluster.nodes[0].commit = 100;
     cluster.settle(|_| false);
-    for (commit, standing) in [(100, Standing::Voting), (99, FILLING())] {
+    // Old files do not vote, and their refill waits until all its sources respond.
+    for (commit, with_one, with_both) in
+        [(100, Standing::Voting, Standing::Voting), (99, Standing::Returned, FILLING())]
+    {
         cluster.nodes[0].commit = commit;
         cluster.nodes[0] = cluster.nodes[0].clone().after_restart();
         assert_eq!(cluster.nodes[0].standing, Standing::Returned);
@@ -222,7 +225,10 @@ fn after_a_restart_a_node_votes_once_its_commits_were_compared() {
         assert_eq!(cluster.nodes[0].standing, Standing::Returned, "nobody to ask");
         cluster.up[1] = true;
         cluster.settle(|_| false);
-        assert_eq!(cluster.nodes[0].standing, standing);
+        assert_eq!(cluster.nodes[0].standing, with_one);
+        cluster.up[2] = true;
+        cluster.settle(|_| false);
+        assert_eq!(cluster.nodes[0].standing, with_both);
     }
     // All at once.
     let mut cluster = Cluster::new(3);
