@@ -17,7 +17,6 @@ pub mod drone_keys;
 mod guard;
 mod jwt;
 mod mirror;
-#[cfg(feature = "testing")]
 mod record;
 mod secret;
 mod store;
