@@ -94,7 +94,6 @@ fn completions(shell: clap_complete::Shell) -> Vec<u8> {
 }
 
 fn run_up(args: &UpArgs) -> anyhow::Result<()> {
-    allocator::disable_huge_pages();
     service::memory::set_limit(args.door.service_memory);
     let common =
         CommonArgs { worker_threads: None, log: args.log.clone(), log_format: args.log_format, check_health: false };

@@ -2,7 +2,8 @@
 
 use std::process::ExitCode;
 
+use allocator as _;
+
 fn main() -> ExitCode {
-    allocator::disable_huge_pages();
     service::program::serve(service::settings::parse(), workflow::run)
 }
